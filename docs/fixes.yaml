@@ -97,9 +97,9 @@ fix:
   "Ray calls it …: …": Fix the error that Ray reports for the application or job, deploy its code, and start again.
   "the Serve config cannot be read: …": Set work.serve to a file in the format that `serve build` writes.
   "expected …": Set work.serve to a file in the format that `serve build` writes.
-  KeysError: Give the cluster's user write access to `~/.ssh` on that node.
+  AuthorizedKeysError: Give the cluster's user write access to `~/.ssh` on that node.
   NewerRecordError: Upgrade sage-cluster-lab on this controller.
-  NotReleasedError: Start again.
+  StartRequestNotReceivedError: Start again.
   RecordError: Try again; if it persists, report it.
   "… to go ahead anyway, add --no-check (check=False in Python) …": Fix the errors printed before it, then repeat the command.
   NotAMemberError: If the machine belongs to the cluster, run `sage-cluster scale add` with its address; otherwise `scale remove`.

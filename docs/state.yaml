@@ -34,7 +34,7 @@ events:
 
 # By attribute of StatePaths.
 controller:
-  journal, older_journal: the journal, and its rotated part
+  journal, rotated_journal: the journal, and its rotated part
   wanted: the nodes that the supervisor keeps running
   intent: this controller's copy of the [intent](architecture.md#several-controllers)
   definition: its copy of the definition, which [can contain secrets](security.md#the-clusters-record)

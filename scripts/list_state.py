@@ -139,7 +139,7 @@ def _format_event_table(descriptions: dict[str, str]) -> str:
 def _format_controller_table(descriptions: dict[str, str]) -> str:
     state = StatePaths.beside(EXAMPLE_CONFIG_PATH)
     paths = {name: path for name, path in vars(state).items() if path}
-    paths |= {"older_journal": state.older_journal, "config_lock": get_lock_path(EXAMPLE_CONFIG_PATH)}
+    paths |= {"rotated_journal": state.rotated_journal, "config_lock": get_lock_path(EXAMPLE_CONFIG_PATH)}
     return "\n".join(
         f"| {_format_names(str(paths[name].relative_to(EXAMPLE_CONFIG_PATH.parent)) for name in names)} | {text} |"
         for names, text in _build_rows(descriptions, paths)

@@ -100,8 +100,10 @@ class ClusterManager:
         check_options(force=force, wait=wait, dry_run=dry_run)
         if dry_run:
             return self._dry_run("stop cluster", self._plans.stop)
-        holder = self.operations.current()
-        if holder is not None and get_operation_kind(holder) is Kind.REPAIR:  # a hung repair would never yield
+        current_operation = self.operations.current()
+        if (
+            current_operation is not None and get_operation_kind(current_operation) is Kind.REPAIR
+        ):  # a hung repair would never yield
             _run_step("end the supervisor", self.supervision.end)
         return self._operate(_make_cluster_operation("stop", force=force), wait, lambda: self._stop(force))
 
@@ -141,12 +143,12 @@ class ClusterManager:
             if rollout := self._make_rollout(is_restart=True, check=check):
                 rollout.prepare()
             self._shared_config.mark_edited([AUTH_TOKEN_KEY] if auth else [])
-            enables_auth = auth and self.config.require_token()
+            was_auth_just_enabled = auth and self.config.require_token()
             try:
                 with self._shared_config.use_environment(rollout.target) if rollout else nullcontext():
                     self.head.check_restart(nodes=check)
             except NodeError:
-                if enables_auth:
+                if was_auth_just_enabled:
                     self.config.unset("cluster.auth_token_path")
                 raise
             stop_results = self._stop_for_restart()
@@ -171,7 +173,7 @@ class ClusterManager:
             return (
                 list(self._shared_config.compare().newer_settings)
                 if from_file
-                else self._shared_config.compare().uncertain_keys
+                else self._shared_config.compare().possibly_removed_keys
             )
 
         def plan() -> Sequence[NodeResult]:
@@ -454,7 +456,7 @@ class ClusterManager:
         check_options(wait=wait)
 
         def record() -> list[OperationResult]:
-            if not self._coordinator.record_decisions({PAUSED_KEY: pause_time}, at_once=True):
+            if not self._coordinator.record_decisions({PAUSED_KEY: pause_time}, send_immediately=True):
                 raise NodeError(
                     "neither the head nor one of the first two workers has recorded it, so only this controller knows",
                     where=self._shared_config.load().head.host,

@@ -151,7 +151,7 @@ class ClusterReport:
         operations = self._context.operations
         holder = operations.current()
         if holder and is_local_holder(holder):
-            yield from self._interruption_warnings() if get_operation_kind(holder) is Kind.REPAIR else ()
+            yield from self._iter_interruption_warnings() if get_operation_kind(holder) is Kind.REPAIR else ()
             return
         if holder:
             yield f"{describe(holder)} counts as running, as far as can be seen from here"
@@ -159,13 +159,13 @@ class ClusterReport:
             holder = lease["holder"]
             yield f"'{holder['operation']}' by {describe_holder(lease['holder'])} is under way"
         if not holder or get_operation_kind(holder) is Kind.REPAIR:
-            yield from self._interruption_warnings()
-        yield from self._supervisor_warnings()
-        yield from self._desired_state_warnings(stopped_names)
+            yield from self._iter_interruption_warnings()
+        yield from self._iter_supervisor_warnings()
+        yield from self._iter_desired_state_warnings(stopped_names)
         yield from self._context.config.warnings()
-        yield from self._config_drift_warnings()
+        yield from self._iter_config_drift_warnings()
 
-    def _interruption_warnings(self) -> Iterator[str]:
+    def _iter_interruption_warnings(self) -> Iterator[str]:
         unfinished_operations = list_unfinished_operations(self._intent)
         for entry in unfinished_operations:
             # Running either command resolves an interrupted start as well as an interrupted stop.
@@ -178,7 +178,7 @@ class ClusterReport:
             description = f"'{holder['operation']}' of process {holder['pid']}, begun {holder['since']}"
             yield f"{description}, did not end: start or stop again"
 
-    def _supervisor_warnings(self) -> Iterator[str]:
+    def _iter_supervisor_warnings(self) -> Iterator[str]:
         if (
             self._leader_lease
             and self._is_held_elsewhere(self._leader_lease)
@@ -200,7 +200,7 @@ class ClusterReport:
         elif self._supervision.is_outdated():
             yield "the supervisor is of an earlier release: sage-cluster start replaces it; Ray runs on"
 
-    def _desired_state_warnings(self, stopped_names: set[str]) -> Iterator[str]:
+    def _iter_desired_state_warnings(self, stopped_names: set[str]) -> Iterator[str]:
         intent = self._intent
         if new_head_host := intent.value(NEW_HEAD_KEY):
             yield (
@@ -218,12 +218,12 @@ class ClusterReport:
                 is_whole_cluster = intent.value(ALL_NODES_KEY) and not intent.wanted
                 yield f"{author} stopped or removed {'all nodes' if is_whole_cluster else _abbreviate_names(names)}"
 
-    def _config_drift_warnings(self) -> Iterator[str]:
-        names_by_change: dict[str, list[str]] = {}
+    def _iter_config_drift_warnings(self) -> Iterator[str]:
+        names_by_changed_settings: dict[str, list[str]] = {}
         for node, probe in self._probes:
             if changes := find_changed_settings(node, probe.get("fingerprint", "")):
-                names_by_change.setdefault(", ".join(changes), []).append(node.name)
-        for settings, names in names_by_change.items():
+                names_by_changed_settings.setdefault(", ".join(changes), []).append(node.name)
+        for settings, names in names_by_changed_settings.items():
             nodes = _abbreviate_names(names)
             yield f"this configuration differs from the running one in {settings} ({nodes}): restart applies it"
         try:

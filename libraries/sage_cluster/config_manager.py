@@ -284,9 +284,9 @@ class ConfigManager:
                 (other_worker for other_worker in config.workers if other_worker.place != worker.place),
             )
             if names_to_keep := {
-                worker_key: names[worker_key]
-                for worker_key, name in names_after_removal.items()
-                if name != names[worker_key]
+                worker_identity: names[worker_identity]
+                for worker_identity, name in names_after_removal.items()
+                if name != names[worker_identity]
             }:
                 for section, key in _find_worker_lists(data):
                     section[key] = assign_worker_names(section.get(key), names_to_keep)

@@ -49,7 +49,7 @@ class Rollout:
         ``default_plan`` is called to get the results for nodes that need no installation. Raises NodeError or SshError.
         """
         if not added_nodes:
-            self._choose_target_environment(records=False)
+            self._choose_target_environment(save_lock=False)
 
         def plan(node: RayNode) -> Mapping[str, object]:
             is_ready = not self.target or NodeEnvironment(self._context, node, self.target).inspect().is_installed
@@ -78,27 +78,27 @@ class Rollout:
         coordinator.is_refused = True  # stays set if any step below raises
         if may_upgrade:
             self._choose_target_environment()
-        if self._changes_environment and self._should_check:
+        if self._is_changing_environment and self._should_check:
             self._check_deployed_code()
         install_results = self.installer.install(self.target, self._nodes)
-        self._check_failures(install_results)
+        self._record_and_check_failures(install_results)
         names = [
             result.name
             for result in install_results
-            if result.success and (self._changes_environment or not result.details["has_release"])
+            if result.success and (self._is_changing_environment or not result.details["has_release"])
         ]
         if names and self._context.config.load().deploy.content:
             with self._context.config.use_environment(self.target):
                 deploy_result = DeploymentManager(context=self._context).deploy(names=names)
             if deploy_result.error:
                 raise DeploymentError(deploy_result.error)
-            self._check_failures(deploy_result.nodes)
+            self._record_and_check_failures(deploy_result.nodes)
         coordinator.is_refused = False
 
     def start(self, start: ClusterAction, stop: ClusterAction) -> list[OperationResult]:
         """Start the cluster in the prepared environment. If a new environment fails, roll back to the previous one."""
         selection = self._initial_selection
-        if self._changes_environment:
+        if self._is_changing_environment:
             working_environment = selection.current if selection.current or self._was_running else None
             previous_environment = working_environment if selection.is_proven else selection.previous
             selection = EnvironmentSelection(
@@ -124,7 +124,7 @@ class Rollout:
         return results
 
     @property
-    def _changes_environment(self) -> bool:
+    def _is_changing_environment(self) -> bool:
         return self.target != self._initial_selection.current
 
     @property
@@ -135,11 +135,11 @@ class Rollout:
     def _nodes(self) -> list[RayNode]:
         return [self._head, *worker_nodes(self._context.config.load())]
 
-    def _choose_target_environment(self, *, records: bool = True) -> None:
+    def _choose_target_environment(self, *, save_lock: bool = True) -> None:
         if not has_requested_versions(self.target, self._context.config.load()):
             self._was_running = self.installer.is_head_running()
             if self._is_restart or not self._was_running:
-                self.target = self.installer.resolve_requested_environment(records=records)
+                self.target = self.installer.resolve_requested_environment(save_lock=save_lock)
 
     def _check_deployed_code(self) -> None:
         if self._context.config.load().deploy.content:
@@ -154,11 +154,11 @@ class Rollout:
                 fix="name it in deploy.project or deploy.requirements, or go without it: restart --no-check",
             )
 
-    def _check_failures(self, results: Sequence[NodeResult]) -> None:
+    def _record_and_check_failures(self, results: Sequence[NodeResult]) -> None:
         self._failures |= {result.name: result for result in results if not result.success}
         if self._head.name in self._failures:
             outcome = "Ray was neither stopped nor started"
-        elif self._failures and self._changes_environment and self._was_running and self._should_check:
+        elif self._failures and self._is_changing_environment and self._was_running and self._should_check:
             outcome = "nothing was stopped; to go ahead without these workers, add --no-check (check=False in Python)"
         else:
             return

@@ -84,7 +84,10 @@ class HeadMove:
         workers = [node for node in worker_nodes(self._config) if node.name != self._target.host]
         prepare_restart(self._context, head_node(self._new_config), workers, "the head was not moved", check=check)
         has_witness = bool(self._coordinator.responding_witnesses)
-        if not self._coordinator.record_decisions({NEW_HEAD_KEY: self._target.host}, at_once=True) and has_witness:
+        if (
+            not self._coordinator.record_decisions({NEW_HEAD_KEY: self._target.host}, send_immediately=True)
+            and has_witness
+        ):
             self._coordinator.record_decisions({NEW_HEAD_KEY: ""})
             raise NodeError(
                 "no node has recorded the move, so it was not made", where=self._old_head.name, fix=CHECK_STATUS_ADVICE
@@ -126,7 +129,7 @@ class HeadMove:
             coordinator.mark_operation_unfinished(
                 entries | dict.fromkeys((NEW_HEAD_KEY, f"{FORMER_HEAD_PREFIX}{self._target.host}"), "")
             )
-        self._update_file()
+        self._update_config_file()
         new_intent = coordinator.intent
         self._context.membership.record_remote_changes(new_intent.wanted, lambda _: True)
         if new_intent.value(self._former_head_key):
@@ -146,7 +149,7 @@ class HeadMove:
             Config.model_validate(data).model_copy(update={"head": head}).in_environment(self._config.environment_name)
         )
 
-    def _update_file(self) -> None:
+    def _update_config_file(self) -> None:
         file = self._context.config.file
         for worker in worker_nodes(file.load()):
             if worker.name == self._target.host:

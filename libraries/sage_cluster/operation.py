@@ -38,7 +38,7 @@ class Operation:
     arguments: tuple[str, ...] = ()
 
     @property
-    def applies_edits(self) -> bool:
+    def applies_config_edits(self) -> bool:
         """Whether the operation applies edits of the configuration file to the cluster.
 
         If such an operation is interrupted, another operator needs those edits to complete it.

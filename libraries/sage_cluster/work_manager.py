@@ -169,8 +169,8 @@ class WorkManager:
         }
         spec: WorkSpec = {**head.spec, "env": private_env, "timeout": timeout, "restores": is_restore}
         self._coordinator.check_lease_held()
-        wait_count = 1 if is_restore else 3  # for old jobs to stop, for the work, and for a rollback
-        answer = self._nodes.call(head, apply_work, spec, wait_count * timeout + 2 * config.cluster.answer_timeout)
+        num_waits = 1 if is_restore else 3  # for old jobs to stop, for the work, and for a rollback
+        answer = self._nodes.call(head, apply_work, spec, num_waits * timeout + 2 * config.cluster.answer_timeout)
         return [WorkStatus(**row) for row in answer["work"]]
 
 

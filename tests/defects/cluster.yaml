@@ -207,8 +207,8 @@
   caught_by: recovery / Hung Supervisor Does Not Block A Stop
 - name: the status has one warning at a time
   file: cluster_report.py
-  find: yield from self._supervisor_warnings()
-  put: yield from () if operations.interrupted() else self._supervisor_warnings()
+  find: yield from self._iter_supervisor_warnings()
+  put: yield from () if operations.interrupted() else self._iter_supervisor_warnings()
   harm: After a power cut of the controller nobody learns that no node is repaired any more.
   caught_by: recovery / New Controller Completes An Interrupted Start
   subtle: true

@@ -164,7 +164,7 @@
 - name: long names are cut to one
   file: config/workers.py
   find: "else f\"{zlib.crc32(name.encode()):08x}\""
-  put: "else safe_name[:MAX_SHORT_NAME_LENGTH]"
+  put: "else safe_name[:MAX_PATH_SAFE_NAME_LENGTH]"
   harm: Two workers on one machine whose long names begin alike share Ray's directory, and a stop of one hits both.
   caught_by: configuration / Workers With Similar Names Are Not Confused
   subtle: true

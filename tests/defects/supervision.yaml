@@ -80,8 +80,8 @@
   subtle: true
 - name: a person's start does not forgive earlier repairs
   file: supervision/health.py
-  find: "self.attempts, self.respawn_count, self.next_repair_time, self.tried = 0, 0, 0.0, []"
-  put: "self.respawn_count, self.next_repair_time, self.tried = 0, 0.0, []"
+  find: "self.attempts, self.num_dashboard_respawns, self.next_repair_time, self.tried = 0, 0, 0.0, []"
+  put: "self.num_dashboard_respawns, self.next_repair_time, self.tried = 0, 0.0, []"
   harm: "A node that was mended and started again is quarantined at its first hiccup, without a repair."
   caught_by: recovery / Crash-Looping Worker Is Quarantined Until Started Manually
   subtle: true
@@ -101,8 +101,8 @@
   subtle: true
 - name: a person's start leaves the time until the next repair as it was
   file: supervision/health.py
-  find: "self.attempts, self.respawn_count, self.next_repair_time, self.tried = 0, 0, 0.0, []"
-  put: "self.attempts, self.respawn_count, self.tried = 0, 0, []"
+  find: "self.attempts, self.num_dashboard_respawns, self.next_repair_time, self.tried = 0, 0, 0.0, []"
+  put: "self.attempts, self.num_dashboard_respawns, self.tried = 0, 0, []"
   harm: A worker that was started by hand after some failures, and dies once more, stays dead for minutes.
   caught_by: recovery / Second Repair Is Delayed Unless An Operator Intervenes
   subtle: true
@@ -122,7 +122,7 @@
   subtle: true
 - name: the supervisor is not told the passphrase that was typed
   file: supervision/process.py
-  find: "[*argv, KEYS_OPTION] if key_file.decrypted_keys else argv"
+  find: "[*argv, KEYS_ON_STDIN_OPTION] if key_file.decrypted_keys else argv"
   put: "argv"
   harm: Where keys have passphrases the start works, and then every node is lost and none is repaired.
   caught_by: recovery / Supervisor Reuses The Key Passphrase From The Start Command
@@ -206,8 +206,8 @@
   subtle: true
 - name: repairs are never forgotten
   file: supervision/supervisor.py
-  find: "record.attempts, record.respawn_count, record.tried = 0, 0, []"
-  put: "record.respawn_count, record.tried = 0, []"
+  find: "record.attempts, record.num_dashboard_respawns, record.tried = 0, 0, []"
+  put: "record.num_dashboard_respawns, record.tried = 0, []"
   harm: A node that crashes once a week is quarantined in the sixth week.
   caught_by: recovery / Repair Count Is Reset Once A Worker Is Stable
   subtle: true

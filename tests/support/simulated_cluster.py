@@ -53,7 +53,7 @@ class SimulatedCluster:
             (SupervisorProcess, "begin", lambda _: None),
             (SupervisorProcess, "await_running", lambda *_: None),
             (HeadService, "_deploy_supervisor", lambda *_: self._install("program")),
-            (HeadService, "_check", lambda *_: self._install("checked")),
+            (HeadService, "_check_head_reaches_nodes", lambda *_: self._install("checked")),
             (NodeDeployer, "begin", self._begin),
             (NodeDeployer, "deploy", self._deploy),
             (NodeDeployer, "rollback", self._rollback),

@@ -457,7 +457,7 @@ class ConfigFileKeywords(Component):
         path.with_name(f".{path.name}.new").write_text("what a killed writer left")
         state = StatePaths.beside(path)
         Journal(path).record("earlier")
-        state.journal.replace(state.older_journal)  # simulates a rotation
+        state.journal.replace(state.rotated_journal)  # simulates a rotation
         Journal(path.with_suffix(".yml")).record("on another cluster")  # whose file has nearly the same name
         Journal(path).record("later", time="then")
         logger.info(f"{path}:\n{text}")

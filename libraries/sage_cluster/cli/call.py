@@ -102,9 +102,9 @@ yes_option = click.option("--yes", "-y", is_flag=True, help="Do not ask for conf
 no_check_option = click.option("--no-check", is_flag=True, help="Go ahead even if nodes could not start again.")
 
 
-def confirm(question: str, yes: bool) -> None:
+def confirm(question: str, assume_yes: bool) -> None:
     """Ask for confirmation of a destructive action. Without a terminal, continue without asking."""
-    if not yes and sys.stdin.isatty():
+    if not assume_yes and sys.stdin.isatty():
         click.confirm(question, abort=True)
 
 

@@ -168,8 +168,8 @@ def print_nodes(nodes: Sequence[NodeStatus], supervisor: Mapping[str, Supervisor
     ]
     print_table(("NODE", "ROLE", "STATE", "RAY SAYS", "SUPERVISOR", "ADDRESS", "OFFERS", "PROCESSES", "LOAD"), rows)
     for node in nodes:
-        if (supervised_state := supervisor.get(node.name)) and supervised_state["reason"]:
-            click.secho(f"{node.name}: {supervised_state['state']}: {supervised_state['reason']}", fg="yellow")
+        if (supervisor_view := supervisor.get(node.name)) and supervisor_view["reason"]:
+            click.secho(f"{node.name}: {supervisor_view['state']}: {supervisor_view['reason']}", fg="yellow")
 
 
 def print_problems(nodes: Sequence[NodeStatus]) -> None:

@@ -106,7 +106,7 @@ def submit(
     runtime_env_json: str | None,
     verbose: int,
     arguments: tuple[str, ...],
-    **for_ray: object,
+    **ray_options: object,
 ) -> None:
     """Run a job on the cluster and stream its output.
 
@@ -132,7 +132,7 @@ def submit(
     if not no_upload:
         environment["working_dir"] = working_dir or environment.get("working_dir") or "."
     archives = _pack_directories(call, environment)
-    options = [f"--{name.replace('_', '-')}={value}" for name, value in for_ray.items() if value is not None]
+    options = [f"--{name.replace('_', '-')}={value}" for name, value in ray_options.items() if value is not None]
     options += ["--no-wait"] * no_wait + ["--verbose"] * verbose
     # The variables go into a private file, since other users can read a command line.
     with connect(call) as client, tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:

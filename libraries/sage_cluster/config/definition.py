@@ -19,13 +19,11 @@ from sage_cluster.config.node_settings import NodeSettings, Section
 from sage_cluster.config.schema import Config, HeadConfig, RemoteConfig
 
 Key = tuple[str, ...]
-WORKER_ENTRY_SECTION, GROUP_SECTION, JOB_SECTION, APPLICATION_SECTION, SERVE_SECTION = (
-    "member",
-    "worker_groups",
-    "job",
-    "application",
-    "serve",
-)
+WORKER_ENTRY_SECTION = "member"
+GROUP_SECTION = "worker_groups"
+JOB_SECTION = "job"
+APPLICATION_SECTION = "application"
+SERVE_SECTION = "serve"
 HEAD_SECTIONS = ("head", "recovery", "cluster")
 WORKER_SECTIONS = ("worker", "remote", GROUP_SECTION)
 WORK_SECTIONS = (JOB_SECTION, APPLICATION_SECTION, SERVE_SECTION)
@@ -118,10 +116,10 @@ def apply_overrides(
     for name, worker_entry in worker_entries.items():
         group = worker_entry.pop("group", None)
         hosts = groups.setdefault(group, {"hosts": []})["hosts"] if group else data["workers_ssh_hosts"]
-        origin_marker = (
+        from_cluster_flag = (
             {FROM_CLUSTER_FLAG_KEY: True} if flags and _get_ssh_login(worker_entry) not in configured_logins else {}
         )
-        hosts.append({**worker_entry, "name": None if name == worker_entry["host"] else name, **origin_marker})
+        hosts.append({**worker_entry, "name": None if name == worker_entry["host"] else name, **from_cluster_flag})
     return data
 
 

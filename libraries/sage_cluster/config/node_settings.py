@@ -88,7 +88,7 @@ class NodeSettings(Section):
     """Custom resources that tasks and actors may request: `{fast_disk: 1}`."""
     labels: values.Labels = {}
     """Node labels that tasks and actors can select on: `{zone: east}`."""
-    env: values.Environ = {}
+    env: values.EnvVariables = {}
     """Environment variables for Ray. They never appear on a command line."""
     expand_env: Annotated[bool | None, Field(strict=True, description="true or false")] = None
     """Expand `$NAME`, `${NAME}` and `~` in `env` on the node (`$$` is a literal `$`). Default: no expansion."""

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from sage_cluster.config.schema import Config
 
-SHELL_EXPANSION = re.compile(r"\$\{?[A-Za-z_]|(^|:)~(/|$)")
+SHELL_EXPANSION_PATTERN = re.compile(r"\$\{?[A-Za-z_]|(^|:)~(/|$)")
 
 
 def iter_unexpanded_variable_warnings(config: Config) -> Iterator[str]:
@@ -21,7 +21,7 @@ def iter_unexpanded_variable_warnings(config: Config) -> Iterator[str]:
         for node in nodes
         if node.expand_env is None
         for name, value in node.env.items()
-        if SHELL_EXPANSION.search(value)
+        if SHELL_EXPANSION_PATTERN.search(value)
     )
     for name in dict.fromkeys(names):
         yield (

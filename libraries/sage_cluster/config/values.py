@@ -40,8 +40,8 @@ This limits the length of temp_dir, because Ray 2.60 creates its sockets below t
 SAMPLE_SOCKET_DIRECTORY = "/session_2026-01-31_12-34-56_123456_4194304/sockets/"
 LONGEST_SOCKET_NAME = "plasma_store"
 """The longest file name among the Unix sockets that Ray creates on every node."""
-MAX_SHORT_NAME_LENGTH = 16
-MAX_LENGTH_BY_PLACEHOLDER = {"{user}": 12, "{name}": MAX_SHORT_NAME_LENGTH}
+MAX_PATH_SAFE_NAME_LENGTH = 16
+MAX_LENGTH_BY_PLACEHOLDER = {"{user}": 12, "{name}": MAX_PATH_SAFE_NAME_LENGTH}
 """Maps each placeholder in temp_dir to the maximum length of the text that replaces it."""
 
 RESERVED_RAY_OPTIONS = {
@@ -111,10 +111,8 @@ def check_socket_path_length(temp_dir: str, socket_name: str) -> str:
     longest_path = temp_dir
     for placeholder, max_characters in MAX_LENGTH_BY_PLACEHOLDER.items():
         longest_path = longest_path.replace(placeholder, "x" * max_characters)
-    length, max_length = (
-        len(longest_path.encode()),
-        MAX_SOCKET_PATH_BYTES - len(f"{SAMPLE_SOCKET_DIRECTORY}{socket_name}"),
-    )
+    length = len(longest_path.encode())
+    max_length = MAX_SOCKET_PATH_BYTES - len(f"{SAMPLE_SOCKET_DIRECTORY}{socket_name}")
     if length > max_length:
         raise ValueError(
             f"a path of at most {max_length} bytes (it has {length}), because Ray's socket paths start with it"
@@ -216,7 +214,7 @@ Label = Annotated[
 ]
 Labels = Annotated[dict[LabelName, Label], Field(description="a mapping of names to strings")]
 EnvVariableName = Annotated[str, Field(pattern=r"^[A-Za-z_][A-Za-z0-9_]*$", description="a variable's name")]
-Environ = Annotated[
+EnvVariables = Annotated[
     dict[EnvVariableName, Annotated[Text, _COERCE_TO_STRING]],
     Field(description="a mapping of variable names to strings"),
 ]

@@ -12,7 +12,7 @@ from pydantic import AfterValidator, BeforeValidator, Field, ValidationError
 from sage_cluster.config.node_settings import NodeSettings
 from sage_cluster.config.values import (
     COERCE_NUMBER_TO_STRING,
-    MAX_SHORT_NAME_LENGTH,
+    MAX_PATH_SAFE_NAME_LENGTH,
     VALID_HOST_DESCRIPTION,
     VALID_PORT_DESCRIPTION,
     Host,
@@ -140,10 +140,10 @@ def check_no_duplicate_workers(workers: tuple[Worker, ...]) -> tuple[Worker, ...
 def to_path_safe_name(name: str) -> str:
     """Make a node name safe for use in a directory name.
 
-    Special characters become hyphens. A name longer than MAX_SHORT_NAME_LENGTH is replaced by its checksum.
+    Special characters become hyphens. A name longer than MAX_PATH_SAFE_NAME_LENGTH is replaced by its checksum.
     """
     safe_name = re.sub(r"[^A-Za-z0-9_.-]+", "-", name).strip("-")
-    return safe_name if len(safe_name) <= MAX_SHORT_NAME_LENGTH else f"{zlib.crc32(name.encode()):08x}"
+    return safe_name if len(safe_name) <= MAX_PATH_SAFE_NAME_LENGTH else f"{zlib.crc32(name.encode()):08x}"
 
 
 def choose_node_names(head: str, workers: Iterable[Worker]) -> dict[WorkerIdentity, str]:

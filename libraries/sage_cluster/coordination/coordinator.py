@@ -24,7 +24,11 @@ from sage_cluster.coordination.lease import (
 from sage_cluster.coordination.proposal import Proposal
 from sage_cluster.coordination.shared_config import SharedConfig
 from sage_cluster.coordination.three_way import ORIGIN_KEY
-from sage_cluster.coordination.unfinished import encode_with_operation, encode_without_operation, find_first_attempt
+from sage_cluster.coordination.unfinished import (
+    encode_unfinished_list_with_operation,
+    encode_unfinished_list_without_operation,
+    find_first_attempt,
+)
 from sage_cluster.coordination.witnesses import WitnessClient, find_latest_lease, get_witnesses, merge_record_entries
 from sage_cluster.errors import ClusterBusyError, ConfigError, NodeError, SageError
 from sage_cluster.nodes.agent import RayNodes
@@ -37,7 +41,7 @@ from sage_cluster.ssh.pool import SshPool
 from sage_cluster.ssh.watchdog import call_on_timeout
 from sage_cluster.waiting import Deadline
 
-KINDS_ALLOWED_AFTER_MOVE = (Kind.MOVE, Kind.REPAIR, Kind.UNINSTALL)
+KINDS_ALLOWED_AFTER_HEAD_MOVE = (Kind.MOVE, Kind.REPAIR, Kind.UNINSTALL)
 """The operations that are still allowed after the configured head has been replaced.
 
 A repair is harmless in that case, because all nodes are marked as stopped.
@@ -115,17 +119,19 @@ class Coordinator:
                 self.config.adopted_edits = proposal.get_other_operators_edits(int(self.operation_id or 0))
             self.publish_operation()
             yield
-            if operation.applies_edits and not self.is_refused:
+            if operation.applies_config_edits and not self.is_refused:
                 with suppress(ConfigError):  # the file was broken meanwhile, and the result still stands
-                    self.update_shared_config(proposal.build_delete_update())
+                    self.update_shared_config(proposal.build_update_deleting_edits())
                     if not (comparison := self.config.compare()).has_origin:
                         self.update_shared_config({ORIGIN_KEY: list(comparison.edits())})
-            self._save_unfinished_list_on_release(
-                initial_unfinished_json if self.is_refused else encode_without_operation(self.intent, operation)
+            self._save_unfinished_operations_on_release(
+                initial_unfinished_json
+                if self.is_refused
+                else encode_unfinished_list_without_operation(self.intent, operation)
             )
         except SageError:  # it was refused, not interrupted
             if self._lease is initial_lease:
-                self._save_unfinished_list_on_release(initial_unfinished_json)
+                self._save_unfinished_operations_on_release(initial_unfinished_json)
             raise
         finally:
             self.config.adopted_edits = {}
@@ -136,9 +142,9 @@ class Coordinator:
 
         This lets another operator complete the operation if it is interrupted.
         """
-        if (lease := self._lease) and lease.operation.applies_edits:
+        if (lease := self._lease) and lease.operation.applies_config_edits:
             proposal = Proposal(self.config, lease.operation)
-            if proposed_values := proposal.build_publish_update():
+            if proposed_values := proposal.build_update_storing_edits():
                 self.read_records(
                     lease.config,
                     [with_cluster_membership(node, lease.config.head.host) for node in proposal.get_edited_workers()],
@@ -155,9 +161,11 @@ class Coordinator:
             self.record_decisions(
                 {
                     **decisions,
-                    UNFINISHED_OPERATIONS_KEY: encode_with_operation(self.intent, lease.operation, lease.clock),
+                    UNFINISHED_OPERATIONS_KEY: encode_unfinished_list_with_operation(
+                        self.intent, lease.operation, lease.clock
+                    ),
                 },
-                at_once=True,
+                send_immediately=True,
             )
 
     @property
@@ -176,7 +184,7 @@ class Coordinator:
         """
         if lease := self._lease:
             move_clock, _ = self.intent.version(NEW_HEAD_KEY)
-            self._save_unfinished_list_on_release("")
+            self._save_unfinished_operations_on_release("")
             self._end_operation()
             self.config.copy_to_new_head(lease.config.head.host, config.head.host, move_clock)
             self._begin_operation(lease.operation, 2 * config.cluster.lease_timeout, config, lease.clock + 1)
@@ -203,10 +211,10 @@ class Coordinator:
         intent = self.intent
         return list(intent.get_node_entry(node)[:2]) if intent.is_stopped(node) else []
 
-    def record_decisions(self, values: Mapping[str, str], *, at_once: bool = False) -> bool:
+    def record_decisions(self, values: Mapping[str, str], *, send_immediately: bool = False) -> bool:
         """Record decisions, such as stopping a node, in the cluster's shared state.
 
-        The decisions are sent to the cluster by the end of the operation, or immediately if ``at_once`` is true.
+        The decisions are sent to the cluster by the end of the operation, or immediately if ``send_immediately`` is true.
         Returns whether at least one node has already stored them.
         """
         lease = self._lease
@@ -215,9 +223,9 @@ class Coordinator:
         step, author = next(self._step_counter), get_author()
         entries = {key: (lease.clock, step, value, author) for key, value in values.items()}
         self._cache.add(lease.config.head.host, entries)
-        if at_once:
+        if send_immediately:
             self._renew(lease)
-        return at_once and lease.is_stored and not self._lease_loss_reason
+        return send_immediately and lease.is_stored and not self._lease_loss_reason
 
     def update_shared_config(self, values: Mapping[Key, object]) -> None:
         """Record changes to the cluster's shared configuration. A value of None removes its key.
@@ -255,10 +263,8 @@ class Coordinator:
     def read_records(self, config: Config, witnesses: Sequence[RayNode]) -> dict[str, Record]:
         """Read the shared state from the given nodes without taking the lease. The result is keyed by node name."""
         nodes, timeout = RayNodes(self.pool, self), config.cluster.answer_timeout
-        definition_tag, total_timeout = (
-            self.config.copy.read(config.head.host).tag,
-            config.ssh.connect_timeout + timeout,
-        )
+        definition_tag = self.config.copy.read(config.head.host).tag
+        total_timeout = config.ssh.connect_timeout + timeout
         return WitnessClient().ask(
             witnesses, lambda node: nodes.exchange(node, pack_entries({}), None, timeout, definition_tag), total_timeout
         )
@@ -270,7 +276,7 @@ class Coordinator:
         """
         if not self.is_repairing:
             self.record_decisions(
-                {f"{NODE_KEY_PREFIX}{node}": value for node in nodes}, at_once=value == INTENT_STOPPED
+                {f"{NODE_KEY_PREFIX}{node}": value for node in nodes}, send_immediately=value == INTENT_STOPPED
             )
 
     def check_head(self) -> None:
@@ -306,7 +312,7 @@ class Coordinator:
         lease.clock = min_clock
         with call_on_timeout(REPORT_DELAY_SECONDS, lambda: self._report("cluster", "taking the lease")):
             self._acquire(lease, wait)
-        if operation.kind not in KINDS_ALLOWED_AFTER_MOVE:
+        if operation.kind not in KINDS_ALLOWED_AFTER_HEAD_MOVE:
             self.check_head()
         if self.is_repairing and (reason := self._find_repair_blocker(lease)):
             raise ClusterBusyError(f"cannot {operation.label}: {reason}", where="cluster", fix="it will be retried")
@@ -315,7 +321,7 @@ class Coordinator:
             target=self._keep_renewing, args=(lease, self._stop_renewing), name="lease", daemon=True
         ).start()
 
-    def _save_unfinished_list_on_release(self, unfinished_json: str) -> None:
+    def _save_unfinished_operations_on_release(self, unfinished_json: str) -> None:
         if (lease := self._lease) and lease.operation.arguments and not self._lease_loss_reason:
             lease.entries_on_release = {
                 UNFINISHED_OPERATIONS_KEY: (lease.clock, next(self._step_counter), unfinished_json, get_author())
@@ -369,10 +375,8 @@ class Coordinator:
     def _renew(self, lease: Lease, *, wait_for_all: bool = False) -> None:
         if self._lease_loss_reason:
             return
-        is_still_held, lease_state = (
-            lease.renew(wait_for_all=wait_for_all),
-            find_latest_lease(lease.records.values(), OPERATION_LEASE_NAME),
-        )
+        is_still_held = lease.renew(wait_for_all=wait_for_all)
+        lease_state = find_latest_lease(lease.records.values(), OPERATION_LEASE_NAME)
         if lease is not self._lease:
             return
         if not is_still_held:

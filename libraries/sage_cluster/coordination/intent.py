@@ -93,8 +93,8 @@ class Intent:
             return False
         # A start by release 0.2.0 records no settings. It is recognised by not having updated the list of unfinished
         # operations.
-        last_listed_clock = self.version(UNFINISHED_OPERATIONS_KEY)[0]
-        return all(self.get_node_entry(node)[0] > max(saved_at_ms, last_listed_clock) for node in self.wanted)
+        unfinished_list_clock = self.version(UNFINISHED_OPERATIONS_KEY)[0]
+        return all(self.get_node_entry(node)[0] > max(saved_at_ms, unfinished_list_clock) for node in self.wanted)
 
     @cached_property
     def tag(self) -> str:

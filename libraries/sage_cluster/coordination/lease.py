@@ -144,18 +144,18 @@ class Lease:
         """
         with self._request_lock:
             self._is_released = False
-            self.clock = max(self.clock or time.time_ns() // 1_000_000, self._latest_cached_clock() + 1)
+            self.clock = max(self.clock or time.time_ns() // 1_000_000, self._get_latest_cached_clock() + 1)
             self._send_request(is_waiting=is_waiting)
             if (other_holder := self._find_competing_holder()) and has_holder_exited(other_holder):
                 self._send_request(dead_holder_id=other_holder["id"])
-            self._granting_witnesses = self._witnesses_with_outcome("taken", "kept")
+            self._granting_witnesses = self._get_witnesses_with_outcome("taken", "kept")
             if other_holder := self._find_competing_holder():
                 if self._granting_witnesses:
                     self.release()
                 return other_holder
             latest_clock = max(
                 [
-                    self._latest_cached_clock(),
+                    self._get_latest_cached_clock(),
                     *(record["leases"][self._name]["clock"] for record in self._get_granting_responses()),
                 ]
             )
@@ -171,12 +171,12 @@ class Lease:
         """
         with self._request_lock:
             self._send_request(awaited_names=None if wait_for_all else set(self.records))
-            renewing_witnesses, refusing_witnesses = (
-                self._witnesses_with_outcome("kept"),
-                self._witnesses_with_outcome("refused"),
+            renewing_witnesses = self._get_witnesses_with_outcome("kept")
+            refusing_witnesses = self._get_witnesses_with_outcome("refused")
+            opposing_witnesses = refusing_witnesses | (
+                self._get_witnesses_with_outcome("taken") & self._granting_witnesses
             )
-            opposing_witnesses = refusing_witnesses | (self._witnesses_with_outcome("taken") & self._granting_witnesses)
-            self._granting_witnesses |= self._witnesses_with_outcome("taken", "kept")
+            self._granting_witnesses |= self._get_witnesses_with_outcome("taken", "kept")
             witnesses = get_witnesses(self.config)
             return not opposing_witnesses or sum_voting_weights(
                 node for node in witnesses if node.name in renewing_witnesses
@@ -238,7 +238,7 @@ class Lease:
         cluster = self.config.head.host
         self._shared_config.copy.add(cluster, merge_record_entries(self.records.values(), "definition"))
         self._cache.merge_remote_entries(cluster, merge_record_entries(self.records.values()))
-        self._synchronised_witnesses |= self._witnesses_with_outcome("taken", "kept")
+        self._synchronised_witnesses |= self._get_witnesses_with_outcome("taken", "kept")
         # A silent witness may have the only copy of the record, which a new epoch would discard.
         if all(node.name in self._synchronised_witnesses for node in witnesses):
             self._cache.ensure_creation_time(cluster, self.clock)
@@ -264,15 +264,15 @@ class Lease:
             if name in self._granting_witnesses and self._name in record["leases"]
         ]
 
-    def _latest_cached_clock(self) -> int:
+    def _get_latest_cached_clock(self) -> int:
         return max(cache.read(self.config.head.host).clock for cache in (self._cache, self._shared_config.copy))
 
-    def _witnesses_with_outcome(self, *outcomes: str) -> set[str]:
+    def _get_witnesses_with_outcome(self, *outcomes: str) -> set[str]:
         return {name for name, record in self.records.items() if record["outcome"] in outcomes}
 
     def _find_competing_holder(self) -> LeaseHolder | None:
         competing_leases = (
-            self.records[name]["leases"].get(self._name) for name in sorted(self._witnesses_with_outcome("refused"))
+            self.records[name]["leases"].get(self._name) for name in sorted(self._get_witnesses_with_outcome("refused"))
         )
         return next((lease["holder"] for lease in competing_leases if lease), None)
 

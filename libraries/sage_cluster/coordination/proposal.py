@@ -51,7 +51,7 @@ class Proposal:
                 }
         return {}
 
-    def build_publish_update(self) -> dict[Key, object]:
+    def build_update_storing_edits(self) -> dict[Key, object]:
         """Build an update that stores the local file's pending edits in the cluster's shared configuration.
 
         A cluster that has never been started has no pending edits.
@@ -60,9 +60,9 @@ class Proposal:
         if comparison.adopted_edits:
             return {}
         edits = comparison.edits() if comparison.recorded_settings else {}
-        return {self._key: [self._owner, list(edits.items())]} if edits else self.build_delete_update()
+        return {self._key: [self._owner, list(edits.items())]} if edits else self.build_update_deleting_edits()
 
-    def build_delete_update(self) -> dict[Key, object]:
+    def build_update_deleting_edits(self) -> dict[Key, object]:
         """Build an update that deletes a finished command's pending edits from the cluster's shared configuration."""
         entry = self._shared_config.compare().proposals.get(self._key)
         return {self._key: None} if entry and entry.value else {}

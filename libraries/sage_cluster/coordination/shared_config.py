@@ -57,7 +57,7 @@ class ConfigComparison:
     file_mtime_ms: int
     newer_settings: dict[Key, Any] = field(default_factory=dict)
     """The cluster's values for the settings that are out of date in the local file."""
-    uncertain_keys: list[Key] = field(default_factory=list)
+    possibly_removed_keys: list[Key] = field(default_factory=list)
     """The keys that are missing from the local file and may have been removed on purpose."""
     base_digests: dict[Key, str] = field(default_factory=dict)
     """Digests of the local file's values, to be saved for detecting later edits."""
@@ -266,15 +266,11 @@ class SharedConfig:
         return comparison
 
     def _compare(self, config: Config, files: list[Path]) -> ConfigComparison:
-        recorded_entries, serve_config, file_mtime_ms = (
-            decode_settings(self.copy.read(config.head.host).entries),
-            config.work.serve,
-            0,
-        )
-        base_digests, edits = (
-            self.copy.read(_baseline_cache_key(config.head.host)),
-            self.copy.read(_edits_cache_key(config.head.host)),
-        )
+        recorded_entries = decode_settings(self.copy.read(config.head.host).entries)
+        serve_config = config.work.serve
+        file_mtime_ms = 0
+        base_digests = self.copy.read(_baseline_cache_key(config.head.host))
+        edits = self.copy.read(_edits_cache_key(config.head.host))
         if origin := recorded_entries.pop(ORIGIN_KEY, None):
             recorded_entries |= infer_removals(origin, recorded_entries, base_digests)
         try:
@@ -306,13 +302,13 @@ class SharedConfig:
         for key, entry in recorded_entries.items():
             name = json.dumps(key)
             file_digest, base_digest = digest(comparison.file_settings.get(key)), base_digests.value(name)
-            is_edit = key in self._assumed_keys or (
+            is_explicitly_edited = key in self._assumed_keys or (
                 not base_digest and edits.value(name) == file_digest and edits.version(name)[0] >= entry.clock
             )
-            if not is_edit and entry.is_newer_than(file_digest, base_digest, file_mtime_ms):
+            if not is_explicitly_edited and entry.is_newer_than(file_digest, base_digest, file_mtime_ms):
                 comparison.newer_settings[key] = entry.value
             if entry.may_have_been_removed(file_digest, base_digest, file_mtime_ms):
-                comparison.uncertain_keys.append(key)
+                comparison.possibly_removed_keys.append(key)
             elif file_digest != base_digest and (key in comparison.newer_settings or file_digest == entry.history[-1]):
                 comparison.base_digests[key] = file_digest
         members = {key: value for key, value in comparison.newer_settings.items() if key[0] == WORKER_ENTRY_SECTION}

@@ -47,10 +47,8 @@ def pack_workload_files(
         if not local_reference.is_code:
             reference.replace(_read_requirements_file(base_dir, local_reference))
             continue
-        path, excludes = (
-            base_dir / Path(local_reference.value).expanduser(),
-            local_reference.environment.get("excludes") or [],
-        )
+        path = base_dir / Path(local_reference.value).expanduser()
+        excludes = local_reference.environment.get("excludes") or []
         if not path.is_dir():
             raise ConfigError(
                 f"the {local_reference.field} of {key[0]} {key[1]} is not a directory: {path}",

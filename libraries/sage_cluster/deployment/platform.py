@@ -69,10 +69,12 @@ class NodePlatform:
         """
         options = [f"--python-version={self._python_release}"]
         if self.machine in UV_ARCHITECTURES:
-            supported_glibcs = [
+            supported_glibc_minors = [
                 minor for minor in UV_GLIBC_MINORS if f"manylinux_2_{minor}_{self.machine}" in self._list_wheel_tags()
             ]
-            platform_suffix = f"manylinux_2_{supported_glibcs[-1]}" if supported_glibcs else "unknown-linux-musl"
+            platform_suffix = (
+                f"manylinux_2_{supported_glibc_minors[-1]}" if supported_glibc_minors else "unknown-linux-musl"
+            )
             return [*options, f"--python-platform={self.machine}-{platform_suffix}"]
         if self.machine != os.uname().machine:
             raise DeploymentError(

@@ -22,9 +22,11 @@ They are rejected explicitly. Otherwise they would be treated as package names, 
 """
 _CURRENT_PROJECT_PATTERN = re.compile(r"(?:(?:-e|--editable)[ =]*)?\./?(?:\[(.*)\])?")
 _INCLUDE_PATTERN = re.compile(r"(-r|--requirement|-c|--constraint)[ =]*(.+)")
-_INDEX_OPTION = re.compile(r"(-i|--index-url|--extra-index-url|--trusted-host|--no-index|--pre|--prefer-binary)\b.*")
+_INDEX_OPTION_PATTERN = re.compile(
+    r"(-i|--index-url|--extra-index-url|--trusted-host|--no-index|--pre|--prefer-binary)\b.*"
+)
 _FIND_LINKS_PATTERN = re.compile(r"(?:-f|--find-links)[ =]*(.+)")
-_COMMENT_OR_HASH = re.compile(r"(^|\s)#.*|\s--hash[ =]\S+")
+_COMMENT_OR_HASH_PATTERN = re.compile(r"(^|\s)#.*|\s--hash[ =]\S+")
 
 
 @dataclass(frozen=True)
@@ -102,7 +104,7 @@ def _parse_requirements_file(
         elif links_match := _FIND_LINKS_PATTERN.fullmatch(line):
             url = links_match[1] if "://" in links_match[1] else (path.parent / links_match[1]).absolute().as_uri()
             yield "options", f"--find-links {url}"
-        elif _INDEX_OPTION.fullmatch(line):
+        elif _INDEX_OPTION_PATTERN.fullmatch(line):
             yield "options", line
         else:
             yield kind, _normalize_specifier(line, f"{path}:{number}" if number else str(path))
@@ -123,7 +125,7 @@ def _read_logical_lines(path: Path) -> Iterator[tuple[int, str]]:
     for number, line in enumerate([*text.splitlines(), ""], start=1):
         logical_line += line.removesuffix("\\")
         if not line.endswith("\\"):
-            if content := _COMMENT_OR_HASH.sub("", logical_line).strip():
+            if content := _COMMENT_OR_HASH_PATTERN.sub("", logical_line).strip():
                 yield number, content
             logical_line = ""
 

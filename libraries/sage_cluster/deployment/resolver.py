@@ -94,9 +94,9 @@ def resolve_requirements(
             try:
                 result = run_tool(argv, _build_uv_environ(settings), task, fix)
             except DeploymentError as error:
-                packages_in_error = sorted(installed_versions.keys() & re.findall(r"([\w-]+)[<>=\[]", error.what))
+                packages_named_in_error = sorted(installed_versions.keys() & re.findall(r"([\w-]+)[<>=\[]", error.what))
                 error.what += "".join(
-                    f"\nthe node has {name}=={installed_versions[name]}" for name in packages_in_error
+                    f"\nthe node has {name}=={installed_versions[name]}" for name in packages_named_in_error
                 )
                 raise
             if not (

@@ -136,7 +136,7 @@ def select_upload_files(root: Path, options: UploadOptions) -> SourceTree:
     if options.max_bytes and sum((root / name).stat().st_size for name in files) > options.max_bytes:
         setting = f" ({options.size_limit_setting})" if options.size_limit_setting else ""
         raise make_upload_too_large_error(root, files, _format_mib(options.max_bytes) + setting)
-    omission_reasons |= {name: scanner.check_for_secrets(name) for name in files}
+    omission_reasons |= {name: scanner.find_secret_omission_reason(name) for name in files}
     left_out = sorted(OmittedPath(name, reason) for name, reason in omission_reasons.items() if reason)
     return SourceTree(root, tuple(sorted(name for name in files if not omission_reasons[name])), tuple(left_out))
 
@@ -158,13 +158,13 @@ def _find_largest_paths(sizes: dict[str, int]) -> list[tuple[str, int]]:
     A path is large if it makes up at least LARGE_PATH_FRACTION of the total. The parents of a large path are omitted.
     If no path is that large, the threshold is ignored.
     """
-    totals = Counter(sizes)
+    total_size_by_path = Counter(sizes)
     for name, size in sizes.items():
-        totals.update({f"{parent}/": size for parent in Path(name).parents[:-1]})
+        total_size_by_path.update({f"{parent}/": size for parent in Path(name).parents[:-1]})
     threshold = sum(sizes.values()) * LARGE_PATH_FRACTION
-    big_paths = {name for name, size in totals.items() if size >= threshold}
+    big_paths = {name for name, size in total_size_by_path.items() if size >= threshold}
     parents = {f"{parent}/" for name in big_paths for parent in Path(name).parents}
-    return [row for row in totals.most_common() if not big_paths or row[0] in big_paths - parents][
+    return [row for row in total_size_by_path.most_common() if not big_paths or row[0] in big_paths - parents][
         :MAX_LARGE_PATHS_SHOWN
     ]
 
@@ -250,7 +250,7 @@ class _TreeScanner:
             else:
                 yield name, reason
 
-    def check_for_secrets(self, name: str) -> str:
+    def find_secret_omission_reason(self, name: str) -> str:
         """Search a file for secrets. Return the reason to omit the file, or "" if it is safe to upload."""
         path = self._root / name
         try:

@@ -51,7 +51,7 @@ class WheelCache:
             tree.copy_to(Path(staging_dir))
 
             def build(directory: Path) -> None:
-                self._pip(["wheel", "--no-deps", "--wheel-dir", str(directory), staging_dir], f"build {tree.root}")
+                self._run_pip(["wheel", "--no-deps", "--wheel-dir", str(directory), staging_dir], f"build {tree.root}")
 
             # The cache key uses the digest of the copy, because the original tree may change during the build. It also
             # includes the Python version, because compiled extensions depend on it.
@@ -107,7 +107,7 @@ class WheelCache:
         with tempfile.TemporaryDirectory(prefix="sage-fetch-") as temp_dir:
             write_lines(file := Path(temp_dir, "pins.txt"), [*options, *pins.values()])
             download_args = ["download", "--no-deps", "--require-hashes", "--dest", str(directory), "-r", str(file)]
-            self._pip([*download_args, *platform.pip_options()], f"fetch {', '.join(pins)}")
+            self._run_pip([*download_args, *platform.pip_options()], f"fetch {', '.join(pins)}")
 
     def _get_or_create_entry(self, kind: str, key: str, populate: Callable[[Path], None]) -> Path:
         """Return the directory of a cache entry. A missing entry is created atomically by calling ``populate``."""
@@ -135,5 +135,5 @@ class WheelCache:
         wheel_stats = sorted((path.name, path.stat()) for path in self._wheels.glob("*.whl"))
         return " ".join(f"{name}:{stat.st_size}:{stat.st_mtime_ns}" for name, stat in wheel_stats)
 
-    def _pip(self, arguments: Sequence[str], task: str) -> None:
+    def _run_pip(self, arguments: Sequence[str], task: str) -> None:
         run_tool([*PIP_COMMAND, *arguments], build_pip_environ(self._wheels), task, DEPENDENCY_ADVICE)

@@ -53,7 +53,7 @@ class Installer:
             return bool(self._context.nodes.probe(head_node(self._context.config.load()))["raylet"])
         return False
 
-    def resolve_requested_environment(self, *, records: bool = True) -> str:
+    def resolve_requested_environment(self, *, save_lock: bool = True) -> str:
         """Return the name of an environment with the configured Python and Ray versions.
 
         If the cluster has no such environment, resolve the packages for a new one.
@@ -66,7 +66,7 @@ class Installer:
                 return name
         platform = NodeEnvironment(self._context, head_node(config), UNMANAGED_ENVIRONMENT).inspect().platform
         lock = self._packages.lock(*versions, platform)
-        if records:
+        if save_lock:
             self._save_lock(lock.name, platform, lock)
         return lock.name
 

@@ -61,10 +61,8 @@ class PackageCache:
         python_version = next(
             name.rsplit("-", 2)[1] for name in conda_packages if name.rsplit("-", 2)[0].endswith("/python")
         )
-        target, requirements = (
-            platform.with_python(python_version),
-            Requirements((f"ray[default]=={ray}.*",), get_ray_serve_constraints(ray)),
-        )
+        target = platform.with_python(python_version)
+        requirements = Requirements((f"ray[default]=={ray}.*",), get_ray_serve_constraints(ray))
         pins = resolve_requirements(
             requirements, target, self._offline_dir, f"find Ray {ray} for Python {python_version}", INSTALLATION_ADVICE
         )

@@ -40,14 +40,14 @@ def probe_all(nodes: RayNodes, config: Config) -> ProbeResults:
     return fan_out([head_node(config), *worker_nodes(config)], nodes.probe, config.ssh.max_connections)
 
 
-def build_statuses(answers: ProbeResults) -> tuple[NodeStatus, tuple[NodeStatus, ...], list[RayNodeInfo]]:
+def build_statuses(probe_results: ProbeResults) -> tuple[NodeStatus, tuple[NodeStatus, ...], list[RayNodeInfo]]:
     """Convert probe results into the head's status, the workers' statuses, and the rows of Ray's node table."""
-    head, head_probe = answers[0]
+    head, head_probe = probe_results[0]
     rows = [] if isinstance(head_probe, SageError) else head_probe.get("nodes", [])
     indexed_rows = NodeTableIndex(rows)
     return (
         build_head_status(head, head_probe),
-        tuple(build_node_status(node, probe, indexed_rows) for node, probe in answers[1:]),
+        tuple(build_node_status(node, probe, indexed_rows) for node, probe in probe_results[1:]),
         rows,
     )
 

@@ -17,7 +17,7 @@ SSH_KEY_OPTIONS = "restrict,pty"
 """The key's options: forbid forwarding, but allow a terminal, which is needed if a login script reads stdin."""
 
 
-class KeysError(CannotError):
+class AuthorizedKeysError(CannotError):
     """The file of authorised SSH keys cannot be changed on this node."""
 
 
@@ -25,7 +25,7 @@ def authorize(spec: AuthorizedKeysSpec) -> ChangeResponse:
     """Add and remove public keys in this user's authorized_keys file.
 
     ``spec["key"]`` is added unless it is empty. Any other key is removed if its comment is listed in
-    ``spec["revoke"]``. Raises KeysError if the file cannot be changed.
+    ``spec["revoke"]``. Raises AuthorizedKeysError if the file cannot be changed.
     """
     path = os.path.realpath(os.path.expanduser(AUTHORIZED_KEYS_PATH))
     try:
@@ -41,7 +41,9 @@ def authorize(spec: AuthorizedKeysSpec) -> ChangeResponse:
             if new_lines != old_lines:
                 replace_private_file(path, "".join(f"{line}\n" for line in new_lines))
     except OSError as error:
-        raise KeysError(f"{path} cannot be changed: {error.strerror}; correct that, then try again") from error
+        raise AuthorizedKeysError(
+            f"{path} cannot be changed: {error.strerror}; correct that, then try again"
+        ) from error
     return {"changed": new_lines != old_lines}
 
 

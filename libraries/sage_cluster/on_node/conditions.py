@@ -74,7 +74,7 @@ def get_noexec_warnings(temp_dir: str) -> list[str]:
     ]
 
 
-def record_oom_kills(temp_dir: str, count: int) -> None:
+def save_oom_kill_baseline(temp_dir: str, count: int) -> None:
     """Save the kernel's OOM kill count in Ray's session directory, as the baseline for later warnings.
 
     A file is used so that the count is still available after the raylet has been killed.

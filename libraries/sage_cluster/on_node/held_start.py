@@ -9,12 +9,12 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.authentication import AUTH_DISABLED_ENVIRON, build_token_environ
-from sage_cluster.on_node.environment import environment_of
+from sage_cluster.on_node.environment import resolve_ray_environment
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.launcher import Launcher
 from sage_cluster.on_node.main import handle_request
 from sage_cluster.on_node.node_lock import with_lock_unless_stopped
-from sage_cluster.on_node.resources import raise_file_limit
+from sage_cluster.on_node.resources import increase_open_file_limit
 from sage_cluster.on_node.sessions import find_session_processes
 from sage_cluster.on_node.start import build_ray_environ, start_node
 
@@ -22,28 +22,28 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import StartResponse, StartSpec
 
 
-class NotReleasedError(CannotError):
+class StartRequestNotReceivedError(CannotError):
     """The controller never told this worker to start, because the head did not come up. Nothing was changed."""
 
 
 def held_start(spec: StartSpec) -> StartResponse:
     """Import Ray in advance, wait for the final start request on standard input, and then start this worker.
 
-    Nothing changes on the node until the request arrives. Raises NotReleasedError if standard input closes first. Also
+    Nothing changes on the node until the request arrives. Raises StartRequestNotReceivedError if standard input closes first. Also
     raises the same errors as `start`.
     """
-    raise_file_limit()
+    increase_open_file_limit()
     launcher = None
     with suppress(CannotError):  # start_node() reports the same error later.
         if not find_session_processes(spec["temp_dir"]):
-            environment = environment_of(spec)
+            environment = resolve_ray_environment(spec)
             auth_environ = (
                 build_token_environ(spec["temp_dir"]) if spec["token_authentication"] else AUTH_DISABLED_ENVIRON
             )
             launcher = Launcher.begin(environment, build_ray_environ(spec, environment, auth_environ))
     try:
         if not (line := sys.stdin.readline()):
-            raise NotReleasedError("the controller did not release this start; start again")
+            raise StartRequestNotReceivedError("the controller did not release this start; start again")
         result: StartResponse = handle_request(
             with_lock_unless_stopped(partial(start_node, launcher=launcher)), {**json.loads(line), "env": spec["env"]}
         )

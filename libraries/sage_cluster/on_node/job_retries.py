@@ -40,10 +40,8 @@ def check_jobs(spec: JobsSpec) -> FailedJobs:
             return {"failed": failed_jobs}
         ray_api = RestApi(spec, raylet, spec["answer_timeout"])
         # If the response to an earlier retry was lost, that run appears only in Ray's full job list.
-        latest_runs, succeeded_job_keys = (
-            ray_api.latest_runs(None if spec["retry"] else stored_work.get("runs")),
-            read_succeeded_job_keys(spec),
-        )
+        latest_runs = ray_api.latest_runs(None if spec["retry"] else stored_work.get("runs"))
+        succeeded_job_keys = read_succeeded_job_keys(spec)
         runs = {identity: run["submission_id"] for identity, run in latest_runs.items()}
         jobs = stored_work["declared"]["jobs"]
         for name, job in jobs.items():
@@ -56,9 +54,9 @@ def check_jobs(spec: JobsSpec) -> FailedJobs:
             else:
                 failed_jobs.append(failure)
         if spec["retry"]:
-            declared_ids = runs.keys() & {get_job_identity(name, job) for name, job in jobs.items()}
+            declared_identities = runs.keys() & {get_job_identity(name, job) for name, job in jobs.items()}
             cluster_files.write(
-                spec, WORK_FILE_NAME, {**stored_work, "runs": [runs[identity] for identity in declared_ids]}
+                spec, WORK_FILE_NAME, {**stored_work, "runs": [runs[identity] for identity in declared_identities]}
             )
     return {"failed": failed_jobs}
 

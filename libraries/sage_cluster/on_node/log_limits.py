@@ -40,7 +40,7 @@ def get_log_size_warnings(directory: str, max_bytes: int | None, disk_bytes: int
     ]
 
 
-def prune(sessions: Sequence[Path], max_bytes: int | None, max_days: float | None) -> None:
+def prune(sessions: Sequence[Path], max_bytes: int | None, max_age_days: float | None) -> None:
     """Shrink or delete the logs of finished Ray sessions to meet the size and age limits.
 
     ``sessions`` lists the log directories, oldest first. Space is given to the newest sessions first. If a session does
@@ -52,14 +52,14 @@ def prune(sessions: Sequence[Path], max_bytes: int | None, max_days: float | Non
     available_bytes = max_bytes
     for session in reversed(sessions):
         with suppress(OSError):
-            is_expired = max_days and time.time() - session.stat().st_mtime > max_days * SECONDS_PER_DAY
+            is_expired = max_age_days and time.time() - session.stat().st_mtime > max_age_days * SECONDS_PER_DAY
             if not is_expired and available_bytes is not None and available_bytes >= 0:
-                available_bytes -= _shrink_logs(session, available_bytes, may_delete=session == sessions[-1])
+                available_bytes -= _shrink_logs(session, available_bytes, may_delete_files=session == sessions[-1])
             if is_expired or (available_bytes or 0) < 0:
                 shutil.rmtree(session, ignore_errors=True)
 
 
-def _shrink_logs(session: Path, available_bytes: int, *, may_delete: bool) -> int:
+def _shrink_logs(session: Path, available_bytes: int, *, may_delete_files: bool) -> int:
     """Try to make a session's logs fit into ``available_bytes``, and return their size."""
     original_stat = session.stat()
     size_by_path = {path: size for size, path in sorted(_iter_file_sizes(str(session)), reverse=True)}
@@ -70,7 +70,7 @@ def _shrink_logs(session: Path, available_bytes: int, *, may_delete: bool) -> in
                 size_by_path[path] = _truncate_to_tail(path, tail_bytes)
                 total_bytes -= size - size_by_path[path]
     for path, size in size_by_path.items():
-        if total_bytes > available_bytes and may_delete:
+        if total_bytes > available_bytes and may_delete_files:
             with suppress(FileNotFoundError):
                 os.unlink(path)
             total_bytes -= size

@@ -51,14 +51,14 @@ def _get_short_user_name() -> str:
     return name if re.fullmatch(r"[A-Za-z0-9_.-]{1,12}", name) else str(uid)
 
 
-def run(command: Callable[[Any], Any], specification: str) -> str:
+def run(command: Callable[[Any], Any], spec_json: str) -> str:
     if os.isatty(0):  # a terminal is used if a login script consumes all input; take it over now
         import signal
         import tty
 
         signal.signal(signal.SIGHUP, signal.SIG_IGN)
         tty.setraw(0)
-    return json.dumps(handle_request(command, json.loads(specification)))
+    return json.dumps(handle_request(command, json.loads(spec_json)))
 
 
 def send(text: str, frame: str) -> None:

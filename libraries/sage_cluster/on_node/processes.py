@@ -160,10 +160,10 @@ def send_to_pidfd(descriptor: int, signal_number: signal.Signals) -> None:
         _invoke_syscall(SYS_PIDFD_SEND_SIGNAL, descriptor, signal_number, 0, 0)
 
 
-def _invoke_syscall(*numbers: int) -> int:
+def _invoke_syscall(*number_and_args: int) -> int:
     import ctypes
 
-    result = int(ctypes.CDLL(None, use_errno=True).syscall(*map(ctypes.c_long, numbers)))
+    result = int(ctypes.CDLL(None, use_errno=True).syscall(*map(ctypes.c_long, number_and_args)))
     if result < 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
     return result

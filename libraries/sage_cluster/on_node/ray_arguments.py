@@ -60,10 +60,8 @@ def get_gpu_count_error(num_gpus: int | None, arguments: Sequence[str], environ:
 
     Ray refuses to start in that case.
     """
-    requested_gpus, visible_devices = (
-        get_resource_amount(num_gpus, arguments, "--num-gpus") or 0,
-        environ.get("CUDA_VISIBLE_DEVICES"),
-    )
+    requested_gpus = get_resource_amount(num_gpus, arguments, "--num-gpus") or 0
+    visible_devices = environ.get("CUDA_VISIBLE_DEVICES")
     if visible_devices is None or "$" in visible_devices:
         return ""
     count = 0 if visible_devices in ("", "NoDevFiles") else len(visible_devices.split(","))

@@ -23,7 +23,7 @@ MEMORY_WARNING_FRACTION = 0.9
 """A limit above this share of the machine's memory is not worth a warning."""
 
 
-def raise_file_limit() -> None:
+def increase_open_file_limit() -> None:
     """Raise the soft limit on open files, which child processes inherit.
 
     A raylet aborts if it runs out of file descriptors.

@@ -181,10 +181,8 @@ def _remove_session_directory(directory: Path) -> None:
     Read-only subdirectories, such as the download caches of Go and conda, are deleted too. A file system that a job has
     mounted inside the directory is left alone, because its files do not belong to the session.
     """
-    mounts, mount_prefix = (
-        PROC_MOUNTS_PATH.read_text(errors="replace"),
-        " " + str(directory.resolve()).replace(" ", "\\040"),
-    )
+    mounts = PROC_MOUNTS_PATH.read_text(errors="replace")
+    mount_prefix = " " + str(directory.resolve()).replace(" ", "\\040")
     if f"{mount_prefix} " in mounts:
         return
     if f"{mount_prefix}/" in mounts:

@@ -48,10 +48,10 @@ RAYLET_PID_VARIABLE = "RAY_RAYLET_PID"
 OTHER_ROLE = "other"
 AGENT_PROCESS_TITLES = ("ray::DashboardAgent", "ray::RuntimeEnvAgent")
 """The process titles of Ray's agents. An actor's title comes from its class name, and may look similar."""
-SERVER_ROLES = {"raylet": "raylet", "gcs_server": "gcs"}
-ROLES_WITH_SESSION_ARGUMENT = {OTHER_ROLE, *SERVER_ROLES.values()}
+ROLE_BY_SERVER_EXECUTABLE = {"raylet": "raylet", "gcs_server": "gcs"}
+ROLES_WITH_SESSION_ARGUMENT = {OTHER_ROLE, *ROLE_BY_SERVER_EXECUTABLE.values()}
 """Roles whose command line names the session, so that their node id is not needed."""
-SCRIPT_ROLES = {
+ROLE_BY_SCRIPT = {
     "/ray/dashboard/dashboard.py": "dashboard",
     "/ray/_private/log_monitor.py": "log_monitor",
     "/ray/autoscaler/_private/monitor.py": "autoscaler",
@@ -284,12 +284,12 @@ def _detect_role(argv: tuple[str, ...]) -> str:
     program = os.path.basename(argv[0])
     if program.startswith("python"):
         matching_roles = (
-            role for argument in argv[1:5] for suffix, role in SCRIPT_ROLES.items() if argument.endswith(suffix)
+            role for argument in argv[1:5] for suffix, role in ROLE_BY_SCRIPT.items() if argument.endswith(suffix)
         )
         return next(matching_roles, OTHER_ROLE)
     if argv[0] in AGENT_PROCESS_TITLES:
         return "agent"
-    return SERVER_ROLES.get(program, OTHER_ROLE)
+    return ROLE_BY_SERVER_EXECUTABLE.get(program, OTHER_ROLE)
 
 
 def _get_own_and_ancestor_pids(process_by_pid: dict[int, Process]) -> set[int]:

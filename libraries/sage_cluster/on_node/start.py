@@ -27,7 +27,7 @@ from sage_cluster.on_node import (
 )
 from sage_cluster.on_node.argument_check import check_arguments
 from sage_cluster.on_node.authentication import (
-    DRY_RUN_PLACEHOLDER,
+    DRY_RUN_TOKEN_PLACEHOLDER,
     get_auth_environ,
     get_driver_auth_hint,
     read_stored_token,
@@ -35,7 +35,7 @@ from sage_cluster.on_node.authentication import (
     remove_token,
     store_token,
 )
-from sage_cluster.on_node.conditions import get_noexec_warnings, get_storage_warnings, record_oom_kills
+from sage_cluster.on_node.conditions import get_noexec_warnings, get_storage_warnings, save_oom_kill_baseline
 from sage_cluster.on_node.deploy.environ import build_release_environ
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.errors import StartError
@@ -55,7 +55,7 @@ from sage_cluster.on_node.ray_arguments import (
     WORKER_PORT_RANGE_DEFAULTS,
 )
 from sage_cluster.on_node.ray_view import query_dashboard, query_ray, report_dead_raylets
-from sage_cluster.on_node.resources import get_resource_warnings, raise_file_limit
+from sage_cluster.on_node.resources import get_resource_warnings, increase_open_file_limit
 from sage_cluster.on_node.session_files import link_external_sessions, list_session_log_dirs, remove_sessions
 from sage_cluster.on_node.sessions import (
     FINGERPRINT_VARIABLE,
@@ -188,7 +188,7 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> StartRespon
     token = receive_token() if spec["token_authentication"] else ""
     if spec["role"] == "worker":
         member_mark.write_member_marker(spec)
-    raise_file_limit()
+    increase_open_file_limit()
     preflight_result = preflight.check_start(spec, token, launcher.process.pid if launcher else 0)
     link_external_sessions(temp_dir, preflight_result.running_processes)
     if preflight_result.raylet:
@@ -212,7 +212,7 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> StartRespon
     cleanup_notes += remove_sessions(temp_dir, spec["log_dir"], spec["keep_logs"], spec.get("log_limits"))
     if spec["role"] == "head" and not spec["recover"]:
         remove_storage(temp_dir)
-    preflight.check_directory(temp_dir)
+    preflight.check_directory_usable(temp_dir)
     if spec["role"] == "worker":
         addresses.check_route_to_head(spec)
     preflight.check_ports(spec, preflight_result.environment)
@@ -220,7 +220,7 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> StartRespon
     command = _build_command(spec, preflight_result, address)
     # A raylet at a different address is still alive, on the machine that had this node's name before.
     dead_node_ids = [node_id for node_id, node_address in spec["counts_on"].items() if node_address == address]
-    oom_kills = cgroups.count_oom_kills()
+    oom_kills_before = cgroups.count_oom_kills()
     session_lock = head_directory.link_and_lock_session(head_dir, spec, time.monotonic() + spec["timeout"])
     with session_lock, ThreadPoolExecutor(max_workers=1) as executor:
         store_token(temp_dir, preflight_result.token)
@@ -232,7 +232,7 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> StartRespon
     for process in find_session_processes(temp_dir):
         if process.role == "raylet":
             link_external_sessions(temp_dir, [process])
-            record_oom_kills(temp_dir, oom_kills)
+            save_oom_kill_baseline(temp_dir, oom_kills_before)
             pid, identity = process.pid, get_raylet_identity(process)
             return {
                 "already_running": False,
@@ -248,7 +248,7 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> StartRespon
     force_stop(temp_dir)
     remove_token(temp_dir)
     raise RayStartFailedError(
-        f"'ray start' succeeded, but no raylet runs in {temp_dir}{error_lines}{log_tails}", oom_kills
+        f"'ray start' succeeded, but no raylet runs in {temp_dir}{error_lines}{log_tails}", oom_kills_before
     )
 
 
@@ -259,7 +259,7 @@ def plan_start(spec: StartSpec) -> StartPlan:
     may use different ports.
     """
     token = receive_token() if spec["token_authentication"] else ""
-    if token == DRY_RUN_PLACEHOLDER:
+    if token == DRY_RUN_TOKEN_PLACEHOLDER:
         token = read_stored_token(spec["temp_dir"]) or token
     preflight_result = preflight.check_start(spec, token)
     if preflight_result.raylet:
@@ -406,7 +406,7 @@ def _run_ray_start(
 ) -> None:
     temp_dir, deadline = spec["temp_dir"], time.monotonic() + spec["timeout"]
     has_port_files = _waits_for_port_files(spec, preflight_result)
-    oom_kills = cgroups.count_oom_kills()
+    oom_kills_before = cgroups.count_oom_kills()
 
     def on_raylet_started(raylet: Process) -> None:
         if has_port_files:
@@ -451,7 +451,9 @@ def _run_ray_start(
         text + error_lines
     ):  # a confirmed refusal is reported without a traceback, and is not retried
         check_arguments(spec, preflight_result.environment, command, is_running=False)
-    raise RayStartFailedError(f"'ray start' {problem}{error_lines}\n{_get_last_lines(text)}{log_tails}", oom_kills)
+    raise RayStartFailedError(
+        f"'ray start' {problem}{error_lines}\n{_get_last_lines(text)}{log_tails}", oom_kills_before
+    )
 
 
 def _spawn_ray_start(

@@ -68,21 +68,21 @@ class RayProcessMonitor:
         self._find_processes()
         threading.Thread(target=self._run_query_loop, daemon=True).start()
         last_poll_time = time.monotonic()
-        next_heartbeat = 0.0
+        next_heartbeat_time = 0.0
         self._reset_idle_timer()
         while True:
             now = time.monotonic()
-            if now >= next_heartbeat:
+            if now >= next_heartbeat_time:
                 self._send({"heartbeat": self._state()})
                 self._recent_oom_counts = [*self._recent_oom_counts[1:], count_oom_kills()]
-                next_heartbeat = now + self._spec["heartbeat_interval"]
-            for descriptor, _ in self._poller.poll(min(POLL_SECONDS, next_heartbeat - now) * 1000):
+                next_heartbeat_time = now + self._spec["heartbeat_interval"]
+            for descriptor, _ in self._poller.poll(min(POLL_SECONDS, next_heartbeat_time - now) * 1000):
                 if descriptor == STDIN_FD:
-                    pings = os.read(STDIN_FD, 4096)
-                    if not pings:
+                    stdin_data = os.read(STDIN_FD, 4096)
+                    if not stdin_data:
                         return
                     self._reset_idle_timer()
-                    if b"respawn dashboard\n" in pings:
+                    if b"respawn dashboard\n" in stdin_data:
                         self._respawn_dashboard()
                 else:
                     self._report_exit(descriptor)

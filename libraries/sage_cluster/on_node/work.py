@@ -235,9 +235,9 @@ def get_work_status_rows(spec: NodeSpec, raylet: Process) -> list[WorkStatusRow]
     return _build_status_rows(spec, ray_api, stored_work["declared"], stored_work.get("runs")) if stored_work else []
 
 
-def _apply_jobs(spec: WorkSpec, ray_api: RestApi, declared_work: dict[str, Any], deadline: float) -> list[str]:
+def _apply_jobs(spec: WorkSpec, ray_api: RestApi, declared_jobs: dict[str, Any], deadline: float) -> list[str]:
     """Stop outdated jobs and submit missing ones. Returns the submission id of each declared job's latest run."""
-    jobs_by_identity = {get_job_identity(name, job): job for name, job in declared_work.items()}
+    jobs_by_identity = {get_job_identity(name, job): job for name, job in declared_jobs.items()}
 
     def list_outdated_runs() -> list[str]:
         active_jobs = (job for job in ray_api.jobs() if job["status"] in ACTIVE_JOB_STATES)
@@ -245,8 +245,8 @@ def _apply_jobs(spec: WorkSpec, ray_api: RestApi, declared_work: dict[str, Any],
 
     for submission_id in list_outdated_runs():
         ray_api.call("POST", f"{JOBS_API_PATH}{submission_id}/stop")
-    if still_running_jobs := wait_until(list_outdated_runs, deadline, lambda jobs: not jobs, interval=POLL_SECONDS):
-        raise WorkError(f"the job {still_running_jobs[0]} did not stop in time, so no job was submitted; try again")
+    if active_run_ids := wait_until(list_outdated_runs, deadline, lambda jobs: not jobs, interval=POLL_SECONDS):
+        raise WorkError(f"the job {active_run_ids[0]} did not stop in time, so no job was submitted; try again")
     all_runs = ray_api.jobs()
     # Read after listing the runs, so that a job that ends in between is not missed.
     succeeded_job_keys = read_succeeded_job_keys(spec)

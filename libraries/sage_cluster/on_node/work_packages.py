@@ -89,10 +89,8 @@ def remove_unused_packages(spec: NodeSpec, address: str, *active_declarations: d
     for name in set(cluster_files.list_names_with_prefix(spec, PACKAGE_FILE_PREFIX)) - used_names:
         with suppress(OSError, ValueError):
             os.unlink(_get_package_path(spec, name))
-            request, token = (
-                grpc_call.encode_field(1, (PACKAGE_URI_PREFIX + name).encode()),
-                read_stored_token(spec["temp_dir"]),
-            )
+            request = grpc_call.encode_field(1, (PACKAGE_URI_PREFIX + name).encode())
+            token = read_stored_token(spec["temp_dir"])
             grpc_call.call(address, spec["head_port"], GCS_DELETE_METHOD, request, spec["answer_timeout"], token)
 
 

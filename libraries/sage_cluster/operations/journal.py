@@ -23,7 +23,7 @@ from sage_cluster.state.paths import StatePaths
 
 MAX_JOURNAL_BYTES = 5_000_000
 BLOCK_BYTES = 65536
-LOCK_SECONDS = 2.0
+LOCK_TIMEOUT_SECONDS = 2.0
 TAIL_BYTES = 64
 TRAILING_VERSION_PATTERN = re.compile(rb'"%s": (\d+)}\n$' % FORMAT_VERSION_KEY.encode())
 log = logging.getLogger(__name__)
@@ -61,8 +61,8 @@ class Journal(CallableJournal):
     def __init__(self, config_path: Path) -> None:
         paths = StatePaths.beside(config_path)
         self.path = paths.journal
-        self._rotated_path = paths.older_journal
-        self._legacy_paths = [paths.former_journal] if paths.former_journal else []
+        self._rotated_path = paths.rotated_journal
+        self._legacy_paths = [paths.legacy_journal] if paths.legacy_journal else []
         self._lock = Lock(paths.journal_lock)
         self._has_warned = False
         self.observers: list[Callable[[Mapping[str, Any]], None]] = []
@@ -127,7 +127,7 @@ class Journal(CallableJournal):
     def _append(self, line: bytes) -> None:
         with ExitStack() as stack:
             try:
-                stack.enter_context(self._lock.held("write the journal", LOCK_SECONDS))
+                stack.enter_context(self._lock.held("write the journal", LOCK_TIMEOUT_SECONDS))
                 self._rotate()
             except LockTimeoutError:
                 pass  # appending is safe without the lock; only rotation needs it

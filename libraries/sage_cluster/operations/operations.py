@@ -93,10 +93,8 @@ class Operations:
                     # A process that was killed after releasing the lease has not shown its result either.
                     self.coordination.is_repeat |= get_operation_kind(interrupted_holder) is operation.kind
                     reason = f"an operation of process {interrupted_holder['pid']} did not end"
-                    interrupted_label, interrupted_start_time = (
-                        interrupted_holder["operation"],
-                        interrupted_holder["since"],
-                    )
+                    interrupted_label = interrupted_holder["operation"]
+                    interrupted_start_time = interrupted_holder["since"]
                     self.journal.record(
                         "interrupted", operation=interrupted_label, since=interrupted_start_time, reason=reason
                     )

@@ -233,10 +233,10 @@ class SshConnection:
 
         Raises ConnectionLostError or CommandTimeoutError.
         """
-        for terminal in (True,) if self._needs_terminal else (False, True):
-            stream = self._open_stream(argv, terminal=terminal)
-            if stream.is_ready(marker, FIRST_OUTPUT_TIMEOUT_SECONDS, END_OF_INPUT if terminal else ""):
-                self._needs_terminal = terminal
+        for use_terminal in (True,) if self._needs_terminal else (False, True):
+            stream = self._open_stream(argv, terminal=use_terminal)
+            if stream.is_ready(marker, FIRST_OUTPUT_TIMEOUT_SECONDS, END_OF_INPUT if use_terminal else ""):
+                self._needs_terminal = use_terminal
                 return stream
             stream.close()
         raise CommandTimeoutError(

@@ -350,15 +350,15 @@ def _parse_line(text: str, number: int) -> _KnownHostsLine | None:
     return _KnownHostsLine(number, marker, *fields) if len(fields) == 2 else None  # noqa: PLR2004
 
 
-def _matches_host(names: str, name: str) -> bool:
+def _matches_host(host_field: str, name: str) -> bool:
     """Return whether the host field of a known_hosts line matches ``name``.
 
     The field is either a hashed name or a list of patterns. A negated pattern overrides any other match.
     """
-    if names.startswith("|"):
-        return _hash_host_name(name, names) == names
+    if host_field.startswith("|"):
+        return _hash_host_name(name, host_field) == host_field
     has_match = False
-    for pattern in names.lower().split(","):
+    for pattern in host_field.lower().split(","):
         if _matches_pattern(name, pattern.removeprefix("!")):
             if pattern.startswith("!"):
                 return False

@@ -17,7 +17,7 @@ from sage_cluster.state.writing import lock_for_writing, remove, replace_text
 
 LOCK_TIMEOUT_SECONDS = 10.0
 MAX_BYTES = 1 << 24
-VERSION_ENTRY = "format version"
+VERSION_ENTRY_KEY = "format version"
 """The key under which the format version is stored. It cannot collide with a node name.
 
 The value has the same shape as a node's entry, so that a supervisor from an earlier release can still read the file.
@@ -102,7 +102,7 @@ class JsonFile(Generic[Value]):
             if not stat.S_ISREG(os.fstat(descriptor).st_mode):
                 raise ValueError("it is not a regular file")
             content = json.loads(file.read(MAX_BYTES))
-        version = content.pop(VERSION_ENTRY, None) if isinstance(content, dict) else None
+        version = content.pop(VERSION_ENTRY_KEY, None) if isinstance(content, dict) else None
         if (
             isinstance(version, list)
             and version
@@ -113,4 +113,4 @@ class JsonFile(Generic[Value]):
 
 
 def _with_format_version(value: Mapping[str, object]) -> dict[str, object]:
-    return {**value, VERSION_ENTRY: [FORMAT_VERSION, 0]}
+    return {**value, VERSION_ENTRY_KEY: [FORMAT_VERSION, 0]}

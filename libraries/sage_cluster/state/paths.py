@@ -23,7 +23,7 @@ class StatePaths:
     supervisor_lock: Path
     supervisor_states: Path
     supervisor_log: Path
-    former_journal: Path | None = None
+    legacy_journal: Path | None = None
     """The journal path that the first release used, if it differs from the current path."""
 
     @classmethod
@@ -40,7 +40,7 @@ class StatePaths:
             return current_paths
         # A supervisor of the first release may still hold its lock, so that cluster keeps using the legacy paths.
         return (
-            replace(current_paths, former_journal=legacy_paths.journal)
+            replace(current_paths, legacy_journal=legacy_paths.journal)
             if current_paths._has_journal()
             else legacy_paths
         )
@@ -60,12 +60,12 @@ class StatePaths:
         )
 
     @property
-    def older_journal(self) -> Path:
+    def rotated_journal(self) -> Path:
         return self.journal.with_suffix(".old.jsonl")
 
     def files(self) -> list[Path]:
         """Return the paths of all state files, whether or not they exist."""
-        return [self.older_journal, self.definition.parent, *filter(None, vars(self).values())]
+        return [self.rotated_journal, self.definition.parent, *filter(None, vars(self).values())]
 
     def _has_journal(self) -> bool:
-        return os.path.lexists(self.journal) or os.path.lexists(self.older_journal)
+        return os.path.lexists(self.journal) or os.path.lexists(self.rotated_journal)

@@ -26,13 +26,13 @@ class RollingRestart:
         self._steps = WorkerSteps(context)
 
     def run(
-        self, workers: Sequence[RayNode], needed: Collection[str], *, optional_names: Collection[str] = ()
+        self, workers: Sequence[RayNode], required_names: Collection[str], *, optional_names: Collection[str] = ()
     ) -> tuple[NodeResult, ...]:
         """Drain, stop and start each worker in turn, waiting until Ray reports it as ALIVE before continuing.
 
         Workers that are already down are started first, or skipped if they are in ``optional_names``.
 
-        ``needed`` names the workers that must be up before another worker may be stopped. If one of them is down, the
+        ``required_names`` names the workers that must be up before another worker may be stopped. If one of them is down, the
         remaining workers are not restarted, and their results explain why.
         """
         try:
@@ -40,26 +40,31 @@ class RollingRestart:
         except SageError as error:
             return tuple(NodeResult(node.name, False, WAITING_PHASE, error=str(error)) for node in workers)
         skipped_names = set(optional_names) - alive_names
-        workers, needed = [node for node in workers if node.name not in skipped_names], set(needed) - skipped_names
+        workers, required_names = (
+            [node for node in workers if node.name not in skipped_names],
+            set(required_names) - skipped_names,
+        )
         results: dict[str, NodeResult] = {}
         failed_name = ""
         for node in sorted(workers, key=lambda worker: worker.name in alive_names):
             result = (
-                make_skipped_result(node.name, f"{failed_name} is away") if failed_name else self._restart(node, needed)
+                make_skipped_result(node.name, f"{failed_name} is away")
+                if failed_name
+                else self._restart(node, required_names)
             )
             results[node.name] = result
             if not result.success and not failed_name:
                 failed_name = node.name
         return tuple(results[node.name] for node in workers)
 
-    def _restart(self, node: RayNode, needed: Collection[str]) -> NodeResult:
+    def _restart(self, node: RayNode, required_names: Collection[str]) -> NodeResult:
         start_time = time.monotonic()
         try:
             address, rows = self._query_alive_nodes()
             rows_by_name = {row["node_name"]: row for row in rows}
             row = rows_by_name.get(node.name)
             if row:
-                missing_names = [name for name in needed if name != node.name and name not in rows_by_name]
+                missing_names = [name for name in required_names if name != node.name and name not in rows_by_name]
                 if missing_names:
                     return make_skipped_result(node.name, f"{', '.join(missing_names)} is away")
                 self._context.journal.record("away", node=node.name)

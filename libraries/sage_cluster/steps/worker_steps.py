@@ -100,12 +100,15 @@ class WorkerSteps:
             problem = f"the head does not say whether it joined: {error}"
             return tuple(_mark_join_failed(result, problem, head_answered=False) for result in results)
         # Ray would still schedule tasks on workers that the head cannot reach, and those tasks would hang.
-        blocked_nodes = [
+        workers_unreachable_from_head = [
             worker
             for worker in nodes
             if (reply := start_replies.get(worker.name)) and reply["node_id"] in ray_view["blocked"]
         ]
-        self.stop([node for node in blocked_nodes if not start_replies[node.name]["already_running"]], force=True)
+        self.stop(
+            [node for node in workers_unreachable_from_head if not start_replies[node.name]["already_running"]],
+            force=True,
+        )
         rows_by_id = {row["node_id"]: row for row in ray_view["nodes"]}
         results_by_name = {
             node_result.name: _verify_join(

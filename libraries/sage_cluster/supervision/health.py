@@ -18,7 +18,7 @@ from sage_cluster.on_node.protocol import Heartbeat, HeartbeatMessage, ProcessEx
 
 BUSY_TIMEOUT_FACTOR = 5
 MAX_BACKOFF_DOUBLINGS = 32
-REJOIN_SECONDS = 30.0  # how long a surviving worker may take to reconnect to a restarted head
+REJOIN_TIMEOUT_SECONDS = 30.0  # how long a surviving worker may take to reconnect to a restarted head
 CONFIRMATION_SECONDS = 2.0  # how long Ray must disagree with a node's heartbeat before Ray is believed
 
 
@@ -61,7 +61,7 @@ class NodeRecord:
     role: str
     monitored_since: float
     heartbeat: Heartbeat | None = None
-    heartbeat_at: float = 0.0
+    last_heartbeat_time: float = 0.0
     contact_error: str = ""
     sshd_refuses: bool = False
     oom_victims: set[str] = field(default_factory=set)  # roles that ended after an OOM kill, until they run again
@@ -74,7 +74,7 @@ class NodeRecord:
     next_repair_time: float = 0.0
     rejoin_deadline: float = 0.0  # after a head outage, a kept worker may be missing from Ray's view until then
     tried: list[str] = field(default_factory=list)
-    respawn_count: int = 0  # restarts of the node's dashboard
+    num_dashboard_respawns: int = 0  # restarts of the node's dashboard
     next_respawn_time: float = 0.0
     check_failure: str = ""  # why the last health check failed
     is_unhealthy: bool = False  # quarantined by that check
@@ -99,7 +99,7 @@ class NodeRecord:
         The last heartbeat is discarded unless it shows that Ray is running. In that case it is kept, so that a crash
         can be detected even before the next heartbeat arrives.
         """
-        self.attempts, self.respawn_count, self.next_repair_time, self.tried = 0, 0, 0.0, []
+        self.attempts, self.num_dashboard_respawns, self.next_repair_time, self.tried = 0, 0, 0.0, []
         last_heartbeat, required_roles = self.heartbeat, {"raylet", "gcs"} if self.role == "head" else {"raylet"}
         self.discard_heartbeat(now)
         if last_heartbeat and required_roles <= set(last_heartbeat["running"]):
@@ -107,7 +107,7 @@ class NodeRecord:
 
     def update(self, event: NodeEvent, now: float) -> None:
         if "heartbeat" in event:
-            self.heartbeat, self.heartbeat_at, self.contact_error = event["heartbeat"], now, ""
+            self.heartbeat, self.last_heartbeat_time, self.contact_error = event["heartbeat"], now, ""
             self.oom_victims.difference_update(self.heartbeat.get("running", ()))
         elif "ended" in event:
             if event.get("after_oom_kill"):
@@ -137,7 +137,7 @@ def assess_health(  # noqa: PLR0911, PLR0912 - one return per cause, the most se
 
     ``ray_states`` maps node ids to their states in Ray. It is None if Ray cannot be queried.
     """
-    silent_seconds = now - (record.heartbeat_at if record.heartbeat else record.monitored_since)
+    silent_seconds = now - (record.last_heartbeat_time if record.heartbeat else record.monitored_since)
     if record.heartbeat is None and record.state and silent_seconds <= settings.suspect_after:
         return Verdict(record.state, record.reason)
     if record.heartbeat is None or silent_seconds > settings.suspect_after:
@@ -242,6 +242,6 @@ def get_ray_node_states(head: NodeRecord | None, now: float, settings: RecoveryC
     """
     if head is None or head.heartbeat is None or head.heartbeat["nodes"] is None:
         return None
-    if now - head.heartbeat_at > settings.suspect_after:
+    if now - head.last_heartbeat_time > settings.suspect_after:
         return None
     return {row["node_id"]: row["state"] for row in head.heartbeat["nodes"]}

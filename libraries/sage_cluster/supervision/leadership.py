@@ -103,10 +103,8 @@ class Leadership:
         config, lease = self._context.config.load(), self._lease
         if config.head.host != lease.config.head.host:
             lease.release()
-            self._lease, self.is_leader = (
-                (lease := self._coordinator.create_lease(SUPERVISOR_LEASE_NAME, self._operation)),
-                False,
-            )
+            self._lease = (lease := self._coordinator.create_lease(SUPERVISOR_LEASE_NAME, self._operation))
+            self.is_leader = False
         lease.config, lease.note = config, self._lease_note
         if self.is_leader and not lease.renew(wait_for_all=True):
             self.is_leader = False

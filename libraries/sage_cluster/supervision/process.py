@@ -29,11 +29,11 @@ from sage_cluster.state.paths import StatePaths
 from sage_cluster.supervision.supervisor import StatesByNode, Supervisor
 from sage_cluster.waiting import wait_until
 
-START_SECONDS = 60.0
+START_TIMEOUT_SECONDS = 60.0
 """Time allowed for Python to start on a busy machine. The wait ends early if the process exits."""
 STOP_TIMEOUT_SECONDS = 15.0
 HOLDER_WAIT_SECONDS = 1.0
-KEYS_OPTION = "--keys-on-stdin"
+KEYS_ON_STDIN_OPTION = "--keys-on-stdin"
 
 log = logging.getLogger(__name__)
 
@@ -58,7 +58,9 @@ class SupervisorProcess:
         """
         config_manager = ConfigManager(self._config_path)
         config_manager.load()  # a missing or broken file fails now, not after the wait
-        while is_service and not wait_until(lambda: not self.is_running(), START_SECONDS, every=HOLDER_WAIT_SECONDS):
+        while is_service and not wait_until(
+            lambda: not self.is_running(), START_TIMEOUT_SECONDS, every=HOLDER_WAIT_SECONDS
+        ):
             log.warning("%s: another process supervises; this service waits for its end", self._config_path)
         stop_signals = {signal.SIGTERM, signal.SIGINT}
         with ExitStack() as stack:
@@ -132,7 +134,7 @@ class SupervisorProcess:
         argv = [sys.executable, "-P", "-m", "sage_cluster.cli", "--config", str(self._config_path), "supervise"]
         with self._open_log() as output:
             process = subprocess.Popen(
-                [*argv, KEYS_OPTION] if key_file.decrypted_keys else argv,
+                [*argv, KEYS_ON_STDIN_OPTION] if key_file.decrypted_keys else argv,
                 cwd=self._config_path.parent,
                 stdin=subprocess.PIPE if key_file.decrypted_keys else subprocess.DEVNULL,
                 stdout=output,
@@ -152,7 +154,7 @@ class SupervisorProcess:
 
         # Wait until the supervisor has written its pid to the lock file. If it were killed after locking but before
         # writing, its death would go unnoticed.
-        wait_until(lambda: self._lock.current() or has_exited(), START_SECONDS)
+        wait_until(lambda: self._lock.current() or has_exited(), START_TIMEOUT_SECONDS)
         if not self.is_running():
             log_text = self.log_path.read_text(encoding="utf-8", errors="replace") if self.log_path.exists() else ""
             raise SageError(

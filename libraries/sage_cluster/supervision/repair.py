@@ -97,10 +97,12 @@ class Repairer:
             self._cluster_start.interrupt()
         self.context.close()
 
-    def _start(self, due_repairs: dict[str, Repair], wanted_names: set[str], interruptions: int) -> dict[str, str]:
+    def _start(
+        self, due_repairs: dict[str, Repair], wanted_names: set[str], initial_interruptions: int
+    ) -> dict[str, str]:
         """Start the nodes, and record the results in the journal.
 
-        ``interruptions`` is the value that ``self.interruptions`` had when the repair began. If the counter has changed
+        ``initial_interruptions`` is the value that ``self.interruptions`` had when the repair began. If the counter has changed
         since, failures are recorded as "repair interrupted".
         """
         head = head_node(self.context.config.load()).name
@@ -119,7 +121,7 @@ class Repairer:
                 if names:
                     results.append(self._workers.start_workers(names=names, fence=fence))
         # An interruption breaks the connections on purpose, which must not raise an alert.
-        failure_event = "repair failed" if self.interruptions == interruptions else "repair interrupted"
+        failure_event = "repair failed" if self.interruptions == initial_interruptions else "repair interrupted"
         return self._record_results(due_repairs, results, time.monotonic() - start_time, failure_event)
 
     def _record_results(

@@ -33,7 +33,7 @@ from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.protocol import AuthorizedKeysSpec, Service, ServiceSpec
 from sage_cluster.state.auth_token import read_or_create_token
 from sage_cluster.steps.parallel import on_all
-from sage_cluster.supervision.process import START_SECONDS, SupervisorProcess
+from sage_cluster.supervision.process import START_TIMEOUT_SECONDS, SupervisorProcess
 from sage_cluster.waiting import wait_until
 from sage_cluster.work_manager import load_declared_work
 
@@ -76,7 +76,7 @@ class LocalService:
         log_command = _run_locally(lambda: systemd.install(self._unit, [*self._command, "supervise", "--service"]))
         if not process.is_service():
             process.end()
-        if not wait_until(process.is_service, START_SECONDS):
+        if not wait_until(process.is_service, START_TIMEOUT_SECONDS):
             raise NodeError(
                 "the service was installed, but does not supervise",
                 where=LOCAL_MACHINE_LABEL,
@@ -120,7 +120,7 @@ class HeadService:
         try:
             self._deploy_supervisor(service["directory"])
             results = self._configure(service)
-            self._check(service["directory"], [result.name for result in results if result.success])
+            self._check_head_reaches_nodes(service["directory"], [result.name for result in results if result.success])
             log_command = self._call(home.start_service)["done"]
         except SageError:
             if not was_installed:
@@ -140,7 +140,7 @@ class HeadService:
 
     def revoke_key(self, nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
         """Revoke the service's SSH key on the given nodes."""
-        return self._authorize(nodes, "", "revoking its key", "key revoked")
+        return self._update_authorized_keys(nodes, "", "revoking its key", "key revoked")
 
     def uninstall(self) -> list[NodeResult]:
         """Remove the service, and revoke its SSH key on every node."""
@@ -179,7 +179,7 @@ class HeadService:
     def _configure(self, service: Service) -> tuple[NodeResult, ...]:
         config, directory = self._context.config.load(), service["directory"]
         nodes = [self._head, *worker_nodes(config)]
-        results = self._authorize(nodes, service["key"], "authorising its key", "key authorised")
+        results = self._update_authorized_keys(nodes, service["key"], "authorising its key", "key authorised")
         if not results[0].success:
             raise NodeError(results[0].error)
         content = self._build_config_data()
@@ -204,7 +204,9 @@ class HeadService:
         )
         return results
 
-    def _authorize(self, nodes: Sequence[RayNode], key: str, doing: str, done: str) -> tuple[NodeResult, ...]:
+    def _update_authorized_keys(
+        self, nodes: Sequence[RayNode], key: str, doing: str, done: str
+    ) -> tuple[NodeResult, ...]:
         config = self._context.config.load()
         former_hosts = [
             name.removeprefix(FORMER_HEAD_PREFIX)
@@ -226,7 +228,7 @@ class HeadService:
 
         return on_all(self._context, nodes, update_keys, doing=doing, done=done)
 
-    def _check(self, directory: str, nodes: Iterable[str]) -> None:
+    def _check_head_reaches_nodes(self, directory: str, nodes: Iterable[str]) -> None:
         head = self._head
         argv = [
             f"{directory}/{home.EXECUTABLE_PATH}",
@@ -235,7 +237,9 @@ class HeadService:
             "status",
             "--json",
         ]
-        result = self._context.pool.run(head.target, argv, timeout=START_SECONDS + 2 * head.spec["answer_timeout"])
+        result = self._context.pool.run(
+            head.target, argv, timeout=START_TIMEOUT_SECONDS + 2 * head.spec["answer_timeout"]
+        )
         fix = "name the nodes as the head knows them (your ~/.ssh/config is not copied), and let it reach their sshd"
         _check_nodes_reachable(result.stdout, result.stderr, head.name, fix, nodes)
 
@@ -275,10 +279,10 @@ def _run_locally(work: Callable[[], ResultT]) -> ResultT:
         raise NodeError(str(error), where=LOCAL_MACHINE_LABEL) from error
 
 
-def _check_nodes_reachable(output: str, errors: str, where: str, fix: str, nodes: Iterable[str]) -> None:
+def _check_nodes_reachable(output: str, error_output: str, where: str, fix: str, nodes: Iterable[str]) -> None:
     """Raise NodeError unless the service can reach the given nodes.
 
-    ``output`` and ``errors`` come from running `status --json` in the service's environment.
+    ``output`` and ``error_output`` come from running `status --json` in the service's environment.
     """
     try:
         status = json.JSONDecoder().raw_decode(output[output.index("{") :])[0]
@@ -288,7 +292,7 @@ def _check_nodes_reachable(output: str, errors: str, where: str, fix: str, nodes
             if node["state"] in UNREACHABLE_STATES
         }
     except (ValueError, KeyError, TypeError) as error:
-        reason = (errors or output).strip()[-1000:]
+        reason = (error_output or output).strip()[-1000:]
         raise NodeError(f"sage-cluster does not work as a service: {reason}", where=where, fix=fix) from error
     if problem := next((problem_by_node[name] for name in nodes if name in problem_by_node), ""):
         raise NodeError(f"the service would not reach {problem.splitlines()[0]}", where=where, fix=fix)

@@ -24,7 +24,7 @@ from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
 from sage_cluster.operations.operations import PREEMPT_TIMEOUT_SECONDS
 from sage_cluster.state.writing import is_file_missing
 from sage_cluster.supervision.health import (
-    REJOIN_SECONDS,
+    REJOIN_TIMEOUT_SECONDS,
     Health,
     NodeEventQueue,
     NodeRecord,
@@ -42,7 +42,7 @@ from sage_cluster.waiting import Deadline
 
 TICK_SECONDS = 0.1
 CONFIG_POLL_SECONDS = 1.0
-MISSING_CONFIG_SECONDS = 3.0
+MISSING_CONFIG_GRACE_SECONDS = 3.0
 MIN_SUSPENSION_SECONDS = 1.0
 RESUME_GRACE_SECONDS = 5.0
 """How long missing heartbeats are ignored after the supervisor was suspended, so that it has time to reconnect."""
@@ -149,9 +149,9 @@ class Supervisor:
         if not is_file_missing(self._context.config.path):
             self._missing_config_deadline = None
             return "" if self._still_holds_lock() else "its lock was removed, so that another one may supervise"
-        self._missing_config_deadline = self._missing_config_deadline or Deadline(MISSING_CONFIG_SECONDS)
+        self._missing_config_deadline = self._missing_config_deadline or Deadline(MISSING_CONFIG_GRACE_SECONDS)
         return (
-            f"the configuration has been gone for {MISSING_CONFIG_SECONDS:g} s"
+            f"the configuration has been gone for {MISSING_CONFIG_GRACE_SECONDS:g} s"
             if self._missing_config_deadline.passed()
             else ""
         )
@@ -192,7 +192,7 @@ class Supervisor:
         if self._needs_publish:
             self._try_step("publishing", self._publish_states)
 
-    def _try_step(self, part: str, work: Callable[[], None]) -> bool:
+    def _try_step(self, step_name: str, work: Callable[[], None]) -> bool:
         """Run one step of the supervisor loop, and return whether it succeeded.
 
         All exceptions are caught, because the supervisor must keep running. Each error is reported once, and the next
@@ -201,16 +201,16 @@ class Supervisor:
         try:
             work()
         except Exception as error:  # noqa: BLE001 - see above
-            self._report_error(part, f"{type(error).__name__}: {error}", error)
+            self._report_error(step_name, f"{type(error).__name__}: {error}", error)
             return False
-        self._errors_by_step.pop(part, None)
+        self._errors_by_step.pop(step_name, None)
         return True
 
-    def _report_error(self, part: str, problem: str, error: Exception | None = None) -> None:
-        if self._errors_by_step.get(part) != problem:
-            self._errors_by_step[part] = problem
-            self._journal.record("supervisor error", part=part, error=problem)
-            log.warning("%s failed and is retried: %s", part, problem, exc_info=error)
+    def _report_error(self, step_name: str, problem: str, error: Exception | None = None) -> None:
+        if self._errors_by_step.get(step_name) != problem:
+            self._errors_by_step[step_name] = problem
+            self._journal.record("supervisor error", part=step_name, error=problem)
+            log.warning("%s failed and is retried: %s", step_name, problem, exc_info=error)
 
     def _detect_suspension(self) -> None:
         """Detect that the supervisor was suspended, for example by SIGSTOP or laptop sleep.
@@ -249,8 +249,8 @@ class Supervisor:
             self.stop(reason)
         if config is not self._config:
             self._config, self._configured_nodes = config, (head_node(config), *worker_nodes(config))
-        wanted_starts = self._context.membership.read_last_starts()
-        nodes = {node.name: node for node in self._configured_nodes if node.name in wanted_starts}
+        last_start_by_node = self._context.membership.read_last_starts()
+        nodes = {node.name: node for node in self._configured_nodes if node.name in last_start_by_node}
         removed_names = set(self._watchers) - set(nodes)
         for name in removed_names:
             self._watchers.pop(name).stop()
@@ -261,13 +261,13 @@ class Supervisor:
             self._needs_publish = True
         started_names = {
             name
-            for name, start in wanted_starts.items()
+            for name, start in last_start_by_node.items()
             if start != self._last_starts.get(name) and start.pid != os.getpid()
         }
         self._checks.follow(nodes.values(), started_names)
         for node in nodes.values():
             self._try_step(f"watching {node.name}", partial(self._ensure_watched, node, started_names))
-        self._last_starts = wanted_starts
+        self._last_starts = last_start_by_node
 
     def _ensure_watched(self, node: RayNode, started_names: Collection[str]) -> None:
         """Ensure that the node has a running watcher with the current settings.
@@ -332,7 +332,7 @@ class Supervisor:
             if record.is_unhealthy:
                 return
             if is_head_down and settings.keep_workers and record.role == "worker":
-                record.rejoin_deadline = now + REJOIN_SECONDS
+                record.rejoin_deadline = now + REJOIN_TIMEOUT_SECONDS
             verdict = assess_health(record, ray_states, now, settings)
             if self._awaits_head(record, verdict, settings):
                 verdict = Verdict(Health.RECOVERING, "it restarts with its head")
@@ -383,7 +383,10 @@ class Supervisor:
             or record.state in (Health.LOST, Health.QUARANTINED)
         ):
             return False
-        head, is_responsive = self._get_head_record(), time.monotonic() - record.heartbeat_at <= settings.suspect_after
+        head, is_responsive = (
+            self._get_head_record(),
+            time.monotonic() - record.last_heartbeat_time <= settings.suspect_after,
+        )
         needs_restart = bool(verdict.repair) or not settings.keep_workers
         return is_responsive and needs_restart and head is not None and head.state in (Health.LOST, Health.RECOVERING)
 
@@ -411,7 +414,7 @@ class Supervisor:
             record.running_since = record.running_since or now
             if now - record.running_since >= settings.stable_after:
                 self._needs_publish |= bool(record.tried)
-                record.attempts, record.respawn_count, record.tried = 0, 0, []
+                record.attempts, record.num_dashboard_respawns, record.tried = 0, 0, []
         else:
             record.running_since = None
             record.unhealthy_since = record.unhealthy_since or now
@@ -466,15 +469,15 @@ class Supervisor:
         """
         if (
             now < record.next_respawn_time
-            or record.respawn_count > settings.attempts
+            or record.num_dashboard_respawns > settings.attempts
             or not self._components.may_repair()
         ):
             return
-        record.respawn_count += 1
-        if record.respawn_count > settings.attempts:
+        record.num_dashboard_respawns += 1
+        if record.num_dashboard_respawns > settings.attempts:
             self._journal.record("given up", node=record.name, action=Repair.DASHBOARD.value, reason=record.reason)
             return
-        record.next_respawn_time = now + compute_backoff(record.respawn_count, settings)
+        record.next_respawn_time = now + compute_backoff(record.num_dashboard_respawns, settings)
         self._journal.record("decided", node=record.name, action=Repair.DASHBOARD.value, reason=record.reason)
         self._watchers[record.name].request("respawn dashboard")
         self._journal.record("repairing", node=record.name, action=Repair.DASHBOARD.value)

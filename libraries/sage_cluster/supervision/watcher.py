@@ -23,7 +23,7 @@ POLL_SECONDS = 2.0  # max delay until `stop` is noticed
 PING_SECONDS = 5.0  # interval of the pings that tell the node that the supervisor is listening
 HEARTBEAT_OVERDUE_FACTOR = 1.5  # heartbeat intervals of silence, after which pings let TCP detect a dead node
 RETRY_SECONDS = 1.0
-SSHD_CHECK_SECONDS = 5.0  # each check adds a line to the node's sshd log
+SSHD_CHECK_INTERVAL_SECONDS = 5.0  # each check adds a line to the node's sshd log
 SSHD_CHECKS_PER_SECOND = 20  # cluster-wide: each check is a TCP connection, which costs more than a heartbeat
 SSHD_RECHECK_SECONDS = 1.0  # a restarting sshd listens again within this time
 SSHD_TIMEOUT = 2.0
@@ -43,7 +43,7 @@ class NodeWatcher:
     def __init__(
         self, node: RayNode, nodes: RayNodes, heartbeat_seconds: float, on_event: EventCallback, cluster_size: int = 1
     ) -> None:
-        self._sshd_check_seconds = max(SSHD_CHECK_SECONDS, cluster_size / SSHD_CHECKS_PER_SECOND)
+        self._sshd_check_seconds = max(SSHD_CHECK_INTERVAL_SECONDS, cluster_size / SSHD_CHECKS_PER_SECOND)
         self._node = node
         self._nodes = nodes
         self._heartbeat_seconds = heartbeat_seconds

@@ -21,7 +21,7 @@ from sage_cluster.operations.journal import Journal
 from sage_cluster.ssh.connection import Target
 from sage_cluster.ssh.key_file import decrypt_key_file, decrypted_keys
 from sage_cluster.ssh.pool import SshPool
-from sage_cluster.supervision.process import KEYS_OPTION, SupervisorProcess
+from sage_cluster.supervision.process import KEYS_ON_STDIN_OPTION, SupervisorProcess
 from tests.support.programs import make_program
 from tests.support.sshd import Sshd, make_key, public, running_sshd
 from tests.support.terminal import at_terminal
@@ -290,7 +290,7 @@ def test_a_passphrase_is_prompted_for_at_a_terminal_and_stays_in_memory(sshd: Ss
         assert process
         supervisor.await_running(process)
         wait_for(lambda: "its GCS ended" in str(Journal(config).last(20)), True, 20)
-        assert KEYS_OPTION in Path(f"/proc/{process.pid}/cmdline").read_text()
+        assert KEYS_ON_STDIN_OPTION in Path(f"/proc/{process.pid}/cmdline").read_text()
     finally:
         supervisor.end()
         decrypted_keys.clear()

@@ -173,7 +173,7 @@ def test_an_operation_that_slept_through_its_lease_undoes_nothing(alice, bob, no
         later(monkeypatch, 21)
         assert bob.stop_cluster().success
         assert "stopped this node after this start was decided" in alice.start_cluster().message
-        alice._context.coordinator.record_decisions({"anything": "x"}, at_once=True)
+        alice._context.coordinator.record_decisions({"anything": "x"}, send_immediately=True)
         assert "another controller took the cluster over" in alice.start_cluster().message
     assert nodes.running == wanted(alice) == set()
 
@@ -334,7 +334,7 @@ def test_an_operation_that_was_cut_off_from_all_witnesses_notices_that_it_lost_i
             later(monkeypatch, 1)
             assert bob.stop_cluster().success
         wait_for(lambda: "took the cluster over" in coordinator._lease_loss_reason)
-        assert not coordinator.record_decisions({"anything": "x"}, at_once=True)
+        assert not coordinator.record_decisions({"anything": "x"}, send_immediately=True)
 
 
 def test_start_warns_of_a_witness_that_cannot_store_the_record(alice, witnesses):

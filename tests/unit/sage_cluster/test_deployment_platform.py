@@ -185,14 +185,14 @@ def test_a_file_that_vanishes_meanwhile_is_reported(tmp_path: Path) -> None:
 
 def test_what_is_fetched_is_what_was_chosen(tmp_path: Path, wheels: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     project = read_wheel(make_wheel(tmp_path, requires=("needed",)))
-    run = WheelCache._pip
+    run = WheelCache._run_pip
 
     def changed_before(cache: WheelCache, arguments: Sequence[str], doing: str) -> None:
         if arguments[0] == "download":
             make_wheel(wheels, {"needed.py": b"print('another')"}, name="needed", version="2.0", requires=("deeper",))
         run(cache, arguments, doing)
 
-    monkeypatch.setattr(WheelCache, "_pip", changed_before)
+    monkeypatch.setattr(WheelCache, "_run_pip", changed_before)
     with pytest.raises(DeploymentError, match=r"(?s)could not fetch .*DO NOT MATCH THE HASHES"):
         WheelCache(tmp_path / "cache", wheels).fetch_dependencies(project, HERE)
 

@@ -159,7 +159,7 @@ def test_a_pipe_or_a_directory_in_its_place_blocks_nothing(config: Path) -> None
 
 
 def test_a_stopped_writer_holds_up_others_only_for_a_moment(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(journal_module, "LOCK_SECONDS", 0.2)
+    monkeypatch.setattr(journal_module, "LOCK_TIMEOUT_SECONDS", 0.2)
     journal = Journal(config)
     began = time.monotonic()
     with journal._lock.held("write the journal"):

@@ -31,7 +31,7 @@ def beats(*running: str, **more: Any) -> dict[str, Any]:
 def record(role: str = "worker", last: dict[str, Any] | None = None, **more: Any) -> NodeRecord:
     made = NodeRecord("worker-1", role, monitored_since=NOW - 60, **more)
     if last is not None:
-        made.heartbeat, made.heartbeat_at = last, more.get("heartbeat_at", NOW - 0.5)
+        made.heartbeat, made.last_heartbeat_time = last, more.get("last_heartbeat_time", NOW - 0.5)
     return made
 
 
@@ -75,11 +75,16 @@ def test_a_worker_that_joined_before_rays_answer_knows_it_is_no_incident() -> No
         (record(last=beats("raylet"), unhealthy_since=NOW - 3), {"abc": "DEAD"}, Health.LOST, Repair.FENCE),
         (record(last=beats("raylet"), unhealthy_since=NOW - 3), {"other": "ALIVE"}, Health.LOST, Repair.FENCE),
         (record(last=beats("raylet"), sshd_refuses=True), ALIVE, Health.SUSPECT, Repair.NONE),
-        (record(last=beats("raylet"), heartbeat_at=NOW - 3), ALIVE, Health.SUSPECT, Repair.NONE),
-        (record(last=beats("raylet"), heartbeat_at=NOW - 5), ALIVE, Health.LOST, Repair.NONE),
-        (record(last=beats("raylet"), heartbeat_at=NOW - 5, sshd_refuses=True), ALIVE, Health.SUSPECT, Repair.NONE),
+        (record(last=beats("raylet"), last_heartbeat_time=NOW - 3), ALIVE, Health.SUSPECT, Repair.NONE),
+        (record(last=beats("raylet"), last_heartbeat_time=NOW - 5), ALIVE, Health.LOST, Repair.NONE),
         (
-            record(last=beats("raylet"), heartbeat_at=NOW - 5, sshd_refuses=True),
+            record(last=beats("raylet"), last_heartbeat_time=NOW - 5, sshd_refuses=True),
+            ALIVE,
+            Health.SUSPECT,
+            Repair.NONE,
+        ),
+        (
+            record(last=beats("raylet"), last_heartbeat_time=NOW - 5, sshd_refuses=True),
             {"abc": "DEAD"},
             Health.LOST,
             Repair.NONE,
@@ -95,7 +100,7 @@ def test_the_signals_are_fused(node: NodeRecord, ray: dict[str, str] | None, sta
 
 def test_silence_says_how_long_and_why() -> None:
     node = record(
-        last=beats("raylet"), heartbeat_at=NOW - 3, contact_error="worker-1: the node does not answer\n  -> look"
+        last=beats("raylet"), last_heartbeat_time=NOW - 3, contact_error="worker-1: the node does not answer\n  -> look"
     )
     assert (
         assess_health(node, ALIVE, NOW, SETTINGS).reason
@@ -138,7 +143,7 @@ def test_the_end_of_a_process_is_passed_on_at_once() -> None:
 def test_a_beat_clears_what_went_wrong_with_the_connection() -> None:
     node = record(contact_error="broken")
     node.update({"heartbeat": beats("raylet")}, NOW)
-    assert (node.contact_error, node.heartbeat_at) == ("", NOW)
+    assert (node.contact_error, node.last_heartbeat_time) == ("", NOW)
 
 
 @pytest.mark.parametrize(
@@ -150,7 +155,7 @@ def test_a_kept_worker_may_look_for_its_head_for_a_while(last: dict[str, Any], r
     waiting = assess_health(node, ray, NOW, SETTINGS)
     assert (waiting.state, waiting.repair) == (Health.SUSPECT, Repair.NONE)
     assert waiting.reason.endswith("it is looking for its head")
-    node.heartbeat_at = NOW + 1.5
+    node.last_heartbeat_time = NOW + 1.5
     assert assess_health(node, ray, NOW + 1.5, SETTINGS).repair is Repair.FENCE
 
 

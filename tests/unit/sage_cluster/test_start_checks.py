@@ -101,7 +101,7 @@ def test_the_advice_follows_the_cause(monkeypatch, output, kills, load, expected
 
 def test_only_oom_kills_since_the_start_count(machine, tmp_path):
     machine({"memory.events": "oom 9\noom_kill 3", "session_latest/logs": ""})
-    conditions.record_oom_kills(str(tmp_path), cgroups.count_oom_kills())
+    conditions.save_oom_kill_baseline(str(tmp_path), cgroups.count_oom_kills())
     assert not conditions.get_oom_warnings(str(tmp_path))
     machine({"memory.events": "oom_kill 5"})
     assert "OOM kills: 2" in conditions.get_oom_warnings(str(tmp_path))[0]
@@ -176,5 +176,5 @@ def test_the_limit_on_open_files_is_raised_but_never_lowered(monkeypatch, soft, 
     limits = []
     monkeypatch.setattr(resources.resource, "getrlimit", lambda _: (soft, hard))
     monkeypatch.setattr(resources.resource, "setrlimit", lambda _, limit: limits.append(limit))
-    resources.raise_file_limit()
+    resources.increase_open_file_limit()
     assert limits == [(raised, hard)]

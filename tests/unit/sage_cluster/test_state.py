@@ -340,7 +340,7 @@ def test_a_supervisor_ends_though_its_lock_was_damaged_or_removed(config: Path) 
         assert process.wait(10) == 0
 
 
-STATE_FILES = [name for name in StatePaths.__dataclass_fields__ if name not in {"supervisor_log", "former_journal"}]
+STATE_FILES = [name for name in StatePaths.__dataclass_fields__ if name not in {"supervisor_log", "legacy_journal"}]
 
 
 @pytest.mark.parametrize("text", ["", "123", "{", '{"head": {"x": 1}}', "[" * 100_000, "\x00" * 100])

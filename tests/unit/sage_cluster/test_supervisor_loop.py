@@ -372,7 +372,9 @@ def test_a_configuration_that_is_saved_by_an_editor_is_not_gone(
 ) -> None:
     away = running.path.with_name("config.yaml~")
     with monkeypatch.context() as patched:
-        patched.setattr(supervisor_module, "MISSING_CONFIG_SECONDS", 60.0)  # this machine may stall while it is away
+        patched.setattr(
+            supervisor_module, "MISSING_CONFIG_GRACE_SECONDS", 60.0
+        )  # this machine may stall while it is away
         for _ in range(3):
             running.path.rename(away)
             back = time.monotonic() + 0.3
@@ -391,7 +393,7 @@ def test_a_configuration_that_cannot_be_looked_at_is_not_gone(
     running: Running, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """As on a network disk that is away for a while; here it is a link to itself."""
-    monkeypatch.setattr(supervisor_module, "MISSING_CONFIG_SECONDS", 0.3)
+    monkeypatch.setattr(supervisor_module, "MISSING_CONFIG_GRACE_SECONDS", 0.3)
     link = running.path.with_name("link")
     link.symlink_to(running.path.name)
     link.replace(running.path)

@@ -23,7 +23,7 @@ from sage_test.running.run import exit_if_no_results
 from SageLibrary.arguments.workload import list_workload_names
 
 Run = Callable[..., subprocess.CompletedProcess[str]]
-START_SECONDS = 60
+START_TIMEOUT_SECONDS = 60
 
 
 @pytest.mark.slow
@@ -165,7 +165,7 @@ def test_one_interruption_lets_robot_run_its_teardowns(tmp_path: Path) -> None:
         text=True,
         start_new_session=True,
     )
-    deadline = time.monotonic() + START_SECONDS
+    deadline = time.monotonic() + START_TIMEOUT_SECONDS
     while not (tmp_path / "begun").exists():
         assert time.monotonic() < deadline, "the suite did not begin"
         assert process.poll() is None, process.communicate()[0]

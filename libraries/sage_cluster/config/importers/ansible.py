@@ -86,11 +86,9 @@ def _choose_head(inventory: Inventory, hosts: list[str], draft: DraftConfig) -> 
     def find_hosts_in_groups(pattern: re.Pattern[str]) -> set[str]:
         return {host for group in inventory.groups if pattern.search(group) for host in inventory.hosts(group)}
 
-    head_hosts, control_plane_hosts, worker_hosts = (
-        find_hosts_in_groups(_HEAD_NAME_PATTERN),
-        find_hosts_in_groups(_CONTROL_PLANE_PATTERN),
-        find_hosts_in_groups(_WORKER_GROUP_PATTERN),
-    )
+    head_hosts = find_hosts_in_groups(_HEAD_NAME_PATTERN)
+    control_plane_hosts = find_hosts_in_groups(_CONTROL_PLANE_PATTERN)
+    worker_hosts = find_hosts_in_groups(_WORKER_GROUP_PATTERN)
     candidates = {
         "the first host in a group named for the head": [host for host in hosts if host in head_hosts],
         "the first host named for the head": [host for host in hosts if _HEAD_NAME_PATTERN.search(host)],

@@ -11,8 +11,8 @@ from sage_cluster.errors import ConfigError
 
 MAX_LINE_LENGTH = 65_536
 _SECTION_HEADER_PATTERN = re.compile(r"\[([^\s:\]]+)(?::(\w+))?\]\s*(?:[#;].*)?")
-_HOST_LINE = re.compile(r"([\w.-]+@)?[\w.:%\[\]-]*[\w\]](\s+\w+=.*|\s+#.*)?")
-_YAML_KEY = re.compile(r"[\w.-]+:(\s.*)?")
+_HOST_LINE_PATTERN = re.compile(r"([\w.-]+@)?[\w.:%\[\]-]*[\w\]](\s+\w+=.*|\s+#.*)?")
+_YAML_KEY_PATTERN = re.compile(r"[\w.-]+:(\s.*)?")
 
 
 def is_ini_inventory(text: str) -> bool:
@@ -21,13 +21,13 @@ def is_ini_inventory(text: str) -> bool:
     has_ansible_syntax = any(
         _SECTION_HEADER_PATTERN.fullmatch(line) or re.search(r"\sansible_\w+=", line) for line in lines
     )
-    return has_ansible_syntax and not any(_YAML_KEY.fullmatch(line) for line in lines)
+    return has_ansible_syntax and not any(_YAML_KEY_PATTERN.fullmatch(line) for line in lines)
 
 
 def is_host_list(text: str) -> bool:
     """Return whether the text is a plain list of hosts, one per line. Such a list is a valid Ansible inventory."""
     lines = [line for _, line in _split_content_lines(text)]
-    return bool(lines) and all(_HOST_LINE.fullmatch(line) for line in lines)
+    return bool(lines) and all(_HOST_LINE_PATTERN.fullmatch(line) for line in lines)
 
 
 def parse_ini(file_name: str, text: str) -> dict[str, Any]:

@@ -60,11 +60,11 @@ class StartCommandImporter:
                     self._visit(part, conditions)
         elif self._has_seen_ray_start:
             self._draft.record_omission(statement.text, "it runs after `ray start`")
-        elif (start_count := _count_ray_starts(statement)) > 1:
+        elif (num_ray_starts := _count_ray_starts(statement)) > 1:
             self._draft.record_omission(
                 statement.text, f"it has several `ray start`; set their options in {self._role}"
             )
-        elif start_count:
+        elif num_ray_starts:
             for condition in conditions:
                 self._draft.record_omission(condition, "Ray is started without a condition")
             self._visit_ray_start(statement)

@@ -18,7 +18,7 @@ from sage_cluster.on_node.deploy.environ import CURRENT_LINK_NAME
 from sage_cluster.on_node.deploy.facts import query_python_facts
 from sage_cluster.on_node.deploy.signatures import StatSignatures, get_stat_signature
 from sage_cluster.on_node.deploy.store import NODE_NAME_FILE, PREDECESSOR_FILE, DeployError, ReleaseStore
-from sage_cluster.on_node.environment import RayEnvironment, environment_of
+from sage_cluster.on_node.environment import RayEnvironment, resolve_ray_environment
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import (
@@ -97,10 +97,12 @@ def _get_test_environment(spec: NodeSpec, store: ReleaseStore) -> RayEnvironment
     The variables are those that Ray starts with, because the project may read them on import. Deployed releases are
     removed from PYTHONPATH, because a new release must work without them.
     """
-    environment = environment_of(spec)
+    environment = resolve_ray_environment(spec)
     environ = {**os.environ, **environment.environ}
-    releases = store.releases.resolve()
-    paths = [path for path in environ.get("PYTHONPATH", "").split(":") if releases not in Path(path).resolve().parents]
+    releases_dir = store.releases.resolve()
+    paths = [
+        path for path in environ.get("PYTHONPATH", "").split(":") if releases_dir not in Path(path).resolve().parents
+    ]
     environment.environ = {**environment.environ, "PYTHONPATH": ":".join(filter(None, paths))}
     return environment
 
@@ -115,10 +117,10 @@ def _deploy(
     if previous_release and saved_signatures.key == key and saved_signatures.match(store.releases / previous_release):
         return _finish_without_changes(spec, store, channel, previous_release)
     manifest = _request_manifest(channel)
-    blob_signatures, missing_blobs = _check_blobs(store, manifest, saved_signatures)
+    blob_signatures, missing_blob_sizes = _check_blobs(store, manifest, saved_signatures)
     if (
         previous_release
-        and not missing_blobs
+        and not missing_blob_sizes
         and (
             file_signatures := install.verify_release(
                 store, previous_release, manifest, environment.python, blob_signatures
@@ -127,11 +129,11 @@ def _deploy(
     ):
         StatSignatures(key, file_signatures, blob_signatures).write(store.releases / previous_release)
         return _finish_without_changes(spec, store, channel, previous_release)
-    store.check_space(sum(missing_blobs.values()))
+    store.check_space(sum(missing_blob_sizes.values()))
     directory = store.next_release_path(manifest["name"])
     try:
-        channel.send({"lacking": list(missing_blobs)})
-        for digest in missing_blobs:
+        channel.send({"lacking": list(missing_blob_sizes)})
+        for digest in missing_blob_sizes:
             _receive_blob(store, channel, digest)
             blob_signatures[digest] = get_stat_signature(f"{store.blobs}/{digest}")
         received_at = time.monotonic()
@@ -188,8 +190,8 @@ def _check_blobs(
     holds the sizes of the missing or damaged files.
     """
     sizes = {digest: size for _, digest, size, _ in manifest["files"]}
-    intact_blobs = store.find_intact_blobs(sizes, saved_signatures.blobs)
-    return intact_blobs, {digest: size for digest, size in sizes.items() if digest not in intact_blobs}
+    intact_signatures = store.find_intact_blobs(sizes, saved_signatures.blobs)
+    return intact_signatures, {digest: size for digest, size in sizes.items() if digest not in intact_signatures}
 
 
 def _finish_without_changes(spec: NodeSpec, store: ReleaseStore, channel: Channel, release: str) -> DeployResponse:

@@ -63,11 +63,11 @@ sys.exit(target())
 
 
 def create_release_files(
-    store: ReleaseStore, directory: Path, manifest: Manifest, python: str, blobs: Mapping[str, str]
+    store: ReleaseStore, directory: Path, manifest: Manifest, python: str, blob_signatures: Mapping[str, str]
 ) -> dict[str, str]:
     """Fill a release directory with hard links to the uploaded files, and generate the release's scripts.
 
-    The scripts use the interpreter ``python``. ``blobs`` maps the digest of each uploaded file to its stat signature.
+    The scripts use the interpreter ``python``. ``blob_signatures`` maps the digest of each uploaded file to its stat signature.
     Returns the stat signature of each created file, keyed by path.
     """
     scripts = _generate_scripts(store, directory, manifest, python)
@@ -79,7 +79,7 @@ def create_release_files(
         if path not in scripts:
             target = f"{directory}/{path}"
             is_linked = _link_or_copy(f"{store.blobs}/{digest}", target, 0o555 if is_executable else 0o444)
-            signatures[path] = blobs[digest] if is_linked else get_stat_signature(target)
+            signatures[path] = blob_signatures[digest] if is_linked else get_stat_signature(target)
     for path, data in scripts.items():
         (directory / path).write_bytes(data)
         (directory / path).chmod(0o755)
@@ -87,19 +87,19 @@ def create_release_files(
     return signatures
 
 
-def _link_or_copy(blob: str, target: str, mode: int) -> bool:
-    """Hard-link the file ``blob`` to ``target`` if possible, and copy it otherwise. Returns True if it was linked.
+def _link_or_copy(blob_path: str, target: str, mode: int) -> bool:
+    """Hard-link the file ``blob_path`` to ``target`` if possible, and copy it otherwise. Returns True if it was linked.
 
     Hard links share one file mode, so a file that is already linked with a different executable bit has to be copied.
     """
-    blob_stat = os.stat(blob)
+    blob_stat = os.stat(blob_path)
     if (blob_stat.st_mode ^ mode) & stat.S_IXUSR:
         if blob_stat.st_nlink > 1:
-            shutil.copyfile(blob, target)
+            shutil.copyfile(blob_path, target)
             os.chmod(target, mode)
             return False
-        os.chmod(blob, mode)
-    os.link(blob, target)
+        os.chmod(blob_path, mode)
+    os.link(blob_path, target)
     return True
 
 

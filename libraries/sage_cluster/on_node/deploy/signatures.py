@@ -14,13 +14,13 @@ from pathlib import Path
 SIGNATURES_FILE_NAME = "signatures.json"
 
 
-def get_stat_signature(path: str, directory: int | None = None) -> str:
+def get_stat_signature(path: str, dir_fd: int | None = None) -> str:
     """Return a string with a file's inode, size and modification time, or "" if the file is missing.
 
     The ctime is left out, because it changes with each new hard link.
     """
     try:
-        file_stat = os.stat(path, dir_fd=directory)
+        file_stat = os.stat(path, dir_fd=dir_fd)
     except (FileNotFoundError, NotADirectoryError):
         return ""
     return f"{file_stat.st_ino} {file_stat.st_size} {file_stat.st_mtime_ns}"

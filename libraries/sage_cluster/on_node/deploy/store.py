@@ -154,17 +154,17 @@ class ReleaseStore:
         release_numbers = [int(path.name.split("-")[0]) for path in self._list_release_directories()]
         return self.releases / f"{max(release_numbers, default=0) + 1:04d}-{name}"
 
-    def find_intact_blobs(self, digests: Iterable[str], verified_file_stats: Mapping[str, str]) -> dict[str, str]:
+    def find_intact_blobs(self, digests: Iterable[str], verified_signatures: Mapping[str, str]) -> dict[str, str]:
         """Find out which of ``digests`` have an undamaged file in the store.
 
         Returns the stat signature of each such file, keyed by digest. A file whose signature matches its entry in
-        ``verified_file_stats`` is not hashed again.
+        ``verified_signatures`` is not hashed again.
         """
         intact_signatures = {}
         for digest in digests:
             path = f"{self.blobs}/{digest}"
             blob_signature = get_stat_signature(path)
-            if blob_signature and (blob_signature == verified_file_stats.get(digest) or file_digest(path) == digest):
+            if blob_signature and (blob_signature == verified_signatures.get(digest) or file_digest(path) == digest):
                 intact_signatures[digest] = blob_signature
         return intact_signatures
 
@@ -247,9 +247,9 @@ class ReleaseStore:
         return any(site_dir not in get_variable(environ, "PYTHONPATH").split(":") for environ in environs)
 
 
-def _try_lock(file: int) -> bool:
+def _try_lock(lock_fd: int) -> bool:
     try:
-        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        fcntl.flock(lock_fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
         return False
     return True
