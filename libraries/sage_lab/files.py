@@ -196,7 +196,7 @@ def scale_ssh_timeout(ssh_config_path: Path, slowdown: float) -> None:
     )
 
 
-def write_static(directory: Path, inventory: Inventory) -> None:
+def write_static_lab_configs(directory: Path, inventory: Inventory) -> None:
     """Write the OpenSSH and SAGE configuration files for the inventory's machines into ``directory``."""
     key, known_hosts_path = Path(inventory.machines[0].key), Path(inventory.known_hosts)
     host_blocks = [

@@ -116,12 +116,12 @@ def _parse_machine(entry: InventoryMapping, root: InventoryMapping) -> ListedMac
 
     name = entry.get_string("name")
     if not NODE_NAME_PATTERN.fullmatch(name):
-        raise entry.make_key_error(
+        raise entry.make_error_for_key(
             "name", f"{name!r} cannot be a node's name", "use up to 32 lowercase letters, digits and hyphens"
         )
     port = find_mapping_with_key("port").get_integer("port", ListedMachine.port) or ListedMachine.port
     if port > _MAX_PORT:
-        raise find_mapping_with_key("port").make_key_error(
+        raise find_mapping_with_key("port").make_error_for_key(
             "port", f"{port} is not a port", "give a number from 1 to 65535"
         )
     role: Role = entry.get_choice("role", get_args(Role), "worker")
@@ -146,23 +146,23 @@ def _validate_machines(machines: list[ListedMachine], root: InventoryMapping) ->
     """Check that there is exactly one head, that no machine is listed twice, and that shared settings agree."""
     heads = [machine.name for machine in machines if machine.role == "head"]
     if len(heads) != 1:
-        raise root.make_key_error("machines", f"{len(heads)} machines have the role head", "give it to exactly one")
+        raise root.make_error_for_key("machines", f"{len(heads)} machines have the role head", "give it to exactly one")
     for key in ("name", "host"):
         values = [f"{getattr(machine, key)}:{machine.port}" if key == "host" else machine.name for machine in machines]
         duplicates = sorted({value for value in values if values.count(value) > 1})
         if duplicates:
-            raise root.make_key_error(
+            raise root.make_error_for_key(
                 "machines", f"more than one machine has the {key} {duplicates[0]}", "name each machine once"
             )
     for key in ("user", "key"):
         values = sorted({getattr(machine, key) for machine in machines})
         if len(values) > 1:
-            raise root.make_key_error(
+            raise root.make_error_for_key(
                 key, f"differs between the machines: {', '.join(values)}", "use the same one on all machines"
             )
     for key in ("python", "ray"):
         values = sorted({getattr(machine, key) for machine in machines if machine.role != "head"})
         if len(values) > 1:
-            raise root.make_key_error(
+            raise root.make_error_for_key(
                 key, f"differs between the workers: {', '.join(values)}", "install it at the same path on all workers"
             )

@@ -84,7 +84,7 @@ class InventoryMapping:
         if value is None and default is not None:
             return default
         if not isinstance(value, str) or not value.strip() or not value.isprintable():
-            raise self.make_key_error(key, "is missing" if value is None else f"is {value!r}", "give a string")
+            raise self.make_error_for_key(key, "is missing" if value is None else f"is {value!r}", "give a string")
         return value
 
     def get_integer(self, key: str, default: int | None) -> int | None:
@@ -96,7 +96,7 @@ class InventoryMapping:
         if value is None:
             return default
         if isinstance(value, bool) or not isinstance(value, int) or value < 1:
-            raise self.make_key_error(key, f"is {value!r}", "give a positive integer")
+            raise self.make_error_for_key(key, f"is {value!r}", "give a positive integer")
         return value
 
     def get_size(self, key: str) -> int | None:
@@ -110,7 +110,7 @@ class InventoryMapping:
         with suppress(ValueError):
             if size := sizes.parse_size(str(coerce_to_number(value))):
                 return size
-        raise self.make_key_error(key, f"is {value!r}", f"give {sizes.SIZE_FORMAT_HINT}")
+        raise self.make_error_for_key(key, f"is {value!r}", f"give {sizes.SIZE_FORMAT_HINT}")
 
     def get_choice(self, key: str, choices: tuple[ChoiceT, ...], default: ChoiceT) -> ChoiceT:
         """Return the value of ``key``. Raises InventoryError unless the value is one of ``choices``."""
@@ -118,7 +118,7 @@ class InventoryMapping:
         for choice in choices:
             if value == choice:
                 return choice
-        raise self.make_key_error(key, f"is {value!r}", f"use {', '.join(choices)}")
+        raise self.make_error_for_key(key, f"is {value!r}", f"use {', '.join(choices)}")
 
     def get_local_path(self, key: str, default: str | None = None) -> str:
         """Return the value of ``key`` as an absolute path.
@@ -131,7 +131,7 @@ class InventoryMapping:
         """Return the value of ``key`` as a list of mappings. Raises InventoryError if it is missing or invalid."""
         node = self._nodes.get(key)
         if not isinstance(node, yaml.SequenceNode) or not node.value:
-            raise self.make_key_error(
+            raise self.make_error_for_key(
                 key, "is missing or not a list", "list one entry per machine below it, such as '- name: head'"
             )
         for item in node.value:
@@ -139,7 +139,7 @@ class InventoryMapping:
                 raise self._make_error(item, key, "has an entry without keys", "write '- name: worker-1'")
         return [InventoryMapping(self._path, item) for item in node.value]
 
-    def make_key_error(self, key: str, problem: str, fix: str) -> InventoryError:
+    def make_error_for_key(self, key: str, problem: str, fix: str) -> InventoryError:
         """Create an InventoryError that points to the line of the key's value.
 
         If the key is missing, the error points to the first line of this mapping.

@@ -408,8 +408,8 @@ class Lab(compat.DeprecatedLabMixin):
 
     def _describe_difference(self) -> str:
         """Describe how the running lab differs from the requested one."""
-        saved_description, new_description = read_description(self.directory) or {}, self._build_description()
-        if saved_description == new_description:
+        saved_description, requested_description = read_description(self.directory) or {}, self._build_description()
+        if saved_description == requested_description:
             return "one of its nodes is down or has a fault"
         # Parsing fills in defaults for keys that an earlier release did not write.
         choices = (

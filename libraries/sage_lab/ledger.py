@@ -117,7 +117,7 @@ class Ledger:
         lines = content.split(b"\n")[:-1]
         return [self._parse_entry(line_number, line) for line_number, line in enumerate(lines, start=1)]
 
-    def undo(self, undoers: Mapping[str, UndoHandler] | None = None) -> list[str]:
+    def undo(self, handlers_by_kind: Mapping[str, UndoHandler] | None = None) -> list[str]:
         """Remove all recorded resources, newest first, and return a description of each.
 
         If a resource is left behind because its machine is unreachable, its description is a ``LeftoverMessage``.
@@ -125,9 +125,9 @@ class Ledger:
         If a removal fails, the others are still attempted. One SweepError then lists all failures, and the ledger's
         directory is kept so that the cleanup can be retried.
         """
-        if undoers is None:
+        if handlers_by_kind is None:
             import_module("sage_lab.undoers")  # imported late: only a sweep needs these modules
-            undoers = UNDO_HANDLERS
+            handlers_by_kind = UNDO_HANDLERS
         removed_resources: list[str] = []
         failures: list[str] = []
         visited_entries: set[Entry] = set()
@@ -135,10 +135,10 @@ class Ledger:
             if entry in visited_entries:
                 continue
             visited_entries.add(entry)
-            if entry.kind not in undoers:
+            if entry.kind not in handlers_by_kind:
                 failures.append(f"{entry}: this kind is unknown")
                 continue
-            handler = undoers[entry.kind]
+            handler = handlers_by_kind[entry.kind]
             if not handler.owns(self.path.parent, entry.target):
                 failures.append(f"{entry}: a lab of this name cannot own that, it was left alone")
                 continue

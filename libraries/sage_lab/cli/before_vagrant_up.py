@@ -33,7 +33,7 @@ def prepare(project: VagrantProject) -> None:
             f"warning: only root may open {KVM_DEVICE}, which can slow libvirt down by a minute for each machine; "
             f"to open it for QEMU: {GRANT_KVM_ACCESS_COMMAND}"
         )
-    libvirt.start_pool()
+    libvirt.start_storage_pool()
     settings.save(project, topology, _report)
 
 

@@ -104,17 +104,17 @@ def _make_kernel_check(feature: str) -> Callable[[Lab], str]:
 
     The feature is tested on one running node, and the result is cached for each lab.
     """
-    errors_by_lab: dict[str, str] = {}
+    error_by_lab_name: dict[str, str] = {}
 
     def check(lab: Lab) -> str:
-        if lab.name not in errors_by_lab:
+        if lab.name not in error_by_lab_name:
             running_node = next((node.name for node in lab.nodes if node.health().state == "running"), "")
             if not running_node:
                 return "no node is running to test it on"
-            errors_by_lab[lab.name] = call_on_node(
+            error_by_lab_name[lab.name] = call_on_node(
                 lab, running_node, network_faults.probe_kernel_feature, {"what": feature}
             )["refused"]
-        return f"this kernel has no {feature} ({errors_by_lab[lab.name]})" if errors_by_lab[lab.name] else ""
+        return f"this kernel has no {feature} ({error_by_lab_name[lab.name]})" if error_by_lab_name[lab.name] else ""
 
     return check
 

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from sage_lab.faults.kinds import Options, Plan
-from sage_lab.faults.means import ByLab, OnNodeInjector
+from sage_lab.faults.means import OffNodeInjector, OnNodeInjector
 from sage_lab.faults.nftables import PacketFilter, make_table_name
 from sage_lab.faults.on_node.effect import Effect
 from sage_lab.faults.on_node.network_faults import PacketFilterEffect
@@ -47,7 +47,7 @@ class PacketFilterInjector(OnNodeInjector):
         }
 
 
-def make_bridge_injector(injector: PacketFilterInjector, rules: FilterFactory) -> ByLab:
+def make_bridge_injector(injector: PacketFilterInjector, rules: FilterFactory) -> OffNodeInjector:
     """Return a variant of ``injector`` that filters packets on the lab's network bridge instead of on the node."""
 
     def prepare_bridge_rules(lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:
@@ -55,7 +55,7 @@ def make_bridge_injector(injector: PacketFilterInjector, rules: FilterFactory) -
         text = rules(lab, targets, options).at_port(name, lab.node(node).filtered_at)
         return {"table": name, "rules": text, **injector.make_probe_parameters(lab, targets, options)}
 
-    return ByLab(
+    return OffNodeInjector(
         begin=lambda lab, _, plan: _run_nft(lab, plan["rules"]),
         # Declare the table first, so that the deletion succeeds even if it was missing.
         end=lambda lab, _, plan: _run_nft(lab, f"table bridge {plan['table']}\ndelete table bridge {plan['table']}\n"),

@@ -1,4 +1,4 @@
-"""The two fault injectors. `OnNodeInjector` runs code on the target node, and `ByLab` acts on the node from outside."""
+"""The two fault injectors. `OnNodeInjector` runs code on the target node, and `OffNodeInjector` acts on the node from outside."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class OnNodeInjector:
     fixed_parameters: Plan = field(default_factory=dict)
     effective_probe: Probe = lambda _lab, _node, _plan: ""
     recovered_probe: Probe = lambda _lab, _node, _plan: ""
-    lasts: bool = False
+    survives_power_off: bool = False
     """Whether the fault changes the node's disk, and therefore remains after the node loses power."""
     on_node: bool = True
 
@@ -88,7 +88,7 @@ class OnNodeInjector:
 
 
 @dataclass(frozen=True)
-class ByLab:
+class OffNodeInjector:
     """Injects a fault from outside the target node, for example by cutting the node's power.
 
     When the fault's time limit expires, a process on this machine heals it.
@@ -99,7 +99,7 @@ class ByLab:
     effective_probe: Probe
     recovered_probe: Probe
     before: PrepareHook = lambda _lab, _node, _fault, _targets, _options: {}
-    lasts: bool = True
+    survives_power_off: bool = True
     on_node: bool = False
 
     def prepare(self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:

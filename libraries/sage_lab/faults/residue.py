@@ -112,15 +112,20 @@ def compare(before: Residue, after: Residue, *, disk_usage: bool = True) -> list
     return leaks
 
 
-def _compare_node(old_snapshot: NodeSnapshot, new_snapshot: NodeSnapshot, disk_usage: bool) -> list[tuple[str, Origin]]:
-    if new_snapshot.state != old_snapshot.state:
-        return [(f"the node is {new_snapshot.state}, it was {old_snapshot.state}", Origin.TEST)]
+def _compare_node(
+    snapshot_before: NodeSnapshot, snapshot_after: NodeSnapshot, should_check_disk_usage: bool
+) -> list[tuple[str, Origin]]:
+    if snapshot_after.state != snapshot_before.state:
+        return [(f"the node is {snapshot_after.state}, it was {snapshot_before.state}", Origin.TEST)]
     changes: list[tuple[str, Origin]] = []
-    if new_snapshot.plugged != old_snapshot.plugged:
+    if snapshot_after.plugged != snapshot_before.plugged:
         changes.append(
-            (f"the cluster link is {_describe_link(new_snapshot)}, it was {_describe_link(old_snapshot)}", Origin.TEST)
+            (
+                f"the cluster link is {_describe_link(snapshot_after)}, it was {_describe_link(snapshot_before)}",
+                Origin.TEST,
+            )
         )
-    old_state, new_state = old_snapshot.observed, new_snapshot.observed
+    old_state, new_state = snapshot_before.observed, snapshot_after.observed
     if old_state is None or new_state is None:
         return changes
     for key, label in _LABELS_BY_FIELD.items():
@@ -140,7 +145,7 @@ def _compare_node(old_snapshot: NodeSnapshot, new_snapshot: NodeSnapshot, disk_u
         (f"process left: {command}", _determine_origin(command))
         for command in _find_new_processes(old_state["foreign"], new_state["foreign"])
     ]
-    if disk_usage and old_state["free"] - new_state["free"] > DISK_TOLERANCE_BYTES:
+    if should_check_disk_usage and old_state["free"] - new_state["free"] > DISK_TOLERANCE_BYTES:
         changes.append((f"{old_state['free'] - new_state['free']} more bytes of the disk are in use", Origin.TEST))
     for path, digest in old_state["files"].items():
         if new_state["files"].get(path) != digest:
@@ -149,7 +154,7 @@ def _compare_node(old_snapshot: NodeSnapshot, new_snapshot: NodeSnapshot, disk_u
         changes.append(
             (f"the limit of processes is {new_state['process_limit']}, it was {old_state['process_limit']}", Origin.LAB)
         )
-    if abs(clock_shift := _compute_clock_shift(old_snapshot.clock, new_snapshot.clock)) > CLOCK_TOLERANCE:
+    if abs(clock_shift := _compute_clock_shift(snapshot_before.clock, snapshot_after.clock)) > CLOCK_TOLERANCE:
         changes.append((f"the clock moved by {clock_shift:+.1f} s or more", Origin.LAB))
     if old_state["sshd"] and not new_state["sshd"]:
         changes.append(("the SSH server does not listen", Origin.LAB))
@@ -166,23 +171,27 @@ def _determine_origin(item: str) -> Origin:
     return Origin.LAB if _FAULT_MARKER_PATTERN.search(item) else Origin.UNKNOWN
 
 
-def _find_new_processes(old_processes: dict[str, str], new_processes: dict[str, str]) -> list[str]:
+def _find_new_processes(processes_before: dict[str, str], processes_after: dict[str, str]) -> list[str]:
     """Return the command lines of the processes that started between two snapshots.
 
     A process is ignored if it replaced one with the same command line, as happens after a reboot.
     """
-    exited_commands = Counter(command for identity, command in old_processes.items() if identity not in new_processes)
-    new_commands = Counter(command for identity, command in new_processes.items() if identity not in old_processes)
+    exited_commands = Counter(
+        command for identity, command in processes_before.items() if identity not in processes_after
+    )
+    new_commands = Counter(command for identity, command in processes_after.items() if identity not in processes_before)
     return list((new_commands - exited_commands).elements())
 
 
-def _compute_clock_shift(old_range: tuple[float, float], new_range: tuple[float, float]) -> float:
+def _compute_clock_shift(offset_range_before: tuple[float, float], offset_range_after: tuple[float, float]) -> float:
     """Return how many seconds a node's clock has shifted between two measurements.
 
     Each measurement gives the clock's offset as a (min, max) range. The result is the gap between the two ranges, or 0
     if they overlap. It is negative if the clock was set back.
     """
-    return max(0.0, new_range[0] - old_range[1]) or min(0.0, new_range[1] - old_range[0])
+    return max(0.0, offset_range_after[0] - offset_range_before[1]) or min(
+        0.0, offset_range_after[1] - offset_range_before[0]
+    )
 
 
 def _describe_link(node: NodeSnapshot) -> str:

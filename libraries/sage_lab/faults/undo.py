@@ -32,9 +32,9 @@ def discard_fault(target: str) -> bool | LeftoverMessage:
     machines_outlive_lab = (read_description(lab_directory) or {}).get("lifetime") == "own" and is_complete(
         lab_directory.name
     )
-    unhealed_fault = _heal_reachable_targets(path) if machines_outlive_lab else None
+    leftover_message = _heal_reachable_targets(path) if machines_outlive_lab else None
     path.unlink(missing_ok=True)
-    return unhealed_fault or True
+    return leftover_message or True
 
 
 def _heal_reachable_targets(path: Path) -> LeftoverMessage | None:

@@ -9,7 +9,7 @@ from pathlib import Path
 import paramiko
 
 _SSH_PORT = 22
-_read_lock = threading.Lock()
+_host_key_cache_lock = threading.Lock()
 
 
 def format_host_name(address: str, port: int) -> str:
@@ -24,7 +24,7 @@ def look_up_host_keys(path: Path, name: str) -> dict[str, paramiko.PKey]:
     """
     file_stat = path.stat()
     # Machines are reached in parallel: without the lock, each thread would miss the cache and read the file.
-    with _read_lock:
+    with _host_key_cache_lock:
         host_keys = _read_host_keys(
             path, (file_stat.st_ino, file_stat.st_size, file_stat.st_mtime_ns, file_stat.st_ctime_ns)
         )

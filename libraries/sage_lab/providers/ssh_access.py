@@ -194,8 +194,8 @@ class MachineSshClient:
         channel.settimeout(None)
 
     @staticmethod
-    def _wait_for_output(read: Future[bytes], deadline: Deadline) -> str:
-        return read.result(max(0.1, deadline.left())).decode(errors="replace")
+    def _wait_for_output(output_future: Future[bytes], deadline: Deadline) -> str:
+        return output_future.result(max(0.1, deadline.left())).decode(errors="replace")
 
     @staticmethod
     def _wait_for_exit_status(channel: paramiko.Channel, deadline: Deadline) -> int:

@@ -20,7 +20,7 @@ def test_a_clock_that_a_boot_has_set_right_stays_as_it_is(
     fault.heal()
     assert len(changed) == 1
     monkeypatch.setattr(clock_faults, "_read_boot_id", lambda: "another")
-    monkeypatch.setattr(clock_faults, "_read_hardware_clock", lambda: 5.0)
+    monkeypatch.setattr(clock_faults, "_read_raw_monotonic_clock", lambda: 5.0)
     fault.heal()
     assert len(changed) == 1
     assert fault.recovered() == ""

@@ -155,7 +155,7 @@ def test_the_configurations_name_each_machine_as_the_inventory_does(tmp_path: Pa
     assert config["ssh"]["user"] == "me"
     assert config["remote"] == {"ray_command": "/r", "python_path": "/p"}
     (tmp_path / "lab").mkdir()
-    files.write_static(tmp_path / "lab", read)
+    files.write_static_lab_configs(tmp_path / "lab", read)
     assert "Host worker-1\n    HostName 127.0.0.2\n    Port 2222\n" in (tmp_path / "lab" / "ssh_config").read_text()
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from sage_lab.faults.kinds import SHORT_RANDOM_DURATION, Family, Kind, Option, Plan
-from sage_lab.faults.means import ByLab, OnNodeInjector
+from sage_lab.faults.means import OffNodeInjector, OnNodeInjector
 from sage_lab.faults.on_node.device_faults import BrokenDisk
 from sage_lab.faults.on_node.disk_faults import FullDisk, UnwritableDirectory
 from sage_lab.files import TEMP_DIRECTORY
@@ -46,8 +46,8 @@ def _check_throttled(lab: Lab, node: str, plan: Plan) -> str:
     if result.returncode != 0:
         return f"dd ended with {result.returncode}: {result.stderr.strip()}"
     bytes_written, seconds = re.findall(r"(\d+) bytes.*?, ([\d.e-]+) s,", result.stderr)[-1]
-    speed = int(bytes_written) / float(seconds)
-    return "" if speed <= 2 * limit else f"{speed / 1024:.0f} kilobytes were written in a second"
+    bytes_per_second = int(bytes_written) / float(seconds)
+    return "" if bytes_per_second <= 2 * limit else f"{bytes_per_second / 1024:.0f} kilobytes were written in a second"
 
 
 def _check_not_throttled(lab: Lab, node: str, plan: Plan) -> str:
@@ -71,7 +71,7 @@ KINDS = (
         "disk slow",
         Family.DISK,
         "Limits the throughput of the disk that holds Ray's temp dir.",
-        ByLab(
+        OffNodeInjector(
             begin=lambda lab, node, plan: lab.node(node).slow_disk(int(plan["kilobytes"]) * 1024),
             end=lambda lab, node, _: lab.node(node).slow_disk(None),
             effective_probe=_check_throttled,
@@ -91,7 +91,7 @@ KINDS = (
         "disk full",
         Family.DISK,
         "Fills the node's disk.",
-        OnNodeInjector(FullDisk, {"ray": TEMP_DIRECTORY}, lasts=True),
+        OnNodeInjector(FullDisk, {"ray": TEMP_DIRECTORY}, survives_power_off=True),
         (
             Option("directory", "/var/tmp", "a directory on the disk to fill"),  # noqa: S108 - on the node
             Option("leave", 0, "the bytes to leave free", least=0, most=2**40),
@@ -102,12 +102,12 @@ KINDS = (
         "read-only temp dir",
         Family.DISK,
         "Mounts the temp dir read-only; files already open stay writable.",
-        ByLab(
+        OffNodeInjector(
             begin=lambda lab, node, plan: lab.node(node).write_protect(plan["directory"], protect=True),
             end=lambda lab, node, plan: lab.node(node).write_protect(plan["directory"], protect=False),
             effective_probe=_check_read_only,
             recovered_probe=_check_writable,
-            lasts=False,
+            survives_power_off=False,
         ),
         (Option("directory", "/tmp", "the directory, with everything in it"),),  # noqa: S108 - on the node
         needs=Capability.WRITE_PROTECTION,
@@ -116,7 +116,7 @@ KINDS = (
         "unwritable temp dir",
         Family.DISK,
         "Denies the cluster's user write access to the temp dir; existing subdirectories stay writable.",
-        OnNodeInjector(UnwritableDirectory, lasts=True),
+        OnNodeInjector(UnwritableDirectory, survives_power_off=True),
         (Option("directory", TEMP_DIRECTORY, "the temp dir, created temporarily if missing"),),
     ),
 )

@@ -12,7 +12,7 @@ from sage_lab.faults import nftables
 from sage_lab.faults.agent import check_netem_support, check_nftables_support, check_tbf_support
 from sage_lab.faults.filtering import PacketFilterInjector, QdiscFactory, make_bridge_injector
 from sage_lab.faults.kinds import SHORT_RANDOM_DURATION, AtRandom, Family, Kind, Option, Options, Plan
-from sage_lab.faults.means import ByLab, OnNodeInjector, Probe
+from sage_lab.faults.means import OffNodeInjector, OnNodeInjector, Probe
 from sage_lab.faults.on_node.network_faults import LinkDown
 from sage_lab.faults.reach import CONTROLLER_NAME, TrafficCounts, measure_traffic
 from sage_lab.lab import Lab
@@ -59,7 +59,7 @@ def _check_link_healthy(lab: Lab, node: str, _: Plan) -> str:
     return "" if is_healthy else f"{traffic}; {', '.join(f'{count} {key}' for key, count in error_counts.items())}"
 
 
-def _check_duplicates(lab: Lab, node: str, _: Plan) -> str:
+def _check_packets_duplicated(lab: Lab, node: str, _: Plan) -> str:
     traffic = _measure_link(lab, node)
     return "" if traffic.outgoing["duplicates"] else f"{traffic}, none is duplicated"
 
@@ -72,11 +72,11 @@ def _check_reordering(lab: Lab, node: str, _: Plan) -> str:
 def _check_rate_limited(lab: Lab, node: str, plan: Plan) -> str:
     """Send traffic far above the bandwidth limit, and check that less than half of it arrives in each direction."""
     traffic = _measure_link(lab, node, burst=_compute_burst_size(plan))
-    delivery_rate = max(
+    delivered_fraction = max(
         packet_counts["received"] / max(1, packet_counts["sent"])
         for packet_counts in (traffic.incoming, traffic.outgoing)
     )
-    return "" if delivery_rate < _THRESHOLD_FRACTION else f"{delivery_rate:.0%} came through"
+    return "" if delivered_fraction < _THRESHOLD_FRACTION else f"{delivered_fraction:.0%} came through"
 
 
 def _compute_burst_size(plan: Plan) -> int:
@@ -217,7 +217,7 @@ KINDS = (
         "duplicating",
         "Duplicates the targets' outgoing packets.",
         lambda options: f"netem duplicate {options['percent']:g}%",
-        _check_duplicates,
+        _check_packets_duplicated,
         _make_percent_option(10.0),
     ),
     _define_netem_fault(
@@ -241,7 +241,7 @@ KINDS = (
         "unplugged",
         Family.LINK,
         "Disconnects the targets' cluster link, like a pulled cable.",
-        ByLab(
+        OffNodeInjector(
             begin=lambda lab, node, _: lab.node(node).unplug(),
             end=lambda lab, node, _: lab.node(node).plug(),
             effective_probe=_check_unplugged,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from sage_lab.errors import LabError, NodeStateError
 from sage_lab.faults.kinds import SHORT_RANDOM_DURATION, AtRandom, Family, Kind, Plan
-from sage_lab.faults.means import ByLab
+from sage_lab.faults.means import OffNodeInjector
 from sage_lab.lab import Lab
 from sage_lab.providers import Capability
 from sage_lab.providers.sshd import read_banner
@@ -34,7 +34,7 @@ def _check_running(lab: Lab, node: str, _: Plan) -> str:
     return ""
 
 
-def _check_down(lab: Lab, node: str, _: Plan) -> str:
+def _check_node_down(lab: Lab, node: str, _: Plan) -> str:
     """Check that the node neither runs commands nor answers SSH over the control link."""
     try:
         lab.run(node, ["true"])
@@ -103,10 +103,10 @@ KINDS = (
         "power cut",
         Family.NODE,
         "Powers the node off without a shutdown. Healing powers it on.",
-        ByLab(
+        OffNodeInjector(
             begin=lambda lab, node, _: lab.node(node).power_off(),
             end=lambda lab, node, _: lab.node(node).power_on(),
-            effective_probe=_check_down,
+            effective_probe=_check_node_down,
             recovered_probe=_check_running,
         ),
         needs=Capability.POWER,
@@ -116,7 +116,7 @@ KINDS = (
         "reboot",
         Family.NODE,
         "Powers the node off and on again. Ray does not restart by itself.",
-        ByLab(
+        OffNodeInjector(
             begin=_reboot,
             end=lambda lab, node, _: lab.node(node).power_on(),
             effective_probe=_check_rebooted,
@@ -130,7 +130,7 @@ KINDS = (
         "reset",
         Family.NODE,
         "Resets the node, so that it boots without a shutdown.",
-        ByLab(
+        OffNodeInjector(
             begin=lambda lab, node, _: lab.node(node).reset(),
             end=_reboot_if_unresponsive,
             effective_probe=_check_rebooted,
@@ -143,7 +143,7 @@ KINDS = (
         "kernel panic",
         Family.NODE,
         "Halts the node with a kernel panic. Healing powers it off and on.",
-        ByLab(
+        OffNodeInjector(
             begin=_trigger_kernel_panic,
             end=_reboot_if_unresponsive,
             effective_probe=_check_panicked,
@@ -156,10 +156,10 @@ KINDS = (
         "frozen",
         Family.NODE,
         "Suspends every process on the node until healed.",
-        ByLab(
+        OffNodeInjector(
             begin=lambda lab, node, _: lab.node(node).freeze(),
             end=lambda lab, node, _: lab.node(node).thaw(),
-            effective_probe=_check_down,
+            effective_probe=_check_node_down,
             recovered_probe=_check_running,
         ),
         needs=Capability.FREEZE,

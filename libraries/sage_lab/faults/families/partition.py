@@ -21,7 +21,7 @@ def _check_partitioned(lab: Lab, node: str, plan: Plan) -> str:
     return "" if list(traffic.open_directions) == plan["passes"] else f"{traffic}, seen with {plan['witness']}"
 
 
-def _check_refused(lab: Lab, node: str, plan: Plan) -> str:
+def _check_connections_refused(lab: Lab, node: str, plan: Plan) -> str:
     """Check that no packets get through, and that connections in both directions are refused immediately."""
     if problem := _check_partitioned(lab, node, plan):
         return problem
@@ -143,6 +143,6 @@ KINDS = (
     _define_partition_fault(
         "rejecting",
         "Cuts the targets off so that connections are refused at once instead of timing out.",
-        _make_injector(_make_fixed_filter_factory(nftables.make_reject_filter()), probe=_check_refused),
+        _make_injector(_make_fixed_filter_factory(nftables.make_reject_filter()), probe=_check_connections_refused),
     ),
 )

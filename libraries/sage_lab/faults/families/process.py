@@ -7,28 +7,38 @@ from sage_lab.faults.means import OnNodeInjector
 from sage_lab.faults.on_node.process_faults import CrashLoop, SignalEffect
 
 
-def _signalled(name: str, role: str, signal: str, description: str, at_random: AtRandom | None = None) -> Kind:
+def _define_signal_fault(
+    name: str, role: str, signal: str, description: str, at_random: AtRandom | None = None
+) -> Kind:
     injector = OnNodeInjector(SignalEffect, {"role": role, "signal": signal})
     return Kind(name, Family.PROCESS, description, injector, at_random=at_random)
 
 
 KINDS = (
-    _signalled(
+    _define_signal_fault(
         "raylet killed", "raylet", "KILL", "Kills the raylet with SIGKILL. Healing does not restart it.", AtRandom()
     ),
-    _signalled("raylet terminated", "raylet", "TERM", "Sends SIGTERM to the raylet.", AtRandom()),
-    _signalled("raylet stopped", "raylet", "STOP", "Suspends the raylet with SIGSTOP until healed.", AtRandom()),
+    _define_signal_fault("raylet terminated", "raylet", "TERM", "Sends SIGTERM to the raylet.", AtRandom()),
+    _define_signal_fault(
+        "raylet stopped", "raylet", "STOP", "Suspends the raylet with SIGSTOP until healed.", AtRandom()
+    ),
     Kind(
         "raylet crash loop",
         Family.PROCESS,
         "Kills the raylet, and every new one, until healed.",
         OnNodeInjector(CrashLoop, {"role": "raylet"}),
     ),
-    _signalled(
+    _define_signal_fault(
         "gcs killed", "gcs", "KILL", "Kills the GCS with SIGKILL. Healing does not restart it.", AtRandom("head")
     ),
-    _signalled("gcs stopped", "gcs", "STOP", "Suspends the GCS with SIGSTOP until healed."),
-    _signalled("dashboard killed", "dashboard", "KILL", "Kills the dashboard with SIGKILL.", AtRandom("head")),
-    _signalled("agent stopped", "agent", "STOP", "Suspends the raylet's dashboard agent with SIGSTOP until healed."),
-    _signalled("worker process killed", "worker", "KILL", "Kills all of the node's Ray worker processes (ray::...)."),
+    _define_signal_fault("gcs stopped", "gcs", "STOP", "Suspends the GCS with SIGSTOP until healed."),
+    _define_signal_fault(
+        "dashboard killed", "dashboard", "KILL", "Kills the dashboard with SIGKILL.", AtRandom("head")
+    ),
+    _define_signal_fault(
+        "agent stopped", "agent", "STOP", "Suspends the raylet's dashboard agent with SIGSTOP until healed."
+    ),
+    _define_signal_fault(
+        "worker process killed", "worker", "KILL", "Kills all of the node's Ray worker processes (ray::...)."
+    ),
 )

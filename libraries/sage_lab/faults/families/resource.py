@@ -6,7 +6,7 @@ import os
 from dataclasses import dataclass
 
 from sage_lab.faults.kinds import SHORT_RANDOM_DURATION, Family, Kind, Option, Options, Plan
-from sage_lab.faults.means import ByLab, OnNodeInjector
+from sage_lab.faults.means import OffNodeInjector, OnNodeInjector
 from sage_lab.faults.on_node.descriptor_faults import ExhaustedDescriptors
 from sage_lab.faults.on_node.resource_faults import CpuHog, MemoryHog
 from sage_lab.lab import Lab
@@ -70,12 +70,12 @@ KINDS = (
         "process table exhausted",
         Family.RESOURCE,
         "Prevents new processes and threads on the node; running ones continue.",
-        ByLab(
+        OffNodeInjector(
             begin=lambda lab, node, _: lab.node(node).limit_processes(1),
             end=lambda lab, node, _: lab.node(node).limit_processes(None),
             effective_probe=_check_cannot_fork,
             recovered_probe=_check_can_fork,
-            lasts=False,
+            survives_power_off=False,
         ),
         needs=Capability.PROCESS_LIMIT,
     ),

@@ -25,7 +25,7 @@ class ClockJump(Effect):
 
         Healing uses this offset to restore the correct time. The offset is valid until the node reboots.
         """
-        return {"right": time.time() - _read_hardware_clock(), "boot": _read_boot_id()}
+        return {"right": time.time() - _read_raw_monotonic_clock(), "boot": _read_boot_id()}
 
     def begin(self) -> None:
         _set_clock(self.plan["right"] + self.plan["seconds"])
@@ -47,7 +47,7 @@ class ClockJump(Effect):
         return "" if abs(offset) <= _TOLERANCE_SECONDS else f"the clock is {offset:+.1f} s from where it should be"
 
     def _measure_offset(self) -> float:
-        return float(time.time() - _read_hardware_clock() - self.plan["right"])
+        return float(time.time() - _read_raw_monotonic_clock() - self.plan["right"])
 
 
 class DriftingClock(Effect):
@@ -55,7 +55,7 @@ class DriftingClock(Effect):
 
     def prepare(self) -> dict[str, Any]:
         """Record the wall clock's current speed (its tick length) and its offset from the raw monotonic clock."""
-        return {"right": time.time() - _read_hardware_clock(), "tick": _adjust_tick(None), "boot": _read_boot_id()}
+        return {"right": time.time() - _read_raw_monotonic_clock(), "tick": _adjust_tick(None), "boot": _read_boot_id()}
 
     def begin(self) -> None:
         _adjust_tick(round(_NORMAL_TICK_MICROSECONDS * (1 + self.plan["percent"] / 100)))
@@ -73,7 +73,7 @@ class DriftingClock(Effect):
     def recovered(self) -> str:
         if self.plan["boot"] != _read_boot_id():
             return ""
-        offset = time.time() - _read_hardware_clock() - self.plan["right"]
+        offset = time.time() - _read_raw_monotonic_clock() - self.plan["right"]
         tick = _adjust_tick(None)
         if tick != self.plan["tick"]:
             return f"the clock's tick is {tick} microseconds, it was {self.plan['tick']}"
@@ -105,19 +105,19 @@ def _adjust_tick(tick: int | None) -> int:
 
 def _measure_drift() -> float:
     """Measure the wall clock's drift against the raw monotonic clock. For example, 0.05 means 5% too fast."""
-    clock_start, hardware_clock_start = time.time(), _read_hardware_clock()
+    wall_clock_start, raw_clock_start = time.time(), _read_raw_monotonic_clock()
     time.sleep(_MEASURE_SECONDS)  # the measurement interval
-    return (time.time() - clock_start) / (_read_hardware_clock() - hardware_clock_start) - 1
+    return (time.time() - wall_clock_start) / (_read_raw_monotonic_clock() - raw_clock_start) - 1
 
 
 def _read_boot_id() -> str:
     return Path("/proc/sys/kernel/random/boot_id").read_text(encoding="utf-8")
 
 
-def _read_hardware_clock() -> float:
+def _read_raw_monotonic_clock() -> float:
     """Return the raw monotonic time in seconds. Clock adjustments never affect this time."""
     return time.clock_gettime(time.CLOCK_MONOTONIC_RAW)
 
 
 def _set_clock(offset: float) -> None:
-    time.clock_settime(time.CLOCK_REALTIME, _read_hardware_clock() + offset)
+    time.clock_settime(time.CLOCK_REALTIME, _read_raw_monotonic_clock() + offset)

@@ -32,7 +32,7 @@ def exchange_datagrams(request: ExchangeRequest, should_stop: Callable[[], bool]
     )  # JSON turns tuples into lists
     token = request["token"].encode().ljust(16)[:16]
     sequence_numbers: list[int] = []
-    sent_count, next_send_at = 0, time.monotonic()
+    num_packets_sent, next_send_at = 0, time.monotonic()
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp_socket:
         udp_socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 22)
         udp_socket.bind(local_address)
@@ -41,12 +41,14 @@ def exchange_datagrams(request: ExchangeRequest, should_stop: Callable[[], bool]
             if time.monotonic() >= next_send_at:
                 next_send_at += _SEND_INTERVAL
                 for _ in range(request["burst"]):
-                    sent_count += 1
+                    num_packets_sent += 1
                     _send(
-                        udp_socket, _DATAGRAM_HEADER.pack(token, sent_count).ljust(request["size"], b"\0"), peer_address
+                        udp_socket,
+                        _DATAGRAM_HEADER.pack(token, num_packets_sent).ljust(request["size"], b"\0"),
+                        peer_address,
                     )
             _receive(udp_socket, token, sequence_numbers)
-        return {"sent": sent_count, **count_packets(sequence_numbers)}
+        return {"sent": num_packets_sent, **count_packets(sequence_numbers)}
 
 
 def count_packets(sequence_numbers: Sequence[int]) -> dict[str, int]:

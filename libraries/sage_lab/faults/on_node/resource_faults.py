@@ -34,11 +34,11 @@ class CpuHog(Effect):
         background_process = lease.find_background_process(self.fault)
         member_pids = processes.list_group_members(background_process[0]) if background_process else []
         busy_pids = [pid for pid in member_pids if processes.read_cpu_seconds(pid) > 0]
-        requested_count = int(self.plan["processes"])
+        num_requested_processes = int(self.plan["processes"])
         return (
             ""
-            if len(busy_pids) >= requested_count
-            else f"{len(busy_pids)} of {requested_count} processes have used CPU time"
+            if len(busy_pids) >= num_requested_processes
+            else f"{len(busy_pids)} of {num_requested_processes} processes have used CPU time"
         )
 
     def recovered(self) -> str:
@@ -63,9 +63,9 @@ class MemoryHog(Effect):
     def hold(self) -> None:
         chunks: list[mmap.mmap] = []
         while True:
-            missing_bytes = self.plan["bytes"] - self._read_usage_and_limit()[0]
+            bytes_to_allocate = self.plan["bytes"] - self._read_usage_and_limit()[0]
             # If the host swaps, usage may never reach the target. Cap the allocation to avoid filling the swap space.
-            if missing_bytes >= _CHUNK_BYTES and len(chunks) * _CHUNK_BYTES < self.plan["bytes"]:
+            if bytes_to_allocate >= _CHUNK_BYTES and len(chunks) * _CHUNK_BYTES < self.plan["bytes"]:
                 chunks.append(_allocate_chunk())
             else:
                 time.sleep(_POLL_SECONDS)

@@ -69,10 +69,8 @@ class MisbehavingSshd(Effect):
         sshd.start()
 
     def effective(self) -> str:
-        background_process, listener_pids = (
-            lease.find_background_process(self.fault),
-            [pid for pid, _ in find_listeners(sshd.SSH_PORT)],
-        )
+        background_process = lease.find_background_process(self.fault)
+        listener_pids = [pid for pid, _ in find_listeners(sshd.SSH_PORT)]
         return (
             ""
             if background_process and background_process[0] in listener_pids

@@ -112,8 +112,8 @@ class Network:
         def get_unexpected_link_state() -> str:
             links = self.links()
             state: str = links[port]["operstate"]
-            is_off = links[f"control-{node.number}"]["operstate"] != "UP"
-            return "" if is_off or state == "UP" else state
+            is_node_off = links[f"control-{node.number}"]["operstate"] != "UP"
+            return "" if is_node_off or state == "UP" else state
 
         if state := wait_while(get_unexpected_link_state, Deadline(_LINK_UP_TIMEOUT)):
             raise LabError(

@@ -40,8 +40,8 @@ def check_machines(inventory: Inventory, connections: Mapping[str, MachineSshCli
             info[program].rsplit(".", 1)[0] if program == "python" else info[program] for info in facts.values() if info
         }
         if not problems and len(versions) > 1:
-            version_list = ", ".join(f"{name} {info[program]}" for name, info in facts.items())
-            problems.append(f"the versions of {program} differ, and Ray needs the same on all nodes: {version_list}")
+            versions_text = ", ".join(f"{name} {info[program]}" for name, info in facts.items())
+            problems.append(f"the versions of {program} differ, and Ray needs the same on all nodes: {versions_text}")
     if problems:
         raise MachineError(
             "\n  ".join([f"{len(problems)} problems with the machines:", *problems]),

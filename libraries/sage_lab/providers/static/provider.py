@@ -78,7 +78,7 @@ class StaticProvider(Provider):
                 self._inventory, {machine.name: machine.connection for machine in self.machines}
             )
         (self.directory / _FACTS_FILE).write_text(json.dumps(facts) + "\n", encoding="utf-8")
-        files.write_static(self.directory, self._inventory)
+        files.write_static_lab_configs(self.directory, self._inventory)
         head = self.machines[0]
         for warning in exposure.collect_head_warnings(head, head.connection, self.directory / "config.yaml"):
             log.warning("lab %s: %s", self.lab, warning)

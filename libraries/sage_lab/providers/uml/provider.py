@@ -326,9 +326,9 @@ class UmlMachine(ContainerMachine):
             )
 
     def _start_container(self) -> None:
-        earlier_log, latest_log = self._console_log_paths
-        with earlier_log.open("a", encoding="utf-8") as file:
-            file.write(latest_log.read_text(encoding="utf-8", errors="replace"))
+        previous_boots_log, current_boot_log = self._console_log_paths
+        with previous_boots_log.open("a", encoding="utf-8") as file:
+            file.write(current_boot_log.read_text(encoding="utf-8", errors="replace"))
         self.delete_container()
         self.provider.start(self)
 

@@ -173,11 +173,9 @@ def try_boot_with_libvirt(driver: str) -> tuple[bool, str]:
     with tempfile.TemporaryDirectory(prefix="sage-lab-", dir="/var/tmp") as directory:
         temp_directory = Path(directory)
         temp_directory.chmod(0o755)
-        disk, console, domain_xml_path = (
-            temp_directory / "disk.img",
-            temp_directory / "console",
-            temp_directory / "guest.xml",
-        )
+        disk = temp_directory / "disk.img"
+        console = temp_directory / "console"
+        domain_xml_path = temp_directory / "guest.xml"
         boot_sector.write_disk(disk)
         console.touch()
         domain_xml_path.write_text(

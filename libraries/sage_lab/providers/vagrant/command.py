@@ -38,15 +38,15 @@ class VagrantCommand(vagrant.Vagrant):
 
     def start_machines(self, machines: Sequence[str], *, timeout: float) -> None:
         """Start several machines with a single ``vagrant up``, so that shared resources are created only once."""
-        self._run_logged(["up", *machines, "--provider=libvirt"], timeout)
+        self._run_and_log(["up", *machines, "--provider=libvirt"], timeout)
 
     def _call_vagrant_command(self, args: Sequence[str | None]) -> None:
-        self._run_logged(args, self.timeout)
+        self._run_and_log(args, self.timeout)
 
     def _run_vagrant_command(self, args: Sequence[str | None]) -> str:
-        return self._run_logged(args, self.timeout)
+        return self._run_and_log(args, self.timeout)
 
-    def _run_logged(self, args: Sequence[str | None], timeout: float) -> str:
+    def _run_and_log(self, args: Sequence[str | None], timeout: float) -> str:
         """Run vagrant, append its output to the log, and return its stdout.
 
         Raises HostCommandError or CommandTimeoutError. Both errors include the last lines of output.

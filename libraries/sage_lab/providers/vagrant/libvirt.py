@@ -136,7 +136,7 @@ def dump_networks_xml() -> str:
     return "\n".join(_run_virsh("net-dumpxml", name).stdout for name in names)
 
 
-def start_pool() -> None:
+def start_storage_pool() -> None:
     """Start libvirt's default storage pool and enable its autostart. Does nothing if the pool is already active.
 
     The vagrant-libvirt plugin needs an active pool, but the pool that it creates does not start again after a reboot.
@@ -198,12 +198,12 @@ def reject_orphaned_domains(domains: Sequence[str]) -> None:
         )
 
 
-def _belongs_to_lab(lab: Path, target: str) -> bool:
+def _belongs_to_lab(lab_directory: Path, target: str) -> bool:
     """Return whether a libvirt object's name starts with the lab's name and an underscore.
 
     The match is unambiguous because lab names cannot contain underscores.
     """
-    return target.partition("_")[0] == lab.name
+    return target.partition("_")[0] == lab_directory.name
 
 
 @undoes("libvirt-domain", owns=_belongs_to_lab)

@@ -45,7 +45,7 @@ Two fit on each CPU, because a booting machine spends half its time waiting for 
 _GUEST_PYTHON_PREFIX = "/opt/sage"
 _BOOT_TIMEOUT = {"kvm": 300.0, "qemu": 1200.0}
 """Maps each libvirt driver to the timeout, in seconds, for booting and provisioning one machine."""
-_SSH_READY_TIMEOUT = {"kvm": 60.0, "qemu": 600.0}
+_SSH_READY_TIMEOUT_BY_DRIVER = {"kvm": 60.0, "qemu": 600.0}
 """Maps each libvirt driver to the seconds to wait for a machine's SSH server after power-on."""
 _BANNER_TIMEOUT = {"kvm": 2.0, "qemu": 20.0}
 """Maps each libvirt driver to the seconds to wait for a running machine's SSH banner."""
@@ -84,7 +84,7 @@ class VagrantProvider(Provider):
         Call this before entering the lab's user namespace. Building a box needs several UIDs, and that namespace has
         only one.
         """
-        libvirt.start_pool()
+        libvirt.start_storage_pool()
         if os.environ.get("SAGE_ACCELERATION"):
             select_acceleration(report)  # refuse now, not after minutes of building
         box.get_or_build_box(report)
@@ -141,7 +141,7 @@ class VagrantProvider(Provider):
 
     def wait(self, nodes: Sequence[LabNode]) -> None:
         """Wait until these nodes answer over SSH. Raises NodeNotReadyError."""
-        sshd.wait_until_reachable(self.inside, nodes, deadline=self._select_timeout(_SSH_READY_TIMEOUT))
+        sshd.wait_until_reachable(self.inside, nodes, deadline=self._select_timeout(_SSH_READY_TIMEOUT_BY_DRIVER))
 
     def banner_timeout(self) -> float:
         return self._select_timeout(_BANNER_TIMEOUT)
