@@ -25,7 +25,7 @@ from sage_results.recording.figures import measure
 from sage_results.recording.recording import collect
 from sage_results.recording.run import Run
 from sage_results.report import green
-from sage_results.report.merged import write_attempts
+from sage_results.report.merged import write_report_with_reruns
 from tests.releases import HERE, PLACEHOLDER, RELEASES, interface
 from tests.support.robot_runs import run_module
 
@@ -139,5 +139,5 @@ def test_its_results_open_whole_and_keep_their_timelines_in_a_merged_page(stored
     assert len(history.read_past_runs(results / history.HISTORY_FILE_NAME, "Stored")) == 1
     assert list(green.load_last_passing_run(results, "Stored")["seconds"]) == ["Stored: A Killed Raylet"]
     assert ExecutionResult(results / "output.xml").suite.passed
-    write_attempts(results / "output.xml", [results / "output.xml"])
+    write_report_with_reruns(results / "output.xml", [results / "output.xml"])
     assert "raylet killed" in (results / "run.html").read_text()

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Self
 
-from sage_results.recording.rows import ROW_PREFIX, split_failures
+from sage_results.recording.rows import ROW_LABEL_REGEX, split_failures
 from sage_results.recording.run import EVIDENCE_HEADING
 from sage_results.recording.text import to_plain_lines
 from sage_results.recording.verdict import INTERRUPTED_MESSAGE, NOT_RUN_MESSAGE_PATTERN, Outcome
@@ -25,7 +25,7 @@ BASELINE_FINDING_NAME = "Without Faults"
 SETUP_FAILURE_PREFIX = "Parent suite setup failed:"
 MAX_LINES = 16
 _ERROR_PREFIX_PATTERN = re.compile(
-    rf"(?:{SETUP_FAILURE_PREFIX}\s*)?(?:{ROW_PREFIX})?(?:(?:Application|Inconclusive|Infra)Error: )?"
+    rf"(?:{SETUP_FAILURE_PREFIX}\s*)?(?:{ROW_LABEL_REGEX})?(?:(?:Application|Inconclusive|Infra)Error: )?"
 )
 _CLI_OPTIONS_BY_ARGUMENT = {
     **{name: f"--{name}" for name in ("cpus", "expect", "gpus", "memory", "rate", "requirements", "results")},

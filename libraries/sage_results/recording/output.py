@@ -8,7 +8,7 @@ from sage_results.recording.text import to_plain_lines, to_single_line
 
 MAX_LINES = 200
 MAX_LINE_CHARACTERS = 1000
-MAX_CHARACTERS_READ = 1_000_000
+MAX_OUTPUT_CHARACTERS = 1_000_000
 
 
 @dataclass(frozen=True)

@@ -14,6 +14,6 @@ FINAL_STEP_PATTERN = re.compile(
 """Matches the progress messages after which an operation reports nothing more about the node."""
 
 
-def is_progress(state: str) -> bool:
+def is_progress_message(state: str) -> bool:
     """Return whether a message reports an operation's progress or result, rather than a node's new state."""
     return bool(ONGOING_STEP_PATTERN.fullmatch(state) or FINAL_STEP_PATTERN.fullmatch(state))

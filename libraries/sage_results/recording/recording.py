@@ -8,7 +8,7 @@ from pathlib import Path
 from types import MappingProxyType
 
 from sage_results.recording.events import Event, read_events
-from sage_results.recording.progress import is_progress
+from sage_results.recording.progress import is_progress_message
 from sage_results.recording.work import WorkloadStatistics
 
 UNSUPERVISED_STATE = ""  # the state recorded for a node while no supervisor is running
@@ -188,7 +188,7 @@ def _select_state_changes(observations: Iterable[Observation], begin: float, end
     latest_states: dict[str, str] = {}
     initial_states: dict[str, str] = {}
     for observation in sorted(observations, key=lambda entry: entry.at):
-        if is_progress(observation.state):
+        if is_progress_message(observation.state):
             if begin <= observation.at <= end:
                 latest_states[observation.node] = observation.state
                 changes.append(observation)

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 
 TEARDOWN_FAILURE_HEADING = "\n\nAlso teardown failed:"
 MULTIPLE_FAILURES_HEADING = "Several failures occurred:"
-FAILURE_SEPARATOR = re.compile(r"\n\n\d+\) ")
-ROW_PREFIX = r"(?:(?!: ).)+?\.robot:\d+(?: (?:(?!: ).)*)?: "
+FAILURE_SEPARATOR_PATTERN = re.compile(r"\n\n\d+\) ")
+ROW_LABEL_REGEX = r"(?:(?!: ).)+?\.robot:\d+(?: (?:(?!: ).)*)?: "
 """Matches the label in front of a table row's failure message.
 
 The label consists of the row's file, line number and arguments. It ends at the first ": ".
@@ -20,7 +20,9 @@ def split_failures(message: str) -> list[str]:
     """Split a Robot test message into its individual failures. Teardown failures that Robot appended are omitted."""
     test_message = message.partition(TEARDOWN_FAILURE_HEADING)[0].strip()
     return [
-        failure for failure in FAILURE_SEPARATOR.split(test_message) if not failure.endswith(MULTIPLE_FAILURES_HEADING)
+        failure
+        for failure in FAILURE_SEPARATOR_PATTERN.split(test_message)
+        if not failure.endswith(MULTIPLE_FAILURES_HEADING)
     ]
 
 
@@ -37,10 +39,10 @@ def add_row_labels(message: str, rows: Sequence[tuple[str, str]]) -> str:
     messages, it is returned unchanged.
     """
     row_failures = [(name, failure) for name, message in rows for failure in split_failures(message)]
-    test_message, separator, teardown = message.partition(TEARDOWN_FAILURE_HEADING)
+    test_message, separator, teardown_message = message.partition(TEARDOWN_FAILURE_HEADING)
     if test_message.strip() != _join_failures([failure for _, failure in row_failures]):
         return message
-    return _join_failures([f"{name}: {failure}" for name, failure in row_failures]) + separator + teardown
+    return _join_failures([f"{name}: {failure}" for name, failure in row_failures]) + separator + teardown_message
 
 
 def _join_failures(failures: Sequence[str]) -> str:

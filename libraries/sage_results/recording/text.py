@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-ESCAPE_SEQUENCE = re.compile(
+ESCAPE_SEQUENCE_PATTERN = re.compile(
     r"\x1b\[[0-?]*[ -/]*[@-~]"  # colours and cursor movements
     r"|\x1b\][^\x07\x1b\n]*(?:\x07|\x1b\\)"  # window titles and hyperlinks
     r"|\x1b[ -/]*[0-~]"
@@ -19,7 +19,7 @@ def to_plain_lines(text: str) -> list[str]:
 
     If carriage returns overwrite a line, as in a progress bar, only its final text is kept.
     """
-    lines = ESCAPE_SEQUENCE.sub("", text).split("\n")
+    lines = ESCAPE_SEQUENCE_PATTERN.sub("", text).split("\n")
     visible_lines = (line.rstrip("\r").rpartition("\r")[2] for line in lines)
     return [
         UNENCODABLE_CHARACTER_PATTERN.sub("\N{REPLACEMENT CHARACTER}", CONTROL_CHARACTER_PATTERN.sub("", line)).rstrip()

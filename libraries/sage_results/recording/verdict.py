@@ -6,10 +6,11 @@ import re
 from collections.abc import Collection, Iterable
 from enum import StrEnum
 
-from sage_results.recording.rows import ROW_PREFIX, split_failures
+from sage_results.recording.rows import ROW_LABEL_REGEX, split_failures
 
 ERROR_TYPE_PATTERN = re.compile(
-    rf"(?:{ROW_PREFIX})?(?:(?:(?:parent )?suite |keyword )?(?:setup|teardown) failed:\s*)*(\w+)(?=: |$)", re.IGNORECASE
+    rf"(?:{ROW_LABEL_REGEX})?(?:(?:(?:parent )?suite |keyword )?(?:setup|teardown) failed:\s*)*(\w+)(?=: |$)",
+    re.IGNORECASE,
 )
 """Matches the error type in Robot's failure message, between the location and the error's text."""
 NOT_RUN_MESSAGE_PATTERN = re.compile(

@@ -40,8 +40,8 @@ def mark_new_messages(results: Path, test: str, messages: Sequence[LogMessage]) 
     path = _get_baseline_path(results, test)
     if not path.exists():
         return list(messages)
-    checksums = {*path.read_text(encoding="utf-8").split()}
-    return [message._replace(new=_compute_checksum(message) not in checksums) for message in messages]
+    baseline_checksums = {*path.read_text(encoding="utf-8").split()}
+    return [message._replace(new=_compute_checksum(message) not in baseline_checksums) for message in messages]
 
 
 def get_run_directory(results: Path) -> Path:

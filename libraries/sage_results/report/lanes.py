@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from sage_results.recording.figures import Figures, measure
-from sage_results.recording.progress import FINAL_STEP_PATTERN, is_progress
+from sage_results.recording.progress import FINAL_STEP_PATTERN, is_progress_message
 from sage_results.recording.recording import UNSUPERVISED_STATE, Observation, Recording
 from sage_results.recording.work import WorkloadStatistics
 from sage_results.report import wording
@@ -184,7 +184,7 @@ def _build_step_bars(node: str, recording: Recording, axis: Axis) -> list[Bar]:
     for step, next_time in zip(
         messages, [*(observation.at for observation in messages), recording.end][1:], strict=True
     ):
-        if not is_progress(step.state):
+        if not is_progress_message(step.state):
             continue
         end = _find_operation_end(step.at, recording)
         if end is None:
@@ -229,8 +229,8 @@ def _compute_area_corners(work: WorkloadStatistics, max_rate: int, axis: Axis) -
     """
     corners = [(axis.at(work.begin), 100.0)]
     for second, rate in enumerate(work.rates):
-        height = 100 - 100 * rate / max_rate
-        corners += [(axis.at(work.begin + second), height), (axis.at(work.begin + second + 1), height)]
+        y_percent = 100 - 100 * rate / max_rate
+        corners += [(axis.at(work.begin + second), y_percent), (axis.at(work.begin + second + 1), y_percent)]
     return [*corners, (corners[-1][0], 100.0)]
 
 
@@ -243,7 +243,7 @@ def _merge_node_observations(node: str, recording: Recording) -> list[tuple[Obse
     labelled_observations = [
         (observation, wording.format_state(observation.state))
         for observation in recording.observations
-        if not is_progress(observation.state)
+        if not is_progress_message(observation.state)
     ]
     for observer, views in (("the supervisor", recording.supervisor_view), ("Ray", recording.ray)):
         labelled_observations += [

@@ -20,7 +20,7 @@ from sage_results.report.summary import FinishedTest
 ROBOT_LOG_FILE_NAME = "log.html"
 
 
-def write_parallel_runs(output: Path, parts: Iterable[Path]) -> None:
+def write_parallel_run_report(output: Path, parts: Iterable[Path]) -> None:
     """Write one HTML report for suites that ran in parallel.
 
     ``output`` is the merged output.xml, and the report is written next to it. ``parts`` are the output directories of
@@ -30,7 +30,7 @@ def write_parallel_runs(output: Path, parts: Iterable[Path]) -> None:
     write(_merge_runs(output, [(output, runs)]), output.parent)
 
 
-def write_attempts(output: Path, attempts: Sequence[Path]) -> None:
+def write_report_with_reruns(output: Path, attempts: Sequence[Path]) -> None:
     """Write one HTML report for a test run and its reruns.
 
     ``output`` is the merged output.xml, and the report is written next to it. ``attempts`` lists the output.xml of each

@@ -17,7 +17,7 @@ from robot.errors import DataError  # type: ignore[import-untyped]  # it has no 
 from robot.result import Result, TestCase  # type: ignore[import-untyped]  # it has no type hints
 
 from sage_cli.formats import FORMAT_VERSION_ENTRY
-from sage_results.recording.rows import ROW_PREFIX, split_failures
+from sage_results.recording.rows import ROW_LABEL_REGEX, split_failures
 from sage_results.recording.text import to_plain_lines
 from sage_results.recording.verdict import (
     EXIT_STATUS_BY_OUTCOME,
@@ -29,7 +29,7 @@ from sage_results.recording.verdict import (
     explain_verdict,
 )
 from sage_results.report.markdown import escape_markdown
-from sage_results.report.tracebacks import TRACEBACK_HEADER, last_exception
+from sage_results.report.tracebacks import TRACEBACK_HEADER, find_last_exception_line
 
 MAX_REASON_LENGTH = 300
 FILE_AND_LINE_PATTERN = re.compile(r"(.+?\.robot):(\d+)")
@@ -66,7 +66,7 @@ class FinishedTest:
         """
         first_failure, *other_failures = split_failures(self.message)
         summary, *lines = to_plain_lines(first_failure) if first_failure else ["no message"]
-        if exception := last_exception([summary, *lines]):
+        if exception := find_last_exception_line([summary, *lines]):
             summary = f"{summary.replace(TRACEBACK_HEADER, '')[: MAX_REASON_LENGTH // 2].strip()} {exception}".strip()
         elif summary.endswith(":") and lines:
             summary += f" {lines[0].strip()}"
@@ -141,7 +141,7 @@ def format_github_annotations(tests: Sequence[FinishedTest]) -> Iterator[str]:
     """
     for test in tests:
         for failure in split_failures(test.message) if test.outcome in UNSUCCESSFUL_OUTCOMES else ():
-            row = re.match(ROW_PREFIX, failure)
+            row = re.match(ROW_LABEL_REGEX, failure)
             row_location = FILE_AND_LINE_PATTERN.match(row[0]) if row else None
             file, line = row_location.groups() if row_location else test.place.rpartition(":")[::2]
             properties = {"file": file, "line": line, "title": test.name}

@@ -35,7 +35,7 @@ def find_exception_line_indexes(lines: Sequence[str]) -> list[int]:
     return indexes
 
 
-def last_exception(lines: Sequence[str]) -> str:
+def find_last_exception_line(lines: Sequence[str]) -> str:
     """Return the exception line of the last traceback in ``lines``, or an empty string if there is no traceback."""
     indexes = find_exception_line_indexes(lines)
     return lines[indexes[-1]].strip() if indexes else ""

@@ -59,10 +59,10 @@ def build_charts(runs: list[dict[str, Any]]) -> list[Chart]:
         ("Repaired, median of all faults", lambda run: run.get("repaired"), " s", None),
     ]
     trend_charts = []
-    for title, get_value, unit, maximum in metrics:
+    for title, get_value, unit, axis_limit in metrics:
         points = [(str(run["time"]), number) for run in runs if (number := get_value(run)) is not None]
         if len(points) > 1:
-            trend_charts.append(Chart.of(title, points, unit, maximum))
+            trend_charts.append(Chart.of(title, points, unit, axis_limit))
     return trend_charts
 
 

@@ -26,7 +26,7 @@ from sage_results.recording.verdict import (
     compute_overall_verdict,
     determine_test_outcome,
 )
-from sage_results.report.merged import write_attempts
+from sage_results.report.merged import write_report_with_reruns
 from sage_results.report.page import REPORT_FILE_NAME as PAGE
 from sage_test.running.robot_process import CONSOLE_OPTIONS, USAGE_ERROR_STATUS, run_robot
 from sage_test.running.rows import make_modifier_options
@@ -136,7 +136,7 @@ def rerun_failed_tests(directory: Path, options: Sequence[str], suites: Sequence
             _archive_attempt(directory)
         outputs = _find_attempt_outputs(directory)
         merge(outputs, directory)
-        write_attempts(directory / OUTPUT_FILE_NAME, outputs)
+        write_report_with_reruns(directory / OUTPUT_FILE_NAME, outputs)
     return status
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import NoReturn
 
 from sage_lab import default_name, sweep
-from sage_results.report.merged import write_parallel_runs
+from sage_results.report.merged import write_parallel_run_report
 from sage_test.running.attempts import OUTPUT_FILE_NAME, PABOT_RESULTS_DIRECTORY
 from sage_test.running.robot_process import run_robot
 from SageLibrary import keep_lab
@@ -35,7 +35,7 @@ def run_parallel(directory: Path, options: Sequence[str], suites: Sequence[str],
     try:
         status = run_robot(argv, {**os.environ, LAB_PREFIX_VARIABLE: prefix}, program="pabot.pabot")
         if (directory / OUTPUT_FILE_NAME).exists():
-            write_parallel_runs(directory / OUTPUT_FILE_NAME, (directory / PABOT_RESULTS_DIRECTORY).glob("*/"))
+            write_parallel_run_report(directory / OUTPUT_FILE_NAME, (directory / PABOT_RESULTS_DIRECTORY).glob("*/"))
         return status
     finally:
         PABOT_CACHE_FILE.unlink(missing_ok=True)  # pabot's cache of suite names, which goes stale when suites change

@@ -11,7 +11,7 @@ import click
 from robot.api import SuiteVisitor
 from robot.running import TestSuite  # type: ignore[import-untyped]  # it has no type hints
 
-from sage_results.report.merged import write_parallel_runs
+from sage_results.report.merged import write_parallel_run_report
 from sage_test.running.attempts import OUTPUT_FILE_NAME, merge, set_aside_old_results
 from sage_test.running.durations import estimate_duration
 from sage_test.running.run import find_output_file
@@ -78,4 +78,4 @@ def merge_shards(shard_directories: Sequence[Path], directory: Path) -> None:
     with set_aside_old_results(directory):
         directory.mkdir(parents=True, exist_ok=True)
         merge(outputs, directory)
-    write_parallel_runs(directory / OUTPUT_FILE_NAME, shard_directories)
+    write_parallel_run_report(directory / OUTPUT_FILE_NAME, shard_directories)

@@ -17,7 +17,7 @@ from robot.api import ExecutionResult
 from sage_results.recording.recording import Recording
 from sage_results.recording.run import RECORDINGS_FILE_NAME, RecordedTest, Run
 from sage_results.recording.verdict import Outcome
-from sage_results.report.merged import write_parallel_runs
+from sage_results.report.merged import write_parallel_run_report
 from sage_results.report.summary import FinishedTest, format_github_annotations
 from sage_test.running import shards
 from sage_test.running.cli import main
@@ -96,7 +96,7 @@ def test_parts_of_several_machines_took_as_long_as_the_longest(fails_once: Path,
     for part, name, begin, end in (("1", "Good", 3600, 3700), ("2", "Late", 2_600_000, 2_600_060)):
         test = RecordedTest.of(name, "Once", Outcome.PASSED, "", Recording(begin, end))
         Run("Once", "2026-01-01T00:00:00+00:00", [test]).write(tmp_path / part / RECORDINGS_FILE_NAME)
-    write_parallel_runs(tmp_path / "all/output.xml", [tmp_path / part for part in "123"])
+    write_parallel_run_report(tmp_path / "all/output.xml", [tmp_path / part for part in "123"])
     assert Run.read(tmp_path / "all").seconds == pytest.approx(100)
 
 
@@ -146,6 +146,6 @@ def test_a_merged_run_keeps_the_measures_and_the_application(fails_once, tmp_pat
         Run("Once", "", measures={"start": [int(part)]}, about={"Application": "job.py"}).write(
             tmp_path / part / RECORDINGS_FILE_NAME
         )
-    write_parallel_runs(tmp_path / "all/output.xml", [tmp_path / part for part in "12"])
+    write_parallel_run_report(tmp_path / "all/output.xml", [tmp_path / part for part in "12"])
     merged = Run.read(tmp_path / "all")
     assert (merged.measures, merged.about["Application"]) == ({"start": [1, 2]}, "job.py")
