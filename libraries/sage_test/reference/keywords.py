@@ -80,10 +80,8 @@ def load_keywords() -> list[Keyword]:
 
     The keywords are sorted by group. The groups in `SELF_TEST_GROUPS` come last.
     """
-    group_by_keyword, chinese_names = (
-        map_keywords_to_groups(),
-        {english_name: name for english_name, (name, _) in load_translations().keywords.items()},
-    )
+    group_by_keyword = map_keywords_to_groups()
+    chinese_names = {english_name: name for english_name, (name, _) in load_translations().keywords.items()}
     library_keywords = _load_keyword_docs("SageLibrary")
     entries = [_make_keyword(doc, group_by_keyword[doc.name], chinese_names) for doc in library_keywords]
     group_order = list(dict.fromkeys(group_by_keyword.values()))
@@ -160,9 +158,9 @@ def _load_keyword_docs(source: str | Path) -> list[Any]:
     return [keyword for keyword in LibraryDocumentation(str(source)).keywords if not keyword.deprecated]
 
 
-def _make_keyword(doc: Any, group: str, chinese: dict[str, str]) -> Keyword:  # noqa: ANN401 - libdoc has no type hints
+def _make_keyword(doc: Any, group: str, chinese_names: dict[str, str]) -> Keyword:  # noqa: ANN401 - libdoc has no type hints
     arguments = tuple(_format_argument(argument) for argument in doc.args if argument.name)
-    return Keyword(doc.name, arguments, doc.doc, group, chinese.get(doc.name, ""))
+    return Keyword(doc.name, arguments, doc.doc, group, chinese_names.get(doc.name, ""))
 
 
 def _format_argument(argument: Any) -> str:  # noqa: ANN401 - libdoc has no type hints

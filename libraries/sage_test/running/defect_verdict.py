@@ -51,14 +51,14 @@ def determine_defect_verdict(output: Path) -> tuple[DefectVerdict, str]:
         return DefectVerdict.NOT_RUN, f"robot wrote no results, see {output.parent}"
     if errors := [error.message for error in result.errors.messages if error.message.startswith(IMPORT_ERROR_PREFIX)]:
         return DefectVerdict.NOT_RUN, errors[0]
-    verdicts = [(_judge_test(test), test.message) for test in result.suite.all_tests]
+    verdicts = [(_classify_test(test), test.message) for test in result.suite.all_tests]
     verdict_order = list(DefectVerdict)
     return min(
         verdicts, key=lambda pair: verdict_order.index(pair[0]), default=(DefectVerdict.NOT_RUN, "no test was selected")
     )
 
 
-def _judge_test(test: TestCase) -> DefectVerdict:
+def _classify_test(test: TestCase) -> DefectVerdict:
     outcome = determine_test_outcome(test.status, test.message)
     if outcome is Outcome.SKIPPED:
         return DefectVerdict.NOT_RUN

@@ -144,7 +144,7 @@ def run(defect: Defect, lab: str, results_directory: Path, *, whole_suite: bool 
     return DefectResult(defect.name, verdict, round(time.monotonic() - start_time, 1), message)
 
 
-def run_all_defects(defects: dict[int, Defect], parallel_runs: int, directory: Path) -> list[DefectResult]:
+def run_all_defects(defects: dict[int, Defect], max_parallel_runs: int, directory: Path) -> list[DefectResult]:
     """Apply each defect separately, and run the test that should detect it. Return the results.
 
     If the test does not detect the defect, its whole suite is run as well. Tests that fail are run once without any
@@ -181,7 +181,7 @@ def run_all_defects(defects: dict[int, Defect], parallel_runs: int, directory: P
                 for defect_number in defects
                 if not whole_suite or trials[defect_number].verdict is DefectVerdict.SURVIVED
             ]
-            with ThreadPoolExecutor(max_workers=parallel_runs) as pool:
+            with ThreadPoolExecutor(max_workers=max_parallel_runs) as pool:
                 list(pool.map(run_trial, numbers, repeat(whole_suite)))
     finally:
         ordered_trials = [trials[number] for number in defects if number in trials]

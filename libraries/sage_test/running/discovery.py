@@ -64,11 +64,9 @@ def discover_application(
         entry_points = [module_path(root, item["import_path"]) for item in service.config["applications"]]
     elif (index := _find_script_index(argv)) is not None:
         entry = locate(argv[index], "script", *([find_directory(working_dir)] if working_dir else []))
-        root, entry_points, script = (
-            find_directory(working_dir) if working_dir else _choose_working_directory(entry, argv[index + 1 :]),
-            [entry],
-            Script(entry),
-        )
+        root = find_directory(working_dir) if working_dir else _choose_working_directory(entry, argv[index + 1 :])
+        entry_points = [entry]
+        script = Script(entry)
         may_be_service = is_service or (is_service is None and index == 0)
         app_variable = "" if script.calls_serve_run or not may_be_service else script.bound_application_name
         is_service = bool(

@@ -169,7 +169,7 @@ def format_plan_as_text(planned_tests: Sequence[PlannedTest]) -> str:
             lines += ["", suite] if lines else [suite]
         destructive_note = "  (destructive)" if "destructive" in test.tags else ""
         lines.append(
-            f"  {_format_time(test.expected.seconds, is_measured=test.expected.known):>7}  "
+            f"  {_format_time(test.expected.seconds, is_measured_locally=test.expected.known):>7}  "
             f"{test.name}{destructive_note}"
         )
         for label, names in (("nodes", test.nodes), ("faults", test.faults)):
@@ -187,7 +187,7 @@ def format_plan_as_text(planned_tests: Sequence[PlannedTest]) -> str:
             "",
             (
                 f"{format_test_count(len(planned_tests))}, "
-                f"{_format_time(seconds, is_measured=not unmeasured_count)} minutes{guess_note}"
+                f"{_format_time(seconds, is_measured_locally=not unmeasured_count)} minutes{guess_note}"
             ),
         ]
     )
@@ -233,5 +233,5 @@ def format_plan_as_json(planned_tests: Sequence[PlannedTest]) -> str:
     return json.dumps({"seconds": seconds, "tests": [asdict(test) for test in planned_tests]}, indent=1)
 
 
-def _format_time(seconds: float, *, is_measured: bool) -> str:
-    return f"{'' if is_measured else '~'}{format_duration(seconds)}"
+def _format_time(seconds: float, *, is_measured_locally: bool) -> str:
+    return f"{'' if is_measured_locally else '~'}{format_duration(seconds)}"

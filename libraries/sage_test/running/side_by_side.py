@@ -19,7 +19,7 @@ from sage_test.running.robot_process import INTERRUPTED_STATUS
 from sage_test.running.rows import REPETITION_SEPARATOR, make_modifier_options
 from sage_test.running.run import make_robot_options, read_finished_tests, run
 
-RAY_ENVIRONMENT_VARIABLE = "RAY_ENVIRONMENT"
+RAY_ENVIRONMENT_ROBOT_VARIABLE = "RAY_ENVIRONMENT"
 """The name of the Robot variable through which `Bring The Lab Up` sets an environment variable for Ray."""
 RAY_RELEASE_VARIABLE = "SAGE_LAB_RAY"
 """The environment variable that selects the nodes' Ray release."""
@@ -47,7 +47,7 @@ def run_with_env_variable(setting: str, test: str, suite: str, times: int, outpu
     """
     options = [
         *make_repeat_options(test, times),
-        *make_robot_options(variable=[f"{RAY_ENVIRONMENT_VARIABLE}:{setting}"]),
+        *make_robot_options(variable=[f"{RAY_ENVIRONMENT_ROBOT_VARIABLE}:{setting}"]),
     ]
     return read_finished_tests(_run_suites(outputdir / setting, options, [suite]))
 

@@ -57,8 +57,10 @@ class RandomFaultSearch:
 
     def save_reproducer(self, render_suite: Callable[[Mapping[str, Sequence[str]]], str]) -> None:
         """Write a suite that reproduces the failure that the search found. Do nothing if no failure was found."""
-        record_file = self.directory / SEARCH_RESULT_FILE_NAME
-        if not record_file.exists() or not (cells := json.loads(record_file.read_text(encoding="utf-8"))["found"]):
+        search_result_file = self.directory / SEARCH_RESULT_FILE_NAME
+        if not search_result_file.exists() or not (
+            cells := json.loads(search_result_file.read_text(encoding="utf-8"))["found"]
+        ):
             return
         for file in filter(None, (self.directory / REPRODUCER_FILE_NAME, self.save_path)):
             file.parent.mkdir(parents=True, exist_ok=True)

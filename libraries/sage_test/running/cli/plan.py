@@ -22,7 +22,7 @@ HISTORY_FILE_SUFFIX = ".jsonl"
 @click.command("check")
 @add_selection_options
 @variable_option
-def check(suites: tuple[str, ...], **chosen: tuple[str, ...]) -> None:
+def check(suites: tuple[str, ...], **robot_options: tuple[str, ...]) -> None:
     """Check suites for mistakes without running them.
 
     Finds misspelt keywords, arguments, faults, nodes and durations, and missing files. Needs no lab and writes no
@@ -42,7 +42,7 @@ def check(suites: tuple[str, ...], **chosen: tuple[str, ...]) -> None:
         if len(history_files) < len(suites):
             raise click.UsageError("suites and histories cannot be checked in one command")
         sys.exit(_check_histories(history_files))
-    tests = _plan_tests(suites, {}, **chosen)
+    tests = _plan_tests(suites, {}, **robot_options)
     invalid_tests = [test for test in tests if test.problem]
     for problem in dict.fromkeys(line for test in invalid_tests for line in test.problem.splitlines()):
         click.echo(problem)
