@@ -20,7 +20,7 @@ from SageLibrary.arguments.http_call import HttpCall
 from SageLibrary.arguments.metric import Comparison, Metric
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.node_name import Host, NodeName
-from SageLibrary.arguments.spare import SPARE, skip_if_nodes_missing
+from SageLibrary.arguments.spare import SPARE, need_nodes
 from SageLibrary.arguments.target import Target
 from SageLibrary.arguments.times import parse_timedelta
 from SageLibrary.arguments.vocabulary import make_enum_converter, normalise_name
@@ -161,9 +161,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
         try:
             self.check_keyword(name, args, kwargs or {})
             if self.context.has_lab:
-                skip_if_nodes_missing(
-                    self.context.lab, [*self.context.expected_nodes, SPARE], [*args, *(kwargs or {}).values()]
-                )
+                need_nodes(self.context.lab, [*self.context.expected_nodes, SPARE], [*args, *(kwargs or {}).values()])
             return super().run_keyword(name, args, kwargs)
         except Exception as error:
             self.context.timeline.record_row_failure(start_time)
@@ -200,6 +198,6 @@ def _translate_error(error: Exception) -> Exception:
     except RobotNotRunningError:
         return error
     for library in libraries.values() if isinstance(error, AssertionError) else ():
-        if translate := getattr(library, "translate_failure_message", None):
+        if translate := getattr(library, "in_its_language", None):
             return type(error)(translate(str(error)))
     return error

@@ -66,8 +66,8 @@ def accept_deprecated_arguments(
     """Return a class decorator that makes the constructor accept deprecated arguments.
 
     ``translate(args, kwargs)`` is called before the constructor, and must replace the deprecated arguments in place. If
-    a deprecated argument can stand in for a required parameter, pass that parameter's name as ``optional_parameter``. The
-    signature then allows callers to omit it.
+    a deprecated argument can stand in for a required parameter, pass that parameter's name as ``optional_parameter``.
+    The signature then allows callers to omit it.
     """
 
     def decorate(cls: Class) -> Class:

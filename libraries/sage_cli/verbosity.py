@@ -21,10 +21,10 @@ def quiet_option() -> Callable[[Handler], Handler]:
     return make_global_flag("--quiet", "-q", help="Print only failures.")
 
 
-def log_options(package: str, extra_debug_logger: str) -> Callable[[Handler], Handler]:
+def log_options(package: str, more: str) -> Callable[[Handler], Handler]:
     """Return a decorator that adds the `--verbose` and `--debug` options to a command.
 
-    Both options enable the logger named by ``package``. `--debug` also enables the logger named by ``extra_debug_logger``.
+    Both options enable the logger named by ``package``. `--debug` also enables the logger named by ``more``.
     """
 
     def enable_verbose_output(_: click.Context, __: click.Parameter, is_set: bool) -> None:
@@ -33,7 +33,7 @@ def log_options(package: str, extra_debug_logger: str) -> Callable[[Handler], Ha
 
     def enable_debug_log(_: click.Context, __: click.Parameter, path: str | None) -> None:
         if path:
-            _enable_loggers(path, package, extra_debug_logger)
+            _enable_loggers(path, package, more)
 
     verbose_option = click.option(
         "--verbose", "-v", is_flag=True, expose_value=False, callback=enable_verbose_output, help="Print every step."
@@ -44,7 +44,7 @@ def log_options(package: str, extra_debug_logger: str) -> Callable[[Handler], Ha
         metavar="FILE",
         expose_value=False,
         callback=enable_debug_log,
-        help=f"Write a debug log, including that of {extra_debug_logger}, to FILE.",
+        help=f"Write a debug log, including that of {more}, to FILE.",
     )
     return lambda command: verbose_option(debug_option(command))
 

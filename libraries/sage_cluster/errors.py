@@ -57,7 +57,7 @@ class AuthenticationError(SshError):
     """The node rejected the SSH user or key."""
 
 
-class PassphraseRequiredError(AuthenticationError):
+class PassphraseWantedError(AuthenticationError):
     """The key file at ``path`` needs a passphrase."""
 
     path: Path

@@ -55,7 +55,7 @@
   subtle: true
 - name: a damaged file on a node is taken for good
   file: on_node/deploy/store.py
-  find: "if blob_signature and (blob_signature == verified_file_stats.get(digest) or file_digest(path) == digest)"
+  find: "if blob_signature and (blob_signature == verified_signatures.get(digest) or file_digest(path) == digest)"
   put: "if blob_signature"
   harm: After a bad disk or a hand edit, deploy says unchanged for ever.
   caught_by: deployment / A Second Deployment Sends Nothing

@@ -120,8 +120,8 @@
   caught_by: field / New Firewall Rule Is Reported Without Stopping The Worker
 - name: a worker that runs is ended when the head does not reach it for a moment
   file: steps/worker_steps.py
-  find: "[node for node in blocked_nodes if not start_replies[node.name][\"already_running\"]]"
-  put: "blocked_nodes"
+  find: "[node for node in workers_unreachable_from_head if not start_replies[node.name][\"already_running\"]]"
+  put: "workers_unreachable_from_head"
   harm: Somebody types `start` during a disturbance of the network, and the jobs of workers that ran for days are gone.
   caught_by: field / New Firewall Rule Is Reported Without Stopping The Worker
   subtle: true

@@ -238,8 +238,8 @@
   subtle: true
 - name: the versions of a running head are those of the files there
   file: on_node/probe.py
-  find: "versions_from_environ(raylet.environ if raylet else ()) or query_ray_versions(resolve_ray_environment(spec))"
-  put: "query_ray_versions(resolve_ray_environment(spec))"
+  find: "versions_from_environ(raylet.environ if raylet else ()) or query_ray_versions(environment_of(spec))"
+  put: "query_ray_versions(environment_of(spec))"
   harm: Ray was upgraded on all nodes; a rolling restart begins, and the first worker cannot join again.
   caught_by: upgrade / Rolling Upgrade Is Refused
   subtle: true

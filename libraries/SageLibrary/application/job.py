@@ -110,25 +110,20 @@ class Job:
 
 
 def problem_of(
-    result: ProgramResult,
-    expected_text: str,
-    expected_status: int = 0,
-    conditions: RunConditions = RunConditions.SLOW_FAILOVER,
+    ended: ProgramResult, expected: str, status: int = 0, conditions: RunConditions = RunConditions.SLOW_FAILOVER
 ) -> str:
     """Check a job's exit status and output. Return an error message with advice, or an empty string on success."""
-    if result.status is None:
-        output = result.output + result.errors
+    if ended.status is None:
+        output = ended.output + ended.errors
         return append_advice(
             f"it had not ended; its last output: {last_line(output)}", *get_hang_advice(output, conditions)
         )
-    advice = get_error_advice(result.output + result.errors, conditions)
-    if result.status != expected_status:
-        expected_status_note = f", should be {expected_status}" if expected_status else ""
+    advice = get_error_advice(ended.output + ended.errors, conditions)
+    if ended.status != status:
+        expected_status_note = f", should be {status}" if status else ""
         return append_advice(
-            f"it ended with status {result.status}{expected_status_note}: {last_error(result.errors)}", *advice
+            f"it ended with status {ended.status}{expected_status_note}: {last_error(ended.errors)}", *advice
         )
-    if not contains(result.output, expected_text):
-        return append_advice(
-            f"its output ended with '{last_line(result.output)}', should have '{expected_text}'", *advice
-        )
+    if not contains(ended.output, expected):
+        return append_advice(f"its output ended with '{last_line(ended.output)}', should have '{expected}'", *advice)
     return ""

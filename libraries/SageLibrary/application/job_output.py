@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-MAX_QUOTED_LINE_LENGTH = 200
+ERROR_LENGTH = 200
 """The maximum length of a quoted line."""
 ANSI_ESCAPE_PATTERN = re.compile(r"\x1b\[[0-9;]*[A-Za-z]")
 FORWARDED_PREFIX_PATTERN = re.compile(r"\((raylet|autoscaler|[^)]*pid=\d+)[^)]*\) ")
@@ -53,4 +53,4 @@ def _application_lines(output: str) -> list[str]:
 
 
 def _truncate_line(line: str) -> str:
-    return line if len(line) <= MAX_QUOTED_LINE_LENGTH else f"{line[: MAX_QUOTED_LINE_LENGTH - 3]}..."
+    return line if len(line) <= ERROR_LENGTH else f"{line[: ERROR_LENGTH - 3]}..."

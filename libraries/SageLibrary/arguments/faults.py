@@ -9,7 +9,7 @@ from typing import Self
 from sage_lab import LabError
 from sage_lab.faults import FaultKind, kind_of
 from sage_lab.faults.options import resolve_options
-from SageLibrary.arguments.target import PLUS_SEPARATOR, Target
+from SageLibrary.arguments.target import AND, Target
 from SageLibrary.arguments.vocabulary import format_suggestion, make_enum_converter, normalise_name
 
 ROLLING_RESTART = "rolling restart"
@@ -38,11 +38,11 @@ class Faults(str):
                 names.append(_parse_fault_kind(part).value)
         if NO_FAULT in names and len(names) > 1:
             raise ValueError(f"'{NO_FAULT}' cannot be combined with a fault; remove it from '{text}'")
-        return cls(PLUS_SEPARATOR.join(names))
+        return cls(AND.join(names))
 
     @property
     def names(self) -> list[str]:
-        return self.split(PLUS_SEPARATOR)
+        return self.split(AND)
 
     def pair_with_targets(self, target: Target) -> list[tuple[str, Target]]:
         """Pair each fault with its target.
@@ -72,7 +72,7 @@ def group_options_by_fault(
         if name not in valid_names:
             hint = format_suggestion(name, [*valid_names, *arguments], joined=True)
             raise ValueError(
-                f"unknown argument '{name}'{hint} Options of '{PLUS_SEPARATOR.join(faults)}': {', '.join(valid_names) or 'none'}"
+                f"unknown argument '{name}'{hint} Options of '{AND.join(faults)}': {', '.join(valid_names) or 'none'}"
             )
     grouped_options = {
         name: {option: value for option, value in options.items() if option in option_names[name]} for name in kinds

@@ -13,28 +13,28 @@ from robot.api import SkipExecution
 from sage_lab import Lab
 from sage_lab.model import SPARE
 
-__all__ = ["SPARE", "skip_for_missing_nodes", "skip_if_nodes_missing", "skip_if_spare_missing"]
+__all__ = ["SPARE", "need_nodes", "need_spare", "skip_without"]
 
 
-def skip_if_spare_missing(lab: Lab, arguments: Iterable[object]) -> None:
+def need_spare(lab: Lab, given: Iterable[object]) -> None:
     """Skip the test if it uses the spare node, ``new-worker``, and the lab does not have one.
 
-    ``arguments`` holds the arguments of a keyword. They may refer to the node as ``host`` or ``host:port``.
+    ``given`` holds the arguments of a keyword. They may refer to the node as ``host`` or ``host:port``.
     """
-    skip_if_nodes_missing(lab, [SPARE], arguments)
+    need_nodes(lab, [SPARE], given)
 
 
-def skip_if_nodes_missing(lab: Lab, expected: Iterable[str], arguments: Iterable[object]) -> None:
+def need_nodes(lab: Lab, expected: Iterable[str], given: Iterable[object]) -> None:
     """Skip the test if it uses a node that the lab does not have.
 
-    ``arguments`` holds the arguments of a keyword, and ``expected`` holds the node names to look for among them. An
+    ``given`` holds the arguments of a keyword, and ``expected`` holds the node names to look for among them. An
     argument may refer to a node as ``host`` or ``host:port``.
     """
-    unknown_names = {str(argument).partition(":")[0] for argument in arguments} - {node.name for node in lab.nodes}
+    unknown_names = {str(argument).partition(":")[0] for argument in given} - {node.name for node in lab.nodes}
     if missing_nodes := [name for name in expected if name in unknown_names]:
-        skip_for_missing_nodes(lab, missing_nodes)
+        skip_without(lab, missing_nodes)
 
 
-def skip_for_missing_nodes(lab: Lab, nodes: Sequence[str]) -> NoReturn:
+def skip_without(lab: Lab, nodes: Sequence[str]) -> NoReturn:
     """Skip the test because the lab lacks these nodes. The skip message explains how to add them."""
     raise SkipExecution(f"this lab has no {', '.join(nodes)}; to add: {lab.how_to_add(nodes)}")

@@ -23,28 +23,28 @@ from SageLibrary.ray_processes import (
 )
 
 __all__ = [
-    "ACTOR_TARGET_PREFIX",
+    "ACTOR",
+    "AND",
     "DEPENDENCY",
     "EACH_COMPONENT",
-    "LABEL_TARGET_PREFIX",
-    "PLUS_SEPARATOR",
-    "REPLICA_TARGET_PREFIX",
+    "LABEL",
+    "REPLICA_OF",
     "WORDS",
     "WORK",
     "NoSuchNodeError",
     "Target",
 ]
 
-PLUS_SEPARATOR = " + "
-ACTOR_TARGET_PREFIX = "the node of actor"
+AND = " + "
+ACTOR = "the node of actor"
 """The prefix of a target that names an actor class."""
-REPLICA_TARGET_PREFIX = "a node with a replica of"
+REPLICA_OF = "a node with a replica of"
 """The prefix of a target that names a Ray Serve deployment."""
 EACH_COMPONENT = "each component"
 """A special target that repeats a fault until it has hit every deployment, actor class and placement group."""
 DEPENDENCY = "dependency"
 """The prefix of a target that names a server started with `Start Dependency`."""
-LABEL_TARGET_PREFIX = "a node with label"
+LABEL = "a node with label"
 """The prefix of a target that names a label, as ``name=value`` or ``name``."""
 
 
@@ -131,11 +131,11 @@ class Target(str):
     @classmethod
     def parse(cls, text: str) -> Self:
         """Parse node names or descriptions joined by ``+``. Raises ValueError for an unknown one."""
-        return cls(PLUS_SEPARATOR.join(map(_parse_phrase, re.split(r"\s*[+\uff0b]\s*", text.strip()))))
+        return cls(AND.join(map(_parse_phrase, re.split(r"\s*[+\uff0b]\s*", text.strip()))))
 
     @property
     def parts(self) -> list[Target]:
-        return [Target(part) for part in self.split(PLUS_SEPARATOR)]
+        return [Target(part) for part in self.split(AND)]
 
     @property
     def dependencies(self) -> list[str]:
@@ -150,9 +150,7 @@ class Target(str):
         """
         matches = [(part, part.nodes(lab)) for part in self.parts]
         return Target(
-            PLUS_SEPARATOR.join(
-                nodes[0] if len(nodes) == 1 and not part.dependencies else part for part, nodes in matches
-            )
+            AND.join(nodes[0] if len(nodes) == 1 and not part.dependencies else part for part, nodes in matches)
         )
 
     def nodes(self, lab: Sequence[Machine]) -> list[str]:
@@ -162,24 +160,18 @@ class Target(str):
 
 def _parse_phrase(text: str) -> str:
     phrase = " ".join(text.lower().split())
-    if phrase.startswith(f"{LABEL_TARGET_PREFIX} "):  # labels are case-sensitive
-        label = text.split(maxsplit=len(LABEL_TARGET_PREFIX.split()))[-1]
-        return f"{LABEL_TARGET_PREFIX} {'='.join(part.strip() for part in label.split('=', 1))}"
+    if phrase.startswith(f"{LABEL} "):  # labels are case-sensitive
+        label = text.split(maxsplit=len(LABEL.split()))[-1]
+        return f"{LABEL} {'='.join(part.strip() for part in label.split('=', 1))}"
     if (
         phrase in WORDS
         or is_valid_node_name(phrase)
-        or phrase.startswith((f"{ACTOR_TARGET_PREFIX} ", f"{REPLICA_TARGET_PREFIX} ", f"{DEPENDENCY} "))
+        or phrase.startswith((f"{ACTOR} ", f"{REPLICA_OF} ", f"{DEPENDENCY} "))
     ):
         return phrase
     hint = format_suggestion(text, [*WORDS, *list_node_names()], joined=True)
     valid_targets = ", ".join(
-        [
-            *WORDS,
-            f"{REPLICA_TARGET_PREFIX} NAME",
-            f"{LABEL_TARGET_PREFIX} NAME=VALUE",
-            f"{ACTOR_TARGET_PREFIX} NAME",
-            f"{DEPENDENCY} NAME",
-        ]
+        [*WORDS, f"{REPLICA_OF} NAME", f"{LABEL} NAME=VALUE", f"{ACTOR} NAME", f"{DEPENDENCY} NAME"]
     )
     raise ValueError(f"unknown target '{text}'{hint} Targets are: {valid_targets}, or a node's name")
 
@@ -189,15 +181,15 @@ def _find_matching_nodes(phrase: str, lab: Sequence[Machine]) -> list[str]:
     if dependencies := Target(phrase).dependencies:
         spares = [node for node in lab if node.role == "spare" and node.health().state == "running"]
         return [_find_node_with(spares, dependencies[0], f"dependency '{dependencies[0]}'", _list_dependencies).name]
-    if phrase.startswith(ACTOR_TARGET_PREFIX):
-        actor = normalise_name(phrase.removeprefix(ACTOR_TARGET_PREFIX))
+    if phrase.startswith(ACTOR):
+        actor = normalise_name(phrase.removeprefix(ACTOR))
         return [_find_node_with(members, actor, f"actor '{actor}'", _list_actors).name]
-    if phrase.startswith(REPLICA_TARGET_PREFIX):
-        deployment = normalise_name(phrase.removeprefix(REPLICA_TARGET_PREFIX))
+    if phrase.startswith(REPLICA_OF):
+        deployment = normalise_name(phrase.removeprefix(REPLICA_OF))
         return [
             _find_node_with(_move_head_to_end(members), deployment, f"replica of '{deployment}'", _list_replicas).name
         ]
-    if phrase.startswith(LABEL_TARGET_PREFIX):
-        label = phrase.removeprefix(LABEL_TARGET_PREFIX).strip()
+    if phrase.startswith(LABEL):
+        label = phrase.removeprefix(LABEL).strip()
         return [_find_node_with(_move_head_to_end(members), label, f"label '{label}'", _list_labels).name]
     return [node.name for node in WORDS[phrase](members)] if phrase in WORDS else [str(phrase)]

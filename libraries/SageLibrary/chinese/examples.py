@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from SageLibrary.arguments.target import PLUS_SEPARATOR
+from SageLibrary.arguments.target import AND
 from SageLibrary.chinese.words import load_translations
 
 _FREE_TEXT_KEYWORDS = {"Json Output Should Contain Value", "Begin Operation"}
@@ -36,7 +36,7 @@ def _translate_argument(cell: str) -> str:
     name, equals, value = cell.partition("=")
     if equals and name in load_translations().arguments:
         return f"{load_translations().arguments[name]}={_translate_value(value)}"
-    return PLUS_SEPARATOR.join(map(_translate_value, cell.split(PLUS_SEPARATOR)))
+    return AND.join(map(_translate_value, cell.split(AND)))
 
 
 def _translate_value(text: str) -> str:

@@ -137,7 +137,7 @@ class Chinese:
         }
 
     @staticmethod
-    def translate_failure_message(message: str) -> str:
+    def in_its_language(message: str) -> str:
         """Translate a keyword's failure message into Chinese."""
         return translate_message(message)
 

@@ -17,7 +17,7 @@ from SageLibrary.arguments.faults import NON_FAULT_NAMES, Faults
 from SageLibrary.arguments.metric import Comparison
 from SageLibrary.arguments.moment import LOG_TRIGGER_PREFIX, Moment
 from SageLibrary.arguments.node_name import Host, NodeName, list_node_names
-from SageLibrary.arguments.target import PLUS_SEPARATOR, Target
+from SageLibrary.arguments.target import AND, Target
 from SageLibrary.arguments.vocabulary import MAX_LISTED_VALUES, format_enum_member, normalise_name
 from SageLibrary.arguments.workload import Workload
 from SageLibrary.chinese.words import load_translations
@@ -58,9 +58,7 @@ def read_faults(text: str) -> Faults:
     """一个故障、用 + 连接的几个同时发生的故障，或者“滚动重启”“无故障”。"""
     parse_fault = make_enum_converter(FaultKind, load_translations().faults, "故障")
     non_fault_names = {term: name for name in NON_FAULT_NAMES for term in (name, load_translations().operations[name])}
-    return Faults(
-        PLUS_SEPARATOR.join(non_fault_names.get(part) or parse_fault(part).value for part in _split_at_plus(text))
-    )
+    return Faults(AND.join(non_fault_names.get(part) or parse_fault(part).value for part in _split_at_plus(text)))
 
 
 def read_target(text: str) -> Target:
@@ -70,7 +68,7 @@ def read_target(text: str) -> Target:
     """
     try:
         return Target.parse(
-            PLUS_SEPARATOR.join(_translate_prefix(part, load_translations().targets) for part in _split_at_plus(text))
+            AND.join(_translate_prefix(part, load_translations().targets) for part in _split_at_plus(text))
         )
     except ValueError:
         raise _unknown_value_error(

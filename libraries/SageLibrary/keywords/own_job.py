@@ -13,7 +13,7 @@ from robot.api.deco import keyword
 from sage_lab.faults import FaultKind
 from SageLibrary.application.advice import RAY_CORE_ADVICE as ADVICE
 from SageLibrary.application.job import Job, problem_of
-from SageLibrary.application.job_output import MAX_QUOTED_LINE_LENGTH
+from SageLibrary.application.job_output import ERROR_LENGTH
 from SageLibrary.application.job_promise import JobPromise
 from SageLibrary.arguments.checks import check_fault_arguments, checked_by
 from SageLibrary.arguments.faults import Faults
@@ -25,7 +25,7 @@ from SageLibrary.keywords.component import Component
 from SageLibrary.steps.job import LONGEST, PATIENCE_SECONDS, SubmittedJob
 from SageLibrary.tags import make_fault_tags
 
-__all__ = ["ADVICE", "LONGEST", "MAX_QUOTED_LINE_LENGTH", "PATIENCE_SECONDS", "OwnJobKeywords", "problem_of"]
+__all__ = ["ADVICE", "ERROR_LENGTH", "LONGEST", "PATIENCE_SECONDS", "OwnJobKeywords", "problem_of"]
 
 
 def _build_job(arguments: Mapping[str, Any]) -> Job:

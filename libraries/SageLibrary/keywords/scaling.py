@@ -11,7 +11,7 @@ from robot.api.deco import keyword
 from sage_cli.waiting import Deadline
 from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.arguments.node_name import require_nodes
-from SageLibrary.arguments.spare import skip_for_missing_nodes
+from SageLibrary.arguments.spare import skip_without
 from SageLibrary.keywords.component import Component
 from SageLibrary.observers.ray_watch import QUERY_ERRORS, query_alive_nodes
 from SageLibrary.steps.members import configure_workers
@@ -29,9 +29,7 @@ class ScalingKeywords(Component):
         """
         worker_count = sum(node.role == "worker" for node in self.context.lab.nodes)
         if worker_count < count:
-            skip_for_missing_nodes(
-                self.context.lab, [f"worker-{number}" for number in range(worker_count + 1, count + 1)]
-            )
+            skip_without(self.context.lab, [f"worker-{number}" for number in range(worker_count + 1, count + 1)])
 
     @keyword
     def keep_only_these_workers(self, *workers: str) -> None:

@@ -12,7 +12,7 @@ from robot.api.deco import keyword
 from sage_cluster.deployment.own_package import build_sage_cluster_package
 from sage_lab import Capability
 from sage_results.report.log import Row, render_table
-from SageLibrary.arguments.spare import SPARE, skip_if_nodes_missing
+from SageLibrary.arguments.spare import SPARE, need_nodes
 from SageLibrary.keywords.component import Component
 from SageLibrary.observers.ray_watch import query_alive_nodes
 from SageLibrary.stress.callers import ConcurrentRound, run_round
@@ -119,7 +119,7 @@ class StressKeywords(Component):
         lab, config = self.context.lab, self.context.cluster.config.load_config()
         self.skip_unless_supported(Capability.UNPLUG)
         self.skip_unless_supported(Capability.POWER)
-        skip_if_nodes_missing(lab, CONTROLLER_NODES, CONTROLLER_NODES)
+        need_nodes(lab, CONTROLLER_NODES, CONTROLLER_NODES)
         config["ssh"] |= {"workers": list(WORKER_NODES), "connect_timeout": scale_seconds(3)}
         config["cluster"] = {
             **config.get("cluster", {}),

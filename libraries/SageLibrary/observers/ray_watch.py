@@ -133,8 +133,8 @@ class RayNodeMonitor(threading.Thread):
     ) -> None:
         """Report the nodes whose state has changed since the previous poll.
 
-        ``previous_response_time`` and ``response_time`` are the monotonic times of the previous and the current response.
-        ``wall_time`` is the current time in seconds since the epoch.
+        ``previous_response_time`` and ``response_time`` are the monotonic times of the previous and the current
+        response. ``wall_time`` is the current time in seconds since the epoch.
         """
         for row in rows:
             node_id, state = str(row["node_id"]), str(row["state"])

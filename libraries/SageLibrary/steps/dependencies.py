@@ -14,7 +14,7 @@ from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.application.connections import Connections, has_traffic
 from SageLibrary.application.dependency import Dependency
 from SageLibrary.application.dependency_server import DependencyServer
-from SageLibrary.arguments.spare import skip_if_spare_missing
+from SageLibrary.arguments.spare import need_spare
 from SageLibrary.arguments.target import Target
 from SageLibrary.arguments.vocabulary import format_suggestion
 from SageLibrary.context import Context
@@ -26,7 +26,7 @@ def start_dependency(context: Context, dependency: Dependency, node: str, timeou
     Raises ValueError if the node belongs to the cluster or the server is already running. Errors from
     `DependencyServer.create` are propagated.
     """
-    skip_if_spare_missing(context.lab, [node])
+    need_spare(context.lab, [node])
     machine = context.lab.node(node)
     if machine.role != "spare":
         raise ValueError(f"{node} belongs to the cluster; run the dependency on a spare, such as new-worker")

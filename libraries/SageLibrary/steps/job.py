@@ -27,7 +27,7 @@ from SageLibrary.application.shortage import describe_persistent_shortage, descr
 from SageLibrary.arguments.faults import NO_FAULT
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.row import Row
-from SageLibrary.arguments.target import ACTOR_TARGET_PREFIX as NODE_OF_ACTOR
+from SageLibrary.arguments.target import ACTOR as NODE_OF_ACTOR
 from SageLibrary.arguments.target import EACH_COMPONENT, NoSuchNodeError, Target
 from SageLibrary.context import Context
 from SageLibrary.steps.dependencies import (

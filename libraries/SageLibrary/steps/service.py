@@ -44,7 +44,7 @@ from SageLibrary.application.sources import SHARED_DIR_VARIABLE
 from SageLibrary.application.traffic import TrafficGenerator
 from SageLibrary.arguments.faults import NO_FAULT
 from SageLibrary.arguments.row import Row
-from SageLibrary.arguments.target import EACH_COMPONENT, REPLICA_TARGET_PREFIX, Target
+from SageLibrary.arguments.target import EACH_COMPONENT, REPLICA_OF, Target
 from SageLibrary.context import Context
 from SageLibrary.ray_processes import list_process_titles, list_replica_deployments
 from SageLibrary.redaction import redact
@@ -127,7 +127,7 @@ class ServedApplication:
         names = sorted(
             name for name, nodes in self._count_replicas_by_node().items() if nodes.keys() - {HEAD_NODE_NAME}
         )
-        targets = [Target.parse(f"{REPLICA_TARGET_PREFIX} {name}") for name in names]
+        targets = [Target.parse(f"{REPLICA_OF} {name}") for name in names]
         return SearchSpace(
             targets, list(self._context.dependencies), self._stage.uses_shared_directory, SEARCH_WINDOW_SECONDS
         )

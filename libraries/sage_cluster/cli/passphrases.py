@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from sage_cluster.errors import PassphraseRequiredError, SageError
+from sage_cluster.errors import PassphraseWantedError, SageError
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -44,7 +44,7 @@ def ask_for_passphrases(call: CliInvocation) -> None:
             with closing(Identities(key_settings, node.name, settings.connect_timeout)) as identities:
                 try:
                     next(identities.each())
-                except PassphraseRequiredError as error:
+                except PassphraseWantedError as error:
                     _prompt_for_passphrase(error.path)
 
 

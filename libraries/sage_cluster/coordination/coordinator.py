@@ -214,8 +214,8 @@ class Coordinator:
     def record_decisions(self, values: Mapping[str, str], *, send_immediately: bool = False) -> bool:
         """Record decisions, such as stopping a node, in the cluster's shared state.
 
-        The decisions are sent to the cluster by the end of the operation, or immediately if ``send_immediately`` is true.
-        Returns whether at least one node has already stored them.
+        The decisions are sent to the cluster by the end of the operation, or immediately if ``send_immediately`` is
+        true. Returns whether at least one node has already stored them.
         """
         lease = self._lease
         if lease is None or not values:

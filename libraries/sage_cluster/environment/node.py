@@ -64,8 +64,10 @@ class NodeEnvironment:
                 fix="give each node its own directory: sage_home: ~/.sage/{name}",
             )
         free_space_match = re.fullmatch(r"(\d{1,20}) (\d{1,20})", facts.get("free", ""))
-        free_bytes = int(free_space_match[1]) * int(free_space_match[2]) if free_space_match else 0
-        received_files = frozenset(facts.get("received", "").split())
+        free_bytes, received_files = (
+            int(free_space_match[1]) * int(free_space_match[2]) if free_space_match else 0,
+            frozenset(facts.get("received", "").split()),
+        )
         return InstallationState(platform, "installed" in facts, "deployed" in facts, received_files, free_bytes)
 
     def install(self, packages: Mapping[Path, str], state: InstallationState) -> None:
@@ -74,10 +76,10 @@ class NodeEnvironment:
         Raises NodeError if the node does not have enough disk space.
         """
         missing_packages = {path: digest for path, digest in packages.items() if path.name not in state.received_files}
-        required_bytes = (PEAK_DISK_USAGE_FACTOR - 1) * _sum_file_sizes(packages) + _sum_file_sizes(missing_packages)
-        if state.free_bytes < required_bytes:
+        min_bytes = (PEAK_DISK_USAGE_FACTOR - 1) * _sum_file_sizes(packages) + _sum_file_sizes(missing_packages)
+        if state.free_bytes < min_bytes:
             raise NodeError(
-                f"Python and Ray need {required_bytes >> 20} MiB in {self._home}, but {state.free_bytes >> 20} MiB are free",
+                f"Python and Ray need {min_bytes >> 20} MiB in {self._home}, but {state.free_bytes >> 20} MiB are free",
                 where=self._node.name,
                 fix="make room, or name another directory in sage_home",
             )

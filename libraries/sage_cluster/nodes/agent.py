@@ -31,7 +31,7 @@ from sage_cluster.nodes.program import ANSWER_PREFIX, NO_PYTHON_MESSAGE, build_c
 from sage_cluster.nodes.prompted import PromptedCall
 from sage_cluster.nodes.spec import RayNode, health_check_timeout
 from sage_cluster.on_node import private_input, protocol, ray_view
-from sage_cluster.on_node.authentication import DRY_RUN_TOKEN_PLACEHOLDER, client_environ
+from sage_cluster.on_node.authentication import DRY_RUN_PLACEHOLDER, client_environ
 from sage_cluster.on_node.held_start import held_start
 from sage_cluster.on_node.logs import read_log
 from sage_cluster.on_node.probe import probe, probe_repeatedly
@@ -154,7 +154,7 @@ class RayNodes:
         """Return what starting the node would do, without changing it or creating an authentication token."""
         timeout = node.spec["answer_timeout"]
         spec = self._build_start_spec(node, request, timeout)
-        token = (read(Path(node.auth_token_path)) or DRY_RUN_TOKEN_PLACEHOLDER) if node.auth_token_path else ""
+        token = (read(Path(node.auth_token_path)) or DRY_RUN_PLACEHOLDER) if node.auth_token_path else ""
         return self._call_with_env(node, plan_start, spec, 3 * timeout + health_check_timeout(spec), token)
 
     def plan_stop(self, node: RayNode) -> protocol.StopPlan:

@@ -23,7 +23,7 @@ TOKEN_FILE_NAME = "sage_cluster_auth_token"  # noqa: S105
 AUTH_MODE_VARIABLE = "RAY_AUTH_MODE"
 AUTH_DISABLED_ENVIRON = {AUTH_MODE_VARIABLE: "disabled"}
 AUTH_SETTING = "cluster.auth_token_path"
-DRY_RUN_TOKEN_PLACEHOLDER = "none yet"
+DRY_RUN_PLACEHOLDER = "none yet"
 """The placeholder that a dry run sends if the token file is missing. A real start would fetch or create a token."""
 FIRST_VERSION_WITH_DEFAULT_AUTH = (2, 61)
 """The first Ray release whose programs expect a token by default."""

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 
-from sage_cluster.on_node.login_shell import EnvironmentNotFoundError, capture_login_environ
+from sage_cluster.on_node.login_shell import EnvironmentNotFoundError, login_environ
 
 CONDA_PREFIXES = (
     *("~/miniconda3", "~/miniforge3", "~/mambaforge", "~/anaconda3", "~/micromamba", "~/.local/share/mamba"),
@@ -66,9 +66,9 @@ def _iter_search_stages(name: str, environ: Mapping[str, str]) -> Iterator[tuple
         return
     yield _list_install_roots(environ), _list_candidate_paths(name, environ)
     environ = {
-        **capture_login_environ(()),
+        **login_environ(()),
         **environ,
-        "PATH": f"{environ.get('PATH', '')}:{capture_login_environ(()).get('PATH', '')}",
+        "PATH": f"{environ.get('PATH', '')}:{login_environ(()).get('PATH', '')}",
     }
     yield _list_install_roots(environ), _list_candidate_paths(name, environ)
     yield _list_install_roots(environ), [Path(directory, name) for directory in _query_envs_dirs(environ)]

@@ -17,7 +17,7 @@ from sage_cluster.on_node.login_shell import (
     SHELL_STATE_VARIABLE,
     EnvironmentNotFoundError,
     build_shell_state_prefix,
-    capture_login_environ,
+    login_environ,
 )
 
 if TYPE_CHECKING:
@@ -27,10 +27,10 @@ __all__ = [
     "CONDA_PREFIXES",
     "EnvironmentNotFoundError",
     "RayEnvironment",
-    "capture_login_environ",
+    "environment_of",
     "find_environment",
-    "read_shebang_python",
-    "resolve_ray_environment",
+    "login_environ",
+    "python_of_script",
     "run",
 ]
 
@@ -77,7 +77,7 @@ def run(
     )
 
 
-def resolve_ray_environment(spec: NodeSpec) -> RayEnvironment:
+def environment_of(spec: NodeSpec) -> RayEnvironment:
     """Find the Ray installation that ``spec`` describes, and add the node's configured environment variables.
 
     Raises EnvironmentNotFoundError.
@@ -111,7 +111,7 @@ def find_environment(
     EnvironmentNotFoundError.
     """
     launcher, ray_command = _split_launcher(ray_command)
-    environ = capture_login_environ(setup_commands, launcher) if setup_commands or launcher else {}
+    environ = login_environ(setup_commands, launcher) if setup_commands or launcher else {}
     path = environ.get("PATH") or os.environ.get("PATH", os.defpath)
     if conda_env:
         return _find_conda_environment(ray_command, conda_env, environ, path)
@@ -128,7 +128,7 @@ def find_environment(
     else:
         ray_on_path = shutil.which("ray", path=f"{path}:{Path(USER_BIN_DIR).expanduser()}")
         if not ray_on_path:
-            environ = capture_login_environ(())
+            environ = login_environ(())
             path = environ.get("PATH", path)
             ray_on_path = shutil.which("ray", path=path)
         if not ray_on_path:
@@ -141,7 +141,7 @@ def find_environment(
     return _make_plain_environment(ray, python or _find_python_for_ray(ray, path), environ, path)
 
 
-def read_shebang_python(program: str, path: str | None) -> str:
+def python_of_script(program: str, path: str | None) -> str:
     """Return the Python interpreter that a script's shebang line names, or "" if it names no Python."""
     with Path(program).open("rb") as file:
         line = file.readline(1000).decode(errors="replace")
@@ -208,7 +208,7 @@ def _find_ray_for_python(python: Path, path: str) -> Path:
     """
     if not (python.parent / "ray").exists():
         for ray in (Path(directory).expanduser() / "ray" for directory in (USER_BIN_DIR, "/usr/local/bin")):
-            if ray.is_file() and Path(read_shebang_python(str(ray), path)).resolve() == python.resolve():
+            if ray.is_file() and Path(python_of_script(str(ray), path)).resolve() == python.resolve():
                 return ray
     return _find_executable(str(python.parent / "ray"), path)
 
@@ -218,7 +218,7 @@ def _find_python_for_ray(ray: Path, path: str) -> Path:
     for name in ("python", "python3"):
         if (ray.parent / name).exists():
             return ray.parent / name
-    return Path(read_shebang_python(str(ray), path) or ray.parent / "python")
+    return Path(python_of_script(str(ray), path) or ray.parent / "python")
 
 
 def _make_plain_environment(ray: Path, python: Path, environ: Mapping[str, str], path: str) -> RayEnvironment:

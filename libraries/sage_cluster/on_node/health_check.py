@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.deploy.environ import build_release_environ
-from sage_cluster.on_node.environment import RayEnvironment, resolve_ray_environment
+from sage_cluster.on_node.environment import RayEnvironment, environment_of
 from sage_cluster.on_node.login_shell import EnvironmentNotFoundError, open_scratch_file
 from sage_cluster.on_node.sessions import find_session_processes
 
@@ -27,7 +27,7 @@ MAX_SHOWN_CHARACTERS = 1000
 
 def check_health(spec: NodeSpec) -> CheckResult:
     try:
-        failure = run_health_check(spec, resolve_ray_environment(spec))
+        failure = run_health_check(spec, environment_of(spec))
     except EnvironmentNotFoundError as error:
         failure = f"the health check cannot run: {error}"
     return {

@@ -9,7 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.authentication import AUTH_DISABLED_ENVIRON, build_token_environ
-from sage_cluster.on_node.environment import resolve_ray_environment
+from sage_cluster.on_node.environment import environment_of
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.launcher import Launcher
 from sage_cluster.on_node.main import handle_request
@@ -29,14 +29,14 @@ class StartRequestNotReceivedError(CannotError):
 def held_start(spec: StartSpec) -> StartResponse:
     """Import Ray in advance, wait for the final start request on standard input, and then start this worker.
 
-    Nothing changes on the node until the request arrives. Raises StartRequestNotReceivedError if standard input closes first. Also
-    raises the same errors as `start`.
+    Nothing changes on the node until the request arrives. Raises StartRequestNotReceivedError if standard input closes
+    first. Also raises the same errors as `start`.
     """
     increase_open_file_limit()
     launcher = None
     with suppress(CannotError):  # start_node() reports the same error later.
         if not find_session_processes(spec["temp_dir"]):
-            environment = resolve_ray_environment(spec)
+            environment = environment_of(spec)
             auth_environ = (
                 build_token_environ(spec["temp_dir"]) if spec["token_authentication"] else AUTH_DISABLED_ENVIRON
             )

@@ -15,7 +15,7 @@ import tempfile
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.environment import RayEnvironment, read_shebang_python
+from sage_cluster.on_node.environment import RayEnvironment, python_of_script
 from sage_cluster.on_node.interfaces import ADDRESS_VARIABLE, GLOO_INTERFACE_VARIABLE, INTERFACE_VARIABLE
 
 if TYPE_CHECKING:
@@ -70,7 +70,7 @@ def get_launcher_prefix(environment: RayEnvironment, environ: Mapping[str, str])
     """
     with suppress(OSError), open(environment.ray, "rb") as file:
         script = file.read(MAX_SCRIPT_BYTES)
-        python = read_shebang_python(environment.ray, environ.get("PATH"))
+        python = python_of_script(environment.ray, environ.get("PATH"))
         shebang_has_options = len(script.partition(b"\n")[0].split()) > 1 and not script.startswith(b"#!/usr/bin/env ")
         if python and RAY_SCRIPT_IMPORT_LINE in script and not shebang_has_options:
             return [python, "-c", LAUNCHER_PROGRAM]

@@ -32,7 +32,7 @@ class EnvironmentNotFoundError(CannotError):
 
 
 @cache
-def capture_login_environ(commands: tuple[str, ...], launcher: str = "") -> dict[str, str]:
+def login_environ(commands: tuple[str, ...], launcher: str = "") -> dict[str, str]:
     """Run ``commands`` in a login shell, and return the resulting environment variables.
 
     If a ``launcher`` such as ``uv run`` is given, the result includes the variables that it sets. Raises

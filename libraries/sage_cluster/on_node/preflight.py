@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from sage_cluster.on_node import ports
 from sage_cluster.on_node.authentication import check_environment, check_raylet_token, get_token_if_supported
 from sage_cluster.on_node.conditions import has_missing_session_files
-from sage_cluster.on_node.environment import RayEnvironment, read_shebang_python, resolve_ray_environment, run
+from sage_cluster.on_node.environment import RayEnvironment, environment_of, python_of_script, run
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.former_directory import matches_node_name
 from sage_cluster.on_node.gcs_storage import build_gcs_storage_environ
@@ -82,7 +82,7 @@ def check_start(spec: StartSpec, token: str, launcher_pid: int = 0) -> Preflight
     running_processes, other_user_processes = find_processes(temp_dir)
     running_processes = [process for process in running_processes if process.pid != launcher_pid]
     check_no_foreign_ray(other_user_processes, temp_dir)
-    environment = resolve_ray_environment(spec)
+    environment = environment_of(spec)
     _refuse_shared_directory(spec, running_processes)
     raylet = _find_healthy_raylet(spec, running_processes)
     if spec.get("token_fallback"):
@@ -341,7 +341,7 @@ def _supports_ray_client(environment: RayEnvironment) -> bool:
 
 def _find_missing_modules(environment: RayEnvironment, *modules: str) -> list[str]:
     """Return those of ``modules`` that are not installed in Ray's Python. Returns all of them if the query fails."""
-    python = read_shebang_python(environment.ray, environment.environ.get("PATH")) or environment.python
+    python = python_of_script(environment.ray, environment.environ.get("PATH")) or environment.python
     with suppress(OSError, subprocess.TimeoutExpired):
         result = run([python, "-c", FIND_MISSING_MODULES_PROGRAM, *modules], environment.environ, QUERY_TIMEOUT_SECONDS)
         if not result.returncode:

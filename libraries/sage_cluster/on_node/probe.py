@@ -114,10 +114,9 @@ def _read_cluster_status(spec: NodeSpec, head_raylet: Process | None) -> Optiona
 def _get_versions(spec: ProbeSpec, raylet: Process | None) -> OptionalProbeFields:
     if not spec["versions"]:
         return {}
-    from sage_cluster.on_node.environment import resolve_ray_environment
+    from sage_cluster.on_node.environment import environment_of
     from sage_cluster.on_node.versions import query_ray_versions, versions_from_environ
 
     return {
-        "versions": versions_from_environ(raylet.environ if raylet else ())
-        or query_ray_versions(resolve_ray_environment(spec))
+        "versions": versions_from_environ(raylet.environ if raylet else ()) or query_ray_versions(environment_of(spec))
     }

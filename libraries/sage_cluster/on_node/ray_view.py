@@ -194,10 +194,10 @@ def _query_nodes(spec: NodeSpec, address: str) -> list[RayNodeInfo]:
             return _query_state_api(spec, address)
         except DASHBOARD_ERRORS as error:
             problem = f"state API: {type(error).__name__}: {error}"
-    from sage_cluster.on_node.environment import resolve_ray_environment
+    from sage_cluster.on_node.environment import environment_of
 
     # The head needs its Ray installation to drain workers. Report a wrong ray_command now, before a worker joins.
-    resolve_ray_environment(spec)
+    environment_of(spec)
     try:
         return list_nodes(address, spec["head_port"], _get_attempt_timeout(spec), read_stored_token(spec["temp_dir"]))
     except socket.timeout as error:  # not yet a TimeoutError in Python 3.9
@@ -261,9 +261,9 @@ def _read_ray_environ(temp_dir: str) -> dict[str, str]:
 def _run_in_ray_python(spec: NodeSpec, timeout: float, program: str, *arguments: str) -> str:
     import subprocess
 
-    from sage_cluster.on_node.environment import resolve_ray_environment, run
+    from sage_cluster.on_node.environment import environment_of, run
 
-    environment = resolve_ray_environment(spec)
+    environment = environment_of(spec)
     try:
         environ = {**environment.environ, **_read_ray_environ(spec["temp_dir"]), **get_auth_environ(spec["temp_dir"])}
         result = run([environment.python, "-c", program, *arguments], environ, timeout)

@@ -46,9 +46,9 @@ def export_environ(spec: NodeSpec) -> Variables:
 
 def _build_configured_environ(spec: NodeSpec) -> dict[str, str]:
     from sage_cluster.on_node.deploy.environ import build_release_environ
-    from sage_cluster.on_node.environment import resolve_ray_environment
+    from sage_cluster.on_node.environment import environment_of
 
-    environment = resolve_ray_environment(spec)
+    environment = environment_of(spec)
     environ = {**os.environ, **environment.environ}
     environ["PATH"] = f"{os.path.dirname(environment.ray)}:{environ.get('PATH', os.defpath)}"
     return environ | build_release_environ(spec["sage_home"], environ)

@@ -27,7 +27,7 @@ from sage_cluster.on_node import (
 )
 from sage_cluster.on_node.argument_check import check_arguments
 from sage_cluster.on_node.authentication import (
-    DRY_RUN_TOKEN_PLACEHOLDER,
+    DRY_RUN_PLACEHOLDER,
     get_auth_environ,
     get_driver_auth_hint,
     read_stored_token,
@@ -259,7 +259,7 @@ def plan_start(spec: StartSpec) -> StartPlan:
     may use different ports.
     """
     token = receive_token() if spec["token_authentication"] else ""
-    if token == DRY_RUN_TOKEN_PLACEHOLDER:
+    if token == DRY_RUN_PLACEHOLDER:
         token = read_stored_token(spec["temp_dir"]) or token
     preflight_result = preflight.check_start(spec, token)
     if preflight_result.raylet:

@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.environment import RayEnvironment, read_shebang_python, run
+from sage_cluster.on_node.environment import RayEnvironment, python_of_script, run
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.processes import get_variable
 
@@ -89,7 +89,7 @@ def query_ray_versions(environment: RayEnvironment) -> Versions:
     The interpreter in the executable's shebang line is asked first, because that is fast. The fallback is `ray
     --version`, which takes a second or more. Raises VersionMismatchError if the versions cannot be determined.
     """
-    python = read_shebang_python(environment.ray, environment.environ.get("PATH"))
+    python = python_of_script(environment.ray, environment.environ.get("PATH"))
     if python:
         with suppress(VersionMismatchError):  # an old Ray has no such file
             return _query_versions(python, PYTHON_AND_RAY_VERSION_PROGRAM, environment.environ)

@@ -15,7 +15,7 @@ import paramiko
 from paramiko.agent import AgentKey, AgentSSH
 from paramiko.pkey import OPENSSH_AUTH_MAGIC, PublicBlob
 
-from sage_cluster.errors import AuthenticationError, PassphraseRequiredError
+from sage_cluster.errors import AuthenticationError, PassphraseWantedError
 from sage_cluster.ssh.client_config import Route
 from sage_cluster.ssh.key_file import KEY_LOAD_ERRORS, load_private_key
 from sage_cluster.ssh.transport import CONNECTION_ERRORS, shut_down
@@ -94,7 +94,7 @@ class Identities:
                 if key.blob == public_blob:
                     return key
             if isinstance(error, TypeError):  # cryptography's error for a missing passphrase
-                raise PassphraseRequiredError.of(path, self._host_label) from error
+                raise PassphraseWantedError.of(path, self._host_label) from error
             raise self._make_unusable_key_error(
                 path, str(error) or type(error).__name__, "set ssh.key_path to a private key"
             ) from error

@@ -107,13 +107,13 @@ def get_process_start_time(pid: int) -> int:
     return process.start if process and process.state not in "ZX" else 0
 
 
-def send_signal(holder: Holder, signal_number: signal.Signals, allowed_uids: set[int]) -> None:
-    """Send a signal to the lock holder if it is running. Raises PermissionError if its uid is not in ``allowed_uids``."""
+def send_signal(holder: Holder, signal_number: signal.Signals, owners: set[int]) -> None:
+    """Send a signal to the lock holder if it is running. Raises PermissionError if its uid is not in ``owners``."""
     with suppress(ProcessLookupError):
         handle = ProcessHandle(holder["pid"])  # from here on the pid cannot mean another process
         try:
             if is_alive(holder):
-                if get_process_uid(holder["pid"]) not in {*allowed_uids, -1}:  # -1: it has ended just now
+                if get_process_uid(holder["pid"]) not in {*owners, -1}:  # -1: it has ended just now
                     raise PermissionError(errno.EPERM, os.strerror(errno.EPERM))
                 handle.send(signal_number)
         finally:

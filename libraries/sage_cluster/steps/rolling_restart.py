@@ -32,8 +32,8 @@ class RollingRestart:
 
         Workers that are already down are started first, or skipped if they are in ``optional_names``.
 
-        ``required_names`` names the workers that must be up before another worker may be stopped. If one of them is down, the
-        remaining workers are not restarted, and their results explain why.
+        ``required_names`` names the workers that must be up before another worker may be stopped. If one of them is
+        down, the remaining workers are not restarted, and their results explain why.
         """
         try:
             alive_names = {row["node_name"] for row in self._query_alive_nodes()[1]}

@@ -102,8 +102,8 @@ class Repairer:
     ) -> dict[str, str]:
         """Start the nodes, and record the results in the journal.
 
-        ``initial_interruptions`` is the value that ``self.interruptions`` had when the repair began. If the counter has changed
-        since, failures are recorded as "repair interrupted".
+        ``initial_interruptions`` is the value that ``self.interruptions`` had when the repair began. If the counter has
+        changed since, failures are recorded as "repair interrupted".
         """
         head = head_node(self.context.config.load()).name
         for name, repair in due_repairs.items():

@@ -1,4 +1,4 @@
-"""The two fault injectors. `OnNodeInjector` runs code on the target node, and `OffNodeInjector` acts on the node from outside."""
+"""The two fault injectors. `OnNodeInjector` runs code on the target node, and `OffNodeInjector` acts from outside."""
 
 from __future__ import annotations
 

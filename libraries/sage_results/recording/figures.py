@@ -99,12 +99,10 @@ class Figures:
 
         The limit is measured from the end of the fault.
         """
-        return self._compare_with_limit(
-            self.seconds_from_fault_end_to_repair, self.repaired_limit, self.watched - self._fault_seconds
-        )
+        return self._compare_with_limit(self.repaired_after, self.repaired_limit, self.watched - self._fault_seconds)
 
     @property
-    def seconds_from_fault_end_to_repair(self) -> float | None:
+    def repaired_after(self) -> float | None:
         """Return the seconds from the end of the fault until all affected nodes had recovered.
 
         A test's recovery limit is measured in the same way. The result is 0 if the nodes recovered before the fault

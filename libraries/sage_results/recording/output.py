@@ -30,7 +30,7 @@ class Output:
         text = text.rstrip()
         if not text:
             return cls(to_single_line(name), at, ())
-        last_lines = text[-MAX_CHARACTERS_READ:].rsplit("\n", MAX_LINES)[-MAX_LINES:]
+        last_lines = text[-MAX_OUTPUT_CHARACTERS:].rsplit("\n", MAX_LINES)[-MAX_LINES:]
         lines = tuple(map(_shorten_line, to_plain_lines("\n".join(last_lines))))
         return cls(to_single_line(name), at, lines, text.count("\n") + 1 - len(lines))
 

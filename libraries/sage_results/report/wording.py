@@ -54,8 +54,8 @@ def format_detection_time(fault_timings: Figures) -> str:
 
 def format_repair_time(fault_timings: Figures) -> str:
     """Format the time from the end of a fault until recovery. If the nodes did not recover, describe what happened."""
-    if fault_timings.seconds_from_fault_end_to_repair is not None:
-        return format_seconds(fault_timings.seconds_from_fault_end_to_repair)
+    if fault_timings.repaired_after is not None:
+        return format_seconds(fault_timings.repaired_after)
     if fault_timings.quarantined is not None:
         return f"quarantined after {format_seconds(fault_timings.quarantined)}"
     is_repair_expected = fault_timings.noticed is not None or fault_timings.repaired_limit is not None

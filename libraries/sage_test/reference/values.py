@@ -14,7 +14,7 @@ from SageLibrary.application.job_promise import FINISH_WITHIN_PHRASE, SAME_OUTPU
 from SageLibrary.arguments import times
 from SageLibrary.arguments.faults import NO_FAULT, ROLLING_RESTART
 from SageLibrary.arguments.moment import LOG_TRIGGER_PREFIX
-from SageLibrary.arguments.target import ACTOR_TARGET_PREFIX, DEPENDENCY, LABEL_TARGET_PREFIX, REPLICA_TARGET_PREFIX
+from SageLibrary.arguments.target import ACTOR, DEPENDENCY, LABEL, REPLICA_OF
 from SageLibrary.arguments.vocabulary import format_enum_member, normalise_name
 from SageLibrary.arguments.workload import Workload, list_workload_names
 from SageLibrary.chinese.words import load_translations
@@ -30,11 +30,11 @@ TARGET_DESCRIPTIONS = {
     "each component": "For a job or service: the workers of all deployments, actors and placement groups, in turn.",
     "the busiest worker": "The worker with the most busy Ray processes when the fault is injected.",
     "a node with a replica": "A worker with a replica of the Ray Serve application; the head if no worker has one.",
-    REPLICA_TARGET_PREFIX: "A node with a replica of this deployment: 'a node with a replica of Prices'.",
+    REPLICA_OF: "A node with a replica of this deployment: 'a node with a replica of Prices'.",
     "a node with a gpu": "The first worker with a GPU; see 'Declare Worker'.",
-    LABEL_TARGET_PREFIX: "The first worker with this label: 'a node with label zone=east'.",
+    LABEL: "The first worker with this label: 'a node with label zone=east'.",
     DEPENDENCY: "The spare node of a server from 'Start Dependency': 'dependency postgresql'.",
-    ACTOR_TARGET_PREFIX: "The node that runs an actor of this class when the fault is injected: 'the node of actor Counter'.",
+    ACTOR: "The node that runs an actor of this class when the fault is injected: 'the node of actor Counter'.",
 }
 PROMISE_DESCRIPTIONS = {
     "be right": "Only the checks that always apply, such as correct answers and no forbidden second execution.",

@@ -24,7 +24,7 @@ from sage_test.running.durations import (
 from sage_test.running.rows import RowSelector
 from SageLibrary.arguments.faults import ROLLING_RESTART
 from SageLibrary.arguments.node_name import is_valid_node_name
-from SageLibrary.arguments.target import PLUS_SEPARATOR, WORDS
+from SageLibrary.arguments.target import AND, WORDS
 from SageLibrary.arguments.vocabulary import normalise_name
 from SageLibrary.arguments.workload import list_workload_names
 from SageLibrary.listeners.dry_run_characters import find_character_errors
@@ -122,18 +122,14 @@ class _ArgumentCollector:
             for workload in map(normalise_name, text.split(","))
             if workload in self._workload_names
         ]
-        faults = [
-            fault for cell in values for fault in map(_normalize, cell.split(PLUS_SEPARATOR)) if fault in FAULT_NAMES
-        ]
+        faults = [fault for cell in values for fault in map(_normalize, cell.split(AND)) if fault in FAULT_NAMES]
         self.fault_workload_pairs[self._current_test] += [
             (fault, workload) for fault in faults for workload in workload_names
         ]
 
 
 def _make_planned_test(test: result.TestCase, listener: _ArgumentCollector, durations: Durations) -> PlannedTest:
-    values = dict.fromkeys(
-        _normalize(part) for cell in listener.arguments[test.full_name] for part in cell.split(PLUS_SEPARATOR)
-    )
+    values = dict.fromkeys(_normalize(part) for cell in listener.arguments[test.full_name] for part in cell.split(AND))
     suite = test.parent.full_name if test.parent else ""
     return PlannedTest(
         suite,

@@ -14,7 +14,7 @@ import click
 
 from sage_test.running.trial_rows import format_named_arguments
 from SageLibrary.arguments.cell import escape_cell
-from SageLibrary.arguments.target import PLUS_SEPARATOR
+from SageLibrary.arguments.target import AND
 from SageLibrary.steps.search import SEARCH_RESULT_FILE_NAME
 
 REPRODUCER_FILE_NAME = "found.robot"
@@ -39,7 +39,7 @@ class RandomFaultSearch:
     ) -> dict[str, list[str]]:
         named_arguments = {
             "seed": "" if self.seed is None else str(self.seed),
-            "faults": PLUS_SEPARATOR.join(faults),
+            "faults": AND.join(faults),
             **arguments,
         }
         return {

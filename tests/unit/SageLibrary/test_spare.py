@@ -9,22 +9,22 @@ from robot.api import SkipExecution
 
 from sage_lab import Lab, Topology
 from sage_lab.providers.registry import Choice
-from SageLibrary.arguments.spare import SPARE, skip_if_nodes_missing, skip_if_spare_missing
+from SageLibrary.arguments.spare import SPARE, need_nodes, need_spare
 
 
 @pytest.mark.parametrize("arguments", [["add", SPARE], [f"{SPARE}:22"]])
 def test_a_word_about_a_spare_that_is_not_there_skips(tmp_path: Path, arguments: list[str]) -> None:
     with pytest.raises(SkipExecution, match=f"no {SPARE}; to add: sage-lab up --replace .* --spare {SPARE}"):
-        skip_if_spare_missing(Lab("one", tmp_path, Choice(Topology.of(workers=2))), arguments)
+        need_spare(Lab("one", tmp_path, Choice(Topology.of(workers=2))), arguments)
 
 
 def test_other_words_and_a_lab_with_a_spare_do_not(tmp_path: Path) -> None:
-    skip_if_spare_missing(Lab("one", tmp_path, Choice(Topology.of(workers=2))), ["worker-1", 5, ["a", "list"], None])
-    skip_if_spare_missing(Lab("two", tmp_path, Choice(Topology.of(workers=2, spares=(SPARE,)))), ["add", SPARE])
+    need_spare(Lab("one", tmp_path, Choice(Topology.of(workers=2))), ["worker-1", 5, ["a", "list"], None])
+    need_spare(Lab("two", tmp_path, Choice(Topology.of(workers=2, spares=(SPARE,)))), ["add", SPARE])
 
 
 def test_a_worker_that_the_run_expects_skips_and_one_that_it_does_not_is_left_to_the_test(tmp_path: Path) -> None:
     lab = Lab("one", tmp_path, Choice(Topology.of(workers=1)))
     with pytest.raises(SkipExecution, match=r"no worker-2; to add: .* --workers 2$"):
-        skip_if_nodes_missing(lab, ["worker-1", "worker-2"], ["worker-2"])
-    skip_if_nodes_missing(lab, ["worker-1", "worker-2"], ["worker-9"])
+        need_nodes(lab, ["worker-1", "worker-2"], ["worker-2"])
+    need_nodes(lab, ["worker-1", "worker-2"], ["worker-9"])

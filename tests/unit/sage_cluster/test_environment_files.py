@@ -12,7 +12,7 @@ from sage_cluster.environment.node import NodeEnvironment
 from sage_cluster.environment.packages import PackageCache, compute_file_digest
 from sage_cluster.errors import DeploymentError, NodeError
 from sage_cluster.nodes.spec import head_node
-from sage_cluster.on_node.environment import EnvironmentNotFoundError, resolve_ray_environment
+from sage_cluster.on_node.environment import EnvironmentNotFoundError, environment_of
 
 NAMES = [f"python3.12.1-ray2.{minor}.0-abcdef" for minor in range(55, 60)]
 
@@ -81,9 +81,9 @@ def test_only_a_complete_environment_is_used_also_by_the_heads_service(tmp_path)
     for program in ("python", "ray"):
         (prefix / "bin" / program).touch(0o755)
     with pytest.raises(EnvironmentNotFoundError, match="'sage-cluster start' installs it"):
-        resolve_ray_environment(spec)
+        environment_of(spec)
     (prefix / ".complete").touch()
-    assert resolve_ray_environment(spec).ray == f"{prefix}/bin/ray"
+    assert environment_of(spec).ray == f"{prefix}/bin/ray"
 
 
 def test_the_nodes_configuration_follows_the_environment(tmp_path):

@@ -12,9 +12,9 @@ from sage_cluster.on_node import conda as conda_module
 from sage_cluster.on_node import login_shell
 from sage_cluster.on_node.environment import (
     EnvironmentNotFoundError,
-    capture_login_environ,
+    environment_of,
     find_environment,
-    resolve_ray_environment,
+    login_environ,
 )
 from tests.support.programs import make_program
 from tests.support.ray_program import head_spec
@@ -195,7 +195,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("SHELL", "/bin/bash")
     monkeypatch.setenv("PATH", "/usr/bin:/bin")
-    capture_login_environ.cache_clear()
+    login_environ.cache_clear()
     return tmp_path
 
 
@@ -287,5 +287,5 @@ def test_env_is_expanded_only_when_asked(home, monkeypatch, expand, expected):
     monkeypatch.setenv("KNOWN", "/known")
     env = {"A": "/lib:~/a:${KNOWN}/b", "B": "$A$$x$UNSET", "C": "a~"}
     spec = head_spec(home, str(make_program(home / "bin/ray")), env=env, expand_env=expand)
-    found = resolve_ray_environment(spec).environ
+    found = environment_of(spec).environ
     assert [found[name].replace(str(home), "HOME") for name in env] == expected

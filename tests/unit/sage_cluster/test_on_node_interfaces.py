@@ -7,7 +7,7 @@ import pytest
 from sage_cluster.config.schema import Config
 from sage_cluster.nodes.spec import worker_nodes
 from sage_cluster.on_node import ports
-from sage_cluster.on_node.environment import resolve_ray_environment
+from sage_cluster.on_node.environment import environment_of
 from sage_cluster.on_node.interfaces import (
     GLOO_INTERFACE_VARIABLE,
     INTERFACE_VARIABLE,
@@ -43,5 +43,5 @@ def test_env_and_setup_commands_see_both(tmp_path):
         "expand_env": True,
     }
     (node,) = worker_nodes(Config.model_validate({"worker": worker, "workers_ssh_hosts": "worker"}))
-    environ = resolve_ray_environment({**node.spec, "temp_dir": str(tmp_path)}).environ
+    environ = environment_of({**node.spec, "temp_dir": str(tmp_path)}).environ
     assert (environ["HOST_IP"], environ["NIC"]) == ("127.0.0.1", "lo")

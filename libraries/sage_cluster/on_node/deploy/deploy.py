@@ -18,7 +18,7 @@ from sage_cluster.on_node.deploy.environ import CURRENT_LINK_NAME
 from sage_cluster.on_node.deploy.facts import query_python_facts
 from sage_cluster.on_node.deploy.signatures import StatSignatures, get_stat_signature
 from sage_cluster.on_node.deploy.store import NODE_NAME_FILE, PREDECESSOR_FILE, DeployError, ReleaseStore
-from sage_cluster.on_node.environment import RayEnvironment, resolve_ray_environment
+from sage_cluster.on_node.environment import RayEnvironment, environment_of
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import (
@@ -97,7 +97,7 @@ def _get_test_environment(spec: NodeSpec, store: ReleaseStore) -> RayEnvironment
     The variables are those that Ray starts with, because the project may read them on import. Deployed releases are
     removed from PYTHONPATH, because a new release must work without them.
     """
-    environment = resolve_ray_environment(spec)
+    environment = environment_of(spec)
     environ = {**os.environ, **environment.environ}
     releases_dir = store.releases.resolve()
     paths = [

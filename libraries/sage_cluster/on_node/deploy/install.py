@@ -67,8 +67,8 @@ def create_release_files(
 ) -> dict[str, str]:
     """Fill a release directory with hard links to the uploaded files, and generate the release's scripts.
 
-    The scripts use the interpreter ``python``. ``blob_signatures`` maps the digest of each uploaded file to its stat signature.
-    Returns the stat signature of each created file, keyed by path.
+    The scripts use the interpreter ``python``. ``blob_signatures`` maps the digest of each uploaded file to its stat
+    signature. Returns the stat signature of each created file, keyed by path.
     """
     scripts = _generate_scripts(store, directory, manifest, python)
     paths = [*(file[0] for file in manifest["files"]), *scripts]

@@ -125,9 +125,9 @@ class Engine:
 
         This check protects the existing project from being deleted when the lab is removed.
         """
-        if existing_object_kinds := [kind for kind, names in self._list_docker_objects().items() if names]:
+        if existing_kinds := [kind for kind, names in self._list_docker_objects().items() if names]:
             raise LabNameError(
-                f"the engine already has objects ({', '.join(existing_object_kinds)}) of a Compose project {self.project!r}",
+                f"the engine already has objects ({', '.join(existing_kinds)}) of a Compose project {self.project!r}",
                 where=self.address,
                 fix="choose another --name, or use the SAGE_LAB_HOME of that lab",
             )
@@ -137,10 +137,10 @@ class Engine:
 
     def remove(self) -> bool:
         """Remove the project's containers, networks, volumes and image. Returns whether any existed."""
-        object_ids_by_kind = {kind: names for kind, names in self._list_docker_objects().items() if names}
-        for kind, names in object_ids_by_kind.items():
+        objects = {kind: names for kind, names in self._list_docker_objects().items() if names}
+        for kind, names in objects.items():
             self.run(kind, "rm", *(["--force"] if kind in {"container", "image"} else []), *names)
-        return bool(object_ids_by_kind)
+        return bool(objects)
 
     def _list_docker_objects(self) -> dict[str, list[str]]:
         """Return the IDs of the project's Docker objects, keyed by object type.
