@@ -37,8 +37,11 @@ INSTALL_COMMAND = (
 
 def measure_bare_nodes(name: str, workers: int, repeat: int) -> dict[str, Any]:
     """Install Ray, start the cluster and run a task on every node, ``repeat`` times for each variant."""
-    packages = PackageCache(DeployConfig(), log)
-    files, samples = list(packages.files(packages.lock(PYTHON_VERSION, RAY_VERSION, PLATFORM), PLATFORM)), []
+    package_cache = PackageCache(DeployConfig(), log)
+    package_files, samples = (
+        list(package_cache.files(package_cache.lock(PYTHON_VERSION, RAY_VERSION, PLATFORM), PLATFORM)),
+        [],
+    )
     with temporary_lab(name, workers) as lab:
         config = ConfigManager(lab.config_path)
         for section in ("head", "remote"):
@@ -49,7 +52,7 @@ def measure_bare_nodes(name: str, workers: int, repeat: int) -> dict[str, Any]:
         config.set("cluster.ray_version", RAY_VERSION)
         variants = {
             MANAGER_VARIANT: partial(_set_up_with_manager, lab),
-            MANUAL_VARIANT: partial(_set_up_manually, starter, files),
+            MANUAL_VARIANT: partial(_set_up_manually, starter, package_files),
         }
         for round_index in range(repeat):
             for variant in order_variants_for_round(list(variants), round_index):
@@ -80,13 +83,13 @@ def _set_up_with_manager(lab: Lab) -> dict[str, Any]:
     return {"nodes": {node.name: round(node.elapsed, 3) for node in result.nodes}}
 
 
-def _set_up_manually(starter: ClusterStarter, files: list[Path]) -> dict[str, Any]:
+def _set_up_manually(starter: ClusterStarter, package_files: list[Path]) -> dict[str, Any]:
     config = starter.config
     head, workers = head_node(config), worker_nodes(config)
 
     def install(node: RayNode) -> None:
         _run_openssh(config, "ssh", node.name, f"mkdir -p {ENVIRONMENTS_DIRECTORY}")
-        _run_openssh(config, "scp", *map(str, files), f"{node.name}:{ENVIRONMENTS_DIRECTORY}")
+        _run_openssh(config, "scp", *map(str, package_files), f"{node.name}:{ENVIRONMENTS_DIRECTORY}")
         _run_openssh(config, "ssh", node.name, INSTALL_COMMAND)
 
     with ThreadPoolExecutor() as pool:

@@ -32,7 +32,7 @@ class CpuUsage:
     timestamp: float
 
     @classmethod
-    def now(cls, lab: str = "", *, include_children: bool = False) -> CpuUsage:
+    def now(cls, lab_name: str = "", *, include_children: bool = False) -> CpuUsage:
         """Read the current CPU counters. The lab's CPU time is 0 if no lab is named.
 
         If ``include_children`` is true, this process's CPU time includes its finished child processes. Do not use this
@@ -43,7 +43,7 @@ class CpuUsage:
         usages = [resource.getrusage(scope) for scope in rusage_scopes]
         return cls(
             _read_machine_cpu_seconds(),
-            _read_lab_cpu_seconds(lab),
+            _read_lab_cpu_seconds(lab_name),
             sum(usage.ru_utime + usage.ru_stime for usage in usages),
             time.monotonic(),
         )
@@ -62,20 +62,22 @@ class CpuUsage:
         return max(0.0, background_cpu_seconds / max(self.timestamp - start_usage.timestamp, 0.01))
 
 
-def measure_background_load(lab: str = "") -> float:
+def measure_background_load(lab_name: str = "") -> float:
     """Measure how many CPU cores other programs use, averaged over LOAD_SAMPLE_SECONDS."""
-    start_usage = CpuUsage.now(lab)
+    start_usage = CpuUsage.now(lab_name)
     time.sleep(LOAD_SAMPLE_SECONDS)  # the measurement interval
-    return CpuUsage.now(lab).background_cores_since(start_usage)
+    return CpuUsage.now(lab_name).background_cores_since(start_usage)
 
 
-def wait_for_idle_cpu(lab: str = "") -> float:
+def wait_for_idle_cpu(lab_name: str = "") -> float:
     """Wait for the machine to become idle, and return the number of cores that other programs still use.
 
     Give up after IDLE_TIMEOUT_SECONDS. The benchmark then runs anyway, and samples taken under load are flagged.
     """
     deadline = time.monotonic() + IDLE_TIMEOUT_SECONDS
-    while (background_cores := measure_background_load(lab)) > IDLE_THRESHOLD_CORES and time.monotonic() < deadline:
+    while (
+        background_cores := measure_background_load(lab_name)
+    ) > IDLE_THRESHOLD_CORES and time.monotonic() < deadline:
         pass
     return background_cores
 

@@ -98,7 +98,7 @@ def measure_deployment(name: str, workers: int, repeat: int, size: str = "4MB") 
     }
 
 
-def _run_round(lab: Lab, round_index: int, projects: list[Path], site_packages: Path) -> list[Sample]:
+def _run_round(lab: Lab, round_index: int, project_dirs: list[Path], site_packages: Path) -> list[Sample]:
     """Time every deployment case with each tool.
 
     Each tool's files are removed before the next tool runs, because a node's disk can hold only one copy of the largest
@@ -109,10 +109,10 @@ def _run_round(lab: Lab, round_index: int, projects: list[Path], site_packages: 
     for tool in order_variants_for_round((RSYNC_VARIANT, MANAGER_VARIANT, TUNED_RSYNC_VARIANT), round_index):
         _remove_deployed_files(lab)
         for case in DEPLOYMENT_CASES:
-            project = projects[case == DEPLOYMENT_CASES[-1]]
-            shutil.copy2(project / "tree/bench_payload/__init__.py", site_packages / "bench_payload")
+            project_dir = project_dirs[case == DEPLOYMENT_CASES[-1]]
+            shutil.copy2(project_dir / "tree/bench_payload/__init__.py", site_packages / "bench_payload")
             run_deployment = (
-                partial(_deploy_with_manager, lab, project)
+                partial(_deploy_with_manager, lab, project_dir)
                 if tool == MANAGER_VARIANT
                 else partial(_deploy_with_rsync, lab, site_packages, tool)
             )

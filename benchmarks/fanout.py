@@ -50,33 +50,44 @@ def measure_fanout(name: str, workers: int, repeat: int, cases: tuple[tuple[str,
     }
 
 
-def run_client(lab_name: str, client: str, kind: str, count: int) -> dict[str, Any]:
+def run_client(lab_name: str, client: str, connection_kind: str, connection_count: int) -> dict[str, Any]:
     """Benchmark one SSH client against a running lab, in this process. Return the wall and CPU time in seconds."""
     from benchmarks.fanout_clients import CLIENT_RUNNERS, CONCURRENCY  # noqa: PLC0415 - imports gevent, so it is loaded late
 
     lab = Lab.attach(lab_name)
     lab.enter()
     settings = ConfigManager(lab.config_path).load().ssh
-    hosts = list(islice(cycle(node.name for node in lab.nodes if node.role == "worker"), count))
+    hosts = list(islice(cycle(node.name for node in lab.nodes if node.role == "worker"), connection_count))
     if client == ANSIBLE_CLIENT:
-        return run_ansible(ANSIBLE_PLAYBOOK_EXECUTABLE, settings, hosts, kind == "warm", CONCURRENCY)
-    timing, exit_codes = CLIENT_RUNNERS[client](settings, hosts, kind == "warm")
-    if exit_codes != [0] * count:
+        return run_ansible(ANSIBLE_PLAYBOOK_EXECUTABLE, settings, hosts, connection_kind == "warm", CONCURRENCY)
+    timing, exit_codes = CLIENT_RUNNERS[client](settings, hosts, connection_kind == "warm")
+    if exit_codes != [0] * connection_count:
         raise BenchmarkError(f"exit statuses {exit_codes}", where=client, fix="every connection must run its command")
     return {"wall": timing.wall_seconds, "cpu": timing.cpu_seconds}
 
 
-def _measure_in_subprocess(lab: Lab, round_index: int, client: str, kind: str, count: int) -> Sample:
+def _measure_in_subprocess(
+    lab: Lab, round_index: int, client: str, connection_kind: str, connection_count: int
+) -> Sample:
     timing: dict[str, float] = {}
 
     def run() -> dict[str, Any]:
         timing.update(
-            run_in_subprocess("fanout-client", lab.name, client, kind, str(count), seconds=CLIENT_TIMEOUT_SECONDS)
+            run_in_subprocess(
+                "fanout-client",
+                lab.name,
+                client,
+                connection_kind,
+                str(connection_count),
+                seconds=CLIENT_TIMEOUT_SECONDS,
+            )
         )
         return {}
 
-    process_sample = measure(f"{client} {kind} {count}", round_index, run, lab.name, include_children=True)
-    if process_sample.error:
-        return process_sample
+    subprocess_sample = measure(
+        f"{client} {connection_kind} {connection_count}", round_index, run, lab.name, include_children=True
+    )
+    if subprocess_sample.error:
+        return subprocess_sample
     # Use the client's own timing, which excludes process start-up and imports.
-    return replace(process_sample, seconds=timing["wall"], client_cpu=timing["cpu"])
+    return replace(subprocess_sample, seconds=timing["wall"], client_cpu=timing["cpu"])

@@ -15,7 +15,7 @@ MACHINE_COUNTS = (1, 3, 6, 12)
 IDLE_SECONDS = 5.0
 
 
-def measure_machine_boots(name: str, sizes: Sequence[int]) -> list[dict[str, Any]]:
+def measure_machine_boots(name: str, machine_counts: Sequence[int]) -> list[dict[str, Any]]:
     """Boot a User Mode Linux lab of each size in turn, and return one row per size. Raises LabError.
 
     ``seconds`` is the time from power-on until all machines accept SSH logins. ``cpu`` is their CPU time in that
@@ -23,11 +23,11 @@ def measure_machine_boots(name: str, sizes: Sequence[int]) -> list[dict[str, Any
     cache.
     """
     rows = []
-    for size in sizes:
+    for size in machine_counts:
         usage_by_step: dict[str, CpuUsage] = {}
 
-        def record_usage(text: str, usage_by_step: dict[str, CpuUsage] = usage_by_step) -> None:
-            usage_by_step[text.partition(" (")[0]] = CpuUsage.now(name)
+        def record_usage(progress_message: str, usage_by_step: dict[str, CpuUsage] = usage_by_step) -> None:
+            usage_by_step[progress_message.partition(" (")[0]] = CpuUsage.now(name)
 
         lab = Lab.up(Topology.of(workers=size - 1), name, record_usage, provider="uml")
         try:

@@ -17,14 +17,14 @@ from benchmarks.samples import Sample, measure, order_variants_for_round
 COMMAND_TIMEOUT_SECONDS = 120.0
 
 
-def measure_lab_up_and_down(name: str, sizes: list[int], repeat: int) -> dict[str, Any]:
-    """Time `sage-lab up` and `sage-lab down` for each worker count in ``sizes``, ``repeat`` times.
+def measure_lab_up_and_down(name: str, worker_counts: list[int], repeat: int) -> dict[str, Any]:
+    """Time `sage-lab up` and `sage-lab down` for each worker count in ``worker_counts``, ``repeat`` times.
 
     Each sample is labelled with the command and the total number of nodes, for example "up 4".
     """
     samples: list[Sample] = []
     for round_index in range(repeat):
-        for size in order_variants_for_round([str(size) for size in sizes], round_index):
+        for size in order_variants_for_round([str(size) for size in worker_counts], round_index):
             node_count = int(size) + 1
             lab = f"{name}-{size}"
             initial_background_cores = wait_for_idle_cpu()
@@ -40,7 +40,7 @@ def measure_lab_up_and_down(name: str, sizes: list[int], repeat: int) -> dict[st
             samples += [replace(sample, others_cores=background_cores) for sample in new_samples]
             for sample in samples[-2:]:
                 log(f"lab, round {round_index + 1}, {sample.way} nodes: {sample.seconds:.2f} s")
-    return {"nodes": [size + 1 for size in sizes], "samples": [sample.to_dict() for sample in samples]}
+    return {"nodes": [size + 1 for size in worker_counts], "samples": [sample.to_dict() for sample in samples]}
 
 
 def _run_sage_lab(*arguments: str) -> dict[str, Any]:

@@ -101,8 +101,10 @@ def generate_mutants(module: Path, seed: int) -> list[MutationSpec]:
 
     ``seed`` determines the random selection and order.
     """
-    functions = [node for node in ast.walk(ast.parse(module.read_text("utf-8"))) if isinstance(node, ast.FunctionDef)]
-    lines = {line for node in functions for line in range(node.body[0].lineno, (node.end_lineno or 0) + 1)}
+    function_nodes = [
+        node for node in ast.walk(ast.parse(module.read_text("utf-8"))) if isinstance(node, ast.FunctionDef)
+    ]
+    lines = {line for node in function_nodes for line in range(node.body[0].lineno, (node.end_lineno or 0) + 1)}
     mutations = [item.mutations[0] for item in _all_work_items([module], {})]
     random.Random(seed).shuffle(mutations)
     candidates = [

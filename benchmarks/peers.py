@@ -22,12 +22,12 @@ def build_ray_up_table(measurements: Measurements) -> Table:
     samples = [Sample.from_dict(sample) for sample in measurement.get("samples", [])]
     for operation in ("start", "stop") if samples else ():
         variants = f"{MANAGER_VARIANT} {operation}", f"{RAY_UP_VARIANT} {operation}"
-        manager_time, launcher_time = (format_seconds(samples, variant) for variant in variants)
+        manager_time_cell, launcher_time_cell = (format_seconds(samples, variant) for variant in variants)
         table.add_row(
             str(measurement["workers"]),
             operation,
-            manager_time,
-            launcher_time,
+            manager_time_cell,
+            launcher_time_cell,
             format_ratio(samples, variants[1], variants[0]),
         )
     return table

@@ -31,15 +31,21 @@ METRIC_PANELS = (
 def plot_scale(measurement: dict[str, Any], output: Path) -> None:
     """Plot one log-log panel per metric. The grey line shows linear growth."""
     figure = Figure(figsize=(11, 3.2), layout="constrained")
-    for axes, (key, label, factor) in zip(figure.subplots(1, len(METRIC_PANELS)), METRIC_PANELS, strict=True):
+    for axes, (key, label, unit_factor) in zip(figure.subplots(1, len(METRIC_PANELS)), METRIC_PANELS, strict=True):
         for operation in sorted({row["operation"] for row in measurement["rows"]}):
             rows = [row for row in measurement["rows"] if row["operation"] == operation]
             worker_counts = [row["workers"] for row in rows]
-            axes.loglog(worker_counts, [row[key] * factor for row in rows], marker="o", label=operation)
-        start_value = min(row[key] * factor for row in measurement["rows"] if row["workers"] == measurement["sizes"][0])
+            axes.loglog(worker_counts, [row[key] * unit_factor for row in rows], marker="o", label=operation)
+        linear_reference_start = min(
+            row[key] * unit_factor for row in measurement["rows"] if row["workers"] == measurement["sizes"][0]
+        )
         sizes = measurement["sizes"]
         axes.loglog(
-            sizes, [start_value * size / sizes[0] for size in sizes], color="grey", linestyle=":", label="linear"
+            sizes,
+            [linear_reference_start * size / sizes[0] for size in sizes],
+            color="grey",
+            linestyle=":",
+            label="linear",
         )
         axes.set(xlabel="workers", title=label)
     figure.axes[0].legend(fontsize="small")

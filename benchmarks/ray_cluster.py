@@ -16,24 +16,24 @@ POLL_SECONDS = 0.1
 QUERY_TIMEOUT_SECONDS = 5.0
 
 
-def await_alive(lab: Lab, config: Config, seconds: float = ALIVE_TIMEOUT_SECONDS) -> list[dict[str, Any]]:
+def await_alive(lab: Lab, config: Config, timeout: float = ALIVE_TIMEOUT_SECONDS) -> list[dict[str, Any]]:
     """Wait until all of the lab's nodes, and no others, are ALIVE in Ray. Raises BenchmarkError on timeout."""
     expected_names = sorted(node.name for node in lab.nodes)
     head_address = lab.node("head").cluster_address
-    deadline = time.monotonic() + seconds
+    deadline = time.monotonic() + timeout
     while True:
-        observation: object
+        alive_names_or_error: object
         try:
             all_rows = query_nodes(head_address, config.head.dashboard_port, seconds=QUERY_TIMEOUT_SECONDS)
             rows = [row for row in all_rows if row["state"] == ALIVE]
-            observation = sorted(row["node_name"] for row in rows)
-            if observation == expected_names:
+            alive_names_or_error = sorted(row["node_name"] for row in rows)
+            if alive_names_or_error == expected_names:
                 return rows
         except QUERY_ERRORS as error:
-            observation = error
+            alive_names_or_error = error
         if time.monotonic() >= deadline:
             raise BenchmarkError(
-                f"not all nodes are ALIVE in Ray after {seconds:g} s; seen last: {observation}",
+                f"not all nodes are ALIVE in Ray after {timeout:g} s; seen last: {alive_names_or_error}",
                 where=lab.name,
                 fix="look into raylet.out on the node that is missing",
             )

@@ -55,8 +55,8 @@ def main(runs: int, suites: str, include: str, exclude: str, output: Path) -> No
     directory = output.with_suffix("")
     tag_options = [*(["--include", include] if include else []), *(["--exclude", exclude] if exclude else [])]
     finished_runs: list[dict[str, Any]] = []
-    for old_run in directory.glob("run-[0-9]*"):
-        shutil.rmtree(old_run)  # an old run would be mistaken for a new one
+    for old_run_directory in directory.glob("run-[0-9]*"):
+        shutil.rmtree(old_run_directory)  # an old run would be mistaken for a new one
     for number in range(1, runs + 1):
         finished_runs.append(run_once(number, [*tag_options, *map(str, files)], directory / f"run-{number:02}"))
         results = {
@@ -119,9 +119,9 @@ def read_run(number: int, directory: Path) -> dict[str, Any]:
             "message": test.message,
             "seconds": round(test.elapsed_time.total_seconds(), 3),
         }
-    recordings = directory / RECORDINGS
-    if recordings.exists():
-        content = json.loads(recordings.read_text(encoding="utf-8"))
+    recordings_path = directory / RECORDINGS
+    if recordings_path.exists():
+        content = json.loads(recordings_path.read_text(encoding="utf-8"))
         run["faults"] = [fault for test in content["results"] for fault in drop_overlapping_faults(test["faults"])]
         run["measures"] = content["measures"]
     return run

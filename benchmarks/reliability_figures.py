@@ -91,8 +91,12 @@ def summarise_repair_ratios(runs: Iterable[dict[str, Any]]) -> dict[str, float |
         for fault in run["faults"]:
             if not plain_start_times or fault["kind"] not in RAYLET_DEATH_FAULTS or len(fault["targets"]) > 1:
                 continue
-            has_times = fault["repaired"] is not None and fault["noticed"] is not None
-            ratios.append((fault["repaired"] - fault["noticed"]) / median(plain_start_times) if has_times else None)
+            was_detected_and_repaired = fault["repaired"] is not None and fault["noticed"] is not None
+            ratios.append(
+                (fault["repaired"] - fault["noticed"]) / median(plain_start_times)
+                if was_detected_and_repaired
+                else None
+            )
     return summarise_values(None if ratio is None else round(ratio, 3) for ratio in ratios)
 
 

@@ -22,27 +22,27 @@ class TimeBudget:
     repair_seconds: float | None = None
 
 
-PROCESS_DEATH_BUDGET = TimeBudget(detection_seconds=0.2)
-RAYLET_DEATH_BUDGET = TimeBudget(detection_seconds=0.2, repair_seconds=30.0)
-UNRESPONSIVE_NODE_BUDGET = TimeBudget(detection_seconds=5.0)
+PROCESS_DEATH_TIME_BUDGET = TimeBudget(detection_seconds=0.2)
+RAYLET_DEATH_TIME_BUDGET = TimeBudget(detection_seconds=0.2, repair_seconds=30.0)
+UNRESPONSIVE_NODE_TIME_BUDGET = TimeBudget(detection_seconds=5.0)
 NO_BUDGET = TimeBudget()
 TIME_BUDGET_BY_FAULT = {
-    "raylet killed": RAYLET_DEATH_BUDGET,
-    "raylet terminated": RAYLET_DEATH_BUDGET,
-    "raylet crash loop": PROCESS_DEATH_BUDGET,
-    "gcs killed": PROCESS_DEATH_BUDGET,
-    "dashboard killed": PROCESS_DEATH_BUDGET,
-    "raylet stopped": UNRESPONSIVE_NODE_BUDGET,
-    "gcs stopped": UNRESPONSIVE_NODE_BUDGET,
-    "frozen": UNRESPONSIVE_NODE_BUDGET,
-    "power cut": UNRESPONSIVE_NODE_BUDGET,
-    "reboot": UNRESPONSIVE_NODE_BUDGET,
-    "isolated": UNRESPONSIVE_NODE_BUDGET,
-    "one way in": UNRESPONSIVE_NODE_BUDGET,
-    "one way out": UNRESPONSIVE_NODE_BUDGET,
-    "halves": UNRESPONSIVE_NODE_BUDGET,
-    "rejecting": UNRESPONSIVE_NODE_BUDGET,
-    "unplugged": UNRESPONSIVE_NODE_BUDGET,
+    "raylet killed": RAYLET_DEATH_TIME_BUDGET,
+    "raylet terminated": RAYLET_DEATH_TIME_BUDGET,
+    "raylet crash loop": PROCESS_DEATH_TIME_BUDGET,
+    "gcs killed": PROCESS_DEATH_TIME_BUDGET,
+    "dashboard killed": PROCESS_DEATH_TIME_BUDGET,
+    "raylet stopped": UNRESPONSIVE_NODE_TIME_BUDGET,
+    "gcs stopped": UNRESPONSIVE_NODE_TIME_BUDGET,
+    "frozen": UNRESPONSIVE_NODE_TIME_BUDGET,
+    "power cut": UNRESPONSIVE_NODE_TIME_BUDGET,
+    "reboot": UNRESPONSIVE_NODE_TIME_BUDGET,
+    "isolated": UNRESPONSIVE_NODE_TIME_BUDGET,
+    "one way in": UNRESPONSIVE_NODE_TIME_BUDGET,
+    "one way out": UNRESPONSIVE_NODE_TIME_BUDGET,
+    "halves": UNRESPONSIVE_NODE_TIME_BUDGET,
+    "rejecting": UNRESPONSIVE_NODE_TIME_BUDGET,
+    "unplugged": UNRESPONSIVE_NODE_TIME_BUDGET,
 }
 
 
@@ -71,12 +71,12 @@ def format_markdown(results: dict[str, Any]) -> str:
     ]
     lines += ["", "| fault | times | noticed | budget | Ray noticed | repaired |", "|---|---|---|---|---|---|"]
     for kind, detection_times in sorted(results["noticed"].items()):
-        budget = get_time_budget(kind).detection_seconds
+        detection_limit = get_time_budget(kind).detection_seconds
         cells = [
             kind,
             str(detection_times["count"] + detection_times["missing"]),
             _format_statistics(detection_times, "no alarm"),
-            "none" if budget is None else f"{budget:g}",
+            "none" if detection_limit is None else f"{detection_limit:g}",
             _format_statistics(results["ray_noticed"][kind], "never"),
             _format_statistics(results["repaired"][kind], "nothing to repair"),
         ]

@@ -30,14 +30,14 @@ BENCHMARK_NAMES = (
     "commands",
     "power-on",
 )
-START_WORKER_COUNTS, QUICK_WORKER_COUNTS = {"start": 2, "start-many": 10}, (1,)
+WORKER_COUNT_BY_START_KIND, QUICK_WORKER_COUNTS = {"start": 2, "start-many": 10}, (1,)
 SEQUENTIAL_START_WORKER_COUNTS = (1,)
 SIMULTANEOUS_START_ROUNDS = 10
 LARGE_WORKER_COUNT = 10
 COMPARISON_WORKER_COUNT = 3
 LARGE_DEPLOYMENT_SIZES = ("100MB", "1GB")
 QUICK_SCALE_WORKER_COUNTS = (10, 100)
-LAB_SIZES, QUICK_LAB_SIZES = (3, 10), (3,)
+LAB_WORKER_COUNTS, QUICK_LAB_WORKER_COUNTS = (3, 10), (3,)
 LAB_NAME_PREFIX = "bench"
 BENCHMARK_TIMEOUT_SECONDS = 3600.0
 
@@ -71,7 +71,7 @@ def _plan_benchmarks(
     for size in sorted(
         {
             QUICK_WORKER_COUNTS[0] if is_quick_run else size
-            for kind, size in START_WORKER_COUNTS.items()
+            for kind, size in WORKER_COUNT_BY_START_KIND.items()
             if kind in kinds
         }
     ):
@@ -112,7 +112,7 @@ def _plan_benchmarks(
             ["fanout", "--lab", lab, "--workers", str(LARGE_WORKER_COUNT), *repeat_option, *quick_option],
         )
     if "lab" in kinds:
-        sizes = QUICK_LAB_SIZES if is_quick_run else LAB_SIZES
+        sizes = QUICK_LAB_WORKER_COUNTS if is_quick_run else LAB_WORKER_COUNTS
         labs = [f"{LAB_NAME_PREFIX}-lab-{size}" for size in sizes]
         yield (
             "lab",
@@ -124,12 +124,19 @@ def _plan_benchmarks(
         if kind in kinds:
             size, lab = QUICK_WORKER_COUNTS[0] if is_quick_run else COMPARISON_WORKER_COUNT, f"{LAB_NAME_PREFIX}-{kind}"
             yield kind, [lab], [kind, "--lab", lab, "--workers", str(size), *repeat_option]
-    for payload in LARGE_DEPLOYMENT_SIZES if "deployment" in kinds and not is_quick_run else ():
+    for payload_size in LARGE_DEPLOYMENT_SIZES if "deployment" in kinds and not is_quick_run else ():
         lab = f"{LAB_NAME_PREFIX}-deployment"
         yield (
-            f"deployment {payload}",
+            f"deployment {payload_size}",
             [lab],
-            ["deployment", "--lab", lab, f"--workers={COMPARISON_WORKER_COUNT}", f"--size={payload}", *repeat_option],
+            [
+                "deployment",
+                "--lab",
+                lab,
+                f"--workers={COMPARISON_WORKER_COUNT}",
+                f"--size={payload_size}",
+                *repeat_option,
+            ],
         )
     if "power-on" in kinds:  # two machines, so that each has a core
         yield (

@@ -29,15 +29,15 @@ CLIENT_MODULE = "benchmarks.scale_client"
 CLIENT_TIMEOUT_SECONDS = 900.0
 
 
-def measure_scale(sizes: list[int]) -> dict[str, Any]:
-    """Measure start, status and supervision for each worker count in ``sizes``, each in a separate process.
+def measure_scale(worker_counts: list[int]) -> dict[str, Any]:
+    """Measure start, status and supervision for each worker count in ``worker_counts``, each in a separate process.
 
     Returns a dictionary. Its "rows" entry has the operation, worker count and metrics of each measurement. Its "faster"
     entry lists the metrics that grew faster than the number of nodes, and "error" describes any failed measurements.
     """
     rows: list[dict[str, Any]] = []
     errors = []
-    for workers in sizes:
+    for workers in worker_counts:
         with simulated_nodes(workers) as config:
             for operation in OPERATIONS:
                 usage_before = CpuUsage.now(include_children=True)
@@ -51,7 +51,7 @@ def measure_scale(sizes: list[int]) -> dict[str, Any]:
                 rows.append({"operation": operation, "workers": workers, **metrics})
                 rows[-1]["load"] = CpuUsage.now(include_children=True).background_cores_since(usage_before)
                 log(f"scale, {operation}, {workers} workers: {rows[-1]['seconds']:.2f} s, {rows[-1]['cpu']:.2f} CPU-s")
-    return {"sizes": sizes, "rows": rows, "faster": find_superlinear_growth(rows), "error": "\n".join(errors)}
+    return {"sizes": worker_counts, "rows": rows, "faster": find_superlinear_growth(rows), "error": "\n".join(errors)}
 
 
 def find_superlinear_growth(rows: list[dict[str, Any]]) -> list[str]:

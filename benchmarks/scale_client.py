@@ -168,10 +168,10 @@ def _measure_supervisor(config: ConfigManager) -> dict[str, Any]:
         thread.start()
         state_tracker.wait_for_state(names, "running")
         startup_metrics = {"seconds": time.monotonic() - started_at, "cpu": time.process_time() - cpu_start}
-        cpu_start, steady_start_time = time.process_time() - peak_sampler.cpu, time.monotonic()
+        cpu_start, steady_state_start_time = time.process_time() - peak_sampler.cpu, time.monotonic()
         time.sleep(STEADY_STATE_SECONDS)  # the measurement interval
         metrics["watch_cores"] = (time.process_time() - peak_sampler.cpu - cpu_start) / (
-            time.monotonic() - steady_start_time
+            time.monotonic() - steady_state_start_time
         )
         metrics["false_alarms"] = state_tracker.count_nodes_not_in_state("running")
         nodes, target = operator_context.nodes, workers[-1]

@@ -73,8 +73,8 @@ class ClusterStarter:
         self.stop()
         return sample
 
-    def wrap_with_task_on_every_node(self, start: Callable[[], dict[str, Any]]) -> Callable[[], dict[str, Any]]:
-        """Return a function that calls ``start`` and then runs a task on every node, from a driver on the head."""
+    def wrap_with_task_on_every_node(self, start_cluster: Callable[[], dict[str, Any]]) -> Callable[[], dict[str, Any]]:
+        """Return a function that calls ``start_cluster`` and then runs a task on every node, from a driver on the head."""
         source = find_data_path("resources/jobs", "task_on_every_node.py", ".py").read_text(encoding="utf-8")
         address = f"{self._lab.node('head').cluster_address}:{self.config.head.head_port}"
         argv = [
@@ -88,7 +88,7 @@ class ClusterStarter:
 
         def start_and_run_task() -> dict[str, Any]:
             started_at = time.monotonic()
-            details = start() | {"started": round(time.monotonic() - started_at, 3)}
+            details = start_cluster() | {"started": round(time.monotonic() - started_at, 3)}
             result = self._lab.run("head", argv, user="sage", timeout=DRIVER_TIMEOUT_SECONDS, stdin=source)
             if result.returncode or len(json.loads(result.stdout.splitlines()[-1])) != len(self._lab.nodes):
                 raise BenchmarkError(

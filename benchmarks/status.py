@@ -36,7 +36,7 @@ def measure_status(name: str, workers: int, repeat: int) -> dict[str, Any]:
         for round_index in range(repeat):
             wait_for_idle_cpu(lab.name)
             usage_before = CpuUsage.now(lab.name)
-            round_samples = [*_time_status_calls(lab, round_index), *_time_baseline_commands(lab, round_index)]
+            round_samples = [*_measure_status_calls(lab, round_index), *_measure_baseline_commands(lab, round_index)]
             # One call is too short to measure other programs' load, so it is measured over the whole round.
             background_cores = CpuUsage.now(lab.name).background_cores_since(usage_before)
             samples += [replace(sample, others_cores=background_cores) for sample in round_samples]
@@ -46,7 +46,7 @@ def measure_status(name: str, workers: int, repeat: int) -> dict[str, Any]:
     return {"workers": workers, "calls": CALLS_PER_ROUND, "samples": [sample.to_dict() for sample in samples]}
 
 
-def _time_status_calls(lab: Lab, round_index: int) -> list[Sample]:
+def _measure_status_calls(lab: Lab, round_index: int) -> list[Sample]:
     manager = ClusterManager(ConfigManager(lab.config_path))
 
     def query() -> dict[str, Any]:
@@ -62,7 +62,7 @@ def _time_status_calls(lab: Lab, round_index: int) -> list[Sample]:
     return samples
 
 
-def _time_baseline_commands(lab: Lab, round_index: int) -> list[Sample]:
+def _measure_baseline_commands(lab: Lab, round_index: int) -> list[Sample]:
     """Time `true` and an empty Python program on every node.
 
     This gives a lower bound for any status query that has to start Python.

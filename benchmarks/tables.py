@@ -11,7 +11,7 @@ from rich.table import Table
 
 from benchmarks import peers, power_on
 from benchmarks.fanout import CLIENT_NAMES
-from benchmarks.samples import Sample, format_ratio, format_seconds, select_valid_samples
+from benchmarks.samples import Sample, format_ratio, format_seconds, select_undisturbed_samples
 from benchmarks.start import BASELINE_VARIANT, MANAGER_VARIANT, SAGE_SEQUENTIAL_VARIANT
 from benchmarks.status import BARE_PYTHON_VARIANT, FIRST_CALL_VARIANT, LATER_CALLS_VARIANT, TRUE_COMMAND_VARIANT
 from benchmarks.targets import build_targets_table
@@ -55,7 +55,7 @@ def _build_start_table(measurements: dict[str, Any]) -> Table:
     for measurement in _select_measurements(measurements, "start"):
         samples = _load_samples(measurement)
         cpu_cell = " / ".join(
-            _format_median([sample.lab_cpu for sample in select_valid_samples(samples, variant)], 0)
+            _format_median([sample.lab_cpu for sample in select_undisturbed_samples(samples, variant)], 0)
             for variant in (MANAGER_VARIANT, BASELINE_VARIANT)
         )
         table.add_row(
@@ -79,11 +79,15 @@ def _build_status_table(measurements: dict[str, Any]) -> Table:
             BARE_PYTHON_VARIANT: "only a Python start on each node",
         }
         for variant in (FIRST_CALL_VARIANT, LATER_CALLS_VARIANT, BARE_PYTHON_VARIANT, TRUE_COMMAND_VARIANT):
-            values = [sample.seconds for sample in select_valid_samples(samples, variant)]
+            values = [sample.seconds for sample in select_undisturbed_samples(samples, variant)]
             if values:
                 timing_cells = (f"{value:.3f}" for value in (median(values), min(values), max(values)))
                 cpu_cell = _format_median(
-                    [valid_sample.client_cpu for valid_sample in select_valid_samples(samples, variant)], 3
+                    [
+                        undisturbed_sample.client_cpu
+                        for undisturbed_sample in select_undisturbed_samples(samples, variant)
+                    ],
+                    3,
                 )
                 label = names.get(variant, f"status_cluster, {variant}")
                 table.add_row(str(measurement["workers"]), label, str(len(values)), *timing_cells, cpu_cell)
@@ -99,7 +103,9 @@ def _build_fanout_table(measurements: dict[str, Any]) -> Table:
         for case in measurement["cases"]:
             for name in measurement.get("clients", CLIENT_NAMES):
                 variant = f"{name} {case}"
-                cpu_cell = _format_median([sample.client_cpu for sample in select_valid_samples(samples, variant)], 2)
+                cpu_cell = _format_median(
+                    [sample.client_cpu for sample in select_undisturbed_samples(samples, variant)], 2
+                )
                 ratio = "" if name == CLIENT_NAMES[0] else format_ratio(samples, variant, f"{CLIENT_NAMES[0]} {case}")
                 table.add_row(case, name, format_seconds(samples, variant), cpu_cell, ratio)
     return table

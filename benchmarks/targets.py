@@ -34,9 +34,9 @@ def build_targets_table(measurements: dict[str, Any]) -> Table:
         if samples := _load_samples(measurements, name):
             table.add_row(label, format_ratio(samples, variant, baseline), f"at most {limit:.2f} x")
     if samples := _load_samples(measurements, "burst"):
-        aborted_rounds = sum(bool(sample.error or sample.details["retries"]) for sample in samples)
+        num_rounds_with_aborts = sum(bool(sample.error or sample.details["retries"]) for sample in samples)
         label = f"{measurements['burst']['workers']} workers started at once"
-        table.add_row(label, f"aborts in {aborted_rounds} of {len(samples)} rounds", "no abort in 10 rounds")
+        table.add_row(label, f"aborts in {num_rounds_with_aborts} of {len(samples)} rounds", "no abort in 10 rounds")
     if stalls := {
         stall_row["way"]: stall_row["stall"]
         for stall_row in measurements.get("stall", {}).get("rows", ())

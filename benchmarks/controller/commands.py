@@ -91,20 +91,20 @@ class Controller:
         status = json.loads(output[output.index("{") :])
         return {node["name"]: node["state"] for node in (status["head"], *status["workers"])}
 
-    def wait_for_node_states(self, *states: str, seconds: float = 30.0) -> None:
+    def wait_for_node_states(self, *states: str, timeout: float = 30.0) -> None:
         """Wait until all nodes are in one of these states."""
         self.wait_for(
-            lambda: set(self.query_node_states().values()) <= set(states), f"all nodes {' or '.join(states)}", seconds
+            lambda: set(self.query_node_states().values()) <= set(states), f"all nodes {' or '.join(states)}", timeout
         )
 
-    def wait_for(self, condition: Callable[[], bool], description: str, seconds: float = 30.0) -> None:
-        """Wait until the condition is true. Raises BenchmarkError after ``seconds``."""
-        deadline = time.monotonic() + seconds
+    def wait_for(self, condition: Callable[[], bool], description: str, timeout: float = 30.0) -> None:
+        """Wait until the condition is true. Raises BenchmarkError after ``timeout``."""
+        deadline = time.monotonic() + timeout
         while not condition():
             if time.monotonic() >= deadline:
                 last_events = "\n".join(map(str, self.read_events()[-20:]))
                 raise _make_error(
-                    f"not seen within {seconds:g} s: {description}", f"{self.query_node_states()}\n{last_events}"
+                    f"not seen within {timeout:g} s: {description}", f"{self.query_node_states()}\n{last_events}"
                 )
             time.sleep(0.05)
 

@@ -72,8 +72,8 @@ async def serve(directory: Path, count: int) -> None:
 
 def _find_free_port() -> int:
     """Pick one port for all nodes. Binding each to port 0 would give them different ports."""
-    with socket.create_server((make_loopback_addresses(1)[0], 0)) as probe:
-        return int(probe.getsockname()[1])
+    with socket.create_server((make_loopback_addresses(1)[0], 0)) as probe_socket:
+        return int(probe_socket.getsockname()[1])
 
 
 async def _handle_command(cluster: SimulatedCluster, process: asyncssh.SSHServerProcess[bytes]) -> None:
