@@ -54,8 +54,10 @@ def find_import_edges(root_package: str, packages: list[str]) -> list[ImportEdge
         for importer in packages
     }
 
-    def find_dependencies(start: str) -> set[str]:
-        return direct_imports[start].union(*(find_dependencies(dependency) for dependency in direct_imports[start]))
+    def find_dependencies(source_package: str) -> set[str]:
+        return direct_imports[source_package].union(
+            *(find_dependencies(dependency) for dependency in direct_imports[source_package])
+        )
 
     return [
         (importer, dependency)

@@ -28,7 +28,7 @@ PACKAGES = {
     "sage_cli": "All commands",
 }
 PLACEHOLDER = "…"
-ERROR_SUFFIXES = ("Error", "SkipExecution", "ClickException")
+ERROR_CLASS_SUFFIXES = ("Error", "SkipExecution", "ClickException")
 EXTERNAL_ERROR_DESCRIPTIONS = {
     "AssertionError": "A check failed. The message gives the actual and the expected value.",
     "AttributeError": "A program used a name that the module does not have.",
@@ -72,9 +72,9 @@ def find_error_messages(package: str) -> Iterator[Message]:
         constants = _find_string_constants(tree)
         for call in (node for node in ast.walk(tree) if isinstance(node, ast.Call)):
             error_name = call.func.attr if isinstance(call.func, ast.Attribute) else getattr(call.func, "id", "")
-            if not error_name.endswith(ERROR_SUFFIXES) or not error_name[:1].isupper() or not call.args:
+            if not error_name.endswith(ERROR_CLASS_SUFFIXES) or not error_name[:1].isupper() or not call.args:
                 continue
-            message, *advice = _unpack_advice(call.args[0], tree)
+            message, *advice = _resolve_append_advice_args(call.args[0], tree)
             text = _render_expression(message, constants)
             if _has_literal_text(text):  # otherwise it only forwards another error's message
                 fix = next(
@@ -108,7 +108,9 @@ def _read_error_summaries(package: str) -> dict[str, str]:
         node.name: " ".join(text.split("\n\n")[0].split())
         for path in sorted((REPOSITORY_ROOT / "libraries" / package).rglob("*.py"))
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8")))
-        if isinstance(node, ast.ClassDef) and node.name.endswith(ERROR_SUFFIXES) and (text := ast.get_docstring(node))
+        if isinstance(node, ast.ClassDef)
+        and node.name.endswith(ERROR_CLASS_SUFFIXES)
+        and (text := ast.get_docstring(node))
     }
 
 
@@ -156,7 +158,7 @@ def _format_cell(text: str) -> str:
     return text.replace("|", "\\|").replace("<", "&lt;").replace("*", "\\*")
 
 
-def _unpack_advice(node: ast.expr, tree: ast.Module) -> list[ast.expr]:
+def _resolve_append_advice_args(node: ast.expr, tree: ast.Module) -> list[ast.expr]:
     """Return the arguments of an `append_advice` call, with variables replaced by their assigned values.
 
     If the AST node is not such a call, return ``[node]``.

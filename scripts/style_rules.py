@@ -208,17 +208,17 @@ class SuiteStyleChecker(VisitorChecker):
     def visit_TestCase(self, node: TestCase) -> None:  # noqa: N802 - robocop calls it by this name
         """Apply the style rules to one test."""
         if self._has_template or any(isinstance(item, Template) for item in node.body):
-            self._check_table(node)
+            self._check_column_names(node)
             return
         calls = [item for item in node.body if isinstance(item, KeywordCall) and item.keyword]
-        self._check_order(calls)
+        self._check_step_order(calls)
         for call in calls:
             self._check_command(call)
         if not self._has_teardown and not any(isinstance(item, Teardown) and item.name for item in node.body):
             setups = [item for item in node.body if isinstance(item, Setup) and item.name]
             self._check_teardown(node, [*setups, *calls])
 
-    def _check_order(self, calls: list[KeywordCall]) -> None:
+    def _check_step_order(self, calls: list[KeywordCall]) -> None:
         current_phase = ""
         for call in calls:
             prefix, kind, _ = _split_step(call.keyword)
@@ -243,7 +243,7 @@ class SuiteStyleChecker(VisitorChecker):
                 if match := re.search(pattern, token.value):
                     self.command_instead_of_a_word.report(command=match[0], word=suggested_keyword, node=token)
 
-    def _check_table(self, node: TestCase) -> None:
+    def _check_column_names(self, node: TestCase) -> None:
         rows = [item for item in node.body if isinstance(item, TemplateArguments)]
         has_column_names = (
             any(isinstance(item, Comment) and item.lineno < rows[0].lineno for item in node.body) if rows else True
@@ -268,9 +268,9 @@ def _find_unchecked_commands(script: str) -> Iterator[str]:
     is_errexit_set = False
     for (command, original_text), (next_command, _) in pairwise(pair for pair in commands if pair[0]):
         is_errexit_set |= bool(SET_ERREXIT_PATTERN.match(command))
-        is_checked = is_errexit_set and not ERREXIT_EXEMPT_PATTERN.search(command)
+        exits_on_failure = is_errexit_set and not ERREXIT_EXEMPT_PATTERN.search(command)
         if not (
-            is_checked
+            exits_on_failure
             or BLOCK_DELIMITER_PATTERN.match(next_command)
             or CONTINUATION_PATTERN.search(command)
             or FAILURE_HANDLER_PATTERN.search(command)
