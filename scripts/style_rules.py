@@ -26,7 +26,7 @@ from robot.parsing.model.statements import (
 )
 from robot.utils import unescape
 
-from SageLibrary.tags import LEFT_BROKEN_TAG
+from SageLibrary.tags import LEAVES_FAULT_ACTIVE_TAG
 
 SUITE_LANGUAGES = Languages("zh-CN", add_english=True).languages
 KEYWORD_LIBRARIES = (
@@ -282,7 +282,7 @@ def _find_unchecked_commands(script: str) -> Iterator[str]:
 def _find_keywords_needing_teardown() -> set[str]:
     """Return the normalised names of the keywords that are tagged as needing a teardown."""
     keywords = [keyword for library in KEYWORD_LIBRARIES for keyword in LibraryDocumentation(str(library)).keywords]
-    return {_normalise(keyword.name) for keyword in keywords if LEFT_BROKEN_TAG in keyword.tags}
+    return {_normalise(keyword.name) for keyword in keywords if LEAVES_FAULT_ACTIVE_TAG in keyword.tags}
 
 
 def _split_step(name: str) -> tuple[str, str, str]:

@@ -50,23 +50,21 @@ def is_timeout_error(error: Exception) -> bool:
 
     Errors that are already classified, such as InfraError or ApplicationError, never count as timeouts.
     """
-    has_another_cause = isinstance(error, WrongResultError | ApplicationError | InconclusiveError | InfraError)
-    return not has_another_cause and bool(TIMEOUT_MESSAGE_PATTERN.search(str(error)))
+    is_already_classified = isinstance(error, WrongResultError | ApplicationError | InconclusiveError | InfraError)
+    return not is_already_classified and bool(TIMEOUT_MESSAGE_PATTERN.search(str(error)))
 
 
-def reclassify_if_cpu_starved(error: Exception, lost: float, seconds: float) -> Exception:
+def reclassify_if_cpu_starved(error: Exception, starved_seconds: float, seconds: float) -> Exception:
     """Convert a timeout error to InfraError if CPU starvation explains it. Other errors are returned unchanged.
 
-    ``seconds`` is the elapsed time, and ``lost`` is the part of that time in which the lab got no CPU.
+    ``seconds`` is the elapsed time, and ``starved_seconds`` is the part of that time in which the lab got no CPU.
     """
-    if not is_timeout_error(error) or lost < max(MIN_STARVED_SECONDS, MIN_STARVED_FRACTION * seconds):
+    if not is_timeout_error(error) or starved_seconds < max(MIN_STARVED_SECONDS, MIN_STARVED_FRACTION * seconds):
         return error
-    return _make_starvation_error(error, lost, seconds)
+    return _make_starvation_error(error, starved_seconds, seconds)
 
 
-def reclassify_if_stalls_were_starved(
-    error: Exception, violations: Sequence[Violation], monitor: StallMonitor
-) -> Exception:
+def reclassify_starvation_stalls(error: Exception, violations: Sequence[Violation], monitor: StallMonitor) -> Exception:
     """Return an InfraError if every violation is a stall that would have met its limit without CPU starvation.
 
     Otherwise, return ``error`` unchanged. Only starvation during the stall itself counts.
@@ -75,17 +73,19 @@ def reclassify_if_stalls_were_starved(
     for violation in violations:
         if (stall := violation.stall) is None:
             return error
-        lost = stall.seconds - monitor.usable_seconds(stall.start_time, stall.seconds)
-        if lost < max(stall.seconds - stall.limit, MIN_STARVED_SECONDS, MIN_STARVED_STALL_FRACTION * stall.seconds):
+        starved_seconds = stall.seconds - monitor.usable_seconds(stall.start_time, stall.seconds)
+        if starved_seconds < max(
+            stall.seconds - stall.limit, MIN_STARVED_SECONDS, MIN_STARVED_STALL_FRACTION * stall.seconds
+        ):
             return error
-        classified_error = _make_starvation_error(error, lost, stall.seconds)
+        classified_error = _make_starvation_error(error, starved_seconds, stall.seconds)
     return classified_error
 
 
-def _make_starvation_error(error: Exception, lost: float, seconds: float) -> InfraError:
+def _make_starvation_error(error: Exception, starved_seconds: float, seconds: float) -> InfraError:
     message = textwrap.indent(str(error), "    ")  # so that the verdict does not classify each part separately
     return InfraError(
-        f"a deadline was missed while this machine withheld the CPU from the lab for {lost:.1f} of {seconds:.1f} s; "
+        f"a deadline was missed while this machine withheld the CPU from the lab for {starved_seconds:.1f} of {seconds:.1f} s; "
         f"run it again without other load:\n{message}"
     )
 

@@ -174,7 +174,7 @@ class Context:
         self.cleanups.add(partial(setattr, self.residue, "allows_files", self.residue.allows_files))
         self.residue.allows_files = True
 
-    def announce_fault(self, nodes: Sequence[str]) -> None:
+    def notify_fault_observers(self, nodes: Sequence[str]) -> None:
         """Notify the callbacks in ``fault_observers`` that a fault is about to be injected on these nodes."""
         for observer in self.fault_observers:
             observer(nodes)

@@ -13,7 +13,7 @@ import sys
 from collections.abc import Mapping, Sequence
 
 KEEP_LAB_VARIABLE = "KEEP_LAB"
-PAUSE_VARIABLE = "PAUSE_ON_FAIL"
+PAUSE_ON_FAIL_VARIABLE = "PAUSE_ON_FAIL"
 """The environment variable that makes a test run pause at a failed step. See `SageLibrary.listeners.pause`."""
 KEEP_ALWAYS, KEEP_ON_FAILURE = "always", "on-fail"
 MODES_BY_VALUE = {

@@ -28,7 +28,7 @@ exit 1
 """
 
 
-def list_process_titles(node: Machine) -> list[str]:
+def list_ray_worker_titles(node: Machine) -> list[str]:
     """Return the titles of the Ray worker processes on a node.
 
     A title is the name of a task, an actor or an actor method. An idle process has the title IDLE.
@@ -39,7 +39,7 @@ def list_process_titles(node: Machine) -> list[str]:
 
 def list_tasks_and_actors(node: Machine) -> list[str]:
     """Return the names of the application tasks and actors that are currently running on a node."""
-    return [title for title in list_process_titles(node) if not re.match(INTERNAL_TITLE_PATTERN, title)]
+    return [title for title in list_ray_worker_titles(node) if not re.match(INTERNAL_TITLE_PATTERN, title)]
 
 
 def find_application_processes(node: Machine) -> dict[str, str]:
@@ -65,9 +65,9 @@ def has_executed_work(node: Machine, ray_directory: str) -> bool:
     )
 
 
-def list_replica_deployments(node: Machine) -> list[str]:
+def list_deployment_per_replica(node: Machine) -> list[str]:
     """Return the deployment name of each Ray Serve replica on a node."""
-    return [match[1] for match in map(_REPLICA_TITLE_PATTERN.match, list_process_titles(node)) if match]
+    return [match[1] for match in map(_REPLICA_TITLE_PATTERN.match, list_ray_worker_titles(node)) if match]
 
 
 def read_raylet_option(node: Machine, name: str) -> str:

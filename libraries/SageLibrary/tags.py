@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 INJECTS_FAULT_TAG = "breaks"
-LEFT_BROKEN_TAG = "left-broken"
+LEAVES_FAULT_ACTIVE_TAG = "left-broken"
 """Marks a keyword whose fault stays active after the keyword returns. A test that uses it needs a teardown."""
 OPERATION_TAG = "operation"
 """Marks a keyword that only runs a cluster operation, such as a start or a stop.
@@ -26,7 +26,7 @@ def make_fault_tags(fault: str = "", *, left_broken: bool = False) -> list[str]:
     """
     return [
         INJECTS_FAULT_TAG,
-        *([LEFT_BROKEN_TAG] if left_broken else []),
+        *([LEAVES_FAULT_ACTIVE_TAG] if left_broken else []),
         *([_FAULT_TAG_PREFIX + fault] if fault else []),
     ]
 

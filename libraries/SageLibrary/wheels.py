@@ -16,7 +16,7 @@ from sage_results.recording.verdict import InfraError
 Result = TypeVar("Result")
 DOWNLOAD_TIMEOUT_SECONDS = 300
 DOWNLOAD_MARKER_FILE = "fetched.txt"
-_host_thread = ThreadPoolExecutor(max_workers=1)
+_host_network_executor = ThreadPoolExecutor(max_workers=1)
 
 
 def start_host_network_thread() -> None:
@@ -24,7 +24,7 @@ def start_host_network_thread() -> None:
 
     Call this before entering a lab's network namespace. Without root privileges, a thread cannot switch back.
     """
-    _host_thread.submit(int).result()
+    _host_network_executor.submit(int).result()
     tools.launch = lambda argv, **options: run_in_host_network(lambda: subprocess.run(argv, check=False, **options))
 
 
@@ -34,7 +34,7 @@ def run_in_host_network(function: Callable[[], Result]) -> Result:
     Calls cannot be nested. The cluster manager's packaging tools already switch to that namespace, so call them
     directly.
     """
-    return _host_thread.submit(call_on_host, function).result()
+    return _host_network_executor.submit(call_on_host, function).result()
 
 
 def download_wheels(directory: Path, *pip_arguments: str) -> list[Path]:

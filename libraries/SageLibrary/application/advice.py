@@ -13,7 +13,7 @@ LOST_TASK_ADVICE = "a task died and was not run again: give it max_retries"
 LOST_ACTOR_ADVICE = (
     "an actor was away: give it max_restarts, and its calls max_task_retries if they may be executed twice"
 )
-SETUP_ADVICE = {
+SETUP_ADVICE_BY_PATTERN = {
     "ModuleNotFoundError": "a module is missing: name its directory in working_dir=, or its package in requirements=",
     "When connecting to an existing cluster": (
         "on any cluster, ray.init() refuses resources such as num_cpus: remove them from that call"
@@ -30,14 +30,14 @@ SETUP_ADVICE = {
 LOST_STORAGE_ADVICE = (
     "storage was full or away: retry the access with a delay, or allow enough restarts to outlast the fault"
 )
-LIBRARY_ADVICE = {
+TUNE_TRAIN_ADVICE_BY_PATTERN = {
     "Trials did not complete|TuneError": LOST_TRIAL_ADVICE,
     "TrainingFailedError|WorkerGroupError|ControllerError": (
         f"Ray Train did not restart its workers: {_MAX_FAILURES_ADVICE}"
     ),
 }
 """Advice for Ray Tune and Ray Train errors. They take priority because they explain any accompanying Ray Core error."""
-RAY_CORE_ADVICE = {
+RAY_CORE_ADVICE_BY_PATTERN = {
     "WorkerCrashedError|NodeDiedError|LocalRayletDiedError": LOST_TASK_ADVICE,
     "ActorDiedError|ActorUnavailableError": LOST_ACTOR_ADVICE,
     "TaskUnschedulableError|ActorUnschedulableError": (
@@ -48,7 +48,7 @@ RAY_CORE_ADVICE = {
         "an object was lost: return it from a task, which Ray can run again, instead of putting it with ray.put"
     ),
 }
-FILE_ADVICE = {
+FILE_ADVICE_BY_PATTERN = {
     "FileNotFoundError": (
         "a file is missing: upload its directory with working_dir=, and if git ignores it, add !NAME to .rayignore; "
         "files that one node writes for another belong in $SHARED_DIR"
@@ -61,7 +61,7 @@ POWER_CUT_ADVICE = (
 HANG_ADVICE = (
     "look for a wait that a lost task or actor never ends, or allow more time with the promise 'finish within 10 min'"
 )
-RETRY_ADVICE = {*LIBRARY_ADVICE.values(), LOST_TASK_ADVICE, LOST_ACTOR_ADVICE}
+RETRY_ADVICE = {*TUNE_TRAIN_ADVICE_BY_PATTERN.values(), LOST_TASK_ADVICE, LOST_ACTOR_ADVICE}
 
 
 class RunConditions(Enum):
@@ -88,7 +88,12 @@ def get_error_advice(output: str, conditions: RunConditions = RunConditions.FAUL
     if conditions is RunConditions.STORAGE_FAULT:  # Ray Train reports this as a wrong storage_path
         return [LOST_STORAGE_ADVICE]
     irrelevant_advice = RETRY_ADVICE if conditions is RunConditions.NO_FAULT else set()
-    for advice_by_pattern in (SETUP_ADVICE, LIBRARY_ADVICE, RAY_CORE_ADVICE, FILE_ADVICE):
+    for advice_by_pattern in (
+        SETUP_ADVICE_BY_PATTERN,
+        TUNE_TRAIN_ADVICE_BY_PATTERN,
+        RAY_CORE_ADVICE_BY_PATTERN,
+        FILE_ADVICE_BY_PATTERN,
+    ):
         if advice := [
             text
             for error_pattern, text in advice_by_pattern.items()

@@ -30,10 +30,10 @@ def describe_overload(history: History, rate: float) -> str:
         median(request.ended - request.asked for request in window_requests)
         for window_requests in (requests[:window_size], requests[-window_size:])
     )
-    interval = requests[-window_size].asked - requests[0].asked
+    seconds_between_windows = requests[-window_size].asked - requests[0].asked
     if len(failed_requests) > MAX_FAILED_FRACTION * len(requests):
         symptom = f"{len(failed_requests)} of {len(requests)} failed with {failed_requests[0].error or 'no answer'}"
-    elif late_latency - early_latency > MAX_LATENCY_GROWTH * interval:
+    elif late_latency - early_latency > MAX_LATENCY_GROWTH * seconds_between_windows:
         symptom = f"the latency grew from {early_latency:.1f} s to {late_latency:.1f} s"
     else:
         return ""

@@ -53,7 +53,7 @@ class PlacementHistory:
         actors = [actor for _, event in events for actor in event.details["actors"]]
         pids = {(node_names_by_address.get(address), str(pid)) for _, address, pid in actors}
         # An actor's process title appears before the GCS lists the actor, and the actor may die in between.
-        classes = {strip_locals_prefix(name) for name, _, _ in actors}
+        actor_classes = {strip_locals_prefix(name) for name, _, _ in actors}
         events += [
             (node, event) for node, node_events in samples.items() for event in node_events if event.name == "titles"
         ]
@@ -62,10 +62,12 @@ class PlacementHistory:
         for source, event in sorted(events, key=lambda pair: pair[1].at):
             if source:
                 titles = (title for pid, title in event.details["titles"].items() if (source, pid) not in pids)
-                tasks = (
-                    title for title in titles if "__init__" not in title and title.partition(".")[0] not in classes
+                task_titles = (
+                    title
+                    for title in titles
+                    if "__init__" not in title and title.partition(".")[0] not in actor_classes
                 )
-                instances_by_source[source] = [(Component(TASK_KIND, title), source) for title in tasks]
+                instances_by_source[source] = [(Component(TASK_KIND, title), source) for title in task_titles]
             else:
                 instances_by_source[source] = [
                     (component, node_names_by_address.get(address, HEAD_NODE_NAME))

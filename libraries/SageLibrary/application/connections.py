@@ -9,7 +9,7 @@ Connections = Mapping[str, int | None]
 """The byte count of each client socket. It is 0 for a closed socket, and None if the kernel reports no count."""
 
 
-def parse_connections(output: str, server: str, clients: Collection[str]) -> Connections:
+def parse_connection_byte_counts(output: str, server: str, clients: Collection[str]) -> Connections:
     """Parse the output of ``ss -HOtina``, and return the connections from ``clients`` to ``server``.
 
     ``clients`` contains IP addresses. ``server`` has the form ``address:port``.

@@ -32,30 +32,30 @@ class FaultCoverage:
         self._long_lived_components: set[Component] = set()
         self._earlier_hits: Counter[Component] = Counter()
 
-    def record_components(self, instance_counts: Counter[Component], seconds: Mapping[Component, float]) -> None:
+    def record_components(self, instance_counts: Counter[Component], run_times: Mapping[Component, float]) -> None:
         self._peak_instance_counts |= instance_counts
-        self.seconds |= seconds
+        self.seconds |= run_times
         self._long_lived_components |= {
-            component for component in seconds if seconds[component] >= MIN_LIFETIME_SECONDS
+            component for component in run_times if run_times[component] >= MIN_LIFETIME_SECONDS
         }
 
-    def record_early_finish(self, target: Component, seconds: Mapping[Component, float]) -> None:
+    def record_early_finish(self, target: Component, run_times: Mapping[Component, float]) -> None:
         """Record the components' run times after a job finished too early for the fault to be injected.
 
         If ``target`` is a task that was never observed, it is considered too short-lived and is not targeted again.
         """
-        self.record_components(Counter(), {target: 0.0, **seconds} if target.kind == TASK_KIND else seconds)
+        self.record_components(Counter(), {target: 0.0, **run_times} if target.kind == TASK_KIND else run_times)
 
-    def record_moved_components(self, seconds: Mapping[Component, float], max_seconds: float) -> None:
+    def record_moved_components(self, run_times: Mapping[Component, float], max_seconds: float) -> None:
         """Record the run times of components that moved from the head node to a worker during a fault test.
 
         The other components keep their earlier run times, because a fault distorts the measurement.
         """
-        moved_components = (self._peak_instance_counts.keys() - self.seconds.keys()) & seconds.keys()
+        moved_components = (self._peak_instance_counts.keys() - self.seconds.keys()) & run_times.keys()
         self.record_components(
             Counter(),
             {
-                component: min(seconds[component], max_seconds)
+                component: min(run_times[component], max_seconds)
                 for component in moved_components
                 if component.kind != TASK_KIND
             },

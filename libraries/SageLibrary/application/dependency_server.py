@@ -13,7 +13,7 @@ from sage_lab.faults.on_node import dependency_faults
 from sage_lab.providers import Machine
 from sage_results.recording.findings import append_advice
 from sage_results.recording.verdict import ApplicationError, InfraError
-from SageLibrary.application.connections import Connections, parse_connections
+from SageLibrary.application.connections import Connections, parse_connection_byte_counts
 from SageLibrary.application.dependency import Dependency
 from SageLibrary.waiting import POLL_SECONDS, scale_seconds
 
@@ -95,7 +95,7 @@ class DependencyServer:
         clients = {node.cluster_address for node in self._lab.nodes} - {self.node.cluster_address}
         with ThreadPoolExecutor() as pool:
             output = "".join(pool.map(list_sockets, self._lab.nodes))
-        return parse_connections(output, f"{self.node.cluster_address}:{port}", clients)
+        return parse_connection_byte_counts(output, f"{self.node.cluster_address}:{port}", clients)
 
     def _start(self) -> str:
         """Start the server and wait until it is ready. Return an error message, or an empty string on success."""
@@ -108,7 +108,7 @@ class DependencyServer:
         result = poll(
             lambda: self._run_shell(script),
             Deadline(seconds),
-            lambda check: bool(check.stdout),
+            lambda check_result: bool(check_result.stdout),
             every=scale_seconds(POLL_SECONDS),
         )
         state = result.stdout.strip()

@@ -17,7 +17,7 @@ from SageLibrary.application.script import Script
 from SageLibrary.application.sources import (
     ApplicationSources,
     find_directory,
-    read_environment,
+    parse_env_assignments,
     resolve_requirements,
     split_list,
     split_words,
@@ -87,7 +87,7 @@ class Job:
         )
         return cls(
             command,
-            ApplicationSources(path, packages, read_environment(environment)),
+            ApplicationSources(path, packages, parse_env_assignments(environment)),
             expect,
             tuple(split_list(results)),
             status,

@@ -7,7 +7,7 @@ import re
 ERROR_LENGTH = 200
 """The maximum length of a quoted line."""
 ANSI_ESCAPE_PATTERN = re.compile(r"\x1b\[[0-9;]*[A-Za-z]")
-FORWARDED_PREFIX_PATTERN = re.compile(r"\((raylet|autoscaler|[^)]*pid=\d+)[^)]*\) ")
+FORWARDED_LINE_PREFIX_PATTERN = re.compile(r"\((raylet|autoscaler|[^)]*pid=\d+)[^)]*\) ")
 """The prefix of a line that Ray forwards from another process."""
 _RAY_LOG_PATTERN = re.compile(r"\s*\[\d{4}-\S+ \S+ [DIWEC] \d+ \d+\]|\d{4}-\S+ \S+\s+[A-Z]+ \S+:\d+ -- ")
 _EXCEPTION_PATTERN = re.compile(r"[\w.]*(?:Error|Exception)\b")
@@ -44,7 +44,7 @@ def _application_lines(output: str) -> list[str]:
     """Return the lines of a job's output, excluding Ray's log messages and their indented continuation lines."""
     program_lines, is_from_ray = [], False
     for line in _nonblank_lines(output):
-        is_from_ray = bool(FORWARDED_PREFIX_PATTERN.match(line) or _RAY_LOG_PATTERN.match(line)) or (
+        is_from_ray = bool(FORWARDED_LINE_PREFIX_PATTERN.match(line) or _RAY_LOG_PATTERN.match(line)) or (
             is_from_ray and line[0].isspace()
         )
         if not is_from_ray:

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Self
 
-from SageLibrary.application.job_output import ANSI_ESCAPE_PATTERN, FORWARDED_PREFIX_PATTERN
+from SageLibrary.application.job_output import ANSI_ESCAPE_PATTERN, FORWARDED_LINE_PREFIX_PATTERN
 from SageLibrary.application.result_files import ResultContent
 from SageLibrary.arguments.times import parse_timedelta
 from SageLibrary.arguments.vocabulary import format_suggestion, normalise_name
@@ -74,7 +74,7 @@ def extract_driver_output(result: ProgramResult, baseline_lines: Collection[str]
     """
     lines, is_in_raylet_message = [], False
     for line in filter(str.strip, ANSI_ESCAPE_PATTERN.sub("", result.output).splitlines()):
-        if prefix_match := FORWARDED_PREFIX_PATTERN.match(line):
+        if prefix_match := FORWARDED_LINE_PREFIX_PATTERN.match(line):
             is_in_raylet_message = is_in_raylet_message or prefix_match[1] == "raylet"
         elif not is_in_raylet_message or baseline_lines is None or line in baseline_lines:
             lines.append(line)

@@ -63,7 +63,7 @@ class JobRunChecker:
     def has_result_check(self) -> bool:
         return self.compares_with_baseline or bool(self.job.expect)
 
-    def judge(self, run: JobRun, limit: float, conditions: RunConditions = RunConditions.FAULT) -> None:
+    def judge(self, run: JobRun, timeout: float, conditions: RunConditions = RunConditions.FAULT) -> None:
         """Check that a run of the job survived the injected faults.
 
         Raises AssertionError if the faults broke the run, or InconclusiveError if there is too little evidence to
@@ -71,7 +71,7 @@ class JobRunChecker:
         """
         result, problem = run.ended, self.job.problem_of(run.ended, conditions)
         if result.status is None:
-            raise AssertionError(f"{limit:.0f} s after the fault {problem}")
+            raise AssertionError(f"{timeout:.0f} s after the fault {problem}")
         if result.status != self.job.status:
             raise WrongResultError(f"after {result.seconds:.0f} s {problem}")
         lost_work = self._find_lost_work(run)
@@ -171,9 +171,11 @@ class JobRunChecker:
         if self.job.problem_of(run.ended) or not self._compare_with_baseline(control_run):
             return True
         for pattern, content in self.baseline.results.items():
-            control_content, fault_content = control_run.results[pattern], run.results[pattern]
-            has_different_size = len(content.items) == len(control_content.items) != len(fault_content.items)
-            if has_different_size or (content.difference(fault_content) and not content.difference(control_content)):
+            control_run_content, fault_run_content = control_run.results[pattern], run.results[pattern]
+            has_different_size = len(content.items) == len(control_run_content.items) != len(fault_run_content.items)
+            if has_different_size or (
+                content.difference(fault_run_content) and not content.difference(control_run_content)
+            ):
                 return True
         if baseline_differences := self._compare_with_baseline(control_run, ignores_order=True):
             first_difference = baseline_differences[0].replace(" differs from the run without faults", "")

@@ -64,9 +64,9 @@ class OutcomeCounts:
                 "Ray Data skipped failed blocks: set max_errored_blocks to 0"
             )
         for name, count in ((self.failed - baseline.failed) & (baseline.finished - self.finished)).items():
-            is_method = name.rpartition(".")[0] in {*self.dead, *self.restarted}
+            is_actor_method = name.rpartition(".")[0] in {*self.dead, *self.restarted}
             advice_by_loss[f"{_format_count(count, 'call')} of {name}"] = (
-                LOST_ACTOR_ADVICE if is_method else LOST_TASK_ADVICE
+                LOST_ACTOR_ADVICE if is_actor_method else LOST_TASK_ADVICE
             )
         return advice_by_loss
 

@@ -23,7 +23,7 @@ from SageLibrary.work.history import READ_BACK_EVENT
 VISIBILITY_TIMEOUT_SECONDS = 10.0
 """How long to wait for an acknowledged write to become readable."""
 POLL_SECONDS = 1.0
-READER_THREADS = 4
+READER_THREAD_COUNT = 4
 NOT_FOUND_STATUSES = (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
 
 
@@ -101,7 +101,7 @@ class WriteVerifier:
                 failed_response = response
             events.update({write.request: self._make_event(write, response) for _, write in group})
 
-        with ThreadPoolExecutor(READER_THREADS) as pool:
+        with ThreadPoolExecutor(READER_THREAD_COUNT) as pool:
             list(pool.map(read, groups.values()))
         return events
 

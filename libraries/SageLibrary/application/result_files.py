@@ -44,10 +44,12 @@ class ResultContent:
         writers divide the rows among files differently in each run.
         """
         names = [name for name, data in files.items() if data.startswith(b"PAR1")]
-        tables = dict(zip(names, read_parquet([files[name] for name in names]) if names else (), strict=True))
+        parquet_rows_by_name = dict(
+            zip(names, read_parquet([files[name] for name in names]) if names else (), strict=True)
+        )
         items, units, headers = [], set(), set()
         for name, data in files.items():
-            rows = tables.get(name)
+            rows = parquet_rows_by_name.get(name)
             file_items, unit, header = _parse_file(name.lower(), data) if rows is None else (rows, "rows", None)
             items += file_items[header in headers :]
             headers |= {header} - {None}

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from SageLibrary.application.sources import INSTALLER_KEYS, parse_package_list
+from SageLibrary.application.sources import PACKAGE_INSTALLER_KEYS, parse_package_list
 
 SERVE_RUN_FUNCTIONS = {"ray.serve.run", "ray.serve.run_many"}
 
@@ -39,18 +39,18 @@ class Script:
         return {*self._aliases.values(), *(name for name in self._called_names(self._nodes) if name.startswith("ray."))}
 
     @property
-    def possible_inputs(self) -> set[str]:
+    def possible_input_paths(self) -> set[str]:
         """The string literals in the script that could be input paths.
 
         Paths that the script creates, and paths inside them, are excluded.
         """
-        outputs = {
+        output_paths = {
             str(getattr(node.args[0], "value", ""))
             for node in self._nodes
             if isinstance(node, ast.Call) and node.args and _creates_path(node)
         }
         texts = {node.value for node in self._nodes if isinstance(node, ast.Constant) and isinstance(node.value, str)}
-        return {text for text in texts if not {text, text.partition("/")[0]} & outputs}
+        return {text for text in texts if not {text, text.partition("/")[0]} & output_paths}
 
     @property
     def calls_serve_run(self) -> bool:
@@ -81,7 +81,7 @@ class Script:
         for node in (candidate for candidate in self._nodes if isinstance(candidate, ast.Dict)):
             entries += zip((getattr(key, "value", None) for key in node.keys), node.values, strict=True)
         packages = []
-        for value in (value for key, value in entries if key in INSTALLER_KEYS):
+        for value in (value for key, value in entries if key in PACKAGE_INSTALLER_KEYS):
             with suppress(ValueError, TypeError):
                 packages += parse_package_list(ast.literal_eval(value))
         return packages

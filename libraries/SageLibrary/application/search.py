@@ -12,7 +12,7 @@ from SageLibrary.application.search_space import FaultTargetPair
 from SageLibrary.arguments.moment import NO_DELAY
 from SageLibrary.arguments.row import Row
 
-REPLAY_COUNT = 2
+CONFIRMATION_RERUNS = 2
 MAX_RUNS_WITHOUT_VERDICT = 8
 """The search stops after this many consecutive runs without a verdict, because they indicate a broken setup."""
 SIMPLIFICATIONS: tuple[Callable[[Row], Row], ...] = (
@@ -78,15 +78,15 @@ class ScenarioSearch:
         Simplification stops at the deadline, but the reruns that confirm a failure may continue past it. If no version
         fails reproducibly, the original failure is returned.
         """
-        failures = [failure]
+        failed_attempts = [failure]
         for simplify in SIMPLIFICATIONS:
-            while not self._deadline.passed() and (row := simplify(failures[-1].row)) != failures[-1].row:
+            while not self._deadline.passed() and (row := simplify(failed_attempts[-1].row)) != failed_attempts[-1].row:
                 if type((attempt := self._attempt(row)).error) is not type(failure.error):
                     break
-                failures.append(attempt)
+                failed_attempts.append(attempt)
         # The smallest row barely triggers the bug, so its failure may not be reproducible.
-        for candidate in reversed(failures):
-            if all(type(self._attempt(candidate.row).error) is type(failure.error) for _ in range(REPLAY_COUNT)):
+        for candidate in reversed(failed_attempts):
+            if all(type(self._attempt(candidate.row).error) is type(failure.error) for _ in range(CONFIRMATION_RERUNS)):
                 return candidate
         return failure
 

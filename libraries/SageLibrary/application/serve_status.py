@@ -69,20 +69,20 @@ class ServeStatus:
         states = [f"{name} is {application['state']}" for name, application in self.applications.items()]
         return "; ".join([*states, *replicas]) or "no application is deployed"
 
-    def advice(self, targeted_replicas: Mapping[str, int]) -> list[str]:
+    def advice(self, replicas_on_faulted_nodes: Mapping[str, int]) -> list[str]:
         """Suggest Serve settings that would help the service survive a fault.
 
-        ``targeted_replicas`` maps each deployment to its number of replicas on the nodes that the fault hits.
+        ``replicas_on_faulted_nodes`` maps each deployment to its number of replicas on the nodes that the fault hits.
         """
         suggestions = []
         for name, deployment in self.deployments:
             count = deployment["replicas"].get(RUNNING, 0)
             setting = "num_replicas" if deployment.get("min_replicas") is None else "autoscaling_config.min_replicas"
-            if count == 1 and targeted_replicas:
+            if count == 1 and replicas_on_faulted_nodes:
                 suggestions.append(
                     f"{name} has one replica: set {setting} to 2 or more, and max_replicas_per_node to 1"
                 )
-            elif count and targeted_replicas.get(name) == count:
+            elif count and replicas_on_faulted_nodes.get(name) == count:
                 suggestions.append(f"all replicas of {name} ran on one node: set max_replicas_per_node to 1")
         return suggestions
 

@@ -17,11 +17,11 @@ from SageLibrary.application.job import Job
 from SageLibrary.application.ray_service import read_ray_service_config
 from SageLibrary.application.script import Script
 from SageLibrary.application.sources import (
-    INSTALLER_KEYS,
+    PACKAGE_INSTALLER_KEYS,
     ApplicationSources,
     find_directory,
+    parse_env_assignments,
     parse_package_list,
-    read_environment,
     resolve_requirements,
     split_list,
     split_words,
@@ -79,20 +79,20 @@ class Service:
             for deployment in app_config.get("deployments") or ():
                 packages += _pop_packages(deployment.get("ray_actor_options") or {})
         sources = ApplicationSources(
-            directory, resolve_requirements(packages, directory), read_environment(environment)
+            directory, resolve_requirements(packages, directory), parse_env_assignments(environment)
         )
         for app_config in config["applications"]:
             if "PYTHONPATH" not in ((app_config.get("runtime_env") or {}).get("env_vars") or {}):
                 _check_module(app_config["import_path"], sources)
         return cls(application, config, sources, program)
 
-    def next_version(self, application: str) -> Service:
+    def load_next_version(self, application: str) -> Service:
         """Load the version that this service will be upgraded to.
 
         The new version inherits this service's requirements and environment variables. Raises ValueError if the upgrade
         is not possible.
         """
-        check_upgrade(application)
+        validate_upgrade_source(application)
         directory = self.sources.path
         if application.lower().endswith(CONFIG_SUFFIXES):
             file = locate(application, "Serve config")
@@ -137,15 +137,15 @@ class Service:
         return config
 
 
-def check_upgrade(application: str) -> None:
+def validate_upgrade_source(application: str) -> None:
     """Raise ValueError unless ``application`` is a valid Serve config file or an import path."""
-    if not is_service_name(application):
+    if not is_config_or_import_path(application):
         raise ValueError(f"cannot upgrade to '{application}'; name a Serve config or an import path")
     if application.lower().endswith(CONFIG_SUFFIXES):
         _read_config(locate(application, "Serve config"))
 
 
-def is_service_name(text: str) -> bool:
+def is_config_or_import_path(text: str) -> bool:
     """Return whether ``text`` looks like the name of a Serve config file or like an import path."""
     is_file = text.endswith((".py", ".sh")) or Path(text).is_file()
     return text.lower().endswith(CONFIG_SUFFIXES) or (not is_file and bool(IMPORT_PATH_PATTERN.fullmatch(text)))
@@ -210,4 +210,4 @@ def _check_module(import_path: str, sources: ApplicationSources) -> None:
 def _pop_packages(section: dict[str, Any]) -> list[str]:
     """Remove and return the package requirements in the ``runtime_env`` of a Serve config section."""
     runtime_env = section.get("runtime_env") or {}
-    return [package for key in INSTALLER_KEYS for package in parse_package_list(runtime_env.pop(key, None))]
+    return [package for key in PACKAGE_INSTALLER_KEYS for package in parse_package_list(runtime_env.pop(key, None))]

@@ -16,7 +16,7 @@ def describe(mix: RequestMix, evaluations: Sequence[WorkloadEvaluation]) -> str:
 
     ``evaluations`` holds one result for each fault injection.
     """
-    all_stats = [stats for judgement in evaluations for stats in judgement.figures]
+    all_stats = [stats for evaluation in evaluations for stats in evaluation.figures]
     patterns = [template.pattern for template in mix.templates]
     statuses = " or ".join(sorted({str(pattern.status) for pattern in patterns}))
     outcome = "answered correctly" if any(pattern.expect for pattern in patterns) else f"got status {statuses}"
@@ -25,7 +25,7 @@ def describe(mix: RequestMix, evaluations: Sequence[WorkloadEvaluation]) -> str:
     last_history = evaluations[-1].history
     if not last_history.faults:
         parts.append(_format_latency_percentiles(last_history))
-    if all_writes := [write for judgement in evaluations for write in judgement.history.writes]:
+    if all_writes := [write for evaluation in evaluations for write in evaluation.history.writes]:
         parts.append(writes.summary(all_writes))
     if math.isfinite(last_history.upgrade_end_time):
         parts.append(f"upgraded in {last_history.upgrade_end_time - last_history.upgrade_start_time:.1f} s")

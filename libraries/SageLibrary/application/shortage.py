@@ -59,40 +59,40 @@ def describe_shortage(demand: Mapping[str, Any]) -> str:
 
 def _describe_infeasible_demand(demand: Mapping[str, Any]) -> str:
     nodes = demand["total"]
-    for shape in _list_pending_requests(demand):
+    for shape in _list_pending_shapes(demand):
         if _fits_on_any_node(shape, nodes):
             continue
         if HEAD_RESOURCE in shape and "CPU" in shape:
             advice = f"give the head CPUs: head.num_cpus={math.ceil(shape['CPU'])}"
             return append_advice(f"it needs {_format_resources(shape)} on the head, which has less", advice)
-        missing_resources = {
+        unsatisfiable_resources = {
             name: amount for name, amount in shape.items() if not _fits_on_any_node({name: amount}, nodes)
         } or shape
-        max_node_resources = {name: max(node.get(name, 0) for node in nodes) for name in missing_resources}
+        max_node_resources = {name: max(node.get(name, 0) for node in nodes) for name in unsatisfiable_resources}
         problem = (
-            f"it needs {_format_resources(missing_resources)} on one node, "
+            f"it needs {_format_resources(unsatisfiable_resources)} on one node, "
             f"but the largest has {_format_resources(max_node_resources)}"
         )
         needed_per_worker = _resources_per_worker(
             demand, [*demand["actors"], *max(demand["groups"], key=len, default=[])]
         )
-        return append_advice(problem, _suggest_resources({**missing_resources, **needed_per_worker}))
+        return append_advice(problem, _suggest_resources({**unsatisfiable_resources, **needed_per_worker}))
     if demand["spread"] > sum("CPU" in node for node in nodes):
         count = demand["spread"]
         return append_advice(f"a placement group needs {count} nodes", f"use more workers: workers={count}")
     for bundles in demand["groups"]:
-        if missing_resources := {
+        if unsatisfiable_resources := {
             name: amount
             for name, amount in _sum_resources(bundles).items()
             if amount > _sum_resources(nodes).get(name, 0)
         }:
-            cluster_total = {name: _sum_resources(nodes).get(name, 0) for name in missing_resources}
+            cluster_total = {name: _sum_resources(nodes).get(name, 0) for name in unsatisfiable_resources}
             problem = (
-                f"a placement group needs {_format_resources(missing_resources)}, "
+                f"a placement group needs {_format_resources(unsatisfiable_resources)}, "
                 f"but the cluster has {_format_resources(cluster_total)}"
             )
             return append_advice(
-                problem, _suggest_resources(_resources_per_worker(demand, bundles) or missing_resources)
+                problem, _suggest_resources(_resources_per_worker(demand, bundles) or unsatisfiable_resources)
             )
     return ""
 
@@ -100,7 +100,7 @@ def _describe_infeasible_demand(demand: Mapping[str, Any]) -> str:
 def _describe_blocked_demand(demand: Mapping[str, Any]) -> str:
     pending_shapes = [
         shape
-        for shape in _list_pending_requests(demand)
+        for shape in _list_pending_shapes(demand)
         if not _fits_on_any_node(shape, demand["free"]) and not _is_for_starting_actor(shape, demand)
     ]
     if pending_shapes := pending_shapes or [bundle for bundles in demand["groups"] for bundle in bundles]:
@@ -157,7 +157,7 @@ def _is_for_starting_actor(shape: ResourceShape, demand: Mapping[str, Any]) -> b
     )
 
 
-def _list_pending_requests(demand: Mapping[str, Any]) -> list[ResourceShape]:
+def _list_pending_shapes(demand: Mapping[str, Any]) -> list[ResourceShape]:
     """Return the resources, such as ``{"CPU": 2}``, that each pending request or placement group bundle needs.
 
     Resources requested from within a placement group are left out, because the group's bundles already include them.
@@ -193,7 +193,7 @@ def _resources_per_worker(demand: Mapping[str, Any], shapes: Sequence[ResourceSh
         for amount in sorted((shape.get(name, 0) for shape in shapes), reverse=True):
             load_per_worker[load_per_worker.index(min(load_per_worker))] += amount
         required_resources[name] = max(
-            round(max(load_per_worker), 4), *(shape.get(name, 0) for shape in _list_pending_requests(demand))
+            round(max(load_per_worker), 4), *(shape.get(name, 0) for shape in _list_pending_shapes(demand))
         )
     return {
         name: amount

@@ -15,7 +15,7 @@ from SageLibrary.application.files import locate
 
 SHARED_DIR_VARIABLE = "SHARED_DIR"
 """The environment variable that holds the path of the directory shared by all nodes."""
-INSTALLER_KEYS = ("pip", "uv")
+PACKAGE_INSTALLER_KEYS = ("pip", "uv")
 """The ``runtime_env`` keys that make Ray install packages. They cannot work on lab nodes, which are offline."""
 _ITEM_SEPARATOR = re.compile(r"[,\uff0c](?![^\[]*\])(?!\s*[<>=!~])")
 """Matches a comma between items, but not one inside ``ray[data,train]`` or ``numpy>=1,<3``."""
@@ -36,11 +36,11 @@ class ApplicationSources:
         Paths inside the working directory are made relative. ``src`` is added if the project has a ``src`` layout.
         """
         entries = [Path(entry) for entry in self.environment.get("PYTHONPATH", "").split(":") if entry]
-        node_paths = [
+        paths_on_nodes = [
             str(entry.relative_to(self.path) if entry.is_relative_to(self.path) else entry) for entry in entries
         ]
         has_src_layout = (self.path / "src").is_dir() and not (self.path / "src/__init__.py").exists()
-        return list(dict.fromkeys(node_paths + ["src"] * has_src_layout))
+        return list(dict.fromkeys(paths_on_nodes + ["src"] * has_src_layout))
 
 
 def parse_package_list(value: Any) -> list[str]:  # noqa: ANN401 - one of the forms that Ray accepts
@@ -67,7 +67,7 @@ def resolve_requirements(entries: Iterable[str], *preferred_dirs: Path) -> tuple
     return requirements
 
 
-def read_environment(text: str) -> dict[str, str]:
+def parse_env_assignments(text: str) -> dict[str, str]:
     """Parse shell-style variable assignments such as ``MODE=fast TITLE='two words'``. Raises ValueError."""
     assignments = split_words(text)
     for position, assignment in enumerate(assignments, start=1):

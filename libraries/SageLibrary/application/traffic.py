@@ -30,7 +30,7 @@ class TrafficGenerator:
         self._writes: list[SentWrite] = []
         self._stop_requested = threading.Event()
         self._record("begun", is_service=True)
-        self._sender = threading.Thread(target=self._send_all, name="traffic", daemon=True)
+        self._sender = threading.Thread(target=self._send_until_stopped, name="traffic", daemon=True)
         self._sender.start()
 
     def end(self) -> list[Event]:
@@ -43,7 +43,7 @@ class TrafficGenerator:
         self._record("over")
         return self._events + self._read_back.verify(self._writes, self._endpoint)
 
-    def _send_all(self) -> None:
+    def _send_until_stopped(self) -> None:
         start_time, interval = time.monotonic(), scale_seconds(1 / self._request_mix.rate)
         with ThreadPoolExecutor(max_workers=int(self._request_mix.rate * REQUEST_TIMEOUT_SECONDS) + 2) as pool:
             for number in count(1):
@@ -59,13 +59,15 @@ class TrafficGenerator:
                 if self._stop_requested.wait(max(0.0, start_time + number * interval - time.monotonic())):
                     break
 
-    def _send(self, request: str, template: RequestTemplate, probe: Probe) -> None:
+    def _send(self, request_label: str, template: RequestTemplate, probe: Probe) -> None:
         response = probe.send(self._endpoint)
         if probe.read_back:
-            self._writes.append(SentWrite(request, template, probe, response))
+            self._writes.append(SentWrite(request_label, template, probe, response))
         if response.status != probe.status:
             is_serve_error = response.status in SERVE_ERROR_STATUSES
-            self._record("failed", request=request, error=response.outcome, said=response.tail, by_ray=is_serve_error)
+            self._record(
+                "failed", request=request_label, error=response.outcome, said=response.tail, by_ray=is_serve_error
+            )
             return
 
         def describe_answer(expect: str) -> str:
@@ -75,7 +77,7 @@ class TrafficGenerator:
         upgrade_details = (
             {"upgraded": (expect_upgraded, describe_answer(expect_upgraded))} if expect_upgraded != probe.expect else {}
         )
-        self._record("answered", request=request, answer=describe_answer(probe.expect), **upgrade_details)
+        self._record("answered", request=request_label, answer=describe_answer(probe.expect), **upgrade_details)
 
     def _record(self, event: str, **details: object) -> None:
         self._events.append(Event(time.monotonic(), event, "", {"work": self._request_mix.name, **details}))

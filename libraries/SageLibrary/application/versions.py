@@ -32,11 +32,11 @@ def get_allowed_ray_versions(requirements: Requirements) -> SpecifierSet:
 def newest_matching_release(required_versions: SpecifierSet) -> str:
     """Return the newest supported Ray release within ``required_versions``. Raises ValueError if there is none."""
     supported_versions = get_allowed_ray_versions(Requirements(tuple(requires(DISTRIBUTION) or ())))
-    named_versions = [specifier.version.replace("*", "0") for specifier in required_versions]
+    versions_in_specifiers = [specifier.version.replace("*", "0") for specifier in required_versions]
     minor_releases = [
         f"2.{minor}.0" for minor in range(max(Version(specifier.version).minor for specifier in supported_versions))
     ]
-    if candidates := list((required_versions & supported_versions).filter([*minor_releases, *named_versions])):
+    if candidates := list((required_versions & supported_versions).filter([*minor_releases, *versions_in_specifiers])):
         return max(candidates, key=Version)
     raise ValueError(
         f"the application requires ray{required_versions}, but only ray{supported_versions} is supported; "

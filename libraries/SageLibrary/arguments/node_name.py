@@ -61,7 +61,7 @@ class Host(str):
         return cls(text.strip())
 
 
-def require_nodes(nodes: Sequence[str]) -> None:
+def require_at_least_one_node(nodes: Sequence[str]) -> None:
     """Raise InconclusiveError if ``nodes`` is empty, so that a check cannot pass without checking any node."""
     if not nodes:
         raise InconclusiveError("no node was named, so nothing was checked; name at least one, such as worker-1")

@@ -15,8 +15,8 @@ from SageLibrary.arguments.node_name import is_valid_node_name, list_node_names
 from SageLibrary.arguments.vocabulary import format_suggestion, normalise_name
 from SageLibrary.ray_processes import (
     WORK,
-    list_process_titles,
-    list_replica_deployments,
+    list_deployment_per_replica,
+    list_ray_worker_titles,
     list_tasks_and_actors,
     read_node_labels,
     read_node_resources,
@@ -79,12 +79,14 @@ def _move_head_to_end(nodes: Sequence[Machine]) -> list[Machine]:
 
 def _list_actors(node: Machine) -> set[str]:
     return {
-        normalise_name(title.partition(".")[0]) for title in list_process_titles(node) if not title.startswith("IDLE")
+        normalise_name(title.partition(".")[0])
+        for title in list_ray_worker_titles(node)
+        if not title.startswith("IDLE")
     }
 
 
-def _list_replicas(node: Machine) -> set[str]:
-    return set(map(normalise_name, list_replica_deployments(node)))
+def _list_deployment_names(node: Machine) -> set[str]:
+    return set(map(normalise_name, list_deployment_per_replica(node)))
 
 
 def _list_labels(node: Machine) -> set[str]:
@@ -112,7 +114,9 @@ WORDS: dict[str, Callable[[list[Machine]], list[Machine]]] = {
     "all workers": lambda nodes: nodes[1:],
     "every node": lambda nodes: nodes,
     "the busiest worker": lambda nodes: [max(nodes[1:], key=lambda node: len(list_tasks_and_actors(node)))],
-    "a node with a replica": lambda nodes: [_find_node_with(_move_head_to_end(nodes), "", "replica", _list_replicas)],
+    "a node with a replica": lambda nodes: [
+        _find_node_with(_move_head_to_end(nodes), "", "replica", _list_deployment_names)
+    ],
     "a node with a gpu": lambda nodes: [_find_node_with(_move_head_to_end(nodes), "GPU", "GPU", _list_resources)],
     EACH_COMPONENT: _raise_target_not_allowed,
 }
@@ -177,19 +181,21 @@ def _parse_phrase(text: str) -> str:
 
 
 def _find_matching_nodes(phrase: str, lab: Sequence[Machine]) -> list[str]:
-    members = [node for node in lab if node.role != "spare"]
+    cluster_nodes = [node for node in lab if node.role != "spare"]
     if dependencies := Target(phrase).dependencies:
         spares = [node for node in lab if node.role == "spare" and node.health().state == "running"]
         return [_find_node_with(spares, dependencies[0], f"dependency '{dependencies[0]}'", _list_dependencies).name]
     if phrase.startswith(ACTOR):
         actor = normalise_name(phrase.removeprefix(ACTOR))
-        return [_find_node_with(members, actor, f"actor '{actor}'", _list_actors).name]
+        return [_find_node_with(cluster_nodes, actor, f"actor '{actor}'", _list_actors).name]
     if phrase.startswith(REPLICA_OF):
         deployment = normalise_name(phrase.removeprefix(REPLICA_OF))
         return [
-            _find_node_with(_move_head_to_end(members), deployment, f"replica of '{deployment}'", _list_replicas).name
+            _find_node_with(
+                _move_head_to_end(cluster_nodes), deployment, f"replica of '{deployment}'", _list_deployment_names
+            ).name
         ]
     if phrase.startswith(LABEL):
         label = phrase.removeprefix(LABEL).strip()
-        return [_find_node_with(_move_head_to_end(members), label, f"label '{label}'", _list_labels).name]
-    return [node.name for node in WORDS[phrase](members)] if phrase in WORDS else [str(phrase)]
+        return [_find_node_with(_move_head_to_end(cluster_nodes), label, f"label '{label}'", _list_labels).name]
+    return [node.name for node in WORDS[phrase](cluster_nodes)] if phrase in WORDS else [str(phrase)]

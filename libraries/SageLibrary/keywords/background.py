@@ -130,5 +130,5 @@ class BackgroundKeywords(Component):
         state = StatePaths.beside(self.context.lab.config_path)
         with state.journal.open("a", encoding="utf-8") as journal:
             journal.write('{"time": ')
-        lock = state.operation_lock
-        lock.write_text(lock.read_text(encoding="utf-8").replace(f'"pid": {pid}', f'"pid": {os.getpid()}'))
+        lock_file = state.operation_lock
+        lock_file.write_text(lock_file.read_text(encoding="utf-8").replace(f'"pid": {pid}', f'"pid": {os.getpid()}'))

@@ -32,7 +32,7 @@ from sage_cluster.ssh.pool import SshPool, fan_out
 from sage_cluster.ssh.target import Target
 from sage_lab import Capability
 from sage_results.recording.verdict import InfraError
-from SageLibrary.arguments.node_name import Host, NodeName, require_nodes
+from SageLibrary.arguments.node_name import Host, NodeName, require_at_least_one_node
 from SageLibrary.keywords.component import Component
 from SageLibrary.tags import make_fault_tags
 from SageLibrary.waiting import scale_seconds, wait_for_value
@@ -193,7 +193,7 @@ class ConnectionKeywords(Component):
 
         | Commands Should Run In Parallel | 16 | 8 s | worker-1 | worker-2 |
         """
-        require_nodes(nodes)
+        require_at_least_one_node(nodes)
         targets = [Target(nodes[number % len(nodes)], port) for number in range(count)]
         with self._pool({}) as pool:
             start_time = time.monotonic()

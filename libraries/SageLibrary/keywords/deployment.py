@@ -14,7 +14,7 @@ from robot.api.deco import keyword
 from sage_cli.data import find_data_path
 from sage_cluster import OperationResult
 from sage_cluster.deployment.own_package import fetch_dependency_wheels
-from SageLibrary.arguments.node_name import NodeName, require_nodes
+from SageLibrary.arguments.node_name import NodeName, require_at_least_one_node
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
 from SageLibrary.waiting import format_for_message
@@ -265,7 +265,7 @@ class DeploymentKeywords(Component):
 
         | Deployed Command Should Print | greet | Hello, world! | head | worker-1 |
         """
-        require_nodes(nodes)
+        require_at_least_one_node(nodes)
         for node in nodes:
             output = self._run_as_user(node, f"{CURRENT_RELEASE_LINK}/bin/{shlex.quote(command)}").strip()
             if output != text:
@@ -277,7 +277,7 @@ class DeploymentKeywords(Component):
 
         | Module Should Be Importable | greeting | head | worker-1 |
         """
-        require_nodes(nodes)
+        require_at_least_one_node(nodes)
         python = shlex.quote(str(self.context.cluster.config.get("remote.python_path")))
         for node in nodes:
             self._run_as_user(node, f"PYTHONPATH={CURRENT_RELEASE_LINK}/site {python} -c 'import {module}'")

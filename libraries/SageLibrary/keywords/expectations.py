@@ -12,7 +12,7 @@ from sage_cluster import NodeState
 from sage_results.recording.recording import Observation
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.keywords.component import Component
-from SageLibrary.steps.health import await_all_nodes_in_state, await_state, query_node_state, query_status
+from SageLibrary.steps.health import await_all_nodes_in_state, await_node_state, query_node_state, query_status
 from SageLibrary.waiting import assert_value_stays, format_for_message, scale_seconds
 
 NO_WAIT = timedelta(seconds=0)
@@ -106,16 +106,16 @@ class ExpectationKeywords(Component):
         if self.context.uses_external_commands:
             return
         starting_nodes: set[str] = set()
-        peak_count = 0
+        max_parallel_starts = 0
         for observation in self._get_last_operation_observations():
             starting_nodes = (
                 starting_nodes | {observation.node}
                 if observation.state.startswith("starting")
                 else starting_nodes - {observation.node}
             )
-            peak_count = max(peak_count, len(starting_nodes))
-        if peak_count != count:
-            raise AssertionError(f"the nodes that started at once were {peak_count}, should be {count}")
+            max_parallel_starts = max(max_parallel_starts, len(starting_nodes))
+        if max_parallel_starts != count:
+            raise AssertionError(f"the nodes that started at once were {max_parallel_starts}, should be {count}")
 
     @keyword
     def no_process_should_have_been_killed(self) -> None:
@@ -141,7 +141,7 @@ class ExpectationKeywords(Component):
 
         | Node Should Be | worker-1 | running | within=1 minute |
         """
-        await_state(self.context, node, state, within)
+        await_node_state(self.context, node, state, within)
 
     @keyword
     def node_state_should_remain(self, node: NodeName, state: NodeState, lasting: timedelta) -> None:

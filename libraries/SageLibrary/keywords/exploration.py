@@ -47,15 +47,15 @@ class ExplorationKeywords(Component):
         rng = random.Random(seed_value)  # noqa: S311 - must be reproducible, not secret
         workers = [node.name for node in self.context.lab.nodes if node.role == "worker"]
         history_file = self.context.results() / HISTORY_FILE
-        earlier_run_count = self._count_earlier_runs(seed_value)
+        explored_schedule_count = self._count_explored_schedules(seed_value)
         deadline = time.monotonic() + lasting.total_seconds()
         schedule_number = 0
-        has_passed_run = False
-        last_problem = "the time was too short for one run"
+        any_schedule_passed = False
+        inconclusive_reason = "the time was too short for one run"
         while time.monotonic() < deadline:
             schedule = random_schedule(rng, workers)
             schedule_number += 1
-            if schedule_number <= earlier_run_count:
+            if schedule_number <= explored_schedule_count:
                 continue
             skip_reason = self._get_skip_reason(schedule)
             violations = "" if skip_reason else self._run_schedule(schedule, should)
@@ -76,16 +76,16 @@ class ExplorationKeywords(Component):
                 also_console=True,
             )
             if skip_reason:
-                last_problem = f"{skip_reason}; use a lab that supports more faults"
+                inconclusive_reason = f"{skip_reason}; use a lab that supports more faults"
             elif baseline_violations:
-                last_problem = "the workload also failed without faults: this machine is too busy"
-                logger.info(last_problem, also_console=True)
+                inconclusive_reason = "the workload also failed without faults: this machine is too busy"
+                logger.info(inconclusive_reason, also_console=True)
             elif violations:
                 self._shrink_and_report(schedule, should, violations)
             else:
-                has_passed_run = True
-        if not has_passed_run:
-            raise InconclusiveError(f"the search got no verdict: {last_problem}")
+                any_schedule_passed = True
+        if not any_schedule_passed:
+            raise InconclusiveError(f"the search got no verdict: {inconclusive_reason}")
 
     def _get_skip_reason(self, schedule: Schedule) -> str:
         """Return why the lab cannot inject one of the scheduled faults, or an empty string if it supports them all."""
@@ -145,12 +145,12 @@ class ExplorationKeywords(Component):
                     inject_on_nodes(self.context, FaultKind(fault.kind), [fault.target], timedelta(0), {})
                 except FaultNotEffectiveError as error:
                     logger.info(f"{fault.kind} on {fault.target} had no effect: {error}")
-            total_seconds = schedule.heal_time if schedule.faults else BASELINE_SECONDS
+            total_seconds = schedule.seconds_until_healed if schedule.faults else BASELINE_SECONDS
             time.sleep(max(0.0, start_time + total_seconds - time.monotonic()))
         finally:
             heal_all(self.context.lab)
 
-    def _count_earlier_runs(self, seed: int) -> int:
+    def _count_explored_schedules(self, seed: int) -> int:
         """Return how many fault schedules with this seed are already recorded in the history file."""
         history_file = self.context.results() / HISTORY_FILE
         lines = history_file.read_text(encoding="utf-8").splitlines() if history_file.exists() else []

@@ -18,8 +18,8 @@ from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.arguments.target import Target
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.dependencies import restore_dependencies
-from SageLibrary.steps.faults import Options, announce_and_inject, hold_fault, inject_and_heal, inject_on_nodes
-from SageLibrary.steps.health import HEALTH_TIMEOUT, await_all_reported_running, await_healthy, await_state
+from SageLibrary.steps.faults import Options, announce_and_inject, inject_and_heal, inject_on_nodes, sleep_until_elapsed
+from SageLibrary.steps.health import HEALTH_TIMEOUT, await_all_reported_running, await_healthy, await_node_state
 from SageLibrary.steps.operations import ensure_running
 from SageLibrary.steps.processes import assert_no_cluster_processes
 from SageLibrary.tags import make_fault_tags
@@ -205,7 +205,7 @@ class FaultKeywords(Component):
         ensure_running(self.context)
         fault = announce_and_inject(self.context, kind, target, ZERO_DURATION, options)
         try:
-            await_state(self.context, node, state, within)
+            await_node_state(self.context, node, state, within)
         finally:
             fault.heal()
 
@@ -294,7 +294,7 @@ class FaultKeywords(Component):
         try:
             self.context.timeline.expect(fault.id, scale_seconds(detection_timeout), scale_seconds(recovery_timeout))
             first_alarm_at = self._wait_for_first_alarm(fault, start_time, detection_timeout, reason)
-            hold_fault(start_time, duration)
+            sleep_until_elapsed(start_time, duration)
         finally:
             fault.heal()
         fault_end_time = time.monotonic() if duration else start_time
@@ -343,7 +343,7 @@ class FaultKeywords(Component):
 
         try:
             self.context.timeline.expect(fault.id, None, scale_seconds(recovery_timeout))
-            hold_fault(min(fault.injected_at.values()), duration)
+            sleep_until_elapsed(min(fault.injected_at.values()), duration)
         finally:
             fault.heal()
         wait_until(
@@ -382,9 +382,9 @@ class FaultKeywords(Component):
 
         limit = scale_seconds(detection_timeout)
         timeout = detection_timeout + timedelta(seconds=1)
-        expectation = f"at least one{f' with {reason!r}' if reason else ''}"
+        expected_alarms_text = f"at least one{f' with {reason!r}' if reason else ''}"
         seen_alarms = wait_until(
-            f"the alarms over '{fault.kind.value}'", read_alarms, has_expected_reason, timeout, expectation
+            f"the alarms over '{fault.kind.value}'", read_alarms, has_expected_reason, timeout, expected_alarms_text
         )
         first_alarm_at = next(alarm_time for alarm_time, _, alarm_text in seen_alarms if reason in alarm_text)
         if first_alarm_at - start_time > limit:

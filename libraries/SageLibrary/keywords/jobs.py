@@ -11,7 +11,7 @@ from sage_cli.data import find_data_path
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import MAX_LOGGED_CHARACTERS, Component
-from SageLibrary.steps.drivers import driver_environ, driver_python, gcs_address
+from SageLibrary.steps.drivers import driver_environ, gcs_address, get_driver_python_path
 from SageLibrary.waiting import format_for_message, scale_seconds
 from SageLibrary.work.driver import Driver, ProgramProgress, ProgramResult
 
@@ -70,7 +70,7 @@ class JobKeywords(Component):
         result = self._start_driver(script).wait(scale_seconds(JOB_TIMEOUT_SECONDS))
         self.log_output("head", result.status, result.output + result.errors)
         if result.status != 0:
-            raise self._build_failure_error(script, result, JOB_TIMEOUT_SECONDS)
+            raise self._make_driver_error(script, result, JOB_TIMEOUT_SECONDS)
         return result.output
 
     @keyword
@@ -87,7 +87,7 @@ class JobKeywords(Component):
         if not driver.await_output(
             lambda progress: "running" in progress.output + progress.errors, scale_seconds(START_TIMEOUT_SECONDS)
         ):
-            raise self._build_failure_error(script, driver.wait(0), START_TIMEOUT_SECONDS)
+            raise self._make_driver_error(script, driver.wait(0), START_TIMEOUT_SECONDS)
         self._drivers.append(driver)
         with self.context.cleanups.suite_scope():  # a later test may check the answer
             self.context.cleanups.add(lambda: self._drivers.pop().wait(0))
@@ -131,9 +131,9 @@ class JobKeywords(Component):
         context, file = self.context, find_data_path(JOBS_DIRECTORY, script, ".py")
         environ = driver_environ(context)
         argv = [file.name, gcs_address(context), *arguments]
-        return Driver(context.lab, driver_python(context), [file], argv, environ)
+        return Driver(context.lab, get_driver_python_path(context), [file], argv, environ)
 
-    def _build_failure_error(self, script: str, driver_result: ProgramResult, seconds: float) -> AssertionError:
+    def _make_driver_error(self, script: str, driver_result: ProgramResult, seconds: float) -> AssertionError:
         if driver_result.status is None:
             address = gcs_address(self.context)
             return AssertionError(f"{script} made no progress with Ray at {address} within {seconds:g} s")

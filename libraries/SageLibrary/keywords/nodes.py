@@ -12,7 +12,7 @@ from robot.api.deco import keyword
 
 from sage_cluster import ConfigManager
 from sage_lab.faults import cluster_processes
-from SageLibrary.arguments.node_name import NodeName, require_nodes
+from SageLibrary.arguments.node_name import NodeName, require_at_least_one_node
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.drivers import NO_AUTH_ENVIRON
 from SageLibrary.steps.processes import assert_no_cluster_processes
@@ -71,7 +71,7 @@ class NodeKeywords(Component):
 
         | Node Should Be Clean | worker-1 | worker-2 |
         """
-        require_nodes(nodes)
+        require_at_least_one_node(nodes)
         for node in nodes:
             assert_no_cluster_processes(self.context.lab, node)
             directory = shlex.quote(self.context.ray_directory(node))
@@ -97,8 +97,10 @@ class NodeKeywords(Component):
         | Every Node Should Be As Configured |
         """
         config = self.context.cluster.config
-        other_port_keys = ("dashboard_port", "ray_client_server_port") if config.get("head.dashboard") else ()
-        expected_ports = {str(port) for key in ("head_port", *other_port_keys) if (port := config.get(f"head.{key}"))}
+        optional_port_keys = ("dashboard_port", "ray_client_server_port") if config.get("head.dashboard") else ()
+        expected_ports = {
+            str(port) for key in ("head_port", *optional_port_keys) if (port := config.get(f"head.{key}"))
+        }
         # On a busy machine, Ray's client server listens only some seconds after the start.
         wait_until(
             "the head's ports",
@@ -141,7 +143,7 @@ class NodeKeywords(Component):
         | Stop The Cluster |
         | Logs Should Be Kept | ${session} | head | worker-1 |
         """
-        require_nodes(nodes)
+        require_at_least_one_node(nodes)
         for node in nodes:
             if self.context.is_key_ignored(f"{self.get_config_section(node)}.log_dir"):
                 continue

@@ -11,7 +11,7 @@ from typing import Any
 from robot.api.deco import keyword
 
 from sage_lab.faults import FaultKind
-from SageLibrary.application.advice import RAY_CORE_ADVICE as ADVICE
+from SageLibrary.application.advice import RAY_CORE_ADVICE_BY_PATTERN as ADVICE
 from SageLibrary.application.job import Job, problem_of
 from SageLibrary.application.job_output import ERROR_LENGTH
 from SageLibrary.application.job_promise import JobPromise

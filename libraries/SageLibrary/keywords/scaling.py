@@ -10,7 +10,7 @@ from robot.api.deco import keyword
 
 from sage_cli.waiting import Deadline
 from sage_results.recording.verdict import InconclusiveError
-from SageLibrary.arguments.node_name import require_nodes
+from SageLibrary.arguments.node_name import require_at_least_one_node
 from SageLibrary.arguments.spare import skip_without
 from SageLibrary.keywords.component import Component
 from SageLibrary.observers.ray_watch import QUERY_ERRORS, query_alive_nodes
@@ -56,7 +56,7 @@ class ScalingKeywords(Component):
 
         | Worker Should Have Been Drained | worker-2 |
         """
-        require_nodes(workers)
+        require_at_least_one_node(workers)
         drained_workers = [node.name for node in self.last_result().nodes if node.details.get("drained")]
         undrained_workers = [worker for worker in workers if worker not in drained_workers]
         if undrained_workers:
@@ -74,11 +74,11 @@ class ScalingKeywords(Component):
 
         | At Most One Worker Should Be Down | worker-1 | worker-2 | within=2 minutes |
         """
-        require_nodes(workers)
+        require_at_least_one_node(workers)
         begin_event = self.events("begin")[-1]
         seconds = scale_seconds(within)
         deadline = Deadline(seconds)
-        ray_snapshots: list[set[str]] = []
+        down_sets_from_ray: list[set[str]] = []
         while self.context.operations.current():
             if not deadline.left():
                 raise AssertionError(f"'{begin_event['operation']}' was still running, should end within {seconds:g} s")
@@ -87,39 +87,39 @@ class ScalingKeywords(Component):
             except QUERY_ERRORS as error:
                 logger.info(f"Ray did not answer: {error}")
             else:
-                if not ray_snapshots or ray_snapshots[-1] != down_workers:
+                if not down_sets_from_ray or down_sets_from_ray[-1] != down_workers:
                     logger.info(f"away: {', '.join(sorted(down_workers)) or 'none'}")
-                ray_snapshots.append(down_workers)
+                down_sets_from_ray.append(down_workers)
             time.sleep(scale_seconds(POLL_SECONDS))
         self._check_one_down_at_a_time(
-            workers, ray_snapshots, self._read_down_workers_from_journal(float(begin_event["monotonic"]))
+            workers, down_sets_from_ray, self._read_down_workers_from_journal(float(begin_event["monotonic"]))
         )
 
     def _check_one_down_at_a_time(
-        self, workers: tuple[str, ...], ray_snapshots: list[set[str]], journal_snapshots: list[set[str]]
+        self, workers: tuple[str, ...], down_sets_from_ray: list[set[str]], down_sets_from_journal: list[set[str]]
     ) -> None:
-        for source, snapshots in (("Ray", ray_snapshots), ("the journal", journal_snapshots)):
-            worst_outage = max(snapshots, key=len, default=set())
-            if len(worst_outage) > 1:
+        for source, down_sets in (("Ray", down_sets_from_ray), ("the journal", down_sets_from_journal)):
+            largest_down_set = max(down_sets, key=len, default=set())
+            if len(largest_down_set) > 1:
                 raise AssertionError(
-                    f"the workers down at the same time were {format_for_message(sorted(worst_outage))} by {source}, "
+                    f"the workers down at the same time were {format_for_message(sorted(largest_down_set))} by {source}, "
                     "should be one at most"
                 )
-            workers_never_down = set(workers).difference(*snapshots)
+            workers_never_down = set(workers).difference(*down_sets)
             if workers_never_down:
                 raise InconclusiveError(
                     f"{format_for_message(sorted(workers_never_down))} were never seen down by {source}, "
-                    f"in {len(snapshots)} polls"
+                    f"in {len(down_sets)} polls"
                 )
-        logger.info(f"Ray was queried {len(ray_snapshots)} times")
+        logger.info(f"Ray was queried {len(down_sets_from_ray)} times")
 
     def _read_down_workers_from_journal(self, start_time: float) -> list[set[str]]:
         """Replay a rolling restart from the journal, and return the set of workers that were down after each event."""
         down_workers: set[str] = set()
-        snapshots = []
+        down_sets = []
         for event in self.events("away", "back", since=start_time):
             down_workers = (
                 down_workers | {event["node"]} if event["event"] == "away" else down_workers - {event["node"]}
             )
-            snapshots.append(down_workers)
-        return snapshots
+            down_sets.append(down_workers)
+        return down_sets

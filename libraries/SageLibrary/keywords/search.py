@@ -9,7 +9,7 @@ from typing import Any
 from robot.api.deco import keyword
 
 from SageLibrary.application.job_promise import ApplicationPromise, JobPromise
-from SageLibrary.application.service import check_upgrade
+from SageLibrary.application.service import validate_upgrade_source
 from SageLibrary.arguments.checks import checked_by
 from SageLibrary.arguments.faults import NO_FAULT, Faults
 from SageLibrary.arguments.moment import NO_DELAY
@@ -29,7 +29,7 @@ def _check_search_arguments(arguments: Mapping[str, Any]) -> None:
     if arguments["seed"] and not arguments["seed"].isdecimal():
         raise ValueError(f"the seed is '{arguments['seed']}'; write a whole number")
     if arguments["upgrade"]:
-        check_upgrade(arguments["upgrade"])
+        validate_upgrade_source(arguments["upgrade"])
 
 
 class SearchKeywords(Component):

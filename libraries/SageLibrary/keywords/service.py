@@ -9,7 +9,7 @@ from typing import Any
 from robot.api.deco import keyword
 
 from SageLibrary.application.request_mix import RequestMix
-from SageLibrary.application.service import Service, check_upgrade
+from SageLibrary.application.service import Service, validate_upgrade_source
 from SageLibrary.arguments.checks import check_fault_arguments, checked_by
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.http_call import HttpCall
@@ -36,7 +36,7 @@ def _check_service_arguments(arguments: Mapping[str, Any]) -> None:
 def _check_fault_and_upgrade_arguments(arguments: Mapping[str, Any]) -> None:
     check_fault_arguments(arguments)
     if arguments["upgrade"]:
-        check_upgrade(arguments["upgrade"])
+        validate_upgrade_source(arguments["upgrade"])
 
 
 class ServiceKeywords(Component):

@@ -82,9 +82,9 @@ class SoakKeywords(Component):
         resource_trends = compute_metric_trends(samples, get_growth_limits(processes))
         self._log_resource_trends(resource_trends, samples)
         if leaks := [
-            f"{growth.name} rose by {growth.estimated_increase:.1f}"
-            for growth in resource_trends
-            if growth.exceeds_limit
+            f"{resource_trend.name} rose by {resource_trend.estimated_increase:.1f}"
+            for resource_trend in resource_trends
+            if resource_trend.exceeds_limit
         ]:
             raise AssertionError(f"in {lasting} with {len(samples)} faults {'; '.join(leaks)}, should not grow")
 

@@ -91,11 +91,11 @@ class StressKeywords(Component):
         rows: list[Row] = []
         try:
             for number in range(1, rounds + 1):
-                wait_seconds = 0.0 if number % 2 else 600.0
-                current_round = ConcurrentRound.of(callers, model, rng, wait_seconds)
+                lock_wait_seconds = 0.0 if number % 2 else 600.0
+                current_round = ConcurrentRound.of(callers, model, rng, lock_wait_seconds)
                 call_results = run_round(self.context.cluster, self.context.lab.config_path, current_round)
                 rows += [
-                    (number, f"{wait_seconds:g} s", call.caller, str(call.operation), call.ended)
+                    (number, f"{lock_wait_seconds:g} s", call.caller, str(call.operation), call.ended)
                     for call in call_results
                 ]
                 problems = current_round.apply_results(

@@ -88,8 +88,12 @@ class SupervisorKeywords(Component):
         """
         wait_until(
             f"the supervisor's reason for {node}",
-            lambda: view["reason"] if (view := self.context.supervision.states().get(node)) else "nothing",
-            lambda view: reason in view,
+            lambda: (
+                reported_reason["reason"]
+                if (reported_reason := self.context.supervision.states().get(node))
+                else "nothing"
+            ),
+            lambda reported_reason: reason in reported_reason,
             within,
             reason,
         )

@@ -20,7 +20,7 @@ from SageLibrary.keywords.component import Component
 from SageLibrary.lab_choice import build
 
 REPRODUCTIONS_DIRECTORY = bundled_path("resources/track-record")
-BUG_FOUND_STATUS = 42
+BUG_REPRODUCED_EXIT_STATUS = 42
 """The exit status with which a script signals that it has reproduced a Ray bug."""
 REPRODUCTION_TIMEOUT_SECONDS = 180.0
 
@@ -88,6 +88,6 @@ def _reproduce_issue(lab: Lab, issue: int) -> str:
     )
     logger.info(result.stdout)
     last_line = result.stdout.strip().rpartition("\n")[2]
-    if result.returncode not in {0, BUG_FOUND_STATUS}:
+    if result.returncode not in {0, BUG_REPRODUCED_EXIT_STATUS}:
         raise InconclusiveError(f"issue {issue} could not be tried; the last output of its reproduction: {last_line}")
-    return last_line if result.returncode == BUG_FOUND_STATUS else ""
+    return last_line if result.returncode == BUG_REPRODUCED_EXIT_STATUS else ""

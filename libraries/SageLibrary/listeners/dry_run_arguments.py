@@ -15,7 +15,7 @@ NAMED_ARGUMENT_PATTERN = re.compile(r"([\w -]+?)([=\uff1d])")
 MIN_SIMILARITY = 0.75
 
 
-def check_step_arguments(data: running.Keyword, keyword: running.LibraryKeyword, outcome: result.Keyword) -> None:
+def check_step_arguments(data: running.Keyword, keyword: running.LibraryKeyword, step_result: result.Keyword) -> None:
     """Validate a keyword's arguments during a dry run, and mark the step as failed if they are invalid.
 
     If the step has already failed, its message may be replaced with a clearer one. Only the keywords of SageLibrary and
@@ -25,9 +25,9 @@ def check_step_arguments(data: running.Keyword, keyword: running.LibraryKeyword,
     if check_keyword is None:
         return
     problem = _describe_repeated_argument(data, keyword) or _describe_misspelt_argument(
-        data, keyword, has_failed=outcome.failed
+        data, keyword, has_failed=step_result.failed
     )
-    if not problem and not outcome.failed:
+    if not problem and not step_result.failed:
         try:
             args, named_args = keyword.args.resolve(
                 data.args, data.named_args, BuiltIn()._variables, _get_converters(keyword.owner)
@@ -39,7 +39,7 @@ def check_step_arguments(data: running.Keyword, keyword: running.LibraryKeyword,
         except ValueError as error:
             problem = str(error)
     if problem:
-        outcome.status, outcome.message = "FAIL", problem
+        step_result.status, step_result.message = "FAIL", problem
 
 
 @lru_cache(maxsize=8)

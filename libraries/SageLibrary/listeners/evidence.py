@@ -27,7 +27,7 @@ from sage_results.report.lanes import draw
 from sage_results.report.moments import LogMessage, read_messages
 from sage_results.report.page import REPORT_FILE_NAME as RUN_PAGE
 from SageLibrary.listeners.recorder import Recorder
-from SageLibrary.observers.evidence import EventLogPaths, collect, copy_configuration_and_log, copy_events
+from SageLibrary.observers.evidence import EventLogPaths, collect, copy_configuration_and_log, copy_event_logs
 
 if TYPE_CHECKING:
     from SageLibrary.context import Context
@@ -130,7 +130,7 @@ class EvidenceListener:
         log = Path(str(BuiltIn().get_variable_value("${LOG FILE}", "NONE"))).name
         return self._recorder.end_test(
             *(name, test.parent.full_name, test.status, test.message, files),
-            failed_setup_time=self._find_failed_setup_time(test),
+            failed_setup_time=self._find_failed_setup_start(test),
             source=os.path.relpath(test.source) if test.source else "robot",
             line=test.lineno or 0,
             step=step,
@@ -138,7 +138,7 @@ class EvidenceListener:
             log="" if log == "NONE" else f"{log}#{test.id}",
         )
 
-    def _find_failed_setup_time(self, test: result.TestCase) -> float | None:
+    def _find_failed_setup_start(self, test: result.TestCase) -> float | None:
         """Return the start time of the enclosing suite whose setup failed, or None if no setup failed."""
         suite = test.parent
         while suite is not None and not (suite.has_setup and suite.setup.failed):
@@ -170,9 +170,9 @@ class EvidenceListener:
 
     def close(self) -> None:
         """Write the run's report page when the run ends."""
-        page = self._recorder.close(self._results_directory) if self._results_directory else None
-        if page:
-            logger.console(f"Run:     {page}")
+        report_path = self._recorder.close(self._results_directory) if self._results_directory else None
+        if report_path:
+            logger.console(f"Run:     {report_path}")
 
 
 def _describe_failed_step(data: running.TestCase, result: result.TestCase) -> str:
@@ -185,7 +185,7 @@ def _describe_failed_step(data: running.TestCase, result: result.TestCase) -> st
 
 def _collect_messages(lab: Lab, directory: Path, start_time: float) -> list[LogMessage]:
     """Return the messages logged since ``start_time``, read from the collected node logs and the local event files."""
-    copy_events(lab, directory)
+    copy_event_logs(lab, directory)
     return read_messages(
         directory, _monotonic_to_datetime(start_time - 1), {node.cluster_address: node.name for node in lab.nodes}
     )

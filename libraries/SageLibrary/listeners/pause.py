@@ -27,7 +27,9 @@ class PauseListener:
     def end_body_item(self, data: BodyItem, result: BodyItem) -> None:
         """Pause until the user presses Enter if a top-level test step (a keyword, FOR or IF) has failed."""
         if not (
-            os.environ.get(keep_lab.PAUSE_VARIABLE) and result.failed and isinstance(data.parent, running.TestCase)
+            os.environ.get(keep_lab.PAUSE_ON_FAIL_VARIABLE)
+            and result.failed
+            and isinstance(data.parent, running.TestCase)
         ):
             return
         login_commands = ""

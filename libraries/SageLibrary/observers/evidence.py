@@ -73,7 +73,7 @@ def collect(lab: Lab, directory: Path, start_time: float, names: Collection[str]
         list(pool.map(collect_from_node, [node.name for node in lab.nodes]))
 
 
-def copy_events(lab: Lab, directory: Path) -> None:
+def copy_event_logs(lab: Lab, directory: Path) -> None:
     """Copy the most recent part of the operation journal and of the fault event log into ``directory``."""
     files = EventLogPaths.of(lab.config_path, lab.directory)
     _copy({"journal.jsonl": files.journal, "faults.jsonl": files.faults}, directory)

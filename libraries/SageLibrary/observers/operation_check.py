@@ -32,7 +32,7 @@ WORKLOAD_NAME_PREFIXES = ("job ", "application ")
 """The name prefixes of result entries that describe a configured job or application instead of a node."""
 SCALING_OPERATIONS = ("add worker", "remove worker")
 """Operations that must not add a node to the supervised set if they fail on that node."""
-STATE_CHECKS: Mapping[NodeState, Callable[[NodeRayState], bool]] = {
+PREDICATE_BY_NODE_STATE: Mapping[NodeState, Callable[[NodeRayState], bool]] = {
     NodeState.RUNNING: lambda node: len(node.raylets) == 1,
     NodeState.STOPPED: lambda node: not node.is_running,
     NodeState.UNREACHABLE: lambda _: True,  # the control link does not show the state of its cluster link
@@ -157,7 +157,7 @@ def find_status_mismatches(status: ClusterStatus, snapshot: Snapshot) -> Iterato
         if ray_state is None:
             if node.state not in {NodeState.UNREACHABLE, NodeState.CUT_OFF}:
                 yield f"the status called {node.name} {node.state.value}, but it is off or frozen"
-        elif not STATE_CHECKS[node.state](ray_state):
+        elif not PREDICATE_BY_NODE_STATE[node.state](ray_state):
             yield f"the status called {node.name} {node.state.value}, but there ran {ray_state}"
 
 

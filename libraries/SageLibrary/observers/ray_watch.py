@@ -129,14 +129,14 @@ class RayNodeMonitor(threading.Thread):
         self.join()
 
     def update(
-        self, rows: list[dict[str, Any]], previous_response_time: float, response_time: float, wall_time: float
+        self, node_records: list[dict[str, Any]], previous_response_time: float, response_time: float, wall_time: float
     ) -> None:
         """Report the nodes whose state has changed since the previous poll.
 
         ``previous_response_time`` and ``response_time`` are the monotonic times of the previous and the current
         response. ``wall_time`` is the current time in seconds since the epoch.
         """
-        for row in rows:
+        for row in node_records:
             node_id, state = str(row["node_id"]), str(row["state"])
             if self._states.get(node_id) == state:
                 continue

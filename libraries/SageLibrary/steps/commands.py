@@ -14,7 +14,7 @@ from sage_cluster import NodeResult, OperationResult
 from sage_cluster.cli import main
 from SageLibrary.context import Context
 
-QUERY_COMMANDS = {"status", "wait", "setup-ssh"}
+STDOUT_ERROR_COMMANDS = {"status", "wait", "setup-ssh"}
 """Commands that may exit with a non-zero status and explain the reason on standard output instead of standard error."""
 NONEXISTENT_CONFIG_PATH = "/dev/null/config.yaml"
 """An invalid path for SAGE_CONFIG, to check that ``--config`` takes precedence."""
@@ -27,10 +27,10 @@ def run_cli_command(context: Context, command: str, config: Path | None = None) 
 
     ``config`` defaults to the lab's configuration file. Raises AssertionError if the command crashes.
     """
-    link = context.results() / "link-to-config.yaml"  # a link to a configuration means the same cluster
-    link.unlink(missing_ok=True)
-    link.symlink_to((config or context.lab.config_path).absolute())
-    result = CliRunner(env=COMMAND_ENVIRON).invoke(main, ["--config", str(link), *shlex.split(command)])
+    config_symlink = context.results() / "link-to-config.yaml"  # a link to a configuration means the same cluster
+    config_symlink.unlink(missing_ok=True)
+    config_symlink.symlink_to((config or context.lab.config_path).absolute())
+    result = CliRunner(env=COMMAND_ENVIRON).invoke(main, ["--config", str(config_symlink), *shlex.split(command)])
     logger.info(f"sage-cluster {command}\nstatus {result.exit_code}\n{result.output}")
     if result.exception and not isinstance(result.exception, SystemExit):
         raise AssertionError(f"'{command}' raised {result.exception!r}, should print an error") from result.exception
@@ -53,7 +53,7 @@ def check_command_result(context: Context, config: Path, status: int, command: s
     if missing_parts or "Traceback" in output:
         raise AssertionError(f"'{command}' printed '{output}', should contain {missing_parts} and no traceback")
     # An operation's result goes to standard output even if it failed.
-    stderr_may_be_empty = not status or "FAILED" in result.stdout or QUERY_COMMANDS & {*shlex.split(command)}
+    stderr_may_be_empty = not status or "FAILED" in result.stdout or STDOUT_ERROR_COMMANDS & {*shlex.split(command)}
     if not stderr_may_be_empty and not result.stderr.strip():
         raise AssertionError(f"'{command}' printed its error on standard output, should be on standard error")
 

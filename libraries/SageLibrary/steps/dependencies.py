@@ -41,7 +41,7 @@ def start_dependency(context: Context, dependency: Dependency, node: str, timeou
     context.cleanups.add(lambda: context.dependencies.pop(dependency.name))
 
 
-def dependency_variables(context: Context) -> dict[str, str]:
+def get_dependency_environ(context: Context) -> dict[str, str]:
     """Return the addresses of all dependencies as environment variables."""
     variables_per_server = (
         server.dependency.variables(server.node.cluster_address) for server in context.dependencies.values()
@@ -49,7 +49,7 @@ def dependency_variables(context: Context) -> dict[str, str]:
     return {name: value for variables in variables_per_server for name, value in variables.items()}
 
 
-def targeted_dependencies(context: Context, target: Target) -> list[DependencyServer]:
+def get_targeted_dependencies(context: Context, target: Target) -> list[DependencyServer]:
     """Return the dependency servers that a fault target refers to, either by server name or by node.
 
     Raises ValueError if the target names an unknown server.

@@ -11,7 +11,7 @@ NO_AUTH_ENVIRON = {"RAY_AUTH_MODE": "disabled"}
 """The environment that disables token authentication. Since Ray 2.61, authentication is on by default."""
 
 
-def driver_python(context: Context) -> str:
+def get_driver_python_path(context: Context) -> str:
     """Return the path of the head node's Python interpreter that has Ray installed."""
     if context.cluster.config.get("cluster.ray_version"):
         python = head_node(SharedConfig(context.cluster.config).load()).spec["python_path"]

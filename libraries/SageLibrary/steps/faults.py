@@ -15,7 +15,7 @@ from sage_results.recording import recording
 from SageLibrary.arguments.faults import NO_FAULT, NON_FAULT_NAMES, ROLLING_RESTART, Faults, group_options_by_fault
 from SageLibrary.arguments.target import Target
 from SageLibrary.context import Context
-from SageLibrary.steps.dependencies import restore_dependencies, targeted_dependencies
+from SageLibrary.steps.dependencies import get_targeted_dependencies, restore_dependencies
 from SageLibrary.waiting import scale_seconds
 
 Options = Mapping[str, object]
@@ -47,13 +47,13 @@ def announce_and_inject(
     """
     skip_unless_fault_supported(context, kind)
     nodes = target.nodes(context.lab.nodes)
-    context.announce_fault(nodes)
+    context.notify_fault_observers(nodes)
     return inject_on_nodes(
         context, kind, nodes, duration, {**_get_dependency_fault_options(context, kind, target), **(options or {})}
     )
 
 
-def hold_fault(start_time: float, duration: timedelta) -> None:
+def sleep_until_elapsed(start_time: float, duration: timedelta) -> None:
     """Sleep until ``duration`` has passed since the monotonic time ``start_time``."""
     time.sleep(max(0.0, start_time + duration.total_seconds() - time.monotonic()))
 
@@ -64,28 +64,28 @@ def inject_and_heal(
     target: Target,
     duration: timedelta,
     options: Options,
-    during_fault: Callable[[], object] = lambda: None,
+    run_during_fault: Callable[[], object] = lambda: None,
 ) -> list[recording.Fault]:
     """Inject faults in parallel, wait for ``duration``, and heal them. Return a record of each fault.
 
-    ``during_fault`` is called while the faults are active, and they are not healed until it returns. A rolling restart
-    ignores ``duration`` and runs to completion.
+    ``run_during_fault`` is called while the faults are active, and they are not healed until it returns. A rolling
+    restart ignores ``duration`` and runs to completion.
 
     Raises SkipExecution if a fault is not supported, and AssertionError if a rolling restart fails.
     """
     if faults == NO_FAULT:
         start_time = time.monotonic()
-        during_fault()
-        hold_fault(start_time, duration)
+        run_during_fault()
+        sleep_until_elapsed(start_time, duration)
         return []
     skip_unless_faults_supported(context, faults)
     fault_options = group_options_by_fault(faults.names, options)
-    injections = [
+    planned_injections = [
         (name, fault_target.nodes(context.lab.nodes), fault_target)
         for name, fault_target in faults.pair_with_targets(target)
     ]
-    for _, nodes, _ in injections:
-        context.announce_fault(nodes)
+    for _, nodes, _ in planned_injections:
+        context.notify_fault_observers(nodes)
     injected_faults: list[Fault] = []
 
     def inject_fault(name: str, nodes: list[str], fault_target: Target) -> None:
@@ -95,22 +95,22 @@ def inject_and_heal(
     with ThreadPoolExecutor() as pool:
         restart_futures = [
             pool.submit(_run_rolling_restart, context, nodes)
-            for name, nodes, _ in injections
+            for name, nodes, _ in planned_injections
             if name not in fault_options
         ]
         try:
             # Faults on the same node are injected in turn, because each must verify its own effect.
-            target_nodes = [node for name, nodes, _ in injections if name in fault_options for node in nodes]
+            target_nodes = [node for name, nodes, _ in planned_injections if name in fault_options for node in nodes]
             with ThreadPoolExecutor(None if len(target_nodes) == len(set(target_nodes)) else 1) as injection_pool:
                 for future in [
                     injection_pool.submit(inject_fault, name, nodes, fault_target)
-                    for name, nodes, fault_target in injections
+                    for name, nodes, fault_target in planned_injections
                     if name in fault_options
                 ]:
                     future.result()
-            during_fault()
+            run_during_fault()
             if injected_faults:
-                hold_fault(max(min(fault.injected_at.values()) for fault in injected_faults), duration)
+                sleep_until_elapsed(max(min(fault.injected_at.values()) for fault in injected_faults), duration)
         finally:
             if len(injected_faults) > 1:
                 heal_all(context.lab, only=[fault.id for fault in injected_faults])
@@ -145,7 +145,7 @@ def _get_dependency_fault_options(context: Context, fault: str, target: Target) 
 
     The options are needed because one node can run several servers.
     """
-    servers = targeted_dependencies(context, target)
+    servers = get_targeted_dependencies(context, target)
     if len(servers) != 1:
         return {}
     if fault == FaultKind.PORT_CUT:

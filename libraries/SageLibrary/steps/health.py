@@ -36,7 +36,7 @@ def query_node_state(context: Context, node: str) -> str:
     return query_status(context).node(node).state.value
 
 
-def await_state(context: Context, node: str, state: NodeState, timeout: timedelta) -> None:
+def await_node_state(context: Context, node: str, state: NodeState, timeout: timedelta) -> None:
     """Wait until the node is in this state. Raises AssertionError on timeout."""
     wait_for_value(f"the state of {node}", lambda: query_node_state(context, node), state.value, timeout)
 

@@ -31,10 +31,10 @@ from SageLibrary.arguments.target import ACTOR as NODE_OF_ACTOR
 from SageLibrary.arguments.target import EACH_COMPONENT, NoSuchNodeError, Target
 from SageLibrary.context import Context
 from SageLibrary.steps.dependencies import (
-    dependency_variables,
+    get_dependency_environ,
+    get_targeted_dependencies,
     make_traffic_detector,
     make_unused_dependency_error,
-    targeted_dependencies,
 )
 from SageLibrary.steps.faults import inject_and_heal, skip_unless_faults_supported
 from SageLibrary.steps.health import await_healthy
@@ -49,7 +49,7 @@ PATIENCE_SECONDS = 90.0
 ACTIVITY_WINDOW_SECONDS = 0.2
 """Work that was observed at most this many seconds before a fault counts as hit by the fault."""
 POLL_SECONDS = 0.2
-SHORTAGE_POLL_SECONDS = 2.0
+RESOURCE_CHECK_INTERVAL_SECONDS = 2.0
 FAULT_DELAY_FRACTIONS = (0.33, 0.15, 0.0)
 """How long to delay the fault on each successive attempt, as a fraction of the targeted component's lifetime."""
 REPEATABILITY_ADVICE = (
@@ -106,7 +106,7 @@ class SubmittedJob:
         """
         actors = sorted(component.name for component in self._coverage.seconds if component.kind == ACTOR_KIND)
         targets = [BUSIEST_WORKER, *(Target.parse(f"{NODE_OF_ACTOR} {name}") for name in actors)]
-        uses_storage = self._runner.stage.uses_shared_directory
+        uses_storage = self._runner.stage.has_written_shared_files
         return SearchSpace(targets, list(self._context.dependencies), uses_storage, self.baseline.seconds)
 
     def check_survival(self, row: Row, should: Sequence[JobPromise]) -> str:
@@ -156,7 +156,7 @@ class SubmittedJob:
         deadline = Deadline(seconds)
         while (
             not deadline.passed()
-            and job.driver.watch(min(deadline.left(), scale_seconds(SHORTAGE_POLL_SECONDS))).is_running
+            and job.driver.watch(min(deadline.left(), scale_seconds(RESOURCE_CHECK_INTERVAL_SECONDS))).is_running
         ):
             events = job.gcs.events()
             if resource_shortage := describe_persistent_shortage(events):
@@ -167,7 +167,7 @@ class SubmittedJob:
     def _run_with_fault_on_target(self, row: Row, checker: JobRunChecker) -> JobRun:
         # A baseline with cold caches can be so slow that a later run ends within a third of its time.
         for delay in (self._baseline_run.activity.longest_active_seconds(self._baseline_run.end) / 3, 0.0):
-            servers = targeted_dependencies(self._context, row.target)
+            servers = get_targeted_dependencies(self._context, row.target)
             injection = _FaultInjection(
                 partial(self._get_target_if_busy, row, make_traffic_detector(servers) if servers else lambda: True),
                 delay,
@@ -178,11 +178,12 @@ class SubmittedJob:
             logger.info(f"the job's work ended while the fault waited {delay:.1f} s; the next run does not wait")
         self._check_targets_were_busy(row, injection, run)
         if (
-            dead_actors := run.outcome_counts.find_unnoticed_actor_deaths(self._baseline_run.outcome_counts)
+            unnoticed_dead_actors := run.outcome_counts.find_unnoticed_actor_deaths(self._baseline_run.outcome_counts)
         ) and not checker.has_result_check:
             raise InconclusiveError(
                 append_advice(
-                    f"actor {format_short_list(dead_actors)} died, and no result was compared", LOST_ACTOR_ADVICE
+                    f"actor {format_short_list(unnoticed_dead_actors)} died, and no result was compared",
+                    LOST_ACTOR_ADVICE,
                 )
             )
         return run
@@ -231,7 +232,7 @@ class SubmittedJob:
         checker.judge(run, limit, self._get_run_conditions(row))
         if injection.faults or row.faults == NO_FAULT:
             if problem := injection.check_failure_message or run_check(
-                row.check, dependency_variables(self._context), AFTER_RECOVERY_LABEL
+                row.check, get_dependency_environ(self._context), AFTER_RECOVERY_LABEL
             ):
                 raise WrongResultError(problem)
             self._runner.stage.check_storage_was_used(row.faults)
@@ -255,7 +256,7 @@ class SubmittedJob:
 
         def check() -> None:
             injection.check_failure_message = run_check(
-                row.check_during, dependency_variables(self._context), DURING_FAULT_LABEL
+                row.check_during, get_dependency_environ(self._context), DURING_FAULT_LABEL
             )
 
         if injection.delay and not row.during and row.when == Moment() and self._await_busy_target(job, injection):
@@ -285,10 +286,13 @@ class SubmittedJob:
             target = row.target.resolved(nodes)
         except NoSuchNodeError:  # an actor that has not started yet
             return None
-        node_groups = [self._find_affected_nodes(part.nodes(nodes)) for _, part in row.faults.pair_with_targets(target)]
+        affected_nodes_per_fault = [
+            self._find_affected_nodes(part.nodes(nodes)) for _, part in row.faults.pair_with_targets(target)
+        ]
         return (
             target
-            if has_dependency_traffic() and all(any(map(job.read_process_titles, part)) for part in node_groups)
+            if has_dependency_traffic()
+            and all(any(map(job.read_process_titles, part)) for part in affected_nodes_per_fault)
             else None
         )
 
@@ -315,7 +319,7 @@ class SubmittedJob:
         )
 
     def _check_targets_were_busy(self, row: Row, injection: _FaultInjection, run: JobRun) -> None:
-        if not injection.faults and (servers := targeted_dependencies(self._context, row.target)):
+        if not injection.faults and (servers := get_targeted_dependencies(self._context, row.target)):
             raise make_unused_dependency_error(servers[0])
         if not injection.faults:
             raise InconclusiveError(

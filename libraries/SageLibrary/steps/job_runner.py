@@ -26,7 +26,7 @@ from SageLibrary.application.result_files import ResultContent
 from SageLibrary.application.sources import SHARED_DIR_VARIABLE
 from SageLibrary.context import Context
 from SageLibrary.ray_processes import find_application_processes
-from SageLibrary.steps.drivers import driver_python
+from SageLibrary.steps.drivers import get_driver_python_path
 from SageLibrary.steps.packages import SITE_PACKAGES_DIRECTORY
 from SageLibrary.steps.staging import (
     NODE_SCRIPTS_DIRECTORY,
@@ -34,7 +34,7 @@ from SageLibrary.steps.staging import (
     cluster_nodes,
     ensure_cluster_ready,
     node_names_by_address,
-    watch_gcs,
+    start_gcs_monitor,
 )
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work.driver import STDERR_POLL_SECONDS, Driver, ProgramResult
@@ -79,8 +79,10 @@ class JobRunner:
 
     def __init__(self, context: Context, job: Job) -> None:
         self._context, self._job = context, job
-        job_text = " ".join([job.command, *job.results, *job.sources.environment.values()])
-        self.stage = StagedApplication(context, job.sources, needs_shared_directory=SHARED_DIR_VARIABLE in job_text)
+        command_paths_and_env = " ".join([job.command, *job.results, *job.sources.environment.values()])
+        self.stage = StagedApplication(
+            context, job.sources, needs_shared_directory=SHARED_DIR_VARIABLE in command_paths_and_env
+        )
 
     def run(self, on_started: Callable[[RunningJob], object], seconds: float) -> JobRun:
         """Start the job, call ``on_started``, and then wait up to ``seconds`` for the job to end.
@@ -91,7 +93,7 @@ class JobRunner:
         ensure_cluster_ready(context)
         unrelated_pids = {node.name: set(find_application_processes(node)) for node in cluster_nodes(context)}
         logger.info(f"{STEP_PREFIX}running the job")
-        activity_monitor, gcs_monitor = ActivityMonitor(context.lab, list(unrelated_pids)), watch_gcs(context)
+        activity_monitor, gcs_monitor = ActivityMonitor(context.lab, list(unrelated_pids)), start_gcs_monitor(context)
         try:
             driver = self.stage.launch(self._job.command)
             try:
@@ -126,7 +128,7 @@ class JobRunner:
 
     def _read_parquet(self, files: Sequence[bytes]) -> list[list[str] | None]:
         argv = [
-            driver_python(self._context),
+            get_driver_python_path(self._context),
             "-c",
             (NODE_SCRIPTS_DIRECTORY / "parquet_rows.py").read_text("utf-8"),
             SITE_PACKAGES_DIRECTORY,

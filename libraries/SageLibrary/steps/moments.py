@@ -34,7 +34,7 @@ class TriggerWaiter:
         ``operation`` is an optional ``sage-cluster`` command. It is started in the background before the wait, and
         awaited after the block. Raises InconclusiveError if the trigger does not occur in time.
         """
-        line_count = self._count_log_lines(trigger.log)
+        line_count = self._count_matching_log_lines(trigger.log)
         limit = scale_seconds(TRIGGER_TIMEOUT_SECONDS) + extra_seconds
         start_time, deadline = time.monotonic(), Deadline(limit)
 
@@ -43,7 +43,7 @@ class TriggerWaiter:
             if trigger.progress:
                 return trigger.progress in self._operations.messages()
             if trigger.log:  # compare with the last poll, since an operation may remove old logs
-                previous_count, line_count = line_count, self._count_log_lines(trigger.log)
+                previous_count, line_count = line_count, self._count_matching_log_lines(trigger.log)
                 return line_count > previous_count
             return time.monotonic() - start_time >= trigger.seconds
 
@@ -58,7 +58,7 @@ class TriggerWaiter:
         finally:
             self._operations.kill_all()
 
-    def _count_log_lines(self, text: str) -> int:
+    def _count_matching_log_lines(self, text: str) -> int:
         """Count the lines with this text in Ray's logs on all nodes."""
         if not text:
             return 0

@@ -47,8 +47,8 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
     If there are new packages, a running cluster is restarted. Raises ApplicationError if pip cannot resolve the
     requirements.
     """
-    old_config_entries = list(context.cluster.config.get(REQUIREMENTS_KEY) or ())
-    earlier_requirements = context.requested_packages.get(tuple(old_config_entries), old_config_entries)
+    configured_requirements = list(context.cluster.config.get(REQUIREMENTS_KEY) or ())
+    earlier_requirements = context.requested_packages.get(tuple(configured_requirements), configured_requirements)
     all_requirements = list(dict.fromkeys([*earlier_requirements, *requirements]))
     if all_requirements == earlier_requirements and (
         not all_requirements or context.cluster.config.get("head.sage_home") == APPLICATIONS_HOME
@@ -75,12 +75,14 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
             if adapted_requirements == parsed_requirements
             else [_write_requirements_file(context, adapted_requirements)]
         )
-        _resolve_and_fetch(context, [*entries, *get_extra_serve_constraints(parsed_requirements, release)], platforms)
+        _resolve_and_download_wheels(
+            context, [*entries, *get_extra_serve_constraints(parsed_requirements, release)], platforms
+        )
         _deploy(context)
     except BaseException:
         context.configure_for_suite(
             {
-                REQUIREMENTS_KEY: old_config_entries,
+                REQUIREMENTS_KEY: configured_requirements,
                 REPLACEABLE_PACKAGES_KEY: old_replaceable_packages,
                 **old_home_settings,
             }
@@ -122,7 +124,7 @@ def _write_requirements_file(context: Context, requirements: Requirements) -> st
     return str(file)
 
 
-def _resolve_and_fetch(context: Context, specifiers: list[str], platforms: Sequence[NodePlatform]) -> None:
+def _resolve_and_download_wheels(context: Context, specifiers: list[str], platforms: Sequence[NodePlatform]) -> None:
     """Resolve the requirements, and download their wheels.
 
     The first attempt keeps the installed versions of Ray's dependencies. If it fails, a second attempt allows any

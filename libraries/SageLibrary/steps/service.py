@@ -46,9 +46,9 @@ from SageLibrary.arguments.faults import NO_FAULT
 from SageLibrary.arguments.row import Row
 from SageLibrary.arguments.target import EACH_COMPONENT, REPLICA_OF, Target
 from SageLibrary.context import Context
-from SageLibrary.ray_processes import list_process_titles, list_replica_deployments
+from SageLibrary.ray_processes import list_deployment_per_replica, list_ray_worker_titles
 from SageLibrary.redaction import redact
-from SageLibrary.steps.dependencies import dependency_variables, targeted_dependencies
+from SageLibrary.steps.dependencies import get_dependency_environ, get_targeted_dependencies
 from SageLibrary.steps.faults import skip_unless_faults_supported
 from SageLibrary.steps.packages import REQUIREMENTS_KEY
 from SageLibrary.steps.staging import (
@@ -57,7 +57,7 @@ from SageLibrary.steps.staging import (
     cluster_nodes,
     ensure_cluster_ready,
     node_names_by_address,
-    watch_gcs,
+    start_gcs_monitor,
 )
 from SageLibrary.steps.upgrade import Upgrade
 from SageLibrary.steps.work import WorkloadRunner
@@ -69,7 +69,7 @@ from SageLibrary.work.promise import Promise
 from SageLibrary.work.running import parse_node_events
 from SageLibrary.work.writes import DUPLICATE_NO_WRITE_PHRASE
 
-SERVE_DRIVER = NODE_SCRIPTS_DIRECTORY / "sage_serve_driver.py"
+SERVE_DRIVER_PATH = NODE_SCRIPTS_DIRECTORY / "sage_serve_driver.py"
 REPLICA_TIMEOUT_SECONDS = 120.0
 """How long to wait for lost replicas to be replaced, unless the test sets a longer limit."""
 SHUTDOWN_TIMEOUT_SECONDS = 45.0
@@ -80,7 +80,7 @@ VERIFICATION_ROUNDS = 6
 TRAFFIC_AFTER_RECOVERY_SECONDS = 2.0
 """How long requests continue after the service has recovered."""
 POLL_SECONDS = 1.0
-SEARCH_WINDOW_SECONDS = 5.0
+MAX_RANDOM_FAULT_DELAY_SECONDS = 5.0
 MAX_MESSAGE_LINES = 12
 BASELINE_SECONDS = 4.0
 MIN_BASELINE_REQUESTS = 6
@@ -129,7 +129,10 @@ class ServedApplication:
         )
         targets = [Target.parse(f"{REPLICA_OF} {name}") for name in names]
         return SearchSpace(
-            targets, list(self._context.dependencies), self._stage.uses_shared_directory, SEARCH_WINDOW_SECONDS
+            targets,
+            list(self._context.dependencies),
+            self._stage.has_written_shared_files,
+            MAX_RANDOM_FAULT_DELAY_SECONDS,
         )
 
     def shut_down(self) -> None:
@@ -151,7 +154,7 @@ class ServedApplication:
             )
             raise InconclusiveError(append_advice(problem, "read back a list, or a search for {{unique}}"))
         skip_unless_faults_supported(self._context, row.faults)
-        targeted_dependencies(self._context, row.target)  # refuses an unknown one
+        get_targeted_dependencies(self._context, row.target)  # refuses an unknown one
         upgrade = self._prepare_upgrade(row.upgrade) if row.upgrade else None
         self._redeploy_if_needed()
         if row.faults == NO_FAULT:
@@ -160,9 +163,9 @@ class ServedApplication:
             self._check_baseline(should)
         if row.target != EACH_COMPONENT:
             return describe(self._request_mix, [self._run_fault_scenario(row, should, upgrade)])
-        coverage, judgements = FaultCoverage(), list[WorkloadEvaluation]()
+        coverage, evaluations = FaultCoverage(), list[WorkloadEvaluation]()
         with coverage.row():
-            while not judgements or coverage.remaining_targets:
+            while not evaluations or coverage.remaining_targets:
                 if (
                     self._is_upgraded or self._colocated_deployments()
                 ):  # otherwise this fault would be blamed for the effect of the previous fault
@@ -179,21 +182,21 @@ class ServedApplication:
                     hit_components = find_components_on_nodes(placement, [worker])
                     coverage.hit |= hit_components
                     advice = [LOST_ACTOR_ADVICE for candidate in hit_components if candidate.kind == ACTOR_KIND]
-                    judgements.append(
+                    evaluations.append(
                         self._run_fault_scenario(replace(row, target=Target(worker)), should, upgrade, advice)
                     )
-        if not judgements:
+        if not evaluations:
             raise InconclusiveError("the service had no replica to hit; set its min_replicas to 1 or more")
         advice = [
             f"all replicas of {name} share one node afterwards: set max_replicas_per_node"
             for name in self._colocated_deployments()
         ]
-        return append_advice(describe(self._request_mix, judgements) + coverage.summary, *advice)
+        return append_advice(describe(self._request_mix, evaluations) + coverage.summary, *advice)
 
     def _prepare_upgrade(self, version: str) -> Upgrade:
         config = self._context.cluster.config
         old_requirements = config.get(REQUIREMENTS_KEY)
-        upgrade = Upgrade(self._context, self._service.next_version(version), self._stage)
+        upgrade = Upgrade(self._context, self._service.load_next_version(version), self._stage)
         if config.get(REQUIREMENTS_KEY) != old_requirements:  # the cluster was restarted
             self.shut_down()
         return upgrade
@@ -201,7 +204,7 @@ class ServedApplication:
     def _count_replicas_by_node(self) -> dict[str, Counter[str]]:
         replica_counts: dict[str, Counter[str]] = defaultdict(Counter)
         for node in cluster_nodes(self._context):
-            for name in list_replica_deployments(node):
+            for name in list_deployment_per_replica(node):
                 replica_counts[name][node.name] += 1
         return replica_counts
 
@@ -234,11 +237,11 @@ class ServedApplication:
         logger.info(f"{STEP_PREFIX}measuring the service without faults")
         deadline = Deadline(scale_seconds(SCALE_UP_TIMEOUT_SECONDS if self._status.autoscales else WARM_UP_SECONDS))
         while True:
-            traffic = TrafficGenerator(self._request_mix, self._choose_endpoint(), self._read_back)
+            traffic_generator = TrafficGenerator(self._request_mix, self._choose_endpoint(), self._read_back)
             try:
                 time.sleep(scale_seconds(max(BASELINE_SECONDS, MIN_BASELINE_REQUESTS / self._request_mix.rate)))
             finally:
-                baseline = history.build_history(traffic.end())
+                baseline = history.build_history(traffic_generator.end())
             if not describe_overload(baseline, self._request_mix.rate) or deadline.passed():
                 return baseline
 
@@ -261,7 +264,7 @@ class ServedApplication:
     def _locate_components(self) -> Placement:
         if self._status.autoscales:  # it may have scaled to zero
             self._await_correct_responses(self._choose_endpoint())
-        gcs = watch_gcs(self._context, all_jobs=True)
+        gcs = start_gcs_monitor(self._context, all_jobs=True)
         try:
             return PlacementHistory.of(gcs.await_events(), {}, node_names_by_address(self._context)).latest
         finally:
@@ -274,23 +277,23 @@ class ServedApplication:
         self._await_replicas(0.0)  # for a current status
         row = replace(row, target=row.target.resolved(context.lab.nodes))
         targets = [] if row.faults == NO_FAULT else row.target.nodes(context.lab.nodes)
-        hits_dependency = bool(targeted_dependencies(context, row.target))
+        targets_a_dependency = bool(get_targeted_dependencies(context, row.target))
         advice = [*self._status.advice(self._count_max_replicas_per_node(targets)), *advice]
         endpoint = self._choose_endpoint(targets)
-        variables = {**dependency_variables(context), "SERVICE_URL": f"http://{endpoint[0]}:{endpoint[1]}"}
+        variables = {**get_dependency_environ(context), "SERVICE_URL": f"http://{endpoint[0]}:{endpoint[1]}"}
         logger.info(f"{STEP_PREFIX}sending requests" + (f", with the fault on {row.target}" if targets else ""))
         replica_timeouts = [scale_seconds(promise.replicas) for promise in should if promise.replicas is not None]
-        work = WorkloadRunner(context)
+        workload_runner = WorkloadRunner(context)
 
         def record_problem(problem: str) -> None:
             if problem:
-                work.record(Event(time.monotonic(), history.CHECK_FAILED_EVENT, "", {"message": problem}))
+                workload_runner.record(Event(time.monotonic(), history.CHECK_FAILED_EVENT, "", {"message": problem}))
 
         def inject_faults() -> None:
             if upgrade and self._driver:
                 self._is_upgraded = True
-                work.record(upgrade.begin(self._driver))
-            work.inject_row_faults(
+                workload_runner.record(upgrade.begin(self._driver))
+            workload_runner.inject_row_faults(
                 row,
                 *should,
                 during_fault=lambda: record_problem(run_check(row.check_during, variables, DURING_FAULT_LABEL)),
@@ -298,28 +301,31 @@ class ServedApplication:
 
         def await_recovery() -> None:
             if upgrade and self._driver:
-                work.record(end_event := upgrade.await_end(self._driver, self._timeout))
+                workload_runner.record(end_event := upgrade.await_end(self._driver, self._timeout))
                 if end_event.name != history.UPGRADE_ENDED_EVENT:
                     self._progress = self._driver.watch()
                     return
-            work.record(self._await_replica_recovery(max([scale_seconds(REPLICA_TIMEOUT_SECONDS), *replica_timeouts])))
+            workload_runner.record(
+                self._await_replica_recovery(max([scale_seconds(REPLICA_TIMEOUT_SECONDS), *replica_timeouts]))
+            )
             if self._progress.is_running:
                 # Serve's status shows neither a dead connection to a database nor a wrong answer to a rare request.
-                seconds = RECONNECT_TIMEOUT_SECONDS if hits_dependency else FIRST_RESPONSE_TIMEOUT_SECONDS
-                if (hits_dependency or upgrade) and (
+                seconds = RECONNECT_TIMEOUT_SECONDS if targets_a_dependency else FIRST_RESPONSE_TIMEOUT_SECONDS
+                if (targets_a_dependency or upgrade) and (
                     problem := self._await_correct_responses(endpoint, seconds, VERIFICATION_ROUNDS)
                 ):
                     record_problem(
                         append_advice(
-                            f"afterwards, the service still answered {problem}", *[RECONNECT_ADVICE] * hits_dependency
+                            f"afterwards, the service still answered {problem}",
+                            *[RECONNECT_ADVICE] * targets_a_dependency,
                         )
                     )
                 time.sleep(scale_seconds(TRAFFIC_AFTER_RECOVERY_SECONDS))
-            work.record(Event(time.monotonic(), "driver ended", "head", {"said": self._describe_status()}))
+            workload_runner.record(Event(time.monotonic(), "driver ended", "head", {"said": self._describe_status()}))
 
         self._has_failed = True
         try:
-            judgement = work.run_under_faults(
+            judgement = workload_runner.run_under_faults(
                 lambda: TrafficGenerator(self._request_mix, endpoint, self._read_back),
                 should,
                 inject_faults,
@@ -334,17 +340,17 @@ class ServedApplication:
         if (
             targets
             and not advice
-            and not hits_dependency
+            and not targets_a_dependency
             and (congestion_message := describe_congestion(judgement, self._request_mix.rate))
         ):
             raise InconclusiveError(congestion_message)
-        advice = advice or [LOST_REQUESTS_ADVICE] * bool(stats.lost and targets and not hits_dependency)
+        advice = advice or [LOST_REQUESTS_ADVICE] * bool(stats.lost and targets and not targets_a_dependency)
         adjusted_stall_seconds = context.stall_monitor.usable_seconds(stats.stalled, stats.stall)
         if judgement.broken and any(
             promise.stall is not None and adjusted_stall_seconds > scale_seconds(promise.stall) for promise in should
         ):
             raise WrongResultError(append_advice(judgement.report(), *advice))  # a busy machine does not explain it
-        work.raise_unless_passed(judgement, *advice)
+        workload_runner.raise_unless_passed(judgement, *advice)
         self._stage.check_storage_was_used(row.faults)
         return judgement
 
@@ -355,10 +361,12 @@ class ServedApplication:
         logger.info(f"{STEP_PREFIX}deploying the service")
         config = json.dumps(self._service.build_serve_config(self._stage.uri, self._stage.environment), default=str)
         self._driver = self._stage.launch(
-            f"python -m {SERVE_DRIVER.stem} {self._service.program}", [SERVE_DRIVER], {"SAGE_SERVE_CONFIG": config}
+            f"python -m {SERVE_DRIVER_PATH.stem} {self._service.program}",
+            [SERVE_DRIVER_PATH],
+            {"SAGE_SERVE_CONFIG": config},
         )
         self._progress = ProgramProgress(is_running=True, output="", errors="")
-        gcs = watch_gcs(self._context, all_jobs=True)
+        gcs = start_gcs_monitor(self._context, all_jobs=True)
         try:
             if not self._await_replicas(self._timeout, gcs):
                 is_still_starting = (
@@ -405,10 +413,10 @@ class ServedApplication:
         """
         deadline = Deadline(seconds)
         while self._driver:
-            process_count = sum(len(list_replica_deployments(node)) for node in cluster_nodes(self._context))
+            num_replica_processes = sum(len(list_deployment_per_replica(node)) for node in cluster_nodes(self._context))
             self._progress = self._driver.watch()
             status = self._status
-            if self._progress.is_running and status.is_complete and process_count >= status.replicas:
+            if self._progress.is_running and status.is_complete and num_replica_processes >= status.replicas:
                 return True
             if not self._progress.is_running or status.has_failed or deadline.passed():
                 break
@@ -470,7 +478,7 @@ class ServedApplication:
         if head in unaffected_nodes or not unaffected_nodes:
             return head.cluster_address
         for node in unaffected_nodes:
-            if any(title.startswith(("ProxyActor", "HAProxyManager")) for title in list_process_titles(node)):
+            if any(title.startswith(("ProxyActor", "HAProxyManager")) for title in list_ray_worker_titles(node)):
                 return node.cluster_address
         raise InconclusiveError(
             f"no node outside of {', '.join(targets)} has a proxy to send requests to; "

@@ -28,8 +28,8 @@ from SageLibrary.application.sources import SHARED_DIR_VARIABLE, ApplicationSour
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.context import Context
 from SageLibrary.observers.log_search import LogOffsets
-from SageLibrary.steps.dependencies import dependency_variables, restore_dependencies
-from SageLibrary.steps.drivers import driver_environ, driver_python, gcs_address
+from SageLibrary.steps.dependencies import get_dependency_environ, restore_dependencies
+from SageLibrary.steps.drivers import driver_environ, gcs_address, get_driver_python_path
 from SageLibrary.steps.health import await_all_reported_running
 from SageLibrary.steps.operations import ensure_running
 from SageLibrary.steps.packages import install_requirements
@@ -52,8 +52,8 @@ def node_names_by_address(context: Context) -> dict[str, str]:
     return {address: node.name for node in context.lab.nodes for address in (node.cluster_address, node.name)}
 
 
-def watch_gcs(context: Context, *, all_jobs: bool = False) -> GcsMonitor:
-    return GcsMonitor(context.lab, driver_python(context), _cluster_environ(context), all_jobs=all_jobs)
+def start_gcs_monitor(context: Context, *, all_jobs: bool = False) -> GcsMonitor:
+    return GcsMonitor(context.lab, get_driver_python_path(context), _cluster_environ(context), all_jobs=all_jobs)
 
 
 def _cluster_environ(context: Context) -> dict[str, str]:
@@ -95,14 +95,14 @@ class StagedApplication:
         log_omitted_files(archive)
         context.allow_disk_growth()
         context.cleanups.add(self._remove_from_nodes)
-        self.has_shared_directory = self._make_shared_directory()
+        self.has_shared_directory = self._try_make_shared_directory()
         if needs_shared_directory and not self.has_shared_directory:
             raise SkipExecution(
                 f"the nodes of this lab share no directory for ${SHARED_DIR_VARIABLE}; "
                 f"mount one at the same path on all of them, and set {CUSTOM_SHARED_DIR_VARIABLE} to that path"
             )
         shared_dir_environ = {SHARED_DIR_VARIABLE: self._shared_directory} if self.has_shared_directory else {}
-        self._addresses = dependency_variables(context)
+        self._addresses = get_dependency_environ(context)
         self.environment = {
             **shared_dir_environ,
             **self._addresses,
@@ -139,7 +139,7 @@ class StagedApplication:
         return text
 
     @property
-    def uses_shared_directory(self) -> bool:
+    def has_written_shared_files(self) -> bool:
         """Whether the application has written files to the shared directory that the lab provides."""
         belongs_to_lab = self._shared_directory.startswith(f"{SHARED_DIRECTORY}/")
         return belongs_to_lab and bool(
@@ -148,7 +148,7 @@ class StagedApplication:
 
     def check_storage_was_used(self, faults: Faults) -> None:
         """Raise InconclusiveError if a fault targeted the shared directory but the application did not use it."""
-        if any(kind.name in faults.names for kind in shared_directory.KINDS) and not self.uses_shared_directory:
+        if any(kind.name in faults.names for kind in shared_directory.KINDS) and not self.has_written_shared_files:
             raise InconclusiveError(
                 f"'{faults}' tested nothing: the lab's shared directory is empty; "
                 f"let the application use ${SHARED_DIR_VARIABLE}"
@@ -174,9 +174,9 @@ class StagedApplication:
         }
         environ = {**_cluster_environ(context), **(variables or {}), "SAGE_LAUNCH": json.dumps(request)}
         files = [NODE_SCRIPTS_DIRECTORY / "launcher.py", NODE_SCRIPTS_DIRECTORY / "sage_runtime_env.py", *programs]
-        return Driver(context.lab, driver_python(context), files, ["launcher.py"], environ)
+        return Driver(context.lab, get_driver_python_path(context), files, ["launcher.py"], environ)
 
-    def _make_shared_directory(self) -> bool:
+    def _try_make_shared_directory(self) -> bool:
         """Create the shared directory on the head, and return whether every node can write to it."""
         head, *other_nodes = self._context.lab.nodes
         if head.run(["mkdir", "--", self._shared_directory], user="sage").returncode:

@@ -22,11 +22,15 @@ from SageLibrary.arguments.faults import NO_FAULT, ROLLING_RESTART
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.row import Row
 from SageLibrary.arguments.workload import Workload
-from SageLibrary.blame import reclassify_if_lab_failed, reclassify_if_stalls_were_starved
+from SageLibrary.blame import reclassify_if_lab_failed, reclassify_starvation_stalls
 from SageLibrary.context import Context
 from SageLibrary.ray_processes import has_executed_work
-from SageLibrary.steps.dependencies import make_traffic_detector, make_unused_dependency_error, targeted_dependencies
-from SageLibrary.steps.drivers import driver_environ, driver_python, gcs_address
+from SageLibrary.steps.dependencies import (
+    get_targeted_dependencies,
+    make_traffic_detector,
+    make_unused_dependency_error,
+)
+from SageLibrary.steps.drivers import driver_environ, gcs_address, get_driver_python_path
 from SageLibrary.steps.faults import inject_and_heal
 from SageLibrary.steps.health import HEALTH_TIMEOUT, await_all_nodes_in_state, await_all_reported_running, await_healthy
 from SageLibrary.steps.moments import TriggerWaiter
@@ -97,7 +101,7 @@ class WorkloadRunner:
 
     def _launch_workload(self, workload: Workload) -> RequestSource:
         context = self._context
-        python, address, environ = driver_python(context), gcs_address(context), driver_environ(context)
+        python, address, environ = get_driver_python_path(context), gcs_address(context), driver_environ(context)
         wheels = [wheel for program in workload.programs for wheel in self._fetch_wheels(program)]
         return RunningWorkloads(context.lab, workload.programs, python, address, environ, wheels)
 
@@ -171,7 +175,7 @@ class WorkloadRunner:
 
     def _await_dependency_traffic(self, row: Row) -> None:
         for _, target in row.faults.pair_with_targets(row.target):
-            servers = targeted_dependencies(self._context, target)
+            servers = get_targeted_dependencies(self._context, target)
             if servers and not poll(
                 make_traffic_detector(servers),
                 Deadline(scale_seconds(ACTIVITY_TIMEOUT_SECONDS)),
@@ -215,7 +219,7 @@ class WorkloadRunner:
         try:
             judgement.raise_unless_passed(*advice)
         except AssertionError as error:
-            raise reclassify_if_stalls_were_starved(error, judgement.broken, self._context.stall_monitor) from None
+            raise reclassify_starvation_stalls(error, judgement.broken, self._context.stall_monitor) from None
 
     def end(self, should: Sequence[Promise]) -> WorkloadEvaluation:
         """Stop the workload, save its request history, and return the result of checking that history.

@@ -20,7 +20,7 @@ from SageLibrary.stress.performer import run_cluster_operation
 
 TIMEOUT_SECONDS = 900.0
 MAX_EVENTS = 500
-COMMANDS_BY_ACTION = {
+LABEL_AND_ARGS_BY_ACTION = {
     Action.START_ALL: ("start cluster", ("start",)),
     Action.START: ("start workers", ("worker", "start")),
     Action.STOP: ("stop workers", ("worker", "stop")),
@@ -42,7 +42,7 @@ class CallResult:
 
     @property
     def key(self) -> tuple[int, str]:
-        return self.pid, COMMANDS_BY_ACTION[self.operation.action][0].format(self.operation.worker)
+        return self.pid, LABEL_AND_ARGS_BY_ACTION[self.operation.action][0].format(self.operation.worker)
 
     @property
     def ended(self) -> str:
@@ -66,10 +66,12 @@ class ConcurrentRound:
 
         Each caller gets a different kind of operation, so that the callers can be told apart in the journal.
         """
-        kinds = rng.sample(list(COMMANDS_BY_ACTION), k=min((caller_count + 1) // 2, len(COMMANDS_BY_ACTION)))
+        kinds = rng.sample(
+            list(LABEL_AND_ARGS_BY_ACTION), k=min((caller_count + 1) // 2, len(LABEL_AND_ARGS_BY_ACTION))
+        )
         threads = tuple(_random_operation(kind, model, rng) for kind in kinds)
-        process_kinds = rng.choices(list(COMMANDS_BY_ACTION), k=caller_count - len(threads))
-        return cls(threads, tuple(_random_operation(kind, model, rng) for kind in process_kinds), wait)
+        subprocess_actions = rng.choices(list(LABEL_AND_ARGS_BY_ACTION), k=caller_count - len(threads))
+        return cls(threads, tuple(_random_operation(kind, model, rng) for kind in subprocess_actions), wait)
 
     def apply_results(self, model: ClusterModel, results: Sequence[CallResult], operations: Operations) -> list[str]:
         """Apply the successful operations to the cluster model, in the order in which they finished.
@@ -78,12 +80,14 @@ class ConcurrentRound:
         each operation that is missing from the journal.
         """
         problems = [line for result in results if (line := self._describe_failure(result, results))]
-        successes = {result.key: result.operation for result in results if result.success}
+        successful_operations = {result.key: result.operation for result in results if result.success}
         for event in read_last_events(operations, MAX_EVENTS):
-            if event["event"] == "end" and (operation := successes.pop((event["pid"], event["operation"]), None)):
+            if event["event"] == "end" and (
+                operation := successful_operations.pop((event["pid"], event["operation"]), None)
+            ):
                 model.apply(operation, time.monotonic())
         return problems + [
-            f"the journal has no end of {operation}, which succeeded" for operation in successes.values()
+            f"the journal has no end of {operation}, which succeeded" for operation in successful_operations.values()
         ]
 
     def _describe_failure(self, result: CallResult, results: Sequence[CallResult]) -> str:
@@ -101,14 +105,21 @@ class ConcurrentRound:
         return f"{result.caller}, {result.operation}: {prefix}{result.output}"
 
 
-def run_round(cluster: ClusterManager, config_path: Path, plan: ConcurrentRound) -> list[CallResult]:
-    """Run all operations of ``plan`` in parallel, and return their results.
+def run_round(cluster: ClusterManager, config_path: Path, concurrent_round: ConcurrentRound) -> list[CallResult]:
+    """Run all operations of ``concurrent_round`` in parallel, and return their results.
 
     The results from threads come before the results from processes.
     """
-    with ThreadPoolExecutor(max_workers=len(plan.threads) + len(plan.processes)) as pool:
-        processes = pool.map(lambda operation: _run_in_process(config_path, operation, plan.wait), plan.processes)
-        return [*pool.map(lambda operation: _run_in_thread(cluster, operation, plan.wait), plan.threads), *processes]
+    with ThreadPoolExecutor(max_workers=len(concurrent_round.threads) + len(concurrent_round.processes)) as pool:
+        processes = pool.map(
+            lambda operation: _run_in_process(config_path, operation, concurrent_round.wait), concurrent_round.processes
+        )
+        return [
+            *pool.map(
+                lambda operation: _run_in_thread(cluster, operation, concurrent_round.wait), concurrent_round.threads
+            ),
+            *processes,
+        ]
 
 
 def _run_in_thread(cluster: ClusterManager, operation: Operation, wait: float) -> CallResult:
@@ -117,7 +128,7 @@ def _run_in_thread(cluster: ClusterManager, operation: Operation, wait: float) -
 
 
 def _run_in_process(config_path: Path, operation: Operation, wait: float) -> CallResult:
-    argv = [*COMMANDS_BY_ACTION[operation.action][1], *filter(None, (operation.worker,))]
+    argv = [*LABEL_AND_ARGS_BY_ACTION[operation.action][1], *filter(None, (operation.worker,))]
     process = subprocess.Popen(
         [sys.executable, "-m", "sage_cluster.cli", "--config", str(config_path), "--json", f"--wait={wait}", *argv],
         stdin=subprocess.DEVNULL,

@@ -36,14 +36,14 @@ def estimate_max_workers() -> int:
     free_bytes = psutil.virtual_memory().available
     is_container = (os.environ.get("SAGE_LAB_PROVIDER") or DEFAULT_PROVIDER) in {CONTAINER_PROVIDER, "compose"}
     worker_memory_bytes = CONTAINER_WORKER_MEMORY_BYTES if is_container else VM_WORKER_MEMORY_BYTES
-    capacity = int((free_bytes * USABLE_MEMORY_FRACTION - HEAD_MEMORY_BYTES) // worker_memory_bytes)
-    if capacity < MIN_WORKERS:
+    num_workers_that_fit = int((free_bytes * USABLE_MEMORY_FRACTION - HEAD_MEMORY_BYTES) // worker_memory_bytes)
+    if num_workers_that_fit < MIN_WORKERS:
         needed_mib = int((MIN_WORKERS * worker_memory_bytes + HEAD_MEMORY_BYTES) / USABLE_MEMORY_FRACTION / MIB)
         raise InfraError(
             f"{free_bytes // MIB} MiB of memory are free, "
             f"{MIN_WORKERS} workers need {needed_mib} MiB; end other programs"
         )
-    return min(capacity, MAX_WORKERS)
+    return min(num_workers_that_fit, MAX_WORKERS)
 
 
 if __name__ == "__main__":

@@ -17,7 +17,7 @@ and the differences from the model.
 """
 
 
-class DifferenceError(AssertionError):
+class ModelMismatchError(AssertionError):
     """Raised when the real cluster differs from its expected state after an operation."""
 
 
@@ -26,7 +26,7 @@ def run_random_operations(
 ) -> None:
     """Run ``count`` random operations on the cluster, chosen reproducibly from ``seed``.
 
-    Raises DifferenceError as soon as the cluster differs from ``model``.
+    Raises ModelMismatchError as soon as the cluster differs from ``model``.
     """
     rng = random.Random(seed)  # noqa: S311 - must be reproducible, not secret
     for number in range(1, count + 1):
@@ -42,7 +42,7 @@ def run_random_operations(
         problems += cluster.differences(model)
         report(number, operation, outcome, time.monotonic() - start_time, problems)
         if problems:
-            raise DifferenceError(f"after operation {number}, {operation}:\n" + "\n".join(problems))
+            raise ModelMismatchError(f"after operation {number}, {operation}:\n" + "\n".join(problems))
 
 
 def _outcome_text(success: bool) -> str:

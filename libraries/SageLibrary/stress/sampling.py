@@ -54,7 +54,7 @@ NODE_GROWTH_LIMITS = {
     "past sessions with logs beyond those that are kept": GrowthLimit(0.0),
 }
 """The growth limits for the node metrics. Old session logs count only if they exceed a node's retention limit."""
-COUNT_TIMEOUT_SECONDS = 30.0
+SAMPLING_TIMEOUT_SECONDS = 30.0
 COUNT_RESOURCES_SCRIPT = """
 ls -d /proc/[0-9]* | wc -l
 find /tmp $(mountpoint -q /tmp/ray && echo /tmp/ray) /var/tmp /dev/shm /run /home /var/lib \\
@@ -64,7 +64,7 @@ find /tmp $(mountpoint -q /tmp/ray && echo /tmp/ray) /var/tmp /dev/shm /run /hom
 
 /tmp/ray is listed explicitly if it is a separate disk, as on a virtual machine, because ``-xdev`` would skip it.
 """
-COUNT_LOGS_COMMAND = "find {log_dir} -mindepth 2 -maxdepth 2 -name 'session_*' 2>/dev/null | wc -l"
+COUNT_LOG_SESSIONS_COMMAND = "find {log_dir} -mindepth 2 -maxdepth 2 -name 'session_*' 2>/dev/null | wc -l"
 """A shell command that counts the saved session logs.
 
 It must run as the cluster's user, because ``log_dir`` may start with ``~``.
@@ -108,15 +108,15 @@ def _sample_process(process: psutil.Process) -> tuple[float, ...]:
 
 
 def _sample_node(lab: Lab, node: str, log_dir: str) -> list[float]:
-    counts = lab.run(node, ["sh", "-c", COUNT_RESOURCES_SCRIPT], timeout=COUNT_TIMEOUT_SECONDS)
+    counts = lab.run(node, ["sh", "-c", COUNT_RESOURCES_SCRIPT], timeout=SAMPLING_TIMEOUT_SECONDS)
     quoted_log_dir = shlex.quote(log_dir).replace("'~/", "~/'", 1)  # lets the shell expand the tilde
-    log_count = lab.run(
+    session_count_result = lab.run(
         node,
-        ["sh", "-c", COUNT_LOGS_COMMAND.format(log_dir=quoted_log_dir)],
+        ["sh", "-c", COUNT_LOG_SESSIONS_COMMAND.format(log_dir=quoted_log_dir)],
         user="sage",
-        timeout=COUNT_TIMEOUT_SECONDS,
+        timeout=SAMPLING_TIMEOUT_SECONDS,
     )
-    return [*map(float, counts.stdout.split()), max(0.0, float(log_count.stdout) - MAX_SAVED_LOG_SESSIONS)]
+    return [*map(float, counts.stdout.split()), max(0.0, float(session_count_result.stdout) - MAX_SAVED_LOG_SESSIONS)]
 
 
 @dataclass(frozen=True)

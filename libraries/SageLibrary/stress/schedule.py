@@ -10,7 +10,7 @@ from sage_lab.faults import FaultKind, catalogue
 from SageLibrary.stress.model import Action, Operation
 
 
-def _survivable_faults(role: str) -> dict[FaultKind, tuple[float, float]]:
+def _survivable_fault_durations(role: str) -> dict[FaultKind, tuple[float, float]]:
     """Return the faults that the cluster recovers from on its own when they hit a node with this role.
 
     Each fault is mapped to its minimum and maximum duration in seconds.
@@ -19,7 +19,10 @@ def _survivable_faults(role: str) -> dict[FaultKind, tuple[float, float]]:
     return {kind: settings.seconds for kind, settings in settings_by_kind.items() if settings and settings.role == role}
 
 
-WORKER_FAULTS, HEAD_FAULTS = _survivable_faults("worker"), _survivable_faults("head")
+WORKER_FAULT_DURATION_RANGES, HEAD_FAULT_DURATION_RANGES = (
+    _survivable_fault_durations("worker"),
+    _survivable_fault_durations("head"),
+)
 WORKLOAD_NAMES = ("tasks", "actors", "named actor", "placement groups", "objects")
 MAX_WORKLOADS, MAX_FAULTS = 2, 2
 MAX_DELAY_SECONDS = 5.0
@@ -43,10 +46,10 @@ class RandomFault:
 def choose_random_fault(rng: random.Random, workers: Sequence[str], spare: str) -> RandomFault:
     """Choose a random fault. It targets the head 10% of the time, and one or two workers otherwise."""
     targets = ["head"]
-    faults = HEAD_FAULTS
+    faults = HEAD_FAULT_DURATION_RANGES
     if rng.random() > 0.1:  # noqa: PLR2004 - as the docstring says
         targets = rng.sample(list(workers), k=rng.choice((1, 1, 1, 2)))
-        faults = WORKER_FAULTS
+        faults = WORKER_FAULT_DURATION_RANGES
     kind = rng.choice(list(faults))
     next_operation = rng.choice(
         (
@@ -82,7 +85,7 @@ class Schedule:
         return sorted(self.faults, key=lambda fault: fault.after)
 
     @property
-    def heal_time(self) -> float:
+    def seconds_until_healed(self) -> float:
         """The seconds until the last fault is due to end. All faults are healed then."""
         return max((fault.after + fault.lasting for fault in self.faults), default=0.0)
 
@@ -99,7 +102,7 @@ class Schedule:
         steps = [["Start Workload", workloads]]
         timed_steps = [(fault.after, ["Inject Fault", fault.kind, fault.target]) for fault in self.faults_by_start_time]
         elapsed_seconds = 0.0
-        for start_time, step in [*timed_steps, (self.heal_time, ["Heal Every Fault"])]:
+        for start_time, step in [*timed_steps, (self.seconds_until_healed, ["Heal Every Fault"])]:
             if start_time > elapsed_seconds:
                 steps.append(["Sleep", f"{start_time - elapsed_seconds:g} s"])
             steps.append(step)
@@ -113,10 +116,12 @@ def random_schedule(rng: random.Random, workers: Sequence[str]) -> Schedule:
     work = rng.sample(WORKLOAD_NAMES, k=rng.randint(1, MAX_WORKLOADS))
     faults = []
     for number in range(rng.randint(1, MAX_FAULTS)):
-        kind = rng.choice(list(WORKER_FAULTS))
+        kind = rng.choice(list(WORKER_FAULT_DURATION_RANGES))
         delay = round(rng.uniform(0, MAX_DELAY_SECONDS), 1) if number else 0.0
         faults.append(
-            ScheduledFault(kind.value, rng.choice(list(workers)), delay, round(rng.uniform(*WORKER_FAULTS[kind])))
+            ScheduledFault(
+                kind.value, rng.choice(list(workers)), delay, round(rng.uniform(*WORKER_FAULT_DURATION_RANGES[kind]))
+            )
         )
     return Schedule(tuple(work), tuple(faults))
 

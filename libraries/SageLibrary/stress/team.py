@@ -16,7 +16,7 @@ from sage_lab import Lab
 from SageLibrary.stress.controller import Controller
 from SageLibrary.waiting import assert_value_stays, scale_seconds, wait_until
 
-HEAD_NODES = ("head", "worker-3")
+HEAD_CANDIDATE_NODES = ("head", "worker-3")
 WORKER_NODES = ("worker-1", "worker-2")
 CONTROLLER_NODES = ("worker-4", "worker-5")
 JOB_COMMAND_PREFIX = "sleep 86400."
@@ -37,7 +37,7 @@ class SharedClusterModel:
     """
 
     stopped: set[str] = field(default_factory=set)
-    head: str = HEAD_NODES[0]
+    head: str = HEAD_CANDIDATE_NODES[0]
     members: set[str] = field(default_factory=lambda: set(WORKER_NODES))
     jobs: dict[str, str] = field(default_factory=dict)
 
@@ -69,7 +69,7 @@ class MultiControllerRun:
         Raises AssertionError if a stopped node restarts, a configuration change is reverted, or two heads keep running.
         """
         controller, other_controller = self._rng.sample(list(self._controllers), 2)
-        if not self._find_nodes_running("gcs_server"):
+        if not self._find_nodes_with_process("gcs_server"):
             self._run_operation(controller, "start")
         steps: list[Callable[[Controller, Controller], str]] = [self._take_over_from_failed_controller] * 3
         steps += [self._stop_during_repair] * 2 + [self._stop_during_partition, self._replace_unreachable_head]
@@ -85,7 +85,7 @@ class MultiControllerRun:
             outcome = self._run_operation(self._controllers[0], command)
             if (
                 not self._controllers[0].result().get("success")
-                or self._find_nodes_running("raylet") - {*HEAD_NODES} != expected_workers
+                or self._find_nodes_with_process("raylet") - {*HEAD_CANDIDATE_NODES} != expected_workers
             ):
                 raise AssertionError(f"the last {outcome}, should succeed: {self._controllers[0].result()}")
 
@@ -132,7 +132,7 @@ class MultiControllerRun:
     def _await_expected_workers_and_jobs(self) -> None:
         def read_workers_and_jobs() -> tuple[list[str], list[str]]:
             sleep_commands = self._lab.run(self._model.head, ["ps", "-C", "sleep", "-o", "args="]).stdout.splitlines()
-            return sorted(self._find_nodes_running("raylet") - {*HEAD_NODES}), sorted(
+            return sorted(self._find_nodes_with_process("raylet") - {*HEAD_CANDIDATE_NODES}), sorted(
                 line for line in sleep_commands if line.startswith(JOB_COMMAND_PREFIX)
             )
 
@@ -202,7 +202,7 @@ class MultiControllerRun:
         return f"{old_head} cut off; {self._run_operation(other_controller, f'head move {self._other_head()}')}"
 
     def _other_head(self) -> str:
-        return next(head for head in HEAD_NODES if head != self._model.head)
+        return next(head for head in HEAD_CANDIDATE_NODES if head != self._model.head)
 
     def _start_operation(self, controller: Controller, command: str) -> None:
         self._model.begin(command)
@@ -214,7 +214,7 @@ class MultiControllerRun:
         If the command fails because the head has moved, run the fix that the error suggests and retry, as an operator
         would.
         """
-        for _ in range(len(HEAD_NODES) + 1):
+        for _ in range(len(HEAD_CANDIDATE_NODES) + 1):
             self._start_operation(controller, command)
             self._wait_until_idle(controller)
             if not (match := re.search(r"head move (\S+)$", controller.result().get("fix", ""))):
@@ -238,11 +238,11 @@ class MultiControllerRun:
         )
 
     def _heal_and_verify(self) -> str:
-        for name in (*HEAD_NODES, *WORKER_NODES, *CONTROLLER_NODES):
+        for name in (*HEAD_CANDIDATE_NODES, *WORKER_NODES, *CONTROLLER_NODES):
             self._lab.node(name).plug()
 
         def restarted_nodes() -> list[str]:
-            return sorted(self._model.stopped & self._find_nodes_running("raylet,gcs_server"))
+            return sorted(self._model.stopped & self._find_nodes_with_process("raylet,gcs_server"))
 
         def are_controllers_idle() -> bool:
             assert_value_stays("the stopped nodes that run Ray", restarted_nodes, [], timedelta(0))
@@ -258,17 +258,17 @@ class MultiControllerRun:
             )
         heads = wait_until(
             "the heads",
-            lambda: sorted(self._find_nodes_running("gcs_server")),
+            lambda: sorted(self._find_nodes_with_process("gcs_server")),
             lambda running_heads: len(running_heads) <= 1,
             SETTLE_TIMEOUT,
             "one at most",
         )
         return f"heads up: {', '.join(heads) or 'none'}"
 
-    def _find_nodes_running(self, programs: str) -> set[str]:
+    def _find_nodes_with_process(self, programs: str) -> set[str]:
         """Return the cluster nodes that are running any of the comma-separated ``programs``."""
         states = {
             name: self._lab.run(name, ["ps", "-C", programs, "-o", "state="]).stdout
-            for name in (*HEAD_NODES, *WORKER_NODES)
+            for name in (*HEAD_CANDIDATE_NODES, *WORKER_NODES)
         }
         return {name for name, output in states.items() if set(output.split()) - {"Z"}}

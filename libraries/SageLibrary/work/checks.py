@@ -55,17 +55,17 @@ def find_wrong_answers(history: History) -> Iterator[Violation]:
     During an upgrade, the expected value of either version is accepted.
     """
     for request in history.requests:
-        answer_pairs, upgrade_note = [(request.expects, request.answer)], ""
+        expected_actual_pairs, upgrade_note = [(request.expects, request.answer)], ""
         if request.upgraded_answer_pair and request.ended >= history.upgrade_start_time:
-            answer_pairs.append((request.upgraded_answer_pair[0], request.upgraded_answer_pair[1]))
+            expected_actual_pairs.append((request.upgraded_answer_pair[0], request.upgraded_answer_pair[1]))
             if request.asked > history.upgrade_end_time:
-                answer_pairs, upgrade_note = answer_pairs[1:], " after the upgrade"
+                expected_actual_pairs, upgrade_note = expected_actual_pairs[1:], " after the upgrade"
         if request.end is RequestOutcome.ANSWERED and all(
-            expected is not None and answer != expected for expected, answer in answer_pairs
+            expected is not None and answer != expected for expected, answer in expected_actual_pairs
         ):
-            correct_answers = " or ".join(f"'{expected}'" for expected, _ in answer_pairs)
+            correct_answers = " or ".join(f"'{expected}'" for expected, _ in expected_actual_pairs)
             yield Violation(
-                f"{request.id} was answered '{answer_pairs[0][1]}'{upgrade_note}, should be {correct_answers}",
+                f"{request.id} was answered '{expected_actual_pairs[0][1]}'{upgrade_note}, should be {correct_answers}",
                 (request,),
             )
 
@@ -115,15 +115,15 @@ def find_duplicate_actors(history: History) -> Iterator[Violation]:
     for lifetime in history.actor_lifetimes:
         lifetimes_by_actor[lifetime.key].append(lifetime)
     for key, lifetimes in lifetimes_by_actor.items():
-        for old_process, new_process in pairwise(sorted(lifetimes, key=lambda lifetime: lifetime.first)):
-            if (overlap_seconds := old_process.last - new_process.first) > 0:
+        for earlier_lifetime, later_lifetime in pairwise(sorted(lifetimes, key=lambda lifetime: lifetime.first)):
+            if (overlap_seconds := earlier_lifetime.last - later_lifetime.first) > 0:
                 affected_requests = (
                     request
                     for request in history.requests
-                    if request.key == key and new_process.first <= request.ended <= old_process.last + 1
+                    if request.key == key and later_lifetime.first <= request.ended <= earlier_lifetime.last + 1
                 )
                 yield Violation(
-                    f"{key} lived twice for {overlap_seconds:.1f} s, on {old_process.node} and on {new_process.node}",
+                    f"{key} lived twice for {overlap_seconds:.1f} s, on {earlier_lifetime.node} and on {later_lifetime.node}",
                     tuple(affected_requests),
                 )
 

@@ -84,13 +84,13 @@ class Driver:
         if problem := self._send_request(arguments, START_TIMEOUT_SECONDS)["problem"]:
             raise ApplicationError(f"the workload did not start: {problem}")
 
-    def watch(self, seconds: float = 0.0, known_length: int | None = None) -> ProgramProgress:
+    def watch(self, seconds: float = 0.0, known_output_length: int | None = None) -> ProgramProgress:
         """Wait up to ``seconds`` for the program to exit, and return its state and output.
 
-        If ``known_length`` is given, return as soon as the output is longer than that many characters.
+        If ``known_output_length`` is given, return as soon as the output is longer than that many characters.
         """
         return ProgramProgress(
-            **self._send_request({"watch": seconds, "seen": known_length}, seconds + TIMEOUT_MARGIN_SECONDS)
+            **self._send_request({"watch": seconds, "seen": known_output_length}, seconds + TIMEOUT_MARGIN_SECONDS)
         )
 
     def read(self, name: str) -> str:

@@ -10,7 +10,7 @@ from statistics import median
 from sage_results.recording.work import WorkloadStatistics
 from SageLibrary.work.history import History, Request, RequestOutcome
 
-RECOVERED_FRACTION = 0.9
+RECOVERED_THROUGHPUT_FRACTION = 0.9
 """A workload counts as recovered once its throughput reaches this fraction of the throughput before the fault."""
 
 
@@ -18,30 +18,36 @@ def measure(history: History, work: str) -> WorkloadStatistics:
     requests = history.of(work)
     start_time = history.start_times[work]
     end_time = history.end_times.get(work) or max((request.ended for request in requests), default=start_time)
-    answers_per_second = Counter(
+    answer_counts_by_second = Counter(
         int(request.ended - start_time) for request in requests if request.end is RequestOutcome.ANSWERED
     )
     # The medians leave out the time after the last whole second of requests; the chart has every answer.
-    sending_seconds = max((request.asked for request in requests), default=start_time) - start_time
-    rates = tuple(answers_per_second[bucket] for bucket in range(int(sending_seconds)))
+    send_duration_seconds = max((request.asked for request in requests), default=start_time) - start_time
+    rates = tuple(answer_counts_by_second[bucket] for bucket in range(int(send_duration_seconds)))
     injected_at = min((fault.injected for fault in history.faults), default=None)
     healed_at = max((fault.healed or end_time for fault in history.faults), default=None)
     outcomes = Counter(request.end for request in requests)
     stall_start, stall_seconds = _find_longest_stall(
         requests, _find_warm_up_end(history, work), end_time, is_service=work in history.services
     )
-    rate_before = rate_during = rate_after = recovery_seconds = None
+    rate_before_fault = rate_during_fault = rate_after_recovery = recovery_seconds = None
     if injected_at is not None and healed_at is not None:
         fault_bucket = max(0, int(injected_at - start_time))
-        rate_before = _median(rates[:fault_bucket])
-        recovery_seconds = _compute_recovery_seconds(rates, fault_bucket, rate_before, injected_at - start_time)
+        rate_before_fault = _median(rates[:fault_bucket])
+        recovery_seconds = _compute_recovery_seconds(rates, fault_bucket, rate_before_fault, injected_at - start_time)
         recovery_bucket = max(int(healed_at - start_time), fault_bucket + int(recovery_seconds or 0)) + 1
-        rate_during, rate_after = _median(rates[fault_bucket:recovery_bucket]), _median(rates[recovery_bucket:])
+        rate_during_fault, rate_after_recovery = (
+            _median(rates[fault_bucket:recovery_bucket]),
+            _median(rates[recovery_bucket:]),
+        )
     return WorkloadStatistics(
         work,
         start_time,
         end_time,
-        tuple(answers_per_second[bucket] for bucket in range(max(len(rates), max(answers_per_second, default=-1) + 1))),
+        tuple(
+            answer_counts_by_second[bucket]
+            for bucket in range(max(len(rates), max(answer_counts_by_second, default=-1) + 1))
+        ),
         len(requests),
         outcomes[RequestOutcome.ANSWERED],
         outcomes[RequestOutcome.FAILED],
@@ -49,9 +55,9 @@ def measure(history: History, work: str) -> WorkloadStatistics:
         sum(request.again and request.end is not RequestOutcome.ANSWERED for request in requests),
         stall_seconds,
         stall_start,
-        rate_before,
-        rate_during,
-        rate_after,
+        rate_before_fault,
+        rate_during_fault,
+        rate_after_recovery,
         recovery_seconds,
         tuple(f"{fault.kind} on {', '.join(fault.targets)}" for fault in history.faults),
     )
@@ -110,7 +116,9 @@ def _compute_recovery_seconds(
     if baseline_rate is None:
         return None
     slow_buckets = [
-        bucket for bucket in range(fault_bucket, len(rates)) if rates[bucket] < RECOVERED_FRACTION * baseline_rate
+        bucket
+        for bucket in range(fault_bucket, len(rates))
+        if rates[bucket] < RECOVERED_THROUGHPUT_FRACTION * baseline_rate
     ]
     if not slow_buckets:
         return 0.0

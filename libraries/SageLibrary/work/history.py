@@ -194,12 +194,14 @@ def build_history(events: Sequence[Event]) -> History:
     send_events = {event.details["request"]: event for event in events if event.name == "asked"}
     unmatched_end_events = [end for request, end in end_events.items() if request not in send_events]
     start_events = sorted([*send_events.values(), *unmatched_end_events], key=lambda event: event.at)
-    event_times = {event.name: event.at for event in events}
+    last_time_by_event_name = {event.name: event.at for event in events}
     requests = tuple(
         _build_request(start, end_events.get(start.details["request"]), executions, last_event_time)
         for start in start_events
     )
-    read_backs = {event.details["request"]: event.details for event in events if event.name == READ_BACK_EVENT}
+    read_back_by_request_id = {
+        event.details["request"]: event.details for event in events if event.name == READ_BACK_EVENT
+    }
     return History(
         requests,
         _collect_actor_lifetimes(events),
@@ -219,18 +221,18 @@ def build_history(events: Sequence[Event]) -> History:
             event.details["work"] for event in events if event.name == "begun" and event.details.get("is_service")
         ),
         replicas_restored_at=math.inf
-        if REPLICAS_MISSING_EVENT in event_times
-        else event_times.get(REPLICAS_RESTORED_EVENT),
-        warm_up_end=event_times.get(WARM_UP_ENDED_EVENT),
-        test_start_time=event_times.get(TEST_BEGAN_EVENT),
+        if REPLICAS_MISSING_EVENT in last_time_by_event_name
+        else last_time_by_event_name.get(REPLICAS_RESTORED_EVENT),
+        warm_up_end=last_time_by_event_name.get(WARM_UP_ENDED_EVENT),
+        test_start_time=last_time_by_event_name.get(TEST_BEGAN_EVENT),
         writes=tuple(
             WriteRecord(write_request, read["unique"], read["copies"], read.get("error", ""))
             for write_request in requests
-            if (read := read_backs.get(write_request.id))
+            if (read := read_back_by_request_id.get(write_request.id))
         ),
         failed_checks=tuple(event.details["message"] for event in events if event.name == CHECK_FAILED_EVENT),
-        upgrade_start_time=event_times.get(UPGRADE_BEGAN_EVENT, math.inf),
-        upgrade_end_time=event_times.get(UPGRADE_ENDED_EVENT, math.inf),
+        upgrade_start_time=last_time_by_event_name.get(UPGRADE_BEGAN_EVENT, math.inf),
+        upgrade_end_time=last_time_by_event_name.get(UPGRADE_ENDED_EVENT, math.inf),
     )
 
 
@@ -278,6 +280,6 @@ def _collect_actor_lifetimes(events: Iterable[Event]) -> tuple[ActorLifetime, ..
     for event in events:
         if event.name == "alive":
             name = event.details["incarnation"]
-            first_seen = lifetimes[name].first if name in lifetimes else event.at
-            lifetimes[name] = ActorLifetime(event.details["key"], name, event.node, first_seen, event.at)
+            first_heartbeat_time = lifetimes[name].first if name in lifetimes else event.at
+            lifetimes[name] = ActorLifetime(event.details["key"], name, event.node, first_heartbeat_time, event.at)
     return tuple(lifetimes.values())

@@ -82,7 +82,7 @@ def evaluate_history(history: History) -> WorkloadEvaluation:
         violations += promise.broken(history, workload_stats)
     reasons = [
         _describe_unanswered_workload(history),
-        _describe_missed_fault(history),
+        _describe_ineffective_fault(history),
         *(promise.why_unverifiable(history) for promise in promises),
     ]
     return WorkloadEvaluation(history, workload_stats, violations, next(filter(None, reasons), ""))
@@ -98,7 +98,7 @@ def _describe_unanswered_workload(history: History) -> str:
     return ""
 
 
-def _describe_missed_fault(history: History) -> str:
+def _describe_ineffective_fault(history: History) -> str:
     """Return a message if an injected fault could not have affected the workload, or else an empty string.
 
     For example, the fault may have hit a node that the workload had not used.

@@ -168,10 +168,12 @@ def _check_answer_rate(
 def _check_stalls(history: History, workload_stats: Sequence[WorkloadStatistics], limit: float) -> Iterator[Violation]:
     for workload in workload_stats:
         if workload.stall > limit:
-            earlier_requests = [request for request in history.of(workload.name) if request.asked <= workload.stalled]
+            requests_sent_by_stall_start = [
+                request for request in history.of(workload.name) if request.asked <= workload.stalled
+            ]
             candidates = [
-                request for request in earlier_requests if request.asked == workload.stalled
-            ] or earlier_requests
+                request for request in requests_sent_by_stall_start if request.asked == workload.stalled
+            ] or requests_sent_by_stall_start
             yield Violation(
                 f"{workload.name} stalled for {workload.stall:.1f} s, "
                 f"from {workload.stalled - history.reference_time:.1f} s on, "

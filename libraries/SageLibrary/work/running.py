@@ -87,10 +87,10 @@ def parse_node_events(lab: Lab, node: str, text: str) -> list[Event]:
         if boot_id == BOOT_ID_PATH.read_text(encoding="utf-8").strip()
         else float(uptime) - query_time - round_trip_seconds / 2
     )
-    wall_offset = time.time() - time.monotonic()
+    wall_clock_offset = time.time() - time.monotonic()
 
     def to_local_time(event: Event) -> float:
         is_from_earlier_boot = event.details.get("boot", boot_id) != boot_id
-        return float(event.details["wall"]) - wall_offset if is_from_earlier_boot else event.at - clock_offset
+        return float(event.details["wall"]) - wall_clock_offset if is_from_earlier_boot else event.at - clock_offset
 
     return [replace(event, at=to_local_time(event)) for event in parse_events(text).events]

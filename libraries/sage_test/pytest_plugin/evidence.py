@@ -7,7 +7,7 @@ from pathlib import Path
 
 from sage_lab import Lab
 from sage_results.report.failures import EVIDENCE_PAGE, get_evidence_path, write_evidence
-from SageLibrary.observers.evidence import collect, copy_configuration_and_log, copy_events
+from SageLibrary.observers.evidence import collect, copy_configuration_and_log, copy_event_logs
 
 
 def save_evidence(lab: Lab, results_directory: Path, test: str, start_time: float) -> str:
@@ -21,7 +21,7 @@ def save_evidence(lab: Lab, results_directory: Path, test: str, start_time: floa
     try:
         collect(lab, directory, start_time)
         copy_configuration_and_log(lab, directory)
-        copy_events(lab, directory)
+        copy_event_logs(lab, directory)
         write_evidence(directory, test)
     except OSError as error:  # an exception from a hook would end the whole pytest session
         return f"The evidence could not be written: {error}"

@@ -14,7 +14,7 @@ from sage_cli import DISTRIBUTION
 from sage_cluster.deployment.requirements import read_requirements
 from SageLibrary.application.files import locate
 from SageLibrary.application.script import Script
-from SageLibrary.application.service import CONFIG_SUFFIXES, Service, is_service_name, module_path
+from SageLibrary.application.service import CONFIG_SUFFIXES, Service, is_config_or_import_path, module_path
 from SageLibrary.application.sources import find_directory, resolve_requirements
 
 DEPENDENCY_FILES = ("uv.lock", "poetry.lock", "pyproject.toml", "requirements.txt")
@@ -53,7 +53,7 @@ def discover_application(
     if the application is invalid or cannot be found.
     """
     argv = list(argv[2:] if list(argv[:2]) == ["serve", "run"] and argv[2:] else argv)
-    if len(argv) == 1 and is_service_name(argv[0]):
+    if len(argv) == 1 and is_config_or_import_path(argv[0]):
         name, is_service = argv[0], True
         is_config = name.lower().endswith(CONFIG_SUFFIXES)
         working_dir = working_dir or ("." if not is_config and module_path(Path(), name).is_file() else "")
@@ -125,7 +125,7 @@ def _needs_other_files(root: Path, script: Path, arguments: Sequence[str]) -> bo
 
 
 def _contains_script_input(directory: Path, script: Path, arguments: Sequence[str]) -> bool:
-    possible_paths = {*Script(script).possible_inputs, *(argument.rpartition("=")[2] for argument in arguments)}
+    possible_paths = {*Script(script).possible_input_paths, *(argument.rpartition("=")[2] for argument in arguments)}
     names = {entry.name for entry in directory.iterdir()} - {"results"}
     # A path may be put together from pieces: dirname(__file__) + "/data/", "*.csv", f"{day}.csv".
     path_fragments = {re.sub(r"^[./]*/", "", text).partition("/")[0] for text in possible_paths}

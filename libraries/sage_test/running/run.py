@@ -15,7 +15,7 @@ from sage_results.report.summary import FinishedTest, read_robot_output
 from sage_test.running.attempts import OUTPUT_FILE_NAME, set_aside_old_results
 from sage_test.running.parallel import run_parallel
 from sage_test.running.robot_process import CONSOLE_OPTIONS, USAGE_ERROR_STATUS, run_robot
-from SageLibrary.keep_lab import PAUSE_VARIABLE
+from SageLibrary.keep_lab import PAUSE_ON_FAIL_VARIABLE
 
 
 def run(directory: Path, options: Sequence[str], suites: Sequence[str], processes: int = 1) -> int:
@@ -28,7 +28,7 @@ def run(directory: Path, options: Sequence[str], suites: Sequence[str], processe
         if processes > 1:
             status = run_parallel(directory, options, suites, processes)
         else:
-            is_interactive = bool(os.environ.get(PAUSE_VARIABLE))
+            is_interactive = bool(os.environ.get(PAUSE_ON_FAIL_VARIABLE))
             status = run_robot(["--outputdir", str(directory), *options, *suites], forward_stdin=is_interactive)
         if status == USAGE_ERROR_STATUS:
             restore_results()

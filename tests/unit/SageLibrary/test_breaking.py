@@ -18,7 +18,7 @@ from SageLibrary import SageLibrary
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.chinese import Chinese
 from SageLibrary.chinese.words import load_translations
-from SageLibrary.tags import INJECTS_FAULT_TAG, LEFT_BROKEN_TAG, extract_fault_names
+from SageLibrary.tags import INJECTS_FAULT_TAG, LEAVES_FAULT_ACTIVE_TAG, extract_fault_names
 
 ROOT = Path(__file__).parents[3]
 ENGLISH = ("SageLibrary", str(ROOT / "resources/cluster.resource"))
@@ -91,14 +91,14 @@ def test_the_chinese_keywords_have_the_same_tags() -> None:
 @pytest.mark.parametrize("path", RESOURCES, ids=lambda path: str(path.relative_to(ROOT)))
 def test_a_keyword_of_a_resource_that_leaves_something_broken_says_so(path: Path, tagged: set[str]) -> None:
     keywords = running.ResourceFile.from_file_system(path).keywords
-    tagged = tagged | {keyword.name for keyword in keywords if LEFT_BROKEN_TAG in keyword.tags}
+    tagged = tagged | {keyword.name for keyword in keywords if LEAVES_FAULT_ACTIVE_TAG in keyword.tags}
     for keyword in keywords:
         leaves = not tagged.isdisjoint(called(keyword.body)) and not keyword.has_teardown
-        assert (LEFT_BROKEN_TAG in keyword.tags) == leaves, keyword.name
+        assert (LEAVES_FAULT_ACTIVE_TAG in keyword.tags) == leaves, keyword.name
 
 
 @pytest.fixture(scope="module")
 def tagged() -> set[str]:
     """The names of the public keywords that leave something broken."""
     keywords = (keyword for library in ENGLISH for keyword in LibraryDocumentation(library).keywords)
-    return {keyword.name for keyword in keywords if LEFT_BROKEN_TAG in keyword.tags}
+    return {keyword.name for keyword in keywords if LEAVES_FAULT_ACTIVE_TAG in keyword.tags}

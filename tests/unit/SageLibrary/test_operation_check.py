@@ -14,7 +14,7 @@ from sage_cluster import ClusterStatus, ConfigManager, NodeResult, NodeState, No
 from sage_cluster.coordination.membership import Membership
 from SageLibrary.observers import operation_check
 from SageLibrary.observers.operation_check import (
-    STATE_CHECKS,
+    PREDICATE_BY_NODE_STATE,
     find_journal_mismatches,
     find_leftover_files,
     find_local_state_mismatches,
@@ -152,7 +152,7 @@ def status(state: NodeState) -> ClusterStatus:
 
 @pytest.mark.parametrize("state", NodeState)
 def test_every_state_of_the_status_is_held_against_the_node(state: NodeState) -> None:
-    assert STATE_CHECKS.keys() == set(NodeState)
+    assert PREDICATE_BY_NODE_STATE.keys() == set(NodeState)
     away = state in {NodeState.UNREACHABLE, NodeState.CUT_OFF}
     assert bool(list(find_status_mismatches(status(state), {"head": None}))) != away
     assert bool(list(find_status_mismatches(status(state), {"head": ONE}))) == (state is NodeState.STOPPED)

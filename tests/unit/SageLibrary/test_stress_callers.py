@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from sage_cluster.operations.operations import Operations
-from SageLibrary.stress.callers import COMMANDS_BY_ACTION, CallResult, ConcurrentRound
+from SageLibrary.stress.callers import LABEL_AND_ARGS_BY_ACTION, CallResult, ConcurrentRound
 from SageLibrary.stress.model import Action, ClusterModel, Operation
 
 WORKERS = ("worker-1", "worker-2")
@@ -77,4 +77,4 @@ def test_threads_differ_in_kind_so_that_the_journal_tells_them_apart() -> None:
     for seed in range(50):
         this = ConcurrentRound.of(8, running(), random.Random(seed), 0.0)
         assert (len(this.threads), len(this.processes)) == (4, 4)
-        assert len({COMMANDS_BY_ACTION[operation.action] for operation in this.threads}) == 4
+        assert len({LABEL_AND_ARGS_BY_ACTION[operation.action] for operation in this.threads}) == 4

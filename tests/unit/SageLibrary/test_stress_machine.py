@@ -8,7 +8,7 @@ from collections import Counter
 import pytest
 
 from sage_cluster import NodeState
-from SageLibrary.stress.machine import DifferenceError, run_random_operations
+from SageLibrary.stress.machine import ModelMismatchError, run_random_operations
 from SageLibrary.stress.model import REFRESH_INTERVALS, Action, ClusterModel, Operation
 from SageLibrary.stress.observed import HEAD, ClusterSnapshot, differences
 from SageLibrary.stress.performer import Outcome
@@ -95,7 +95,7 @@ def printed(defect: str, number: int, seed: int) -> list[str]:
     model = ClusterModel(POOL, list(WORKERS), 5)
     try:
         run_random_operations(InMemory(defect), model, number, seed, lambda *step: lines.append(str(step[1])))
-    except DifferenceError:
+    except ModelMismatchError:
         assert defect
     return lines
 
@@ -107,7 +107,7 @@ def test_a_cluster_that_does_its_work_is_never_blamed() -> None:
 
 @pytest.mark.parametrize("defect", ["lies", "leaves a process", "starts twice", "forgets settings"])
 def test_a_defect_is_found(defect: str) -> None:
-    with pytest.raises(DifferenceError, match="after operation"):
+    with pytest.raises(ModelMismatchError, match="after operation"):
         run_random_operations(InMemory(defect), ClusterModel(POOL, list(WORKERS), 5), 300, 0, lambda *_: None)
 
 

@@ -31,7 +31,9 @@ def test_the_release_is_that_of_the_nodes_not_of_this_environment(
         ssh_config_path=tmp_path / "ssh_config",
         topology=SimpleNamespace(ray=None),
         run=run,
-        inside=lambda _: subprocess.CompletedProcess([], track_record.BUG_FOUND_STATUS, "it is pending for ever\n"),
+        inside=lambda _: subprocess.CompletedProcess(
+            [], track_record.BUG_REPRODUCED_EXIT_STATUS, "it is pending for ever\n"
+        ),
         down=lambda: None,
     )
     monkeypatch.setattr(track_record, "build", lambda *_: lab)

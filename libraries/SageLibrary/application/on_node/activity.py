@@ -49,7 +49,7 @@ def write(event: str, **details: object) -> None:
 
 
 def main(ignore_pattern: str) -> None:
-    unrelated_processes = find_busy_ray_processes(ignore_pattern)
+    preexisting_processes = find_busy_ray_processes(ignore_pattern)
     write("begun")
     previous_titles: dict[str, str] = {}
     deadline = time.monotonic() + MAX_LIFETIME_SECONDS
@@ -57,7 +57,7 @@ def main(ignore_pattern: str) -> None:
         titles = {
             pid: title
             for pid, title in find_busy_ray_processes(ignore_pattern).items()
-            if pid not in unrelated_processes
+            if pid not in preexisting_processes
         }
         if bool(titles) != bool(previous_titles):
             write("busy" if titles else "idle")

@@ -33,11 +33,11 @@ CRASH_REASONS = {"WORKER_DIED", "NODE_DIED"}
 class GcsReader:
     """Reads the tables of Ray's GCS. Jobs that started before ``min_start_ms`` are ignored."""
 
-    def __init__(self, ignore_pattern: str, min_start_ms: float) -> None:
+    def __init__(self, ignore_pattern: str, min_job_start_ms: float) -> None:
         raylet = importlib.import_module("ray._raylet")
         self._gcs_pb2 = importlib.import_module("ray.core.generated.gcs_pb2")
         self._common_pb2 = importlib.import_module("ray.core.generated.common_pb2")
-        self._ignore_pattern, self._min_start_ms = re.compile(ignore_pattern), min_start_ms
+        self._ignore_pattern, self._min_start_ms = re.compile(ignore_pattern), min_job_start_ms
         options = raylet.GcsClientOptions.create(
             os.environ["RAY_ADDRESS"], None, allow_cluster_id_nil=True, fetch_cluster_id_if_nil=False
         )

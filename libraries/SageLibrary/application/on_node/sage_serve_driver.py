@@ -157,12 +157,12 @@ class ServeRunner:
         http_options = {**dict(http_options or {}), "host": "0.0.0.0"}  # noqa: S104 - inside the lab
         self._start(proxy_location=proxy_location, http_options=http_options, **options)
 
-    def _run(self, run: Any, *arguments: object, **options: object) -> object:  # noqa: ANN401
+    def _run(self, original_run: Any, *arguments: object, **options: object) -> object:  # noqa: ANN401
         if not self._is_started:
             self._start_on_all_interfaces("EveryNode")
         self.ready_at = math.inf
         options.pop("blocking", None)
-        handle = run(*(False if argument is True else argument for argument in arguments), **options)
+        handle = original_run(*(False if argument is True else argument for argument in arguments), **options)
         self.ready_at = time.monotonic() + SETTLE_SECONDS
         return handle
 

@@ -134,9 +134,11 @@ def write(event: str, **details: object) -> None:
 
 def is_ray_error(error: Exception) -> bool:
     """Return whether an error is a failure of Ray itself, as opposed to an exception in the workload's code."""
-    exceptions: Any = importlib.import_module("ray.exceptions")
+    ray_exceptions_module: Any = importlib.import_module("ray.exceptions")
     error = getattr(error, "cause", None) or error  # a task's error may wrap a failure of Ray
-    return isinstance(error, exceptions.RayError) and not isinstance(error, exceptions.RayTaskError)
+    return isinstance(error, ray_exceptions_module.RayError) and not isinstance(
+        error, ray_exceptions_module.RayTaskError
+    )
 
 
 async def main(address: str, run: str, slowdown: float, names: list[str]) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from SageLibrary.application.connections import has_traffic, parse_connections
+from SageLibrary.application.connections import has_traffic, parse_connection_byte_counts
 from SageLibrary.application.dependency import create_dependency
 
 OPEN = "ESTAB 0 0 192.0.2.1:40000 192.0.2.9:5432 cubic bytes_sent:{} bytes_received:7 segs_out:3"
@@ -40,5 +40,6 @@ def test_a_wrong_dependency_is_refused(cells, problem):
 )
 def test_only_the_clusters_traffic_counts_as_use(before, after, is_used):
     assert (
-        has_traffic(*(parse_connections(text, "192.0.2.9:5432", {"192.0.2.1"}) for text in (before, after))) == is_used
+        has_traffic(*(parse_connection_byte_counts(text, "192.0.2.9:5432", {"192.0.2.1"}) for text in (before, after)))
+        == is_used
     )
