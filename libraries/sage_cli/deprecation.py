@@ -33,14 +33,16 @@ def accept_deprecated_positional(*names: str) -> Callable[[Callable[Parameters, 
         positional_parameters = [
             parameter for parameter in parameters.values() if parameter.kind is parameter.POSITIONAL_OR_KEYWORD
         ]
-        extra_positional = [parameters[name].replace(kind=inspect.Parameter.POSITIONAL_OR_KEYWORD) for name in names]
+        deprecated_positional_params = [
+            parameters[name].replace(kind=inspect.Parameter.POSITIONAL_OR_KEYWORD) for name in names
+        ]
         keyword_only_parameters = [
             parameter
             for parameter in parameters.values()
             if parameter.kind is parameter.KEYWORD_ONLY and parameter.name not in names
         ]
         accepted_signature = signature.replace(
-            parameters=[*positional_parameters, *extra_positional, *keyword_only_parameters]
+            parameters=[*positional_parameters, *deprecated_positional_params, *keyword_only_parameters]
         )
 
         @functools.wraps(function)
@@ -80,14 +82,14 @@ def accept_deprecated_arguments(
             original_init(self, *positional_args, **kwargs)
 
         signature = inspect.signature(original_init)
-        var_keyword = inspect.Parameter("former", inspect.Parameter.VAR_KEYWORD)
+        kwargs_parameter = inspect.Parameter("former", inspect.Parameter.VAR_KEYWORD)
         parameters = [
             parameter.replace(default=None) if parameter.name == optional_parameter else parameter
             for parameter in signature.parameters.values()
         ]
         # A signature may have only one **parameter.
-        if all(parameter.kind is not var_keyword.kind for parameter in parameters):
-            parameters.append(var_keyword)
+        if all(parameter.kind is not kwargs_parameter.kind for parameter in parameters):
+            parameters.append(kwargs_parameter)
         wrapper.__signature__ = signature.replace(parameters=parameters)  # type: ignore[attr-defined]
         cls.__init__ = wrapper  # type: ignore[misc]
         return cls

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 import click
 
 COLUMN_SEPARATOR = "  "
-MIN_TEXT_WIDTH = 30
+MIN_WRAPPED_COLUMN_WIDTH = 30
 """The minimum width of the last column when its text is wrapped."""
 
 
@@ -29,7 +29,7 @@ def _format_table(rows: list[list[str]], terminal_width: int, *, text: bool) -> 
     widths = [max(map(_cell_width, column)) for column in zip(*rows, strict=True)]
     if text:
         width = (
-            max(MIN_TEXT_WIDTH, terminal_width - sum(widths[:-1]) - len(COLUMN_SEPARATOR) * (len(widths) - 1))
+            max(MIN_WRAPPED_COLUMN_WIDTH, terminal_width - sum(widths[:-1]) - len(COLUMN_SEPARATOR) * (len(widths) - 1))
             if terminal_width
             else 0
         )

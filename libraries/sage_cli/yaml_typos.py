@@ -12,19 +12,21 @@ import yaml
 
 from sage_cli.characters import NON_ASCII_SPACES, ZERO_WIDTH_CHARACTERS, describe_character, suggest_correction
 
-_SPECIAL_SPACE = f"[{NON_ASCII_SPACES}{ZERO_WIDTH_CHARACTERS}]"
-_SUSPECT_CHARACTER = re.compile(f"[{NON_ASCII_SPACES}{ZERO_WIDTH_CHARACTERS}\uff1a\uff0c\u201c\u2018]")
+_SPECIAL_SPACE_PATTERN = f"[{NON_ASCII_SPACES}{ZERO_WIDTH_CHARACTERS}]"
+_SUSPECT_CHARACTER_PATTERN = re.compile(f"[{NON_ASCII_SPACES}{ZERO_WIDTH_CHARACTERS}\uff1a\uff0c\u201c\u2018]")
 _COMMENT_PATTERN = re.compile(r"(?<![^ \t\n\ufeff])#.*")
 _SYNTAX_TYPO_PATTERN = re.compile(
-    rf"^[ -]*({_SPECIAL_SPACE})"
-    rf"|:({_SPECIAL_SPACE})"
-    rf"|({_SPECIAL_SPACE})(?:#|[\w.-]* *:(?:\s|$))"
+    rf"^[ -]*({_SPECIAL_SPACE_PATTERN})"
+    rf"|:({_SPECIAL_SPACE_PATTERN})"
+    rf"|({_SPECIAL_SPACE_PATTERN})(?:#|[\w.-]* *:(?:\s|$))"
     rf"|(?:^[ -]*|\{{ *)[A-Za-z_][\w.-]* *(\uff1a)"
     rf"|(\uff0c) *[A-Za-z_][\w.-]*: "
     rf"|(?!\A)([{ZERO_WIDTH_CHARACTERS}])",
     re.MULTILINE,
 )
-_TYPO_IN_PLAIN_VALUE = re.compile(rf"\A({_SPECIAL_SPACE})|({_SPECIAL_SPACE})\Z|\A([\u201c\u2018]).*[\u201d\u2019]\Z")
+_PLAIN_VALUE_TYPO_PATTERN = re.compile(
+    rf"\A({_SPECIAL_SPACE_PATTERN})|({_SPECIAL_SPACE_PATTERN})\Z|\A([\u201c\u2018]).*[\u201d\u2019]\Z"
+)
 
 
 @dataclass(frozen=True)
@@ -38,21 +40,21 @@ class Typo:
 
 def needs_quotes(text: str) -> bool:
     """Return whether a value contains a character that `find_typo` may report unless the value is quoted."""
-    return bool(_SUSPECT_CHARACTER.search(text))
+    return bool(_SUSPECT_CHARACTER_PATTERN.search(text))
 
 
-def find_typo(text: str, loader: Callable[[str], yaml.SafeLoader]) -> Typo | None:
+def find_typo(text: str, make_loader: Callable[[str], yaml.SafeLoader]) -> Typo | None:
     """Return the first typo in YAML text, or None.
 
     First look for Unicode characters that resemble ASCII, except in quotes and comments. Then look for a value that a
-    comma cuts short. Syntax errors are left to the parser. ``loader`` creates the scanner, so that the caller's size
-    limits apply.
+    comma cuts short. Syntax errors are left to the parser. ``make_loader`` creates the scanner, so that the caller's
+    size limits apply.
     """
     if not needs_quotes(text) and not ("{" in text and "," in text):
         return None
     tokens: list[yaml.Token] = []
     with suppress(yaml.YAMLError):
-        tokens.extend(iter(loader(text).get_token, None))
+        tokens.extend(iter(make_loader(text).get_token, None))
     index = min(_find_lookalike_positions(text, tokens), default=None)
     if index is None:
         return _find_truncated_value(tokens)
@@ -72,7 +74,7 @@ def _find_lookalike_positions(text: str, tokens: list[yaml.Token]) -> Iterator[i
         start, end = token.start_mark.index, token.end_mark.index
         if not token.plain:
             masked_characters[start:end] = re.sub(".", "'", text[start:end])
-        elif match := _TYPO_IN_PLAIN_VALUE.search(text[start:end]):
+        elif match := _PLAIN_VALUE_TYPO_PATTERN.search(text[start:end]):
             yield start + match.start(match.lastindex or 0)
     if match := _SYNTAX_TYPO_PATTERN.search(
         _COMMENT_PATTERN.sub(lambda comment: " " * len(comment[0]), "".join(masked_characters))
