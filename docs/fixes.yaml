@@ -98,7 +98,7 @@ fix:
   "the Serve config cannot be read: …": Set work.serve to a file in the format that `serve build` writes.
   "expected …": Set work.serve to a file in the format that `serve build` writes.
   AuthorizedKeysError: Give the cluster's user write access to `~/.ssh` on that node.
-  NewerRecordError: Upgrade sage-cluster-lab on this controller.
+  NewerClusterFileError: Upgrade sage-cluster-lab on this controller.
   StartRequestNotReceivedError: Start again.
   RecordError: Try again; if it persists, report it.
   "… to go ahead anyway, add --no-check (check=False in Python) …": Fix the errors printed before it, then repeat the command.

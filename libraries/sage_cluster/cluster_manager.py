@@ -171,7 +171,7 @@ class ClusterManager:
 
         def get_keys_to_override() -> list[Key]:
             return (
-                list(self._shared_config.compare().newer_settings)
+                list(self._shared_config.compare().newer_cluster_settings)
                 if from_file
                 else self._shared_config.compare().possibly_removed_keys
             )
@@ -231,16 +231,16 @@ class ClusterManager:
         def move() -> list[OperationResult]:
             head_move = HeadMove(self._context, target)
             if target.host == self._shared_config.load().head.host:
-                self._coordinator.check_head()
+                self._coordinator.check_head_not_moved()
                 return self._start(may_upgrade=False)
             if is_new_move := not head_move.is_recorded:
                 if failures := self._install_environment([head_move.new_head]):
                     return [OperationResult("install", failures)]
                 head_move.record(check=check)
             stop_results = []
-            if is_new_move or head_move.awaits_handover():
-                stop_results.append(self._end_supervisor())
-                head_move.end_session()
+            if is_new_move or head_move.is_handover_pending():
+                stop_results.append(self._stop_supervisor_unless_service())
+                head_move.stop_old_cluster()
             if not head_move.transfer_to_new_head():
                 return [*stop_results, self._start_supervisor()]
             head, *other_results = self._start(may_upgrade=False)
@@ -267,7 +267,10 @@ class ClusterManager:
         def install() -> list[NodeResult | OperationResult]:
             if not on_head:
                 return [*LocalService(self._context).install()]
-            return [*_make_head_service(self._context).install(), self._end_supervisor()]  # frees the supervisor lease
+            return [
+                *_make_head_service(self._context).install(),
+                self._stop_supervisor_unless_service(),
+            ]  # frees the supervisor lease
 
         arguments = ("supervisor", "install", *(("--on", "head") if on_head else ()))
         return self.operations.run(Operation(Kind.INSTALL, "install supervisor", arguments), install, wait=wait)
@@ -330,7 +333,7 @@ class ClusterManager:
             result = actions[action](address)
             worker_names = set(self.workers.list_workers())
             removed_nodes = [node for node in requested_nodes if node.name not in worker_names]
-            return [result, self._update_head_service(removed_nodes)] if _any_node_succeeded(result) else [result]
+            return [result, self._update_supervisor_on_head(removed_nodes)] if _any_node_succeeded(result) else [result]
 
         result = self._operate(make_scale_operation(self._shared_config, action, address), wait, scale)
         return self.supervised(result) if self.supervision.died() else result
@@ -424,7 +427,7 @@ class ClusterManager:
         Does nothing if the nodes provide their own Python and Ray.
         """
         rollout = self._make_rollout()
-        return tuple(rollout.installer.install_current(nodes)) if rollout else ()
+        return tuple(rollout.installer.install_current_environment(nodes)) if rollout else ()
 
     def _plan_start(
         self, plan: Callable[[], Sequence[NodeResult]], added_nodes: Sequence[RayNode] = (), *, is_restart: bool = False
@@ -466,7 +469,7 @@ class ClusterManager:
 
         return self._operate(operation, wait, record)
 
-    def _update_head_service(self, removed_workers: Sequence[RayNode] = ()) -> OperationResult:
+    def _update_supervisor_on_head(self, removed_workers: Sequence[RayNode] = ()) -> OperationResult:
         """Send the current configuration to the supervisor service on the head, if that service is installed.
 
         The service's SSH key is also revoked on ``removed_workers``.
@@ -480,7 +483,7 @@ class ClusterManager:
 
         return _run_step("update supervisor", update)
 
-    def _end_supervisor(self) -> OperationResult:
+    def _stop_supervisor_unless_service(self) -> OperationResult:
         """Stop the supervisor process, unless it is a systemd service.
 
         A service can keep running, because it never restarts nodes that an operator has stopped.
@@ -506,9 +509,9 @@ class ClusterManager:
         return rollout.start(start, self._stop_for_restart)
 
     def _stop_for_restart(self) -> list[OperationResult]:
-        wanted_names = self._context.membership.wanted()
+        nodes_that_should_run = self._context.membership.wanted()
         stop_results = self._stop(force=False)
-        self._context.membership.mark_wanted(wanted_names)  # the supervisor repairs nodes that fail to restart
+        self._context.membership.mark_wanted(nodes_that_should_run)  # the supervisor repairs nodes that fail to restart
         return stop_results
 
     def _start_nodes_and_work(self, *, is_reconcile: bool) -> list[OperationResult]:
@@ -529,10 +532,10 @@ class ClusterManager:
         ]
         if head_start.runs:
             members = set(self.workers.list_workers())
-            self._coordinator.accept_edits(lambda key: key[0] == WORKER_ENTRY_SECTION and key[1] not in members)
+            self._coordinator.record_applied_edits(lambda key: key[0] == WORKER_ENTRY_SECTION and key[1] not in members)
             results += [
                 WorkManager(self._context).apply(remove_if_empty=is_reconcile or head_start.is_new),
-                self._update_head_service(),
+                self._update_supervisor_on_head(),
             ]
         if supervisor_processes:
             results.append(_run_step("supervise", lambda: self.supervision.await_running(supervisor_processes[0])))
@@ -554,7 +557,7 @@ class ClusterManager:
         A failure to stop the supervisor is reported, but does not abort the operation. The supervisor never restarts
         nodes that an operator has stopped.
         """
-        supervisor_result = self._end_supervisor()
+        supervisor_result = self._stop_supervisor_unless_service()
         self._context.membership.mark_all_unwanted()
         workers_result, head_result = self.workers.stop_workers(force), self.head.stop(force=force)
         return [

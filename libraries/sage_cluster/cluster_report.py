@@ -30,7 +30,7 @@ from sage_cluster.operation import Kind, get_operation_kind
 from sage_cluster.ssh.text import escape_control_characters
 from sage_cluster.state.holder import describe, is_local_holder, is_running_older_version
 from sage_cluster.steps.survey import probe_cluster
-from sage_cluster.supervision.incidents import MAX_JOURNAL_EVENTS, find_last_incidents
+from sage_cluster.supervision.incidents import MAX_EVENTS_TO_SCAN, find_last_incidents
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_cluster.work_manager import compute_work_digest, load_declared_work
 
@@ -61,7 +61,7 @@ class ClusterReport:
             unknown_nodes=tuple(node.name for node in unknown_nodes(rows, [head, *workers])),
             problem=head.problem,
             supervisor=self._get_supervisor_views(),
-            incidents=find_last_incidents(self._context.journal.last(MAX_JOURNAL_EVENTS)),
+            incidents=find_last_incidents(self._context.journal.last(MAX_EVENTS_TO_SCAN)),
             warnings=tuple(
                 self._collect_warnings({node.name for node in (head, *workers) if node.state is NodeState.STOPPED})
             ),
@@ -82,27 +82,27 @@ class ClusterReport:
     def _is_held_elsewhere(self, lease: LeaseState | None) -> bool:
         return lease is not None and lease["is_live"] and lease["holder"]["controller"] != self._controller
 
-    def _get_wanted_names(self) -> set[str]:
+    def _get_wanted_node_names(self) -> set[str]:
         """Return the names of the nodes that should be running.
 
         A running node that was started from this machine is included even if the cluster's shared state says that it is
         stopped. It may have been started by an older sage-cluster, which does not update that state.
         """
         running_names = {node.name for node, probe in self._probes if probe["raylet"]}
-        local_names = {
+        locally_wanted_names = {
             name
             for name in self._context.membership.wanted()
             if name in running_names or not self._intent.is_stopped(name)
         }
-        return local_names | self._intent.wanted
+        return locally_wanted_names | self._intent.wanted
 
     def _get_active_supervisor(self) -> SupervisedBy | None:
         if self._leader_lease is None:
             return None
-        holder, age = self._leader_lease["holder"], round(self._leader_lease["age"], 1)
+        holder, lease_age = self._leader_lease["holder"], round(self._leader_lease["age"], 1)
         is_service = get_operation_kind(holder) is Kind.SERVICE
         return SupervisedBy(
-            holder["user"], holder["host"], holder["pid"], is_service, age, self._leader_lease["is_live"]
+            holder["user"], holder["host"], holder["pid"], is_service, lease_age, self._leader_lease["is_live"]
         )
 
     def _get_supervisor_views(self) -> dict[str, SupervisorView]:
@@ -110,7 +110,7 @@ class ClusterReport:
         if self._leader_lease is None or not self._is_held_elsewhere(self._leader_lease):
             return {} if self._leader_lease and not self._leader_lease["is_live"] else self._supervision.states()
         views: dict[str, SupervisorView] = {
-            node_name: {"state": "running", "reason": "", "tried": []} for node_name in self._get_wanted_names()
+            node_name: {"state": "running", "reason": "", "tried": []} for node_name in self._get_wanted_node_names()
         }
         with suppress(ValueError, TypeError, AttributeError):  # the supervisor has not published any state yet
             for name, (state, reason) in json.loads(self._leader_lease["note"]).items():
@@ -186,7 +186,7 @@ class ClusterReport:
         ):
             leader = describe_holder(self._leader_lease["holder"])
             yield f"the supervisor, {leader}, is of an earlier release and repairs only workers in its file: upgrade it"
-        if not (self._get_wanted_names() and self._config.recovery.enabled) or self._is_held_elsewhere(
+        if not (self._get_wanted_node_names() and self._config.recovery.enabled) or self._is_held_elsewhere(
             self._leader_lease
         ):
             return
@@ -215,8 +215,8 @@ class ClusterReport:
             names_by_author.setdefault(intent.get_node_entry(name)[3], []).append(name)
         for author, names in names_by_author.items():
             if author != get_author():
-                is_whole_cluster = intent.value(ALL_NODES_KEY) and not intent.wanted
-                yield f"{author} stopped or removed {'all nodes' if is_whole_cluster else _abbreviate_names(names)}"
+                are_all_nodes_stopped = intent.value(ALL_NODES_KEY) and not intent.wanted
+                yield f"{author} stopped or removed {'all nodes' if are_all_nodes_stopped else _abbreviate_names(names)}"
 
     def _iter_config_drift_warnings(self) -> Iterator[str]:
         names_by_changed_settings: dict[str, list[str]] = {}
@@ -232,11 +232,11 @@ class ClusterReport:
             yield str(error)
             return
         comparison = self._context.config.compare()
-        if any(key[0] in WORK_SECTIONS for key in comparison.newer_settings) and not comparison.edits(
+        if any(key[0] in WORK_SECTIONS for key in comparison.newer_cluster_settings) and not comparison.edits(
             lambda key: key[0] in WORK_SECTIONS
         ):
             return  # the recorded work is in effect, though its digest depends on the order of its applications
-        if self._config.head.host in self._get_wanted_names() and digest != self._intent.value(WORK_DIGEST_KEY):
+        if self._config.head.host in self._get_wanted_node_names() and digest != self._intent.value(WORK_DIGEST_KEY):
             yield "the work in this configuration differs from the cluster's: sage-cluster reconcile applies it"
 
 

@@ -139,7 +139,7 @@ class ConfigManager:
             parent: Any = data
             for depth, part in enumerate(parts[:-1], start=1):
                 if isinstance(parent, dict):
-                    parent[part] = _as_section(parent.get(part), parts[:depth])
+                    parent[part] = _expand_to_mapping(parent.get(part), parts[:depth])
                 parent = parent[_require_key_or_index(parent, part, key, self._path)]
             parent[_require_key_or_index(parent, _get_key_spelling(parent, parts), key, self._path)] = value
 
@@ -374,7 +374,7 @@ def _split_key(key: str) -> list[str]:
     return RENAMED_KEYS.get(key, key).split(".")
 
 
-def _as_section(value: object, parts: list[str]) -> object:
+def _expand_to_mapping(value: object, parts: list[str]) -> object:
     """Convert a configuration value to a mapping, so that a key can be set in it.
 
     None becomes an empty mapping. A job or health check that is written as a string is expanded to its long form. Other

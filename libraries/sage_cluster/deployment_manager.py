@@ -140,7 +140,11 @@ class DeploymentManager:
                 self._nodes.rollback, timeout=timeout, operation_id=self._context.coordinator.operation_id
             )
             results = on_all(
-                self._context, self._select_nodes(names), roll_back_node, doing="rolling back", done="rolled back"
+                self._context,
+                self._select_nodes(names),
+                roll_back_node,
+                running_phase="rolling back",
+                success_phase="rolled back",
             )
             failed_names = [node.name for node in results if not node.success]
             retry_hint = (
@@ -177,15 +181,15 @@ class DeploymentManager:
     ) -> tuple[NodeResult, ...]:
         shared_config = self._context.config
         if dry_run or not shared_config.load().is_managed or shared_config.candidate_environment is not None:
-            return self._deploy_all(nodes(), project, dry_run)
+            return self._deploy_to_nodes(nodes(), project, dry_run)
         installer = Installer(self._context)
-        results = {result.name: result for result in installer.install_current(nodes())}
+        results = {result.name: result for result in installer.install_current_environment(nodes())}
         ready_nodes = [node for node in nodes() if node.name not in results]
-        results |= {result.name: result for result in self._deploy_all(ready_nodes, project, dry_run)}
+        results |= {result.name: result for result in self._deploy_to_nodes(ready_nodes, project, dry_run)}
         installer.activate(ready_nodes)
         return tuple(results[node.name] for node in nodes())
 
-    def _deploy_all(
+    def _deploy_to_nodes(
         self, nodes: Sequence[RayNode], project: str | Path | None, dry_run: bool
     ) -> tuple[NodeResult, ...]:
         config = self._context.config.load()
@@ -193,7 +197,9 @@ class DeploymentManager:
         wheel, left_out = self._build_project_wheel(project)
         name = wheel.path.name if wheel else ""
         self._context.journal.record("package", wheel=name, left_out=[item.path for item in left_out])
-        omitted_summary = list(summarize_omitted_paths(entry for entry in left_out if entry.reason != EXCLUDED_REASON))
+        omitted_paths_summary = list(
+            summarize_omitted_paths(entry for entry in left_out if entry.reason != EXCLUDED_REASON)
+        )
         head = head_node(config)
         targets = {node.name: node for node in (head, *nodes)}
         timeout = config.deploy.timeout
@@ -227,9 +233,15 @@ class DeploymentManager:
                     report=partial(self._context.report, node.name),
                     dry_run=dry_run,
                 )
-                return {**result, "left_out": omitted_summary}
+                return {**result, "left_out": omitted_paths_summary}
 
-            return on_all(self._context, nodes, work, doing="deploying", done="planned" if dry_run else "deployed")
+            return on_all(
+                self._context,
+                nodes,
+                work,
+                running_phase="deploying",
+                success_phase="planned" if dry_run else "deployed",
+            )
 
     def _try_build_package(
         self, wheel: Wheel | None, left_out: tuple[OmittedPath, ...], platform: NodePlatform

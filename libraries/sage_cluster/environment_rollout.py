@@ -42,11 +42,12 @@ class Rollout:
         self._failures: dict[str, NodeResult] = {}
 
     def plan(
-        self, default_plan: Callable[[], Sequence[NodeResult]], added_nodes: Sequence[RayNode] = ()
+        self, plan_without_install: Callable[[], Sequence[NodeResult]], added_nodes: Sequence[RayNode] = ()
     ) -> list[NodeResult]:
         """Return the dry-run result for each node, including any installation of Python and Ray.
 
-        ``default_plan`` is called to get the results for nodes that need no installation. Raises NodeError or SshError.
+        ``plan_without_install`` is called to get the results for nodes that need no installation. Raises NodeError or
+        SshError.
         """
         if not added_nodes:
             self._choose_target_environment(save_lock=False)
@@ -59,15 +60,17 @@ class Rollout:
                 else {"steps": [f"install {describe_environment(self.target)}", "check the node", "start Ray"]}
             )
 
-        results = on_all(self._context, added_nodes or self._nodes, plan, doing="checking", done="checked")
-        unready_results = {result.name: result for result in results if result.details or not result.success}
-        if self._head.name in unready_results:
+        results = on_all(
+            self._context, added_nodes or self._nodes, plan, running_phase="checking", success_phase="checked"
+        )
+        unready_node_results = {result.name: result for result in results if result.details or not result.success}
+        if self._head.name in unready_node_results:
             return [
-                unready_results.get(result.name) or replace(result, details={"steps": ["start Ray"]})
+                unready_node_results.get(result.name) or replace(result, details={"steps": ["start Ray"]})
                 for result in results
             ]
         with self._context.config.use_environment(self.target):
-            return [unready_results.get(result.name, result) for result in default_plan()]
+            return [unready_node_results.get(result.name, result) for result in plan_without_install()]
 
     def prepare(self, *, may_upgrade: bool = True) -> None:
         """Install the environment and deploy the project on all nodes, without starting or stopping Ray.
@@ -79,7 +82,7 @@ class Rollout:
         if may_upgrade:
             self._choose_target_environment()
         if self._is_changing_environment and self._should_check:
-            self._check_deployed_code()
+            self._check_code_stays_deployed()
         install_results = self.installer.install(self.target, self._nodes)
         self._record_and_check_failures(install_results)
         names = [
@@ -117,9 +120,9 @@ class Rollout:
         if results[0].success:
             if not selection.is_proven:
                 self.installer.select(selection.model_copy(update={"is_proven": True}))
-                self.installer.drop_unused_locks()
+                self.installer.drop_unused_environment_locks()
             if has_requested_versions(self.target, self._context.config.load()):
-                self._context.coordinator.accept_edits(VERSION_KEYS.__contains__)
+                self._context.coordinator.record_applied_edits(VERSION_KEYS.__contains__)
             self.installer.activate(node for node in self._nodes if node.name not in self._failures)
         return results
 
@@ -141,7 +144,7 @@ class Rollout:
             if self._is_restart or not self._was_running:
                 self.target = self.installer.resolve_requested_environment(save_lock=save_lock)
 
-    def _check_deployed_code(self) -> None:
+    def _check_code_stays_deployed(self) -> None:
         if self._context.config.load().deploy.content:
             return
         old_environment, new_environment = (

@@ -15,7 +15,7 @@ from sage_cluster.errors import NodeError
 from sage_cluster.model import NodeResult, NodeStatus, OperationResult
 from sage_cluster.nodes.agent import StartRequest
 from sage_cluster.nodes.spec import head_node, worker_nodes
-from sage_cluster.nodes.status import build_head_status, probe_or_error
+from sage_cluster.nodes.status import build_head_status, try_probe
 from sage_cluster.on_node.authentication import AUTH_DISABLED_ENVIRON
 from sage_cluster.on_node.protocol import Dashboard
 from sage_cluster.operation import Kind, Operation, format_flags
@@ -94,7 +94,7 @@ class HeadManager:
     def status(self) -> NodeStatus:
         """Return the head's status, based on its processes and on the state that Ray reports. Raises ConfigError."""
         head = head_node(self._config.load())
-        return build_head_status(head, probe_or_error(self._nodes, head))
+        return build_head_status(head, try_probe(self._nodes, head))
 
     def dashboard(self) -> Dashboard:
         """Query the dashboard over HTTP, and return its ``url``, ``ray_version`` and ``session``.

@@ -65,13 +65,13 @@ class HeadMove:
     def new_head(self) -> RayNode:
         return head_node(self._new_config)
 
-    def awaits_handover(self) -> bool:
+    def is_handover_pending(self) -> bool:
         """Return whether the cluster's shared state still has to be copied to the new head.
 
         Returns False if a majority of the nodes that would store the copy cannot be reached.
         """
         witnesses = get_witnesses(self._new_config)
-        records = self._coordinator.read_records(self._new_config, witnesses)
+        records = self._coordinator.read_witness_records(self._new_config, witnesses)
         handover_version = Intent(merge_record_entries(records.values())).version(self._former_head_key)
         return is_majority(witnesses, records) and handover_version < self._coordinator.intent.version(NEW_HEAD_KEY)
 
@@ -80,7 +80,7 @@ class HeadMove:
 
         With ``check``, first verify that Ray could start with the new head. Raises NodeError or ConfigError.
         """
-        self._coordinator.check_head()
+        self._coordinator.check_head_not_moved()
         workers = [node for node in worker_nodes(self._config) if node.name != self._target.host]
         prepare_restart(self._context, head_node(self._new_config), workers, "the head was not moved", check=check)
         has_witness = bool(self._coordinator.responding_witnesses)
@@ -93,7 +93,7 @@ class HeadMove:
                 "no node has recorded the move, so it was not made", where=self._old_head.name, fix=CHECK_STATUS_ADVICE
             )
 
-    def end_session(self) -> None:
+    def stop_old_cluster(self) -> None:
         """Stop Ray on all reachable nodes of the old cluster. Raises NodeError."""
         old_head = self._old_head
         self._context.membership.mark_all_unwanted()

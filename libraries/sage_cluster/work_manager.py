@@ -19,7 +19,7 @@ from sage_cluster.coordination.shared_config import SharedConfig
 from sage_cluster.errors import ConfigError, DeploymentError, NodeError, SshError
 from sage_cluster.model import NodeResult, OperationResult, WorkStatus
 from sage_cluster.nodes.spec import head_node
-from sage_cluster.on_node.job_retries import check_jobs
+from sage_cluster.on_node.job_retries import record_and_retry_failed_jobs
 from sage_cluster.on_node.protocol import FailedJob, JobsSpec, PackageSpec, WorkSpec
 from sage_cluster.on_node.work import RECORDED_WORK_KEY, WORK_FILE_NAME, apply_work
 from sage_cluster.on_node.work_packages import CHUNK_DATA_KEY, store_package
@@ -94,7 +94,7 @@ class WorkManager:
             self._context.report("work", "starting failed")
             return OperationResult(OPERATION_LABEL, error=str(error))
         self._coordinator.record_decisions({WORK_DIGEST_KEY: digest})
-        self._coordinator.accept_edits(lambda key: key[0] in WORK_SECTIONS)
+        self._coordinator.record_applied_edits(lambda key: key[0] in WORK_SECTIONS)
         self._context.report("work", "running" if all(status.is_well for status in statuses) else "starting failed")
         return OperationResult(
             OPERATION_LABEL, tuple(_to_node_result(status, time.monotonic() - start_time) for status in statuses)
@@ -125,7 +125,7 @@ class WorkManager:
         spec: JobsSpec = {**head.spec, "env": {}, "limits": retry_limits, "reported": [*reported], "retry": [*retry]}
         if retry:
             self._coordinator.check_lease_held()
-        return self._nodes.call(head, check_jobs, spec, 4 * config.cluster.answer_timeout)["failed"]
+        return self._nodes.call(head, record_and_retry_failed_jobs, spec, 4 * config.cluster.answer_timeout)["failed"]
 
     def _upload(self) -> dict[str, Any]:
         """Upload the local directories of the jobs and applications to the head.

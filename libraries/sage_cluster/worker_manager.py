@@ -176,8 +176,8 @@ class WorkerManager:
                 self._context,
                 nodes,
                 lambda node: self._steps.remove(node, node.name in configured_names),
-                doing="draining",
-                done="removed",
+                running_phase="draining",
+                success_phase="removed",
             )
             for node, result in zip(nodes, results, strict=True):
                 if result.success:
@@ -201,7 +201,13 @@ class WorkerManager:
             configured_names = {head_node(self._config.load()).name, *self.list_workers()}
             self._membership.mark_unwanted(self._membership.wanted() - configured_names)
             unknown_nodes = self._steps.find_unknown_nodes()
-            return on_all(self._context, unknown_nodes, self._steps.drain_unknown, doing="draining", done="drained")
+            return on_all(
+                self._context,
+                unknown_nodes,
+                self._steps.drain_unknown,
+                running_phase="draining",
+                success_phase="drained",
+            )
 
         return self._operate("drain unknown workers", drain, wait=wait)
 

@@ -1,7 +1,7 @@
 # Queries to nodes, and how their answers are combined.
 - name: one node's error is the last word
   file: steps/parallel.py
-  find: "            return NodeResult(node.name, False, doing, time.monotonic() - start_time, str(reported_error))"
+  find: "            return NodeResult(node.name, False, running_phase, time.monotonic() - start_time, str(reported_error))"
   put: "            raise"
   harm: The result does not say what became of the other nodes.
   caught_by: lifecycle / One Unreachable Worker Holds Up No Other
@@ -189,7 +189,7 @@
   subtle: true
 - name: a rolling restart blames the wrong worker
   file: steps/rolling_restart.py
-  find: "make_skipped_result(node.name, f\"{failed_name} is away\")"
+  find: "make_skipped_result(node.name, f\"{failed_node_name} is away\")"
   put: "make_skipped_result(node.name, f\"{node.name} is away\")"
   harm: The workers that were left alone are called away, and the one that failed is named nowhere.
   caught_by: recovery / Operator Command Preempts A Repair

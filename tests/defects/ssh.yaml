@@ -40,8 +40,8 @@
   subtle: true
 - name: one command at a time
   file: ssh/connection.py
-  find: "SESSIONS_PER_CONNECTION = 8 "
-  put: "SESSIONS_PER_CONNECTION = 1 "
+  find: "MAX_SESSIONS_PER_CONNECTION = 8 "
+  put: "MAX_SESSIONS_PER_CONNECTION = 1 "
   harm: The supervisor's watch keeps every other command from its node.
   caught_by: connection / Many Commands Run In Parallel
 - name: who is refused a session breaks the connection of all

@@ -115,7 +115,7 @@
   subtle: true
 - name: a node that is only busy is fenced as soon as a stopped one
   file: supervision/health.py
-  find: "BUSY_TIMEOUT_FACTOR * settings.hung_after"
+  find: "SLOW_AGENT_TIMEOUT_FACTOR * settings.hung_after"
   put: "settings.hung_after"
   harm: The busier a worker is, the sooner its tasks are ended.
   caught_by: recovery / Briefly Unresponsive Node Is Not Restarted

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from sage_cluster.deployment.requirements import is_file_name, read_requirements
+from sage_cluster.deployment.requirements import is_requirements_file_name, read_requirements
 from sage_cluster.errors import DeploymentError
 from SageLibrary.application.files import locate
 
@@ -58,7 +58,8 @@ def split_list(text: str) -> list[str]:
 def resolve_requirements(entries: Iterable[str], *preferred_dirs: Path) -> tuple[str, ...]:
     """Validate the requirements, and make the paths of requirements files absolute. Raises ValueError."""
     requirements = tuple(
-        str(locate(entry, "requirements file", *preferred_dirs)) if is_file_name(entry) else entry for entry in entries
+        str(locate(entry, "requirements file", *preferred_dirs)) if is_requirements_file_name(entry) else entry
+        for entry in entries
     )
     try:
         read_requirements(requirements)

@@ -63,8 +63,8 @@ def config_init(call: CliInvocation, force: bool, no_auth: bool) -> None:
     manager = call.config
     if force and manager.path.is_file():
         file = manager.path.resolve()
-        backups = (file.with_name(f"{file.name}.{number}.bak") for number in count(1))
-        click.echo(f"backup: {file.rename(next(path for path in backups if not path.exists()))}")
+        candidate_backup_paths = (file.with_name(f"{file.name}.{number}.bak") for number in count(1))
+        click.echo(f"backup: {file.rename(next(path for path in candidate_backup_paths if not path.exists()))}")
     click.echo(f"written: {manager.create_default_config(auth=not no_auth)}")
 
 
@@ -263,10 +263,10 @@ def is_probable_typo(key: str) -> bool:
     from sage_cluster.config.reference import get_default_settings
 
     known_keys = get_default_settings()
-    is_in_section = key.partition(".")[0] in {name.partition(".")[0] for name in known_keys}
+    has_known_section = key.partition(".")[0] in {name.partition(".")[0] for name in known_keys}
     lacks_section_prefix = key in {name.rpartition(".")[2] for name in known_keys if "_" in name}
     return (
-        is_in_section
+        has_known_section
         or lacks_section_prefix
         or bool(difflib.get_close_matches(key, known_keys, n=1, cutoff=MIN_TYPO_SIMILARITY))
     )
@@ -300,12 +300,12 @@ def _get_previous_value(manager: ConfigManager, key: str) -> object:
 def _print_change(key: str, old_value: object, new_value: object) -> None:
     """Print the old and the new value, and when the change takes effect."""
     needs_restart = f"{key}.".startswith(tuple(f"{prefix}." for prefix in KEYS_NEEDING_RESTART))
-    when_effective = "when Ray starts again" if needs_restart and "health_check" not in key else "from now on"
+    effective_time_text = "when Ray starts again" if needs_restart and "health_check" not in key else "from now on"
     if (key == "recovery.enabled" and new_value) or key.partition(".")[0] == "work":
-        when_effective = "from the next 'sage-cluster start' on"
+        effective_time_text = "from the next 'sage-cluster start' on"
     may_be_secret = re.search(
         r"\b(env|env_vars)\b",
         f"{key} {[value for value in (old_value, new_value) if isinstance(value, dict | list)]}",
     )
     change_summary = "changed" if may_be_secret else f"{_format_value(old_value)} -> {_format_value(new_value)}"
-    click.echo(f"{key}: {change_summary}, {when_effective}")
+    click.echo(f"{key}: {change_summary}, {effective_time_text}")

@@ -107,7 +107,7 @@ def _resolve_ssh_settings(config: Config, target: Target, settings: SettingsWith
     resolved_target = Target(route.host, route.port)
     explicit_keys = config.ssh.model_fields_set
     source_by_setting = {key: f"ssh.{key}" for key in ("user", "key_path", "known_hosts") if key in explicit_keys}
-    key_paths = route.key_path or ", ".join(
+    key_paths_text = route.key_path or ", ".join(
         map(str, (*(["the agent's"] if not route.identities_only else []), *route.key_files))
     )
     ssh_settings = {
@@ -120,7 +120,7 @@ def _resolve_ssh_settings(config: Config, target: Target, settings: SettingsWith
             settings["user"][1] if "user" in settings else source_by_setting.get("user", SSH_DEFAULT_LABEL),
         ),
         "ssh keys": (
-            str(key_paths),
+            str(key_paths_text),
             settings["key_path"][1] if "key_path" in settings else source_by_setting.get("key_path", SSH_DEFAULT_LABEL),
         ),
         "known hosts": (

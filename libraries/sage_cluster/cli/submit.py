@@ -167,19 +167,19 @@ def _pack_directories(call: CliInvocation, environment: dict[str, Any]) -> list[
     from sage_cluster.on_node.work_paths import find_path_references
 
     archives = []
-    for reference in find_path_references({"serve": None, "jobs": {"": {"runtime_env": environment}}}).values():
-        if not (reference.is_code and reference.is_local):
+    for path_reference in find_path_references({"serve": None, "jobs": {"": {"runtime_env": environment}}}).values():
+        if not (path_reference.is_code and path_reference.is_local):
             continue
-        path, is_module = Path(reference.value).expanduser(), reference.field == "py_modules"
+        path, is_module = Path(path_reference.value).expanduser(), path_reference.field == "py_modules"
         if path.is_dir():
             archive = pack_archive(path, call.config, environment.get("excludes") or [], is_module=is_module)
             for line in archive.left_out:
                 click.secho(f"not uploaded from {path.absolute()}: {line}", fg="yellow", err=True)
-            archives.append((reference, archive))
+            archives.append((path_reference, archive))
         elif path.is_file() and (is_module or {".zip", ".tar", ".tgz"} & set(path.suffixes)):
-            reference.replace(str(path))
+            path_reference.replace(str(path))
         else:
             raise click.UsageError(
-                f"{reference.field} '{path}' cannot be uploaded; name a directory, an archive or a URI"
+                f"{path_reference.field} '{path}' cannot be uploaded; name a directory, an archive or a URI"
             )
     return archives

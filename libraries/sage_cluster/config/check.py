@@ -73,11 +73,11 @@ def check(path: Path, document: Document) -> Config:
     for text in iter_unexpanded_variable_warnings(config):
         _warn_once(path, text, f"{path}: {text}")
     _warn_about_unknown_keys(path, document)
-    skipped_entries = find_skipped_commands(document)
-    for entry in skipped_entries:
+    skipped_commands = find_skipped_commands(document)
+    for entry in skipped_commands:
         text = _format_skipped_command(path, document, entry)
         _warn_once(path, text, text)
-    return Config.model_validate(remove_skipped_commands(data, skipped_entries)) if skipped_entries else config
+    return Config.model_validate(remove_skipped_commands(data, skipped_commands)) if skipped_commands else config
 
 
 def reject_ignored_entries(path: Path, document: Document, config: Config) -> None:
@@ -162,28 +162,30 @@ def format_value(value: object) -> str:
     return text if len(text) <= MAX_SHOWN_VALUE_LENGTH else f"{text[:MAX_SHOWN_VALUE_LENGTH]}..."
 
 
-def _format_problem(path: Path, document: Document, key: tuple[Any, ...], item: Mapping[str, Any]) -> str:
-    reason = item.get("ctx", {}).get("error")
+def _format_problem(path: Path, document: Document, key: tuple[Any, ...], validation_error: Mapping[str, Any]) -> str:
+    reason = validation_error.get("ctx", {}).get("error")
     field_description = _describe_field(key)
-    expectation = str(reason) if reason else (field_description or item["msg"].removeprefix("Input should be "))
+    expectation = (
+        str(reason) if reason else (field_description or validation_error["msg"].removeprefix("Input should be "))
+    )
     key = key[:-1] if key[-1:] == (PYDANTIC_KEY_MARKER,) else key
     location = f"{path}:{document.get_line_number(key)}"
     if not key:
         return f"{location}: expected {expectation}"
-    if item["type"] == "missing":
-        return f"{location}: {format_key_path(key)} is missing in {format_value(item['input'])}, expected {expectation}"
+    if validation_error["type"] == "missing":
+        return f"{location}: {format_key_path(key)} is missing in {format_value(validation_error['input'])}, expected {expectation}"
     return (
-        f"{location}: {format_key_path(key)} is {format_value(item['input'])}, "
-        f"expected {expectation}{_get_quoting_hint(item)}"
+        f"{location}: {format_key_path(key)} is {format_value(validation_error['input'])}, "
+        f"expected {expectation}{_get_quoting_hint(validation_error)}"
     )
 
 
-def _get_quoting_hint(item: Mapping[str, Any]) -> str:
+def _get_quoting_hint(validation_error: Mapping[str, Any]) -> str:
     """Return a hint to add or remove quotes if that would fix a type error. Otherwise, return ""."""
-    value = item["input"]
-    if item["type"] == "string_type":
+    value = validation_error["input"]
+    if validation_error["type"] == "string_type":
         return "; put it in quotes to make it text"
-    if item["type"] == "bool_type" and str(value).lower() in BOOLEAN_STRINGS:
+    if validation_error["type"] == "bool_type" and str(value).lower() in BOOLEAN_STRINGS:
         return "; write it without quotes"
     return ""
 

@@ -29,7 +29,7 @@ WORKER_SECTIONS = ("worker", "remote", GROUP_SECTION)
 WORK_SECTIONS = (JOB_SECTION, APPLICATION_SECTION, SERVE_SECTION)
 AUTH_TOKEN_KEY: Key = ("cluster", "auth_token_path")
 """The key that records whether the cluster requires a token. The path is not shared, because it differs by operator."""
-FROM_CLUSTER_FLAG_KEY = "is_learned"
+IS_LEARNED_KEY = "is_learned"
 """The flag for a worker whose SSH address and user were read from the cluster and are not in the local file."""
 
 _MAPPING_KEYS = ("env", "resources", "labels")
@@ -45,7 +45,7 @@ _SHARED_KEYS = {
 _SHARED_WORKER_KEYS = {*_NODE_KEYS, "host", "port", "user", "group"}
 
 
-def extract_definition(config: Config, serve: Any) -> dict[Key, Any]:  # noqa: ANN401 - a Serve config, or None
+def extract_shared_settings(config: Config, serve_config: Any) -> dict[Key, Any]:  # noqa: ANN401 - a Serve config, or None
     """Return the settings that are shared by everyone who manages the cluster.
 
     The result is a flat mapping with keys such as ``("head", "num_cpus")``. Default values are omitted.
@@ -60,14 +60,18 @@ def extract_definition(config: Config, serve: Any) -> dict[Key, Any]:  # noqa: A
     values.update(
         {
             (WORKER_ENTRY_SECTION, name): _select_shared_settings(worker_entry)
-            for name, worker_entry in _collect_workers(config).items()
+            for name, worker_entry in _dump_workers_by_name(config).items()
         }
     )
     for name, job in config.work.jobs.items():
         values[JOB_SECTION, name] = job.definition
-    if serve:
-        values.update({(SERVE_SECTION, str(key)): value for key, value in serve.items() if key != "applications"})
-        values.update({(APPLICATION_SECTION, str(app.get("name", "default"))): app for app in serve["applications"]})
+    if serve_config:
+        values.update(
+            {(SERVE_SECTION, str(key)): value for key, value in serve_config.items() if key != "applications"}
+        )
+        values.update(
+            {(APPLICATION_SECTION, str(app.get("name", "default"))): app for app in serve_config["applications"]}
+        )
     return dict(zip(values, json.loads(json.dumps(list(values.values()), default=str)), strict=True))
 
 
@@ -81,18 +85,18 @@ def extract_jobs_and_applications(values: Mapping[Key, Any]) -> dict[str, Any]:
 
 
 def apply_overrides(
-    config: Config, file_definition: Mapping[Key, Any], changes: Mapping[Key, Any], *, flags: bool
+    config: Config, file_settings: Mapping[Key, Any], changes: Mapping[Key, Any], *, flags: bool
 ) -> dict[str, Any]:
     """Apply changes that were read from the cluster to a local configuration, and return the result as a dict.
 
     A value of None in ``changes`` removes the setting. Changes to local settings, such as SSH keys, are ignored,
-    because remote nodes must not control them. ``file_definition`` is the result of `extract_definition` for
+    because remote nodes must not control them. ``file_settings`` is the result of `extract_shared_settings` for
     ``config``.
 
     If ``flags`` is true, workers whose SSH address or user came from the cluster rather than from ``config`` are marked
     with ``is_learned``.
     """
-    data, worker_entries = _dump_explicit_settings(config), _collect_workers(config)
+    data, worker_entries = _dump_explicit_settings(config), _dump_workers_by_name(config)
     configured_logins = {_get_ssh_login(worker_entry) for worker_entry in worker_entries.values()}
     for key, value in changes.items():
         if key == AUTH_TOKEN_KEY:
@@ -109,17 +113,17 @@ def apply_overrides(
         elif key[1] in _SHARED_KEYS.get(key[0], ()) or (key[0] == GROUP_SECTION and key[2] in _NODE_KEYS):
             _set_nested_value(data, key, value)
     if any(key[0] in WORK_SECTIONS for key in changes):
-        data.setdefault("work", {}).update(extract_jobs_and_applications({**file_definition, **changes}))
+        data.setdefault("work", {}).update(extract_jobs_and_applications({**file_settings, **changes}))
     data.get("ssh", {}).pop("workers", None)
     data["workers_ssh_hosts"] = []
     groups = data[GROUP_SECTION] = {name: {**group, "hosts": []} for name, group in data.get(GROUP_SECTION, {}).items()}
     for name, worker_entry in worker_entries.items():
         group = worker_entry.pop("group", None)
         hosts = groups.setdefault(group, {"hosts": []})["hosts"] if group else data["workers_ssh_hosts"]
-        from_cluster_flag = (
-            {FROM_CLUSTER_FLAG_KEY: True} if flags and _get_ssh_login(worker_entry) not in configured_logins else {}
+        is_learned_field = (
+            {IS_LEARNED_KEY: True} if flags and _get_ssh_login(worker_entry) not in configured_logins else {}
         )
-        hosts.append({**worker_entry, "name": None if name == worker_entry["host"] else name, **from_cluster_flag})
+        hosts.append({**worker_entry, "name": None if name == worker_entry["host"] else name, **is_learned_field})
     return data
 
 
@@ -133,7 +137,7 @@ def describe_key(key: Key) -> str:
     return ".".join(key)
 
 
-def _collect_workers(config: Config) -> dict[str, dict[str, Any]]:
+def _dump_workers_by_name(config: Config) -> dict[str, dict[str, Any]]:
     groups = {
         worker.place: {"group": name, **({"user": group.user} if group.user else {})}
         for name, group in config.worker_groups.items()

@@ -77,7 +77,7 @@ def parse(path: Path, text: str, expected: str = "sections such as 'head:'") -> 
             where=f"{path}:{root.start_mark.line + 1}",
             fix="correct the file at that line",
         )
-    return Document(text, apply_schema_types(data), root, dict(_iter_key_lines(root)))
+    return Document(text, apply_schema_types(data), root, dict(_iter_key_line_numbers(root)))
 
 
 def parse_value(key: str, text: str) -> Any:  # noqa: ANN401 - any value that YAML can hold
@@ -100,12 +100,12 @@ def parse_value(key: str, text: str) -> Any:  # noqa: ANN401 - any value that YA
     return apply_schema_types(data, key)
 
 
-def _iter_key_lines(node: Node, path: KeyPath = ()) -> Iterator[tuple[KeyPath, int]]:
+def _iter_key_line_numbers(node: Node, path: KeyPath = ()) -> Iterator[tuple[KeyPath, int]]:
     if isinstance(node, MappingNode):
         for key, value in node.value:
             yield (*path, key.value), key.start_mark.line + 1
-            yield from _iter_key_lines(value, (*path, key.value))
+            yield from _iter_key_line_numbers(value, (*path, key.value))
     elif isinstance(node, SequenceNode):
         for index, item in enumerate(node.value):
             yield (*path, index), item.start_mark.line + 1
-            yield from _iter_key_lines(item, (*path, index))
+            yield from _iter_key_line_numbers(item, (*path, index))

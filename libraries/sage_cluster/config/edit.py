@@ -61,7 +61,7 @@ def edit_yaml(text: str, root: Node | None, old_data: dict[Any, Any], new_data: 
     newline = "\r\n" if "\r\n" in text else "\n"
     if root is None:
         missing_newline = newline if text and not text.endswith("\n") else ""
-        return text + missing_newline + _dump_block(new_data, newline) + newline if new_data else text
+        return text + missing_newline + _dump_in_block_style(new_data, newline) + newline if new_data else text
     editor = _YamlEditor(text, newline)
     editor.change_node(root, old_data, new_data, colon_end=None)
     return editor.apply_edits()
@@ -124,10 +124,12 @@ class _YamlEditor:
             if name not in existing_names and not (name in old_data and strictly_equal(old_data[name], value))
         }
         if new_entries and node.flow_style:
-            self._append_to_flow_collection(node, spans, _dump_flow(new_entries)[1:-1])
+            self._append_to_flow_collection(node, spans, _dump_in_flow_style(new_entries)[1:-1])
         elif new_entries:
             indent = " " * node.value[0][0].start_mark.column
-            self._insert_lines(max(end for _, end in spans), _dump_block(new_entries, self.newline + indent), indent)
+            self._insert_lines(
+                max(end for _, end in spans), _dump_in_block_style(new_entries, self.newline + indent), indent
+            )
 
     def _change_sequence(
         self, node: SequenceNode, old_data: list[Any], new_data: list[Any], colon_end: int | None
@@ -149,7 +151,7 @@ class _YamlEditor:
             spans = [(item.start_mark.index, self._find_end_offset(item)) for item in items]
             self._remove_entries(spans, keep_mask, is_flow_collection=True)
             if new_data[next_index:]:
-                self._append_to_flow_collection(node, spans, _dump_flow(new_data[next_index:])[1:-1])
+                self._append_to_flow_collection(node, spans, _dump_in_flow_style(new_data[next_index:])[1:-1])
             return
         dash_offsets = [self.text.rfind("-", 0, item.start_mark.index) for item in items]
         self._remove_entries(
@@ -164,7 +166,7 @@ class _YamlEditor:
         is_flow_style = isinstance(last_item, CollectionNode) and last_item.flow_style
         for value in new_data[next_index:]:
             indented_newline = self.newline + indent + " " * (1 + len(space_after_dash))
-            block = _dump_flow(value) if is_flow_style else _dump_block(value, indented_newline)
+            block = _dump_in_flow_style(value) if is_flow_style else _dump_in_block_style(value, indented_newline)
             self._insert_lines(self._find_end_offset(last_item), f"-{space_after_dash}{block}", indent)
 
     def _replace_node(self, node: Node, new_data: object, colon_end: int | None, *, in_flow: bool = False) -> None:
@@ -175,22 +177,22 @@ class _YamlEditor:
             )
             if (new_data and is_same_collection_type) or colon_end is None:
                 indented_newline = self.newline + " " * (start - self._find_line_start(start))
-                self.text_edits.append((start, end, _dump_block(new_data, indented_newline)))
+                self.text_edits.append((start, end, _dump_in_block_style(new_data, indented_newline)))
             else:
                 # The value's lines are removed; the new value follows the key, before any comment.
-                self.text_edits.append((colon_end, colon_end, " " + _dump_flow(new_data)))
+                self.text_edits.append((colon_end, colon_end, " " + _dump_in_flow_style(new_data)))
                 self._remove_entries([(start, end)], [False], is_flow_collection=False)
             return
         if start == end and colon_end is not None and not in_flow and isinstance(new_data, dict) and new_data:
             line = self.text[self._find_line_start(colon_end) : colon_end]
             indent = " " * (len(line) - len(line.lstrip(" -")) + 2)
-            self._insert_lines(colon_end, _dump_block(new_data, self.newline + indent), indent)
+            self._insert_lines(colon_end, _dump_in_block_style(new_data, self.newline + indent), indent)
             return
         style = node.style if isinstance(node, ScalarNode) and node.style in ("'", '"') else None
         new_text = (
             _dump_scalar(new_data, style)
             if isinstance(new_data, str) and (style or not in_flow)
-            else _dump_flow(new_data)
+            else _dump_in_flow_style(new_data)
         )
         self.text_edits.append((start, end, f" {new_text}" if start == end and colon_end is not None else new_text))
 
@@ -266,7 +268,7 @@ def _resolve_key(key: Node, data: dict[Any, Any]) -> object:
     return key.value if key.value in data else yaml.SafeLoader("").construct_object(key)
 
 
-def _dump_flow(value: object) -> str:
+def _dump_in_flow_style(value: object) -> str:
     text: str = yaml.dump(
         [value],
         Dumper=_QuotingDumper,
@@ -283,10 +285,10 @@ def _dump_scalar(value: str, style: str | None) -> str:
     return text.removesuffix("\n").removesuffix("\n...")
 
 
-def _dump_block(value: object, newline: str) -> str:
+def _dump_in_block_style(value: object, newline: str) -> str:
     """Dump a value as block-style YAML. Lines are joined with ``newline``, which includes the indentation."""
     if not isinstance(value, dict | list) or not value:
-        return _dump_flow(value)
+        return _dump_in_flow_style(value)
     text: str = yaml.dump(
         value,
         Dumper=_QuotingDumper,

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from sage_cluster.config.schema import Config
 from sage_cluster.on_node.ray_arguments import (
-    AGENT_PORT_OPTION,
+    AGENT_LISTEN_PORT_OPTION,
     CLIENT_PORT_OPTION,
     DEFAULT_PORT_BY_OPTION,
     get_port_option,
@@ -34,7 +34,9 @@ def format_open_ports_warning(config: Config, path: Path) -> str:
     )
     ports = [f"{head.head_port} (GCS)", f"{client_port} (Ray Client)"]
     ports += [f"{head.dashboard_port} (dashboard, on {head.dashboard_host})"] if head.dashboard else []
-    agent_port = get_port_option(head.ray_args, AGENT_PORT_OPTION, DEFAULT_PORT_BY_OPTION[AGENT_PORT_OPTION])
+    agent_port = get_port_option(
+        head.ray_args, AGENT_LISTEN_PORT_OPTION, DEFAULT_PORT_BY_OPTION[AGENT_LISTEN_PORT_OPTION]
+    )
     fix = (
         "install Ray 2.52 or newer, which has tokens, and restart"
         if config.cluster.auth_token_path

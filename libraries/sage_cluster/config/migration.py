@@ -7,7 +7,7 @@ from typing import Any
 
 from sage_cli.formats import FORMAT_VERSION_KEY
 
-_COMMON_REPLACEMENT_KEYS = {
+_COMMON_KEY_BY_OPTION = {
     "--node-ip-address": "bind_host",
     "--temp-dir": "temp_dir",
     "--node-name": "",
@@ -15,13 +15,13 @@ _COMMON_REPLACEMENT_KEYS = {
 }
 _REPLACEMENT_KEYS_BY_SECTION = {
     "head": {
-        **_COMMON_REPLACEMENT_KEYS,
+        **_COMMON_KEY_BY_OPTION,
         "--port": "head_port",
         "--include-dashboard": "dashboard",
         "--dashboard-host": "dashboard_host",
         "--dashboard-port": "dashboard_port",
     },
-    "worker": _COMMON_REPLACEMENT_KEYS,
+    "worker": _COMMON_KEY_BY_OPTION,
 }
 """Maps each option that is no longer allowed in ``ray_args`` to the key that replaces it, or to "" if none does."""
 _TRUE_STRINGS = {"1", "true", "t", "yes", "y", "on"}

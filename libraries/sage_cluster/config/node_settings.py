@@ -76,13 +76,13 @@ class NodeSettings(Section):
         HealthCheck | None, _COMMAND_SHORTHAND, Field(description="a command or a health check")
     ] = None
     """Command that checks a node before Ray starts and periodically afterwards. A failing worker gets no work."""
-    num_cpus: values.OptionalCpus = None
+    num_cpus: values.OptionalCpuCount = None
     """Number of CPUs that Ray may use. Default: all."""
-    num_gpus: values.OptionalGpus = None
+    num_gpus: values.OptionalGpuCount = None
     """Number of GPUs that Ray may use. Default: all."""
-    memory: values.OptionalBytes = None
+    memory: values.OptionalByteSize = None
     """Memory that tasks and actors may request. Default: chosen by Ray."""
-    object_store_memory: values.OptionalBytes = None
+    object_store_memory: values.OptionalByteSize = None
     """Size of Ray's object store. Default: chosen by Ray."""
     resources: values.Resources = {}
     """Custom resources that tasks and actors may request: `{fast_disk: 1}`."""

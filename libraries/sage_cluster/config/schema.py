@@ -227,7 +227,7 @@ class ClusterConfig(Section):
     """If Ray is too old for token authentication (before 2.52), start it with a warning instead of failing."""
     version_check: StrictBool = True
     """Refuse a worker whose Ray or Python version differs from the head's, before anything starts on it."""
-    log_max_size: values.OptionalBytes = None
+    log_max_size: values.OptionalByteSize = None
     """Maximum total size of old Ray session logs on each node. Unlimited if unset; `config init` writes 1 GB."""
     log_max_days: Annotated[Count | None, Field(description="a positive integer, or null")] = None
     """Number of days to keep the logs of a finished Ray session. Unlimited if unset; `config init` writes 30."""
@@ -289,7 +289,7 @@ class DeployConfig(Section):
     """Conda channel from which Python is installed: conda-forge, or the URL of a conda-forge mirror."""
     exclude: ExcludePatterns = ()
     """Files to exclude, in addition to git-ignored files, secrets, caches and data."""
-    max_size: values.OptionalBytes = 500 * 1024**2
+    max_size: values.OptionalByteSize = 500 * 1024**2
     """Size limit for the files of a project directory; null for none."""
     keep: Count = 3
     """Number of releases that each node keeps, for `--rollback`."""

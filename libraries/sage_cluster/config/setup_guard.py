@@ -62,12 +62,12 @@ def find_skipped_commands(document: Document) -> list[SkippedCommand]:
     return skipped_entries
 
 
-def remove_skipped_commands(data: Mapping[str, Any], skipped_entries: list[SkippedCommand]) -> Any:  # noqa: ANN401 - the file's content
+def remove_skipped_commands(data: Mapping[str, Any], skipped_commands: list[SkippedCommand]) -> Any:  # noqa: ANN401 - the file's content
     """Return a copy of configuration data without the given setup commands.
 
     Harmless parts of those commands, such as activating a virtual environment, are kept.
     """
-    replacements = {entry.key: entry.safe_parts for entry in skipped_entries}
+    replacements = {entry.key: entry.safe_parts for entry in skipped_commands}
 
     def copy_with_replacements(value: object, key: KeyPath) -> object:
         if isinstance(value, Mapping):

@@ -41,17 +41,17 @@ def find_unknown_keys_with_hosts(
         )
         if (
             has_no_known_keys
-            or (_may_be_hosts(value) and (looks_like_hosts or (looks_like_head and not has_head)))
-            or _has_hosts(value, match_head=not has_head, match_workers=not config.workers)
+            or (_is_nonempty_str_list_or_dict(value) and (looks_like_hosts or (looks_like_head and not has_head)))
+            or _appears_to_list_hosts(value, match_head=not has_head, match_workers=not config.workers)
         ):
             yield key
 
 
-def _may_be_hosts(value: object) -> bool:
+def _is_nonempty_str_list_or_dict(value: object) -> bool:
     return isinstance(value, str | list | dict) and bool(value)
 
 
-def _has_hosts(value: object, *, match_head: bool, match_workers: bool) -> bool:
+def _appears_to_list_hosts(value: object, *, match_head: bool, match_workers: bool) -> bool:
     """Return whether an unrecognised configuration section appears to list cluster hosts.
 
     Keys such as "master_ip" count only if ``match_head`` is true. Lists of hosts count only if ``match_workers`` is
@@ -62,12 +62,12 @@ def _has_hosts(value: object, *, match_head: bool, match_workers: bool) -> bool:
         return match_workers and any(_ADDRESS_FIELD_PATTERN.fullmatch(str(name)) for entry in entries for name in entry)
     return isinstance(value, dict) and any(
         (
-            _may_be_hosts(item)
+            _is_nonempty_str_list_or_dict(item)
             and (
                 (match_head and _HEAD_FIELD_PATTERN.fullmatch(name))
                 or (match_workers and _HOST_LIST_FIELD_PATTERN.fullmatch(name))
             )
         )
-        or _has_hosts(item, match_head=match_head, match_workers=match_workers)
+        or _appears_to_list_hosts(item, match_head=match_head, match_workers=match_workers)
         for name, item in ((str(name).lower(), item) for name, item in value.items())
     )

@@ -108,10 +108,10 @@ def check_socket_path_length(temp_dir: str, socket_name: str) -> str:
 
     Raises ValueError if the full path of ``socket_name`` would exceed the length limit.
     """
-    longest_path = temp_dir
+    longest_expanded_dir = temp_dir
     for placeholder, max_characters in MAX_LENGTH_BY_PLACEHOLDER.items():
-        longest_path = longest_path.replace(placeholder, "x" * max_characters)
-    length = len(longest_path.encode())
+        longest_expanded_dir = longest_expanded_dir.replace(placeholder, "x" * max_characters)
+    length = len(longest_expanded_dir.encode())
     max_length = MAX_SOCKET_PATH_BYTES - len(f"{SAMPLE_SOCKET_DIRECTORY}{socket_name}")
     if length > max_length:
         raise ValueError(
@@ -187,13 +187,13 @@ User = Annotated[
     COERCE_NUMBER_TO_STRING,
 ]
 OptionalUser = Annotated[User | None, Field(description="a user's login name")]
-OptionalCpus = Annotated[
+OptionalCpuCount = Annotated[
     int | None, Field(strict=True, ge=0, description="a non-negative integer, or null"), COERCE_STRING_TO_NUMBER
 ]
-OptionalGpus = Annotated[
+OptionalGpuCount = Annotated[
     int | None, Field(strict=True, ge=0, description="a non-negative integer, or null"), COERCE_STRING_TO_NUMBER
 ]
-OptionalBytes = Annotated[
+OptionalByteSize = Annotated[
     int | None, Field(strict=True, ge=1, description=f"{sizes.SIZE_FORMAT_HINT}, or null"), BeforeValidator(_parse_size)
 ]
 ResourceAmount = Annotated[

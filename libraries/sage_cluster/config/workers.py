@@ -83,8 +83,8 @@ def split_worker_address(text: str) -> dict[str, Any]:
         port = port_text if colon else None
     if port is None:
         return {"host": host, "port": SSH_PORT, **optional_fields}
-    is_number = port.isascii() and port.isdigit() and len(port) <= len("65535")
-    return {"host": host, "port": int(port) if is_number else port, **optional_fields}
+    is_port_numeric = port.isascii() and port.isdigit() and len(port) <= len("65535")
+    return {"host": host, "port": int(port) if is_port_numeric else port, **optional_fields}
 
 
 def parse_worker(text: str) -> Worker:

@@ -47,7 +47,7 @@ KINDS_ALLOWED_AFTER_HEAD_MOVE = (Kind.MOVE, Kind.REPAIR, Kind.UNINSTALL)
 A repair is harmless in that case, because all nodes are marked as stopped.
 """
 RETRY_SECONDS = 0.5
-REPORT_DELAY_SECONDS = 1.5
+PROGRESS_DELAY_SECONDS = 1.5
 MAX_TIE_RETRIES = 4
 """The maximum number of retries after two controllers tie for the lease and both back off."""
 log = logging.getLogger(__name__)
@@ -121,8 +121,8 @@ class Coordinator:
             yield
             if operation.applies_config_edits and not self.is_refused:
                 with suppress(ConfigError):  # the file was broken meanwhile, and the result still stands
-                    self.update_shared_config(proposal.build_update_deleting_edits())
-                    if not (comparison := self.config.compare()).has_origin:
+                    self.update_shared_config(proposal.build_update_to_delete_edits())
+                    if not (comparison := self.config.compare()).has_origin_record:
                         self.update_shared_config({ORIGIN_KEY: list(comparison.edits())})
             self._save_unfinished_operations_on_release(
                 initial_unfinished_json
@@ -144,8 +144,8 @@ class Coordinator:
         """
         if (lease := self._lease) and lease.operation.applies_config_edits:
             proposal = Proposal(self.config, lease.operation)
-            if proposed_values := proposal.build_update_storing_edits():
-                self.read_records(
+            if proposed_values := proposal.build_update_to_store_edits():
+                self.read_witness_records(
                     lease.config,
                     [with_cluster_membership(node, lease.config.head.host) for node in proposal.get_edited_workers()],
                 )
@@ -245,28 +245,30 @@ class Coordinator:
             self._renew(lease)
             self.check_lease_held()
 
-    def accept_edits(self, select: Callable[[Key], bool]) -> None:
+    def record_applied_edits(self, key_filter: Callable[[Key], bool]) -> None:
         """Copy the selected edits from the local file to the cluster's shared configuration.
 
         Call this method after the edits have taken effect.
         """
         if not self.is_repairing:
-            self.update_shared_config(self.config.compare().edits(select))
+            self.update_shared_config(self.config.compare().edits(key_filter))
 
     def refresh(self, witnesses: Sequence[RayNode] | None = None) -> None:
         """Fetch the cluster's shared configuration from the given nodes, or from all nodes that store it."""
         config = self.config.load()
-        records = self.read_records(config, get_witnesses(config) if witnesses is None else witnesses).values()
+        records = self.read_witness_records(config, get_witnesses(config) if witnesses is None else witnesses).values()
         self.config.copy.add(config.head.host, merge_record_entries(records, "definition"))
         self.config.save_baseline(Intent(merge_entries(self.intent.entries, merge_record_entries(records))))
 
-    def read_records(self, config: Config, witnesses: Sequence[RayNode]) -> dict[str, Record]:
+    def read_witness_records(self, config: Config, witnesses: Sequence[RayNode]) -> dict[str, Record]:
         """Read the shared state from the given nodes without taking the lease. The result is keyed by node name."""
         nodes, timeout = RayNodes(self.pool, self), config.cluster.answer_timeout
-        definition_tag = self.config.copy.read(config.head.host).tag
+        shared_config_checksum = self.config.copy.read(config.head.host).tag
         total_timeout = config.ssh.connect_timeout + timeout
         return WitnessClient().ask(
-            witnesses, lambda node: nodes.exchange(node, pack_entries({}), None, timeout, definition_tag), total_timeout
+            witnesses,
+            lambda node: nodes.exchange(node, pack_entries({}), None, timeout, shared_config_checksum),
+            total_timeout,
         )
 
     def record_desired_state(self, nodes: Iterable[str], value: str) -> None:
@@ -279,7 +281,7 @@ class Coordinator:
                 {f"{NODE_KEY_PREFIX}{node}": value for node in nodes}, send_immediately=value == INTENT_STOPPED
             )
 
-    def check_head(self) -> None:
+    def check_head_not_moved(self) -> None:
         """Raise ConfigError if the head has moved away from the configured host.
 
         With such an outdated configuration, a start would create a second head and a stop would miss the real one.
@@ -310,10 +312,10 @@ class Coordinator:
     ) -> None:
         self._lease, self._lease_loss_reason = (lease := self.create_lease(OPERATION_LEASE_NAME, operation, config)), ""
         lease.clock = min_clock
-        with call_on_timeout(REPORT_DELAY_SECONDS, lambda: self._report("cluster", "taking the lease")):
+        with call_on_timeout(PROGRESS_DELAY_SECONDS, lambda: self._report("cluster", "taking the lease")):
             self._acquire(lease, wait)
         if operation.kind not in KINDS_ALLOWED_AFTER_HEAD_MOVE:
-            self.check_head()
+            self.check_head_not_moved()
         if self.is_repairing and (reason := self._find_repair_blocker(lease)):
             raise ClusterBusyError(f"cannot {operation.label}: {reason}", where="cluster", fix="it will be retried")
         self._stop_renewing = threading.Event()

@@ -18,17 +18,21 @@ def track_explicit_edits(file: ConfigManager, dotted_key: str) -> Iterator[list[
     The local values of these keys then override those recorded on the cluster. Yields a list that is filled with the
     affected keys when the block ends.
     """
-    shared_config, name, old_values = SharedConfig(file), dotted_key.replace("work.jobs.", f"{JOB_SECTION}.", 1), None
+    shared_config, name, old_file_settings = (
+        SharedConfig(file),
+        dotted_key.replace("work.jobs.", f"{JOB_SECTION}.", 1),
+        None,
+    )
     with suppress(ConfigError):  # the edit may repair the file
-        old_values = shared_config.compare().file_settings
+        old_file_settings = shared_config.compare().file_settings
     keys: list[Key] = []
     yield keys
-    if old_values is not None:
+    if old_file_settings is not None:
         comparison = shared_config.compare()
-        all_values = old_values | comparison.file_settings | comparison.newer_settings
+        all_values = old_file_settings | comparison.file_settings | comparison.newer_cluster_settings
         keys += [
             key
             for key in all_values
-            if old_values.get(key) != comparison.file_settings.get(key) or ".".join(key) == name
+            if old_file_settings.get(key) != comparison.file_settings.get(key) or ".".join(key) == name
         ]
         shared_config.record_explicit_edits(keys)

@@ -82,19 +82,19 @@ class Intent:
     def wanted(self) -> set[str]:
         return {node for node, value in self.values_with_prefix(NODE_KEY_PREFIX).items() if value == INTENT_RUN}
 
-    def should_replace_settings(self, saved_at_ms: int) -> bool:
+    def should_replace_settings(self, file_mtime_ms: int) -> bool:
         """Return whether a new configuration file should replace the settings recorded on the cluster.
 
         This is true if the file was saved after the cluster was stopped, and no settings have been recorded since.
-        ``saved_at_ms`` is the file's modification time.
+        ``file_mtime_ms`` is the file's modification time.
         """
         stop_clock = self.version(ALL_NODES_KEY)[0]
-        if not 0 < stop_clock <= saved_at_ms or self.value(NEW_HEAD_KEY) or self.value(UNFINISHED_OPERATIONS_KEY):
+        if not 0 < stop_clock <= file_mtime_ms or self.value(NEW_HEAD_KEY) or self.value(UNFINISHED_OPERATIONS_KEY):
             return False
         # A start by release 0.2.0 records no settings. It is recognised by not having updated the list of unfinished
         # operations.
         unfinished_list_clock = self.version(UNFINISHED_OPERATIONS_KEY)[0]
-        return all(self.get_node_entry(node)[0] > max(saved_at_ms, unfinished_list_clock) for node in self.wanted)
+        return all(self.get_node_entry(node)[0] > max(file_mtime_ms, unfinished_list_clock) for node in self.wanted)
 
     @cached_property
     def tag(self) -> str:
@@ -125,10 +125,10 @@ class EntryCache:
 
     def read(self, cluster: str) -> Intent:
         """Return the cached entries of a cluster. ``cluster`` is the host name of its head."""
-        state, (cached_state, intent) = self.state(), self._cached_reads.get(cluster, (None, Intent()))
-        if state != cached_state:  # cached, because an operation reads the entries for every node
+        change_token, (cached_change_token, intent) = self.state(), self._cached_reads.get(cluster, (None, Intent()))
+        if change_token != cached_change_token:  # cached, because an operation reads the entries for every node
             intent = Intent(merge_entries(self._file.read().get(cluster, {}), self._unsaved_entries.get(cluster, {})))
-            self._cached_reads[cluster] = state, intent
+            self._cached_reads[cluster] = change_token, intent
         return intent
 
     def add(

@@ -171,7 +171,7 @@ class Lease:
         """
         with self._request_lock:
             self._send_request(awaited_names=None if wait_for_all else set(self.records))
-            renewing_witnesses = self._get_witnesses_with_outcome("kept")
+            supporting_witnesses = self._get_witnesses_with_outcome("kept")
             refusing_witnesses = self._get_witnesses_with_outcome("refused")
             opposing_witnesses = refusing_witnesses | (
                 self._get_witnesses_with_outcome("taken") & self._granting_witnesses
@@ -179,7 +179,7 @@ class Lease:
             self._granting_witnesses |= self._get_witnesses_with_outcome("taken", "kept")
             witnesses = get_witnesses(self.config)
             return not opposing_witnesses or sum_voting_weights(
-                node for node in witnesses if node.name in renewing_witnesses
+                node for node in witnesses if node.name in supporting_witnesses
             ) > sum_voting_weights(node for node in witnesses if node.name in opposing_witnesses)
 
     def release(self) -> None:
@@ -219,11 +219,11 @@ class Lease:
             }
             # The definition is large, so it is sent only after an answer has shown that the witness lacks it. A release
             # is the last request, and cannot wait for such an answer.
-            is_definition_up_to_date = (
+            can_omit_shared_config = (
                 self._definition_tags.get(node.name, "" if is_release else definition.tag) == definition.tag
             )
-            packed_definition = "" if is_definition_up_to_date else pack_entries(definition.entries)
-            record = self._nodes.exchange(node, entries, request, self._timeout, definition.tag, packed_definition)
+            packed_shared_config = "" if can_omit_shared_config else pack_entries(definition.entries)
+            record = self._nodes.exchange(node, entries, request, self._timeout, definition.tag, packed_shared_config)
             self._definition_tags[node.name] = record.get("definition_tag", "")
             return record
 

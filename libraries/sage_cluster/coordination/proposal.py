@@ -38,7 +38,7 @@ class Proposal:
         if (entry := comparison.proposals.get(self._key)) and entry.clock >= min_clock:
             with suppress(ValueError):  # withdrawn, or damaged
                 owner, edits = _PROPOSAL_ADAPTER.validate_python(entry.value)
-                replaced_keys = {
+                superseded_keys = {
                     *comparison.edits(),
                     *(
                         key
@@ -47,11 +47,13 @@ class Proposal:
                     ),
                 }
                 return {
-                    key: value for key, value in edits if owner != self._owner and key[1:] and key not in replaced_keys
+                    key: value
+                    for key, value in edits
+                    if owner != self._owner and key[1:] and key not in superseded_keys
                 }
         return {}
 
-    def build_update_storing_edits(self) -> dict[Key, object]:
+    def build_update_to_store_edits(self) -> dict[Key, object]:
         """Build an update that stores the local file's pending edits in the cluster's shared configuration.
 
         A cluster that has never been started has no pending edits.
@@ -60,9 +62,9 @@ class Proposal:
         if comparison.adopted_edits:
             return {}
         edits = comparison.edits() if comparison.recorded_settings else {}
-        return {self._key: [self._owner, list(edits.items())]} if edits else self.build_update_deleting_edits()
+        return {self._key: [self._owner, list(edits.items())]} if edits else self.build_update_to_delete_edits()
 
-    def build_update_deleting_edits(self) -> dict[Key, object]:
+    def build_update_to_delete_edits(self) -> dict[Key, object]:
         """Build an update that deletes a finished command's pending edits from the cluster's shared configuration."""
         entry = self._shared_config.compare().proposals.get(self._key)
         return {self._key: None} if entry and entry.value else {}

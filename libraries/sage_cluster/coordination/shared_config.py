@@ -22,14 +22,14 @@ from sage_cluster.config.definition import (
     Key,
     apply_overrides,
     describe_key,
-    extract_definition,
+    extract_shared_settings,
 )
 from sage_cluster.config.schema import Config
 from sage_cluster.config.work import read_serve_config
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.coordination.intent import Intent, SharedConfigCache
 from sage_cluster.coordination.three_way import (
-    ABSENT_DIGEST,
+    ABSENT_VALUE_DIGEST,
     ORIGIN_KEY,
     RecordedSetting,
     decode_settings,
@@ -55,7 +55,7 @@ class ConfigComparison:
     file_settings: dict[Key, Any]
     recorded_settings: dict[Key, RecordedSetting]
     file_mtime_ms: int
-    newer_settings: dict[Key, Any] = field(default_factory=dict)
+    newer_cluster_settings: dict[Key, Any] = field(default_factory=dict)
     """The cluster's values for the settings that are out of date in the local file."""
     possibly_removed_keys: list[Key] = field(default_factory=list)
     """The keys that are missing from the local file and may have been removed on purpose."""
@@ -71,7 +71,7 @@ class ConfigComparison:
     """The lock files of the Python environments that are recorded on the cluster."""
     selection: environment.EnvironmentSelection | None = None
     """Identifies the Python environment that the cluster uses."""
-    has_origin: bool = False
+    has_origin_record: bool = False
     """Whether the cluster has recorded which settings its first configuration file contained."""
 
     def edits(self, select: Callable[[Key], bool] = lambda _: True) -> dict[Key, Any]:
@@ -80,7 +80,9 @@ class ConfigComparison:
         ``select`` filters the keys. A removed key has the value None.
         """
         recorded_values = {key: entry.value for key, entry in self.recorded_settings.items()}
-        desired_values = dict.fromkeys(recorded_values) | self.file_settings | self.newer_settings | self.adopted_edits
+        desired_values = (
+            dict.fromkeys(recorded_values) | self.file_settings | self.newer_cluster_settings | self.adopted_edits
+        )
         return {
             key: value for key, value in desired_values.items() if select(key) and value != recorded_values.get(key)
         }
@@ -106,12 +108,12 @@ class SharedConfig:
     def load_config(self) -> dict[str, Any]:
         """Return the effective configuration as a dictionary in the format of the configuration file."""
         comparison = self.compare()
-        if comparison.conflict or not comparison.newer_settings | comparison.adopted_edits:
+        if comparison.conflict or not comparison.newer_cluster_settings | comparison.adopted_edits:
             return self.file.load_config()
         return apply_overrides(
             self.file.load(),
             comparison.file_settings,
-            comparison.newer_settings | comparison.adopted_edits,
+            comparison.newer_cluster_settings | comparison.adopted_edits,
             flags=False,
         )
 
@@ -149,7 +151,7 @@ class SharedConfig:
 
     def warnings(self) -> list[str]:
         """Return warnings about differences between the local configuration file and the cluster."""
-        config, warnings = self.load(), self._describe_outdated_keys()
+        config, warnings = self.load(), self._get_outdated_key_warnings()
         if not environment.has_requested_versions(config.environment_name, config):
             warnings.append(
                 f"the cluster uses {environment.describe_environment(config.environment_name)}; "
@@ -157,20 +159,22 @@ class SharedConfig:
             )
         return warnings
 
-    def _describe_outdated_keys(self) -> list[str]:
+    def _get_outdated_key_warnings(self) -> list[str]:
         """Return a warning that lists the outdated keys of the local file, if there are any.
 
         The values are omitted, because they may be secrets.
         """
         comparison = self.compare()
-        if not (names := sorted(map(describe_key, comparison.newer_settings))):
+        if not (names := sorted(map(describe_key, comparison.newer_cluster_settings))):
             return []
-        authors = ", ".join(sorted({comparison.recorded_settings[key].author for key in comparison.newer_settings}))
-        key_list = ", ".join(names[:MAX_KEYS_IN_WARNING]) + (
+        authors = ", ".join(
+            sorted({comparison.recorded_settings[key].author for key in comparison.newer_cluster_settings})
+        )
+        keys_text = ", ".join(names[:MAX_KEYS_IN_WARNING]) + (
             f" and {len(names) - MAX_KEYS_IN_WARNING} more" if names[MAX_KEYS_IN_WARNING:] else ""
         )
         effect = "conflict with it" if comparison.conflict else "stay in effect"
-        return [f"this file predates changes by {authors}, which {effect} ({key_list}); {OUTDATED_FILE_ADVICE}"]
+        return [f"this file predates changes by {authors}, which {effect} ({keys_text}); {OUTDATED_FILE_ADVICE}"]
 
     def save_baseline(self, intent: Intent) -> None:
         """Save the configuration file's current values as the baseline for detecting later edits.
@@ -229,7 +233,9 @@ class SharedConfig:
         has_earlier_settings = any(entry.clock < version[0] for entry in comparison.recorded_settings.values())
         for key, value in values.items():
             initial_history = (
-                [digest(comparison.file_settings.get(key))] if value is None else [ABSENT_DIGEST] * has_earlier_settings
+                [digest(comparison.file_settings.get(key))]
+                if value is None
+                else [ABSENT_VALUE_DIGEST] * has_earlier_settings
             )
             history = (
                 comparison.recorded_settings[key].history if key in comparison.recorded_settings else initial_history
@@ -291,13 +297,13 @@ class SharedConfig:
         }
         comparison = ConfigComparison(
             config,
-            extract_definition(config, serve_config),
+            extract_shared_settings(config, serve_config),
             recorded_entries,
             file_mtime_ms,
             proposals=proposals,
             adopted_edits=self.adopted_edits,
             environments=environments,
-            has_origin=origin is not None,
+            has_origin_record=origin is not None,
         )
         for key, entry in recorded_entries.items():
             name = json.dumps(key)
@@ -306,14 +312,18 @@ class SharedConfig:
                 not base_digest and edits.value(name) == file_digest and edits.version(name)[0] >= entry.clock
             )
             if not is_explicitly_edited and entry.is_newer_than(file_digest, base_digest, file_mtime_ms):
-                comparison.newer_settings[key] = entry.value
+                comparison.newer_cluster_settings[key] = entry.value
             if entry.may_have_been_removed(file_digest, base_digest, file_mtime_ms):
                 comparison.possibly_removed_keys.append(key)
-            elif file_digest != base_digest and (key in comparison.newer_settings or file_digest == entry.history[-1]):
+            elif file_digest != base_digest and (
+                key in comparison.newer_cluster_settings or file_digest == entry.history[-1]
+            ):
                 comparison.base_digests[key] = file_digest
-        members = {key: value for key, value in comparison.newer_settings.items() if key[0] == WORKER_ENTRY_SECTION}
+        members = {
+            key: value for key, value in comparison.newer_cluster_settings.items() if key[0] == WORKER_ENTRY_SECTION
+        }
         # After a conflict, a stop still has to reach every member.
-        for changes in filter(None, (comparison.newer_settings | comparison.adopted_edits, members)):
+        for changes in filter(None, (comparison.newer_cluster_settings | comparison.adopted_edits, members)):
             try:
                 comparison.config = Config.model_validate(
                     apply_overrides(config, comparison.file_settings, changes, flags=True)

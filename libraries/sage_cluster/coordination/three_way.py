@@ -20,14 +20,14 @@ ORIGIN_KEY: Key = ("origin", "unapplied")
 """Key for the settings that the cluster's first configuration file had, and that its first operation did not apply."""
 _KEY_ADAPTER = TypeAdapter(Key)
 _KEY_SET_ADAPTER = TypeAdapter(set[Key])
-_CONTENT_ADAPTER = TypeAdapter(tuple[Any, list[str]])
+_VALUE_AND_HISTORY_ADAPTER = TypeAdapter(tuple[Any, list[str]])
 
 
 def digest(value: object) -> str:
     return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:12]
 
 
-ABSENT_DIGEST = digest(None)
+ABSENT_VALUE_DIGEST = digest(None)
 
 
 @dataclass(frozen=True)
@@ -48,7 +48,7 @@ class RecordedSetting:
         if self.history[-1] in (file_digest, base_digest):
             return False
         if not base_digest:
-            return file_digest in (ABSENT_DIGEST, *self.history) or file_mtime_ms < self.clock
+            return file_digest in (ABSENT_VALUE_DIGEST, *self.history) or file_mtime_ms < self.clock
         base_index = max((index for index, value in enumerate(self.history) if value == base_digest), default=0)
         return file_digest in (base_digest, *self.history[base_index:])
 
@@ -60,8 +60,8 @@ class RecordedSetting:
         """
         return (
             not base_digest
-            and file_digest == ABSENT_DIGEST
-            and ABSENT_DIGEST not in self.history
+            and file_digest == ABSENT_VALUE_DIGEST
+            and ABSENT_VALUE_DIGEST not in self.history
             and file_mtime_ms >= self.clock
         )
 
@@ -80,7 +80,7 @@ def infer_removals(
         known_keys = _KEY_SET_ADAPTER.validate_python(origin.value).union(recorded_keys, [ORIGIN_KEY])
         for name in baseline.entries:
             if (key := _KEY_ADAPTER.validate_json(name)) not in known_keys:
-                history = [baseline.value(name), ABSENT_DIGEST]
+                history = [baseline.value(name), ABSENT_VALUE_DIGEST]
                 removals[key] = RecordedSetting(None, history, origin.clock, origin.author)
     return removals
 
@@ -95,7 +95,10 @@ def decode_settings(entries: Mapping[str, Entry]) -> dict[Key, RecordedSetting]:
     values = {}
     for name, (clock, _, text, author) in entries.items():
         with suppress(ValueError):
-            key, (value, earlier_digests) = _KEY_ADAPTER.validate_json(name), _CONTENT_ADAPTER.validate_json(text)
+            key, (value, earlier_digests) = (
+                _KEY_ADAPTER.validate_json(name),
+                _VALUE_AND_HISTORY_ADAPTER.validate_json(text),
+            )
             if len(key) > 1 and "".join(key).isprintable():
                 values[key] = RecordedSetting(value, [*earlier_digests, digest(value)], clock, author)
     return values

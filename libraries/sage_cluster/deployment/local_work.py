@@ -28,17 +28,21 @@ class PackedWorkloads:
 
 
 def pack_workload_files(
-    config: ConfigManager, local_work: dict[str, Any], declared_work: dict[str, Any]
+    config: ConfigManager, local_work_settings: dict[str, Any], declared_work_settings: dict[str, Any]
 ) -> PackedWorkloads:
     """Pack the local files that jobs and Serve applications refer to.
 
-    ``declared_work`` lists the jobs and applications to run, and may include settings read from remote nodes. Those
-    nodes must not be able to request arbitrary local files. A path is therefore packed only if it also appears in
-    ``local_work``, which comes from the local configuration file. For other paths, the head reuses the previous upload.
+    ``declared_work_settings`` lists the jobs and applications to run, and may include settings read from remote nodes.
+    Those nodes must not be able to request arbitrary local files. A path is therefore packed only if it also appears in
+    ``local_work_settings``, which comes from the local configuration file. For other paths, the head reuses the
+    previous upload.
 
     Raises ConfigError or DeploymentError.
     """
-    packed_work, local_references = PackedWorkloads(deepcopy(declared_work)), find_path_references(local_work)
+    packed_work, local_references = (
+        PackedWorkloads(deepcopy(declared_work_settings)),
+        find_path_references(local_work_settings),
+    )
     for key, reference in find_path_references(packed_work.declared).items():
         local_reference = local_references.get(key)
         if not (local_reference and local_reference.is_local and local_reference.value == reference.value):

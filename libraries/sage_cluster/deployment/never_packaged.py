@@ -108,13 +108,13 @@ _ACCESS_TOKEN_PATTERN = re.compile(
     rb"|pypi-AgE[\w-]{50}|AKIA(?![A-Z0-9]*EXAMPLE)[A-Z0-9]{16}\b)"
 )
 """Matches the access tokens of GitHub, GitLab, Hugging Face, Slack, model APIs, Stripe, PyPI and AWS."""
-_BUILD_INPUT_SUFFIXES = (
+_SOURCE_AND_DOC_SUFFIXES = (
     *(pattern.removeprefix("!*") for pattern in SOURCE_FILE_EXEMPTIONS),
     ".md",
     ".rst",
     "pyproject.toml",
 )
-_MAX_TOKEN_FILE_BYTES = 1 << 16
+_MAX_SCANNED_FILE_BYTES = 1 << 16
 _MIN_DISTINCT_TOKEN_CHARACTERS = 12
 """Minimum number of distinct characters in a token. A placeholder such as hf_xxxx... has fewer."""
 _CHUNK_BYTES = 1 << 20
@@ -142,7 +142,7 @@ def is_secret_or_cache_path(path: str) -> bool:
 def is_data_path(path: str) -> bool:
     """Return whether a relative path looks like a data file or directory. A directory's path must end with "/"."""
     name = path.lower().rpartition("/")[2]
-    is_data_file = not name.endswith(_BUILD_INPUT_SUFFIXES) and any(
+    is_data_file = not name.endswith(_SOURCE_AND_DOC_SUFFIXES) and any(
         fnmatchcase(name, pattern) for pattern in DATA_FILE_PATTERNS
     )
     return is_data_file or path.lower() in DATA_DIRECTORIES
@@ -164,7 +164,7 @@ def contains_access_token(path: Path) -> bool:
 
     Large files, source code and documentation are not searched. Raises OSError.
     """
-    if path.name.lower().endswith(_BUILD_INPUT_SUFFIXES) or path.stat().st_size > _MAX_TOKEN_FILE_BYTES:
+    if path.name.lower().endswith(_SOURCE_AND_DOC_SUFFIXES) or path.stat().st_size > _MAX_SCANNED_FILE_BYTES:
         return False
     return any(
         len(set(token)) >= _MIN_DISTINCT_TOKEN_CHARACTERS for token in _ACCESS_TOKEN_PATTERN.findall(path.read_bytes())

@@ -53,12 +53,12 @@ class NodePlatform:
         options = [
             "--only-binary=:all:",
             "--python-version",
-            self._python_release,
+            self._numeric_python_version,
             "--implementation",
             self.implementation,
         ]
         options += ["--abi", abi, "--abi", "abi3", "--abi", "none"]
-        for tag in self._list_wheel_tags():
+        for tag in self._list_platform_tags():
             options += ["--platform", tag]
         return options
 
@@ -67,10 +67,12 @@ class NodePlatform:
 
         Raises DeploymentError if the CPU architecture is not supported.
         """
-        options = [f"--python-version={self._python_release}"]
+        options = [f"--python-version={self._numeric_python_version}"]
         if self.machine in UV_ARCHITECTURES:
             supported_glibc_minors = [
-                minor for minor in UV_GLIBC_MINORS if f"manylinux_2_{minor}_{self.machine}" in self._list_wheel_tags()
+                minor
+                for minor in UV_GLIBC_MINORS
+                if f"manylinux_2_{minor}_{self.machine}" in self._list_platform_tags()
             ]
             platform_suffix = (
                 f"manylinux_2_{supported_glibc_minors[-1]}" if supported_glibc_minors else "unknown-linux-musl"
@@ -84,11 +86,11 @@ class NodePlatform:
         return options
 
     @property
-    def _python_release(self) -> str:
+    def _numeric_python_version(self) -> str:
         """The version of Python without a suffix such as "rc1"."""
         return re.split(r"[^\d.]", self.python)[0]
 
-    def _list_wheel_tags(self) -> list[str]:
+    def _list_platform_tags(self) -> list[str]:
         tags = []
         glibc_match = re.fullmatch(r"glibc 2\.(\d{1,3})", self.libc)  # limit the digits: each version yields a tag
         if glibc_match:

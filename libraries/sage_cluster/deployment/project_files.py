@@ -93,10 +93,10 @@ def _convert_poetry_constraint(text: str) -> str:
     """Convert a Poetry version constraint, such as ``^1.2``, to a pip version specifier."""
     if match := re.fullmatch(r"([~^]) *((\d+(?:\.\d+)*).*)", text):
         parts = match[3].split(".")
-        fixed_part_count = (
+        num_pinned_components = (
             2
             if match[1] == "~"
             else next((position for position, part in enumerate(parts, 1) if int(part)), len(parts))
         )
-        return f">={match[2]},=={'.'.join(parts[:fixed_part_count])}.*"
+        return f">={match[2]},=={'.'.join(parts[:num_pinned_components])}.*"
     return f"=={text}" if text[:1].isdigit() else text.removeprefix("*")

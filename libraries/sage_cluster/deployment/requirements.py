@@ -47,7 +47,7 @@ def get_ray_serve_constraints(ray_version: str) -> tuple[str, ...]:
     return ("protobuf<7",) if Version(ray_version) < Version("2.56.1") else ()
 
 
-def is_file_name(entry: str) -> bool:
+def is_requirements_file_name(entry: str) -> bool:
     """Return whether a requirements entry is a file name rather than a package specifier."""
     return entry.lower().endswith(FILE_SUFFIXES) or Path(entry).name.lower() in UNSUPPORTED_FILES
 
@@ -59,7 +59,7 @@ def read_requirements(entries: Iterable[str]) -> Requirements:
     """
     lines_by_kind: dict[str, list[str]] = {"specifiers": [], "constraints": [], "options": []}
     for entry in entries:
-        if is_file_name(entry):
+        if is_requirements_file_name(entry):
             for kind, line in _parse_requirements_file(Path(entry).expanduser(), "specifiers", ()):
                 lines_by_kind[kind].append(line)
         else:
@@ -101,8 +101,12 @@ def _parse_requirements_file(
                 "constraints" if is_constraint else kind,
                 (*include_chain, path.resolve()),
             )
-        elif links_match := _FIND_LINKS_PATTERN.fullmatch(line):
-            url = links_match[1] if "://" in links_match[1] else (path.parent / links_match[1]).absolute().as_uri()
+        elif find_links_match := _FIND_LINKS_PATTERN.fullmatch(line):
+            url = (
+                find_links_match[1]
+                if "://" in find_links_match[1]
+                else (path.parent / find_links_match[1]).absolute().as_uri()
+            )
             yield "options", f"--find-links {url}"
         elif _INDEX_OPTION_PATTERN.fullmatch(line):
             yield "options", line

@@ -84,13 +84,13 @@ def resolve_requirements(
         while True:
             # Packages with extras must be looked up in the index. Drop the local version suffix for that: the index has
             # torch 2.1.0, but not 2.1.0+cu118.
-            pins = [
+            installed_constraints = [
                 f"{name}=={version.partition('+')[0]}"
                 if name in packages_with_extras
                 else _write_stub_wheel(temp_dir, name, version)
                 for name, version in installed_versions.items()
             ]
-            write_lines(constraints_file, [*pins, *requirements.constraints])
+            write_lines(constraints_file, [*installed_constraints, *requirements.constraints])
             try:
                 result = run_tool(argv, _build_uv_environ(settings), task, fix)
             except DeploymentError as error:
@@ -100,11 +100,11 @@ def resolve_requirements(
                 )
                 raise
             if not (
-                missing_extras := set(_MISSING_EXTRA_PATTERN.findall(result.stderr))
+                packages_missing_extras := set(_MISSING_EXTRA_PATTERN.findall(result.stderr))
                 & installed_versions.keys() - packages_with_extras
             ):
                 break
-            packages_with_extras |= missing_extras
+            packages_with_extras |= packages_missing_extras
     lines = [" ".join(line.split()) for line in result.stdout.replace("\\\n", "").splitlines() if line[:1].isalnum()]
     lines_by_name = {re.split(r"[ =]", line)[0]: line for line in lines}
     return {name: line for name, line in lines_by_name.items() if name not in dict(platform.installed)}

@@ -35,7 +35,7 @@ PROGRESS_INTERVAL_SECONDS = 1.0
 HEARTBEAT_TIMEOUT_SECONDS = 12.0  # a node that works sends a heartbeat every two seconds
 POLL_SECONDS = 0.5
 FINAL_OUTPUT_TIMEOUT_SECONDS = 2.0
-BATCH_BYTES = 1 << 16
+SEND_BUFFER_BYTES = 1 << 16
 """The number of bytes to buffer before sending. Sending each message in its own SSH packet was much slower."""
 RequestT = TypeVar("RequestT", bound=Mapping[str, object])
 ResponseT = TypeVar("ResponseT")
@@ -167,7 +167,7 @@ class NodeSession(Generic[ResponseT]):
         """Queue raw bytes for the node, such as the file content that follows a header message."""
         self.bytes_sent += len(data)
         self._send_buffer += data
-        if len(self._send_buffer) >= BATCH_BYTES:
+        if len(self._send_buffer) >= SEND_BUFFER_BYTES:
             self.flush()
 
     def facts(self) -> PythonFacts:

@@ -144,11 +144,11 @@ def select_upload_files(root: Path, options: UploadOptions) -> SourceTree:
 def make_upload_too_large_error(root: Path, files: Iterable[str], limit: str) -> DeploymentError:
     """Build the error for an upload that exceeds the size limit. The error lists the largest files and directories."""
     sizes = {name: (root / name).stat().st_size for name in files}
-    largest_paths = ", ".join(f"{name} ({_format_mib(size)})" for name, size in _find_largest_paths(sizes))
+    largest_paths_text = ", ".join(f"{name} ({_format_mib(size)})" for name, size in _find_largest_paths(sizes))
     return DeploymentError(
         f"the files to upload have {_format_mib(sum(sizes.values()))}, and the limit is {limit}",
         where=str(root),
-        fix=f"choose a smaller directory, or list large files in its .rayignore, such as {largest_paths}",
+        fix=f"choose a smaller directory, or list large files in its .rayignore, such as {largest_paths_text}",
     )
 
 
@@ -162,9 +162,9 @@ def _find_largest_paths(sizes: dict[str, int]) -> list[tuple[str, int]]:
     for name, size in sizes.items():
         total_size_by_path.update({f"{parent}/": size for parent in Path(name).parents[:-1]})
     threshold = sum(sizes.values()) * LARGE_PATH_FRACTION
-    big_paths = {name for name, size in total_size_by_path.items() if size >= threshold}
-    parents = {f"{parent}/" for name in big_paths for parent in Path(name).parents}
-    return [row for row in total_size_by_path.most_common() if not big_paths or row[0] in big_paths - parents][
+    large_paths = {name for name, size in total_size_by_path.items() if size >= threshold}
+    parents = {f"{parent}/" for name in large_paths for parent in Path(name).parents}
+    return [row for row in total_size_by_path.most_common() if not large_paths or row[0] in large_paths - parents][
         :MAX_LARGE_PATHS_SHOWN
     ]
 

@@ -24,7 +24,7 @@ from pathlib import Path, PurePosixPath
 from sage_cluster.errors import DeploymentError
 
 CHUNK_BYTES = 127 * 1024  # just fits into four SSH packets
-SKIPPED_IMPORTS = {"tests", "test", "docs", "examples"}  # names that many wheels bring along by mistake
+IGNORED_TOP_LEVEL_MODULES = {"tests", "test", "docs", "examples"}  # names that many wheels bring along by mistake
 MODULE_SUFFIXES = (".py", ".so", ".pyd")
 MAX_IN_MEMORY_BYTES = 1 << 18
 _LOCAL_HEADER_BYTES = 30
@@ -139,7 +139,7 @@ def _parse_wheel(path: Path, archive: zipfile.ZipFile, descriptor: int) -> Wheel
     if dist_info is None:
         raise _make_damaged_wheel_error(path, "it has no RECORD")
     dist_info = dist_info.removesuffix("RECORD")
-    record = _parse_record(path, archive.read(f"{dist_info}RECORD").decode())
+    record = _parse_record_file(path, archive.read(f"{dist_info}RECORD").decode())
     members = []
     for info in archive.infolist():
         if info.is_dir():
@@ -168,11 +168,11 @@ def _parse_wheel(path: Path, archive: zipfile.ZipFile, descriptor: int) -> Wheel
 def _find_data_offset(descriptor: int, info: zipfile.ZipInfo) -> int:
     """Return the file offset at which a zip member's data begins, just after its local header."""
     header = os.pread(descriptor, _LOCAL_HEADER_BYTES, info.header_offset)
-    lengths: tuple[int, ...] = struct.unpack("<HH", header[-4:])
-    return info.header_offset + _LOCAL_HEADER_BYTES + sum(lengths)
+    name_and_extra_lengths: tuple[int, ...] = struct.unpack("<HH", header[-4:])
+    return info.header_offset + _LOCAL_HEADER_BYTES + sum(name_and_extra_lengths)
 
 
-def _parse_record(path: Path, text: str) -> dict[str, str]:
+def _parse_record_file(path: Path, text: str) -> dict[str, str]:
     """Parse a wheel's RECORD file into a mapping from paths to digests of the form "sha256=..."."""
     rows = [row for row in csv.reader(io.StringIO(text)) if row]
     if any(len(row) != 3 for row in rows):  # noqa: PLR2004 - path, digest, size
@@ -225,7 +225,7 @@ def _find_top_level_modules(members: list[PackageFile]) -> tuple[str, ...]:
         top_level_name, *subpath_parts = member.path.split("/")[1:] or ("",)
         if member.path.startswith("site/") and member.path.endswith(MODULE_SUFFIXES):
             names.add(top_level_name if subpath_parts else top_level_name.split(".")[0])
-    return tuple(sorted(name for name in names if name.isidentifier() and name not in SKIPPED_IMPORTS))
+    return tuple(sorted(name for name in names if name.isidentifier() and name not in IGNORED_TOP_LEVEL_MODULES))
 
 
 def _read_requirements(path: Path, archive: zipfile.ZipFile, name: str) -> tuple[str, ...]:

@@ -61,11 +61,15 @@ class Installer:
         config = self._context.config.load()
         if not (versions := get_requested_versions(config)):
             return UNMANAGED_ENVIRONMENT
-        for name in (self.selection.current, self.selection.previous or "", *(key[1] for key in self._locks)):
+        for name in (
+            self.selection.current,
+            self.selection.previous or "",
+            *(key[1] for key in self._environment_locks),
+        ):
             if has_requested_versions(name, config):
                 return name
         platform = NodeEnvironment(self._context, head_node(config), UNMANAGED_ENVIRONMENT).inspect().platform
-        lock = self._packages.lock(*versions, platform)
+        lock = self._package_cache.lock(*versions, platform)
         if save_lock:
             self._save_lock(lock.name, platform, lock)
         return lock.name
@@ -84,9 +88,16 @@ class Installer:
             return {"has_release": state.has_release}
 
         limit = self._context.config.load().cluster.start_concurrency
-        return on_all(self._context, nodes, install, doing="preparing Python and Ray", done="prepared", limit=limit)
+        return on_all(
+            self._context,
+            nodes,
+            install,
+            running_phase="preparing Python and Ray",
+            success_phase="prepared",
+            limit=limit,
+        )
 
-    def install_current(self, nodes: Sequence[RayNode]) -> list[NodeResult]:
+    def install_current_environment(self, nodes: Sequence[RayNode]) -> list[NodeResult]:
         """Install the cluster's Python and Ray environment on ``nodes``, and return a result for each failure.
 
         A new cluster has no environment yet, so one is first chosen from the versions in the configuration.
@@ -109,16 +120,18 @@ class Installer:
             )
         )
 
-    def drop_unused_locks(self) -> None:
+    def drop_unused_environment_locks(self) -> None:
         names_in_use = self.selection.current, self.selection.previous
-        self._context.coordinator.update_shared_config({key: None for key in self._locks if key[1] not in names_in_use})
+        self._context.coordinator.update_shared_config(
+            {key: None for key in self._environment_locks if key[1] not in names_in_use}
+        )
 
     @cached_property
-    def _packages(self) -> PackageCache:
+    def _package_cache(self) -> PackageCache:
         return PackageCache(self._context.config.load().deploy, partial(self._context.report, "controller"))
 
     @property
-    def _locks(self) -> dict[tuple[str, ...], EnvironmentLock]:
+    def _environment_locks(self) -> dict[tuple[str, ...], EnvironmentLock]:
         locks = {}
         for key, value in self._context.config.compare().environments.items():
             with suppress(ValueError):  # the entry was removed, or is not a lock
@@ -129,7 +142,7 @@ class Installer:
         with self._files_mutex:
             if (name, platform) not in self._files:
                 try:
-                    self._files[name, platform] = self._packages.files(
+                    self._files[name, platform] = self._package_cache.files(
                         self._get_or_resolve_lock(name, platform), platform
                     )
                 except DeploymentError as error:
@@ -143,9 +156,9 @@ class Installer:
 
         If the platform has none yet, resolve them using the environment's Python and Ray versions.
         """
-        if not (lock := self._locks.get((ENVIRONMENT_SECTION, name, str(platform)))):
+        if not (lock := self._environment_locks.get((ENVIRONMENT_SECTION, name, str(platform)))):
             ((python, ray),) = ENVIRONMENT_NAME_PATTERN.findall(name)
-            self._save_lock(name, platform, lock := self._packages.lock(python, ray, platform))
+            self._save_lock(name, platform, lock := self._package_cache.lock(python, ray, platform))
         return lock
 
     def _save_lock(self, name: str, platform: Platform, lock: EnvironmentLock) -> None:

@@ -137,7 +137,7 @@ class RayNodes:
             prepared_start, f"{json.dumps({**spec, 'env': {}})}\n{_load_auth_token(node)}\n"
         ):
             return prepared_start.answer(_get_total_start_timeout(spec))
-        return self._call_with_env(node, start, spec, _get_total_start_timeout(spec), _load_auth_token(node))
+        return self._call_with_env_on_stdin(node, start, spec, _get_total_start_timeout(spec), _load_auth_token(node))
 
     def prepare_worker_start(self, node: RayNode, timeout: float) -> PromptedCall[protocol.StartResponse]:
         """Prepare to start Ray on a worker, and leave the remote process waiting until `start` is called.
@@ -155,7 +155,7 @@ class RayNodes:
         timeout = node.spec["answer_timeout"]
         spec = self._build_start_spec(node, request, timeout)
         token = (read(Path(node.auth_token_path)) or DRY_RUN_PLACEHOLDER) if node.auth_token_path else ""
-        return self._call_with_env(node, plan_start, spec, 3 * timeout + health_check_timeout(spec), token)
+        return self._call_with_env_on_stdin(node, plan_start, spec, 3 * timeout + health_check_timeout(spec), token)
 
     def plan_stop(self, node: RayNode) -> protocol.StopPlan:
         return self._call(node, plan_stop, node.spec, node.spec["answer_timeout"])
@@ -174,7 +174,7 @@ class RayNodes:
             spec["stage_frame"] = marker = f"{ANSWER_PREFIX}{new_nonce()}"
             on_output = make_message_reader(on_stage, marker)
         seconds = _get_total_start_timeout(spec)
-        return self._call_with_env(node, start_head, spec, seconds, _load_auth_token(node), on_output)
+        return self._call_with_env_on_stdin(node, start_head, spec, seconds, _load_auth_token(node), on_output)
 
     def stop(self, node: RayNode, *, grace: float) -> protocol.StopResponse:
         """Stop Ray on the node, with SIGKILL after ``grace`` seconds. Raises NodeError if a process survives."""
@@ -289,7 +289,7 @@ class RayNodes:
 
     def call(self, node: RayNode, command: Callable[[Spec], Answer], spec: Spec, timeout: float) -> Answer:
         """Run a function of `sage_cluster.on_node` on the node. ``spec["env"]`` is sent on standard input."""
-        return self._call_with_env(node, command, spec, timeout, "")
+        return self._call_with_env_on_stdin(node, command, spec, timeout, "")
 
     def kill_raylet(self, node: RayNode) -> int | None:
         """Simulate a crash by sending SIGKILL to the node's raylet. Return its pid, or None if none was running."""
@@ -377,7 +377,7 @@ class RayNodes:
             del spec["health_check"]
         return spec
 
-    def _call_with_env(
+    def _call_with_env_on_stdin(
         self,
         node: RayNode,
         command: Callable[[Spec], Answer],

@@ -45,10 +45,10 @@ def find_answer(output: str, nonce: str) -> str | None:
     return remainder.partition("\n")[0] if marker else None
 
 
-def make_message_reader(receiver: Callable[[str], None], marker: str) -> Callable[[str], None]:
+def make_message_reader(on_message: Callable[[str], None], marker: str) -> Callable[[str], None]:
     """Return a callback that extracts messages from chunks of command output.
 
-    A message is the rest of a line after ``marker``. Each message is passed to ``receiver``.
+    A message is the rest of a line after ``marker``. Each message is passed to ``on_message``.
     """
     partial_line = ""
 
@@ -57,7 +57,7 @@ def make_message_reader(receiver: Callable[[str], None], marker: str) -> Callabl
         *lines, partial_line = (partial_line[-MAX_EXCERPT_LENGTH:] + chunk).split("\n")
         for line in lines:
             if marker in line:
-                receiver(line.partition(marker)[2].strip())
+                on_message(line.partition(marker)[2].strip())
 
     return handle_chunk
 

@@ -75,12 +75,12 @@ SHELL_SAFE_ESCAPES = {"\\\\": "\\u005c", "!": "\\u0021", "'": "\\u0027"}
 
 
 def build_command_line(
-    pythons: Sequence[str], command: Callable[..., object], spec: Mapping[str, object], nonce: str
+    python_candidates: Sequence[str], command: Callable[..., object], spec: Mapping[str, object], nonce: str
 ) -> list[str]:
     """Build the command line that runs the function ``command`` on a node.
 
-    The node uses the first interpreter in ``pythons`` that exists. Its reply is tagged with a fixed prefix and
-    ``nonce``. ``spec["env"]`` is left out, because it may contain secrets.
+    The node uses the first interpreter in ``python_candidates`` that exists. Its reply is tagged with a fixed prefix
+    and ``nonce``. ``spec["env"]`` is left out, because it may contain secrets.
     """
     spec_json = json.dumps({**spec, "env": {}} if "env" in spec else spec)
     for character, escape_sequence in SHELL_SAFE_ESCAPES.items():
@@ -94,7 +94,7 @@ def build_command_line(
         command.__name__,
         spec_json,
         nonce,
-        *pythons,
+        *python_candidates,
     ]
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from sage_cluster.config.definition import FROM_CLUSTER_FLAG_KEY
+from sage_cluster.config.definition import IS_LEARNED_KEY
 from sage_cluster.config.node_settings import HealthCheck, NodeSettings
 from sage_cluster.config.schema import Config, HeadConfig, Worker, WorkerConfig, is_loopback
 from sage_cluster.config.workers import to_path_safe_name
@@ -19,7 +19,7 @@ MAX_SAVED_LOG_SESSIONS = 12
 A failed repair can create two sessions. This limit preserves the logs of a crash through five failed repairs.
 """
 DEFAULT_SAGE_HOME = "~/.sage"
-MAX_PEERS = 5
+MAX_PEER_HOSTS = 5
 DEFAULT_HEALTH_CHECK = HealthCheck()
 LEGACY_TEMP_DIRS = {"head": "/tmp/ray_head", "worker": "/tmp/ray_worker"}  # noqa: S108 - on the nodes
 """The default temp_dir values in this project's first release. Clusters started by that release may still use them."""
@@ -64,7 +64,7 @@ def with_cluster_membership(node: RayNode, head: str) -> RayNode:
 
 def select_peer_hosts(config: Config) -> list[str]:
     """Return the host names of a few workers. The head uses them to choose an address that workers can reach."""
-    return [worker.host for worker in config.workers if not is_loopback(worker.host)][:MAX_PEERS]
+    return [worker.host for worker in config.workers if not is_loopback(worker.host)][:MAX_PEER_HOSTS]
 
 
 def worker_node(config: Config, worker: Worker, *, beside: Sequence[Worker] = ()) -> RayNode:
@@ -94,7 +94,7 @@ def get_worker_nodes_by_name(config: Config, names: Iterable[str]) -> list[RayNo
 def _build_worker_node(config: Config, worker: Worker, name: str) -> RayNode:
     ssh_address, directory = (worker.host, worker.port), config.worker_directory(worker)
     node = _build_node(config, "worker", name, ssh_address, config.worker_settings(worker), directory)
-    if FROM_CLUSTER_FLAG_KEY in (worker.model_extra or ()):
+    if IS_LEARNED_KEY in (worker.model_extra or ()):
         node.spec["needs_mark"] = True
     return node
 
@@ -148,7 +148,7 @@ def _build_node(
         spec["keepalive"] = config.cluster.keepalive
     _add_health_check(spec, settings.health_check or DEFAULT_HEALTH_CHECK)
     if config.is_managed:
-        _use_environment(spec, config.environment_name)
+        _set_managed_environment(spec, config.environment_name)
     custom_name = "" if name == ssh_address[0] else name
     target = Target(*ssh_address, user=settings.user, key_path=settings.key_path, node=custom_name)
     return RayNode(
@@ -173,7 +173,7 @@ def health_check_timeout(spec: NodeSpec) -> float:
     return spec["health_check"]["timeout"] if "health_check" in spec else 0.0
 
 
-def _use_environment(spec: NodeSpec, name: str) -> None:
+def _set_managed_environment(spec: NodeSpec, name: str) -> None:
     """Update ``spec`` to use a Python environment that sage-cluster installs.
 
     Each environment has its own copy of the deployed code, so switching environments also switches the code.

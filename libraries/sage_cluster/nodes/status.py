@@ -19,7 +19,7 @@ from sage_cluster.ssh.pool import fan_out
 ProbeResults = list[tuple[RayNode, Probe | SageError]]
 
 
-def probe_or_error(nodes: RayNodes, node: RayNode) -> Probe | SageError:
+def try_probe(nodes: RayNodes, node: RayNode) -> Probe | SageError:
     """Probe a node, and return the error instead of raising it if the probe fails."""
     try:
         return nodes.probe(node)

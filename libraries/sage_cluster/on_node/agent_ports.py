@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.ports import describe_port_owner, find_listening_ports
 from sage_cluster.on_node.ray_arguments import (
-    AGENT_PORT_OPTION,
+    AGENT_LISTEN_PORT_OPTION,
     ALL_PORT_OPTIONS,
     DEFAULT_PORT_BY_OPTION,
     OTHER_AGENT_PORT_OPTIONS,
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import NodeSpec
     from sage_cluster.on_node.sessions import Process
 
-FIRST_AFFECTED_VERSION, LAST_AFFECTED_VERSION = (2, 54), (2, 61)
+FIRST_WORKAROUND_RAY_VERSION, LAST_WORKAROUND_RAY_VERSION = (2, 54), (2, 61)
 """The Ray releases on which this workaround was tested.
 
 Port files are internal to Ray, so every other release gets a plain `ray start`.
@@ -51,7 +51,7 @@ def needs_port_file_workaround(ray_version: str) -> bool:
 
     Returns False for newer versions on which this module's workaround has not been tested.
     """
-    return FIRST_AFFECTED_VERSION <= parse_major_minor(ray_version) <= LAST_AFFECTED_VERSION
+    return FIRST_WORKAROUND_RAY_VERSION <= parse_major_minor(ray_version) <= LAST_WORKAROUND_RAY_VERSION
 
 
 def add_agent_port_arguments(
@@ -63,7 +63,7 @@ def add_agent_port_arguments(
     ports are free, the arguments are returned unchanged. Ports held by the processes in ``stopping_pids`` count as
     free.
     """
-    options = (AGENT_PORT_OPTION, *OTHER_AGENT_PORT_OPTIONS)
+    options = (AGENT_LISTEN_PORT_OPTION, *OTHER_AGENT_PORT_OPTIONS)
     unset_options = [
         option for option in options if not get_port_option(arguments, option, DEFAULT_PORT_BY_OPTION.get(option, 0))
     ]
@@ -83,7 +83,7 @@ def write_agent_port_file(temp_dir: str, raylet: Process, arguments: Sequence[st
 
     Does nothing if the agent has already written that file.
     """
-    port = get_port_option(arguments, AGENT_PORT_OPTION, DEFAULT_PORT_BY_OPTION[AGENT_PORT_OPTION])
+    port = get_port_option(arguments, AGENT_LISTEN_PORT_OPTION, DEFAULT_PORT_BY_OPTION[AGENT_LISTEN_PORT_OPTION])
     path = _get_port_file_path(temp_dir, raylet, DASHBOARD_AGENT_PORT_FILE)
     temp_path = f"{path}.draft"
     if not port or os.path.exists(path):
@@ -126,12 +126,12 @@ def _iter_free_ports(spec: NodeSpec, arguments: Sequence[str], stopping_pids: Co
     reserved_ports |= {
         int(port) for port in re.findall(r"\d+", get_option_value(arguments, WORKER_PORT_LIST_OPTION) or "")
     }
-    freed_ports = find_listening_ports(set(stopping_pids)) if stopping_pids else {}
+    ports_being_freed = find_listening_ports(set(stopping_pids)) if stopping_pids else {}
     offset = zlib.crc32(f"{spec['name']} {spec['temp_dir']}".encode()) % len(CANDIDATE_PORTS)
     for port in (*CANDIDATE_PORTS[offset:], *CANDIDATE_PORTS[:offset]):
         if (
             port not in reserved_ports
             and not min_worker_port <= port <= max_worker_port
-            and (port in freed_ports or not describe_port_owner(port))
+            and (port in ports_being_freed or not describe_port_owner(port))
         ):
             yield port

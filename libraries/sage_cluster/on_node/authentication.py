@@ -59,7 +59,7 @@ def get_token_if_supported(environment: RayEnvironment, temp_dir: str, token: st
     return "" if is_unsupported else token
 
 
-def check_environment(environment: RayEnvironment, environ: Mapping[str, str], token: str) -> None:
+def check_auth_environment(environment: RayEnvironment, environ: Mapping[str, str], token: str) -> None:
     """Check that this node's Ray installation and variables agree with the authentication settings.
 
     Raises TokenError if a token is given but Ray does not support tokens. Also raises it if ``environ`` enables token

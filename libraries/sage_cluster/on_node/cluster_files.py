@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 FORMAT_VERSION = 3
 
 
-class NewerRecordError(CannotError):
+class NewerClusterFileError(CannotError):
     """A cluster data file on this node was written by a newer sage-cluster-lab. The file was not changed."""
 
 
@@ -36,17 +36,18 @@ def get_cluster_data_dir(spec: NodeSpec) -> str:
 def read(spec: NodeSpec, name: str) -> dict[str, Any]:
     """Load the JSON file ``name`` from this node's cluster data directory.
 
-    Returns an empty dict if the file is missing or damaged. Raises NewerRecordError if the file has a newer format.
+    Returns an empty dict if the file is missing or damaged. Raises NewerClusterFileError if the file has a newer
+    format.
     """
     path = f"{get_cluster_data_dir(spec)}/{name}.json"
     try:
         with open(path, encoding="utf-8") as file:
             content = json.load(file)
-        is_newer = content.pop("format_version") > FORMAT_VERSION
+        has_newer_format = content.pop("format_version") > FORMAT_VERSION
     except (OSError, ValueError, AttributeError, KeyError, TypeError):
         return {}
-    if is_newer:
-        raise NewerRecordError(f"a newer release wrote {path}; upgrade sage-cluster-lab")
+    if has_newer_format:
+        raise NewerClusterFileError(f"a newer release wrote {path}; upgrade sage-cluster-lab")
     return dict(content)
 
 

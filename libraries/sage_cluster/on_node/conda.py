@@ -64,13 +64,13 @@ def _iter_search_stages(name: str, environ: Mapping[str, str]) -> Iterator[tuple
     if "/" in name:
         yield _list_install_roots(environ), [Path(name).expanduser()]
         return
-    yield _list_install_roots(environ), _list_candidate_paths(name, environ)
+    yield _list_install_roots(environ), _list_candidate_env_dirs(name, environ)
     environ = {
         **login_environ(()),
         **environ,
         "PATH": f"{environ.get('PATH', '')}:{login_environ(()).get('PATH', '')}",
     }
-    yield _list_install_roots(environ), _list_candidate_paths(name, environ)
+    yield _list_install_roots(environ), _list_candidate_env_dirs(name, environ)
     yield _list_install_roots(environ), [Path(directory, name) for directory in _query_envs_dirs(environ)]
 
 
@@ -81,7 +81,7 @@ def _list_install_roots(environ: Mapping[str, str]) -> list[Path]:
     return [*active_install_dirs, *(Path(prefix).expanduser() for prefix in prefixes if prefix)]
 
 
-def _list_candidate_paths(name: str, environ: Mapping[str, str]) -> list[Path]:
+def _list_candidate_env_dirs(name: str, environ: Mapping[str, str]) -> list[Path]:
     """Return the directories in which the conda environment ``name`` may be.
 
     They come from conda's environment variables, its installation directories, ``~/.conda/envs`` and

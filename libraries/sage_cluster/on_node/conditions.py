@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 HEALTH_FILES_MISSING = "files missing"
 """The health of a raylet whose sockets or log directory were deleted."""
 SHARED_MEMORY_DIR = "/dev/shm"  # noqa: S108 - where Ray keeps its object store
-OOM_KILL_COUNT_FILE = "session_latest/sage_cluster_oom_kills"
+OOM_KILL_BASELINE_FILE = "session_latest/sage_cluster_oom_kills"
 """The file that stores the OOM kill count from the time when Ray started. The path is relative to temp_dir."""
 MIN_FREE_BYTES = 200_000_000
 MIN_FREE_FRACTION = 0.05
@@ -80,12 +80,12 @@ def save_oom_kill_baseline(temp_dir: str, count: int) -> None:
     A file is used so that the count is still available after the raylet has been killed.
     """
     with suppress(OSError):
-        create_private_file(f"{temp_dir}/{OOM_KILL_COUNT_FILE}", str(count))
+        create_private_file(f"{temp_dir}/{OOM_KILL_BASELINE_FILE}", str(count))
 
 
 def get_oom_warnings(temp_dir: str) -> list[str]:
     """Return a warning if the OOM killer has killed a process since Ray started on this node."""
-    if is_owned_by_user(path := f"{temp_dir}/{OOM_KILL_COUNT_FILE}"):
+    if is_owned_by_user(path := f"{temp_dir}/{OOM_KILL_BASELINE_FILE}"):
         with suppress(OSError, ValueError), open(path) as file:
             if (kill_count := count_oom_kills() - int(file.read())) > 0:
                 return [
@@ -116,10 +116,10 @@ def get_storage_warnings(spec: NodeSpec, raylet: Process | None) -> list[str]:
         )
     shared_memory_space = get_disk_space(SHARED_MEMORY_DIR)
     if raylet:
-        is_on_disk = raylet.options.get("--plasma-directory", SHARED_MEMORY_DIR) != SHARED_MEMORY_DIR
+        is_object_store_on_disk = raylet.options.get("--plasma-directory", SHARED_MEMORY_DIR) != SHARED_MEMORY_DIR
     else:
-        is_on_disk = (spec["object_store_memory"] or 0) > shared_memory_space[0]
-    if is_on_disk and get_option_value(spec["ray_args"], "--plasma-directory") is None:
+        is_object_store_on_disk = (spec["object_store_memory"] or 0) > shared_memory_space[0]
+    if is_object_store_on_disk and get_option_value(spec["ray_args"], "--plasma-directory") is None:
         warnings.append(
             f"the object store falls back to the disk, which is slow, as {SHARED_MEMORY_DIR} has only "
             f"{shared_memory_space[1] / 1e6:.0f} MB; enlarge it, or lower object_store_memory"

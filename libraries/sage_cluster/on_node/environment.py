@@ -138,17 +138,17 @@ def find_environment(
                 "cluster.ray_version"
             )
         ray = Path(ray_on_path).absolute()
-    return _make_plain_environment(ray, python or _find_python_for_ray(ray, path), environ, path)
+    return _make_non_conda_environment(ray, python or _find_python_for_ray(ray, path), environ, path)
 
 
 def python_of_script(program: str, path: str | None) -> str:
     """Return the Python interpreter that a script's shebang line names, or "" if it names no Python."""
     with Path(program).open("rb") as file:
         line = file.readline(1000).decode(errors="replace")
-    interpreter = line[2:].split() if line.startswith("#!") else []
-    if interpreter and Path(interpreter[0]).name == "env":
-        interpreter = [shutil.which(interpreter[-1], path=path) or ""]
-    return interpreter[0] if interpreter and Path(interpreter[0]).name.startswith("python") else ""
+    shebang_argv = line[2:].split() if line.startswith("#!") else []
+    if shebang_argv and Path(shebang_argv[0]).name == "env":
+        shebang_argv = [shutil.which(shebang_argv[-1], path=path) or ""]
+    return shebang_argv[0] if shebang_argv and Path(shebang_argv[0]).name.startswith("python") else ""
 
 
 def _get_network_variables(spec: NodeSpec) -> dict[str, str]:
@@ -221,7 +221,7 @@ def _find_python_for_ray(ray: Path, path: str) -> Path:
     return Path(python_of_script(str(ray), path) or ray.parent / "python")
 
 
-def _make_plain_environment(ray: Path, python: Path, environ: Mapping[str, str], path: str) -> RayEnvironment:
+def _make_non_conda_environment(ray: Path, python: Path, environ: Mapping[str, str], path: str) -> RayEnvironment:
     environ = {**environ, "PATH": f"{ray.parent}:{path}"}
     if (ray.parent.parent / "pyvenv.cfg").is_file():
         environ["VIRTUAL_ENV"] = str(ray.parent.parent)

@@ -49,7 +49,7 @@ def check_inherited_temp_dir(directory: str) -> None:
 
     ``directory`` is the path of the head's ``temp_dir``, which Ray before 2.55 also uses on workers.
     """
-    with _add_error_context(directory):
+    with _add_temp_dir_error_context(directory):
         preflight.check_directory_creatable(directory)
 
 
@@ -67,7 +67,7 @@ def link_and_lock_session(directory: str, spec: StartSpec, deadline: float) -> I
         yield
         return
     session = os.path.join(directory, spec["session"])
-    with _add_error_context(directory):
+    with _add_temp_dir_error_context(directory):
         preflight.make_directory(directory)
         link_session(spec["temp_dir"], session)
         descriptor = os.open(session, os.O_RDONLY)
@@ -93,7 +93,7 @@ def _try_lock(descriptor: int) -> bool:
 
 
 @contextmanager
-def _add_error_context(directory: str) -> Iterator[None]:
+def _add_temp_dir_error_context(directory: str) -> Iterator[None]:
     try:
         yield
     except (StartError, OSError) as error:

@@ -19,13 +19,13 @@ from sage_cluster.on_node.sessions import find_session_processes
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from sage_cluster.on_node.protocol import CheckResult, NodeSpec
+    from sage_cluster.on_node.protocol import HealthCheckResult, NodeSpec
 
 MAX_OUTPUT_BYTES = 65536
 MAX_SHOWN_CHARACTERS = 1000
 
 
-def check_health(spec: NodeSpec) -> CheckResult:
+def check_health(spec: NodeSpec) -> HealthCheckResult:
     try:
         failure = run_health_check(spec, environment_of(spec))
     except EnvironmentNotFoundError as error:
@@ -41,23 +41,23 @@ def run_health_check(spec: NodeSpec, environment: RayEnvironment) -> str:
 
     Returns "" if the check passes or if no check is configured.
     """
-    if not (check_settings := spec.get("health_check")):
+    if not (health_check_settings := spec.get("health_check")):
         return ""
-    deadline, environ = time.monotonic() + check_settings["timeout"], {**os.environ, **environment.environ}
+    deadline, environ = time.monotonic() + health_check_settings["timeout"], {**os.environ, **environment.environ}
     # If nvidia-smi is missing, the GPUs are from another vendor or are only logical resources.
-    if check_settings["gpus"] and shutil.which("nvidia-smi", path=environ.get("PATH")):
+    if health_check_settings["gpus"] and shutil.which("nvidia-smi", path=environ.get("PATH")):
         problem, output = _run_command(["nvidia-smi", "-L"], environ, deadline)
-        if (count := _count_gpus(output)) < check_settings["gpus"]:
+        if (count := _count_gpus(output)) < health_check_settings["gpus"]:
             gpu_problem = problem or f"lists {count} GPUs"
-            return _format_failure(f"num_gpus is {check_settings['gpus']}, but nvidia-smi {gpu_problem}", output)
-    if not check_settings["command"]:
+            return _format_failure(f"num_gpus is {health_check_settings['gpus']}, but nvidia-smi {gpu_problem}", output)
+    if not health_check_settings["command"]:
         return ""
     argv = [
         *environment.shell_state,
         *environment.activate,
         shutil.which("bash") or "sh",
         "-c",
-        check_settings["command"],
+        health_check_settings["command"],
     ]
     problem, output = _run_command(argv, environ | build_release_environ(spec["sage_home"], environ), deadline)
     return problem and _format_failure(f"the health check {problem}", output)
@@ -66,7 +66,7 @@ def run_health_check(spec: NodeSpec, environment: RayEnvironment) -> str:
 def _count_gpus(nvidia_smi_output: str) -> int:
     """Count the GPUs in the output of `nvidia-smi -L`. A partitioned GPU counts once per MIG instance."""
     gpus = re.split(r"(?m)^GPU \d+:", nvidia_smi_output)[1:]
-    return sum(max(1, len(re.findall(r"(?m)^\s+MIG ", gpu))) for gpu in gpus)
+    return sum(max(1, len(re.findall(r"(?m)^\s+MIG ", gpu_section))) for gpu_section in gpus)
 
 
 def _format_failure(reason: str, output: str) -> str:

@@ -28,7 +28,7 @@ LOG_TAIL_BYTES = 200_000
 EXCEPTION_LINE_PATTERN = re.compile(r"^[\w.]+(?:Error|Exception): .+", re.MULTILINE)
 
 
-def check_jobs(spec: JobsSpec) -> FailedJobs:
+def record_and_retry_failed_jobs(spec: JobsSpec) -> FailedJobs:
     """Record new job failures, and resubmit the runs listed in ``spec["retry"]``.
 
     Returns the failed jobs that were not resubmitted. Raises WorkError.

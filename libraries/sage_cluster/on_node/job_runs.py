@@ -62,7 +62,7 @@ def submit(spec: NodeSpec, ray_api: RestApi, name: str, job: dict[str, Any], las
 
 
 def read_failures(spec: NodeSpec) -> dict[str, Any]:
-    """Load the last recorded failure of each job, keyed by job identifier. Raises NewerRecordError."""
+    """Load the last recorded failure of each job, keyed by job identifier. Raises NewerClusterFileError."""
     return dict(cluster_files.read(spec, FAILURES_FILE_NAME).get("jobs", {}))
 
 

@@ -115,15 +115,17 @@ class Launcher:
         Returns False if the subprocess has exited, or if it was started with environment variables that are
         incompatible with ``environ``.
         """
-        changed_names = {name for name in {*environ, *self._environ} if environ.get(name) != self._environ.get(name)}
+        changed_variables = {
+            name for name in {*environ, *self._environ} if environ.get(name) != self._environ.get(name)
+        }
         if (
-            changed_names - VARIABLES_READ_AFTER_IMPORT
+            changed_variables - VARIABLES_READ_AFTER_IMPORT
             or command[0] != self._ray_path
             or self.process.poll() is not None
             or not self.process.stdin
         ):
             return False
-        request = [list(command), {name: environ[name] for name in changed_names if name in environ}]
+        request = [list(command), {name: environ[name] for name in changed_variables if name in environ}]
         try:
             with self.process.stdin as pipe:
                 pipe.write(f"{json.dumps(request)}\n".encode())

@@ -19,7 +19,7 @@ SCAN_TIMEOUT_SECONDS = 0.2
 """The time limit for measuring a session's logs during a status query. There can be millions of log files."""
 
 
-def get_log_size_warnings(directory: str, max_bytes: int | None, disk_bytes: int) -> list[str]:
+def get_log_size_warnings(directory: str, max_bytes: int | None, disk_capacity_bytes: int) -> list[str]:
     """Return a warning if the logs in ``directory`` are too large.
 
     The limit is ``max_bytes`` or a quarter of the disk, whichever is smaller. ``max_bytes`` defaults to 1 GB.
@@ -30,7 +30,7 @@ def get_log_size_warnings(directory: str, max_bytes: int | None, disk_bytes: int
         total_bytes, largest_file = total_bytes + file[0], max(largest_file, file)
         if time.monotonic() > deadline:
             break
-    if total_bytes <= min(max_bytes or DEFAULT_WARNING_THRESHOLD_BYTES, disk_bytes // 4 or total_bytes):
+    if total_bytes <= min(max_bytes or DEFAULT_WARNING_THRESHOLD_BYTES, disk_capacity_bytes // 4 or total_bytes):
         return []
     return [
         f"Ray's logs are large: at least {total_bytes / 1e6:.0f} MB, "

@@ -13,7 +13,7 @@ from sage_cluster.on_node.environment import run
 SEATS_DIRECTORY = Path("/run/systemd/seats")
 PROC_CGROUP_PATH = Path("/proc/self/cgroup")
 LINGER_DIR = Path("/var/lib/systemd/linger")
-QUERY_COMMAND = (
+LOGIND_QUERY_COMMAND = (
     "busctl",
     "get-property",
     "org.freedesktop.login1",
@@ -34,17 +34,21 @@ def get_logout_warnings() -> list[str]:
         return []
     try:
         user = pwd.getpwuid(os.geteuid())
-        property_values = run([*QUERY_COMMAND, *LOGIND_PROPERTIES], {}, QUERY_TIMEOUT_SECONDS).stdout.splitlines()
+        property_values = run(
+            [*LOGIND_QUERY_COMMAND, *LOGIND_PROPERTIES], {}, QUERY_TIMEOUT_SECONDS
+        ).stdout.splitlines()
         is_in_session = bool(re.search(r"/session-\w+\.scope", PROC_CGROUP_PATH.read_text()))
         is_lingering = (LINGER_DIR / user.pw_name).exists()
     except (OSError, KeyError, subprocess.TimeoutExpired):
         return []
     if len(property_values) != len(LOGIND_PROPERTIES):
         return []
-    kill_processes, kill_only_users, excluded_users, remove_ipc = property_values
+    kill_user_processes_value, kill_only_users_value, excluded_users, remove_ipc_value = property_values
     name, quoted_name = user.pw_name, f'"{user.pw_name}"'
     is_exempt = quoted_name in excluded_users or (not user.pw_uid and '"' not in excluded_users)
-    is_killed_at_logout = quoted_name in kill_only_users if '"' in kill_only_users else kill_processes == "b true"
+    is_killed_at_logout = (
+        quoted_name in kill_only_users_value if '"' in kill_only_users_value else kill_user_processes_value == "b true"
+    )
     if is_in_session and is_killed_at_logout and not is_exempt:
         return [
             "logind ends Ray when the SSH session that started it closes (KillUserProcesses); "
@@ -52,7 +56,7 @@ def get_logout_warnings() -> list[str]:
         ]
     # Processes inside a login session keep their user logged in. If Ray is outside one, the end of any later login
     # counts as a logout.
-    if not is_in_session and remove_ipc == "b true" and user.pw_uid >= FIRST_REGULAR_UID and not is_lingering:
+    if not is_in_session and remove_ipc_value == "b true" and user.pw_uid >= FIRST_REGULAR_UID and not is_lingering:
         return [
             f"logind removes the shared memory of Ray's tasks when {name} logs out (RemoveIPC); "
             f"run 'loginctl enable-linger {name}'"

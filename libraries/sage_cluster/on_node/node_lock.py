@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 LOCK_TIMEOUT_SECONDS = 5.0
 STDOUT_FD = 1
 PROCESS_NAME_FILE = Path("/proc/self/comm")
-DIRECTORY_PREFIX_LENGTH = 12
+LOCK_NAME_DIR_PART_LENGTH = 12
 NODE_PROCESS_NAME_PATTERN = re.compile("raylet|sage[0-9a-f]{11}")
 Spec = TypeVar("Spec", bound="NodeSpec")
 Answer = TypeVar("Answer")
@@ -91,13 +91,16 @@ def node_lock(temp_dir: str, node: str = "") -> Iterator[None]:
     """
     if _controller_is_gone():
         raise NodeBusyError("the controller of this command is gone; nothing was done")
-    original_name, lock_name = PROCESS_NAME_FILE.read_text(errors="replace").strip(), _make_lock_name(temp_dir, node)
+    original_process_name, lock_name = (
+        PROCESS_NAME_FILE.read_text(errors="replace").strip(),
+        _make_lock_name(temp_dir, node),
+    )
     PROCESS_NAME_FILE.write_text(lock_name)
     try:
         _kill_older_holders(lock_name, temp_dir)
         yield
     finally:
-        PROCESS_NAME_FILE.write_text(original_name)
+        PROCESS_NAME_FILE.write_text(original_process_name)
 
 
 def _kill_older_holders(lock_name: str, temp_dir: str) -> None:
@@ -159,7 +162,7 @@ def is_used_by_another_node(temp_dir: str, node: str) -> bool:
     """
     lock_name = _make_lock_name(temp_dir, node)
     return any(
-        process.command[:DIRECTORY_PREFIX_LENGTH] == lock_name[:DIRECTORY_PREFIX_LENGTH]
+        process.command[:LOCK_NAME_DIR_PART_LENGTH] == lock_name[:LOCK_NAME_DIR_PART_LENGTH]
         and process.command != lock_name
         for process in list_all_processes()
     )

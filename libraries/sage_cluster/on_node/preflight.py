@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import ports
-from sage_cluster.on_node.authentication import check_environment, check_raylet_token, get_token_if_supported
+from sage_cluster.on_node.authentication import check_auth_environment, check_raylet_token, get_token_if_supported
 from sage_cluster.on_node.conditions import has_missing_session_files
 from sage_cluster.on_node.environment import RayEnvironment, environment_of, python_of_script, run
 from sage_cluster.on_node.errors import StartError
@@ -61,19 +61,19 @@ class PreflightResult:
     """The result of the checks that run before Ray is started on a node.
 
     ``raylet`` is set if a healthy raylet is already running. Otherwise the ``running_processes`` must be killed first.
-    ``storage_variables`` are the environment variables that make the GCS store its tables on disk. ``versions`` is set
-    only for a head that is about to start. ``token`` is Ray's authentication token.
+    ``gcs_storage_environ`` are the environment variables that make the GCS store its tables on disk. ``versions`` is
+    set only for a head that is about to start. ``token`` is Ray's authentication token.
     """
 
     raylet: Process | None
     running_processes: list[Process]
     environment: RayEnvironment
-    storage_variables: dict[str, str]
+    gcs_storage_environ: dict[str, str]
     versions: Versions
     token: str = ""
 
 
-def check_start(spec: StartSpec, token: str, launcher_pid: int = 0) -> PreflightResult:
+def run_preflight_checks(spec: StartSpec, token: str, launcher_pid: int = 0) -> PreflightResult:
     """Check that Ray can be started on this node, without changing anything. Raises CannotError if it cannot.
 
     ``launcher_pid`` is a process that is preloading Ray for this start. It is not counted as a leftover Ray process.
@@ -100,13 +100,13 @@ def check_start(spec: StartSpec, token: str, launcher_pid: int = 0) -> Preflight
     check_resources(spec, environment)
     if failure := run_health_check(spec, environment):
         raise StartError(f"{failure}\nRay was not started; repair the node, or correct its health_check or num_gpus")
-    check_environment(environment, {**os.environ, **environment.environ}, token)
+    check_auth_environment(environment, {**os.environ, **environment.environ}, token)
     if spec["role"] == "head" and spec["dashboard"]:
         _check_dashboard_packages(environment)
-    storage_variables = (
+    gcs_storage_environ = (
         build_gcs_storage_environ(temp_dir, environment) if spec["role"] == "head" and spec["gcs_storage"] else {}
     )
-    return PreflightResult(None, running_processes, environment, storage_variables, versions, token)
+    return PreflightResult(None, running_processes, environment, gcs_storage_environ, versions, token)
 
 
 def get_other_cluster_warnings(spec: StartSpec) -> list[str]:
@@ -218,11 +218,11 @@ def check_ports(spec: StartSpec, environment: RayEnvironment, stopping_processes
     Ray would fail too, but its message does not say which process has the port or what to do. Ports held by the
     ``stopping_processes`` count as free.
     """
-    option_ports = (
+    ports_from_ray_args = (
         (f"{option} in {spec['role']}.ray_args", get_port_option(spec["ray_args"], option))
         for option in ALL_PORT_OPTIONS
     )
-    required_ports = {key: port for key, port in option_ports if port}
+    required_ports = {key: port for key, port in ports_from_ray_args if port}
     freed_ports = (
         ports.find_listening_ports(process.pid for process in stopping_processes) if stopping_processes else {}
     )

@@ -38,10 +38,10 @@ def probe(spec: ProbeSpec) -> Probe:
     raylet = next((process for process in processes if process.role == "raylet"), None)
     gcs = next((process for process in processes if process.role == "gcs"), None)
     sockets = read_listening_sockets()
-    ray_status = _query_ray(spec, gcs, other_user_processes)
+    ray_fields = _query_ray(spec, gcs, other_user_processes)
     return {
-        **ray_status,
-        **_read_cluster_status(spec, raylet if "nodes" in ray_status else None),
+        **ray_fields,
+        **_read_cluster_wide_fields(spec, raylet if "nodes" in ray_fields else None),
         "fingerprint": get_variable(raylet.environ, FINGERPRINT_VARIABLE) if raylet else "",
         **_get_versions(spec, raylet),
         "processes": [
@@ -90,7 +90,7 @@ def _query_ray(spec: NodeSpec, gcs: Process | None, other_user_processes: list[P
         return {"ray_problem": str(error)}
 
 
-def _read_cluster_status(spec: NodeSpec, head_raylet: Process | None) -> OptionalProbeFields:
+def _read_cluster_wide_fields(spec: NodeSpec, head_raylet: Process | None) -> OptionalProbeFields:
     """Return the cluster-wide fields of this node's status report.
 
     ``record`` is the node's copy of the cluster's shared state, if it has one. ``work`` is the status of the configured

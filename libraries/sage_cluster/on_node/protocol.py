@@ -42,7 +42,7 @@ class HealthCheck(TypedDict):
     failures: int
 
 
-class CheckResult(TypedDict):
+class HealthCheckResult(TypedDict):
     """The result of a node's health check. ``failure`` holds the reason and the output, or "" if the check passed."""
 
     failure: str
@@ -323,7 +323,7 @@ class FailedJobs(TypedDict):
     failed: FailFastList[FailedJob]
 
 
-class WorkState(TypedDict):
+class WorkStatusResponse(TypedDict):
     """The status of all jobs and Serve applications that the configuration declares."""
 
     work: FailFastList[WorkStatusRow]

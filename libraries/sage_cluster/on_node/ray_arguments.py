@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-CLIENT_PORT_OPTION, AGENT_PORT_OPTION = "--ray-client-server-port", "--dashboard-agent-listen-port"
-DEFAULT_PORT_BY_OPTION = {CLIENT_PORT_OPTION: 10001, AGENT_PORT_OPTION: 52365}
+CLIENT_PORT_OPTION, AGENT_LISTEN_PORT_OPTION = "--ray-client-server-port", "--dashboard-agent-listen-port"
+DEFAULT_PORT_BY_OPTION = {CLIENT_PORT_OPTION: 10001, AGENT_LISTEN_PORT_OPTION: 52365}
 """Arguments that name a port of the head, with Ray's defaults (2.60)."""
 OTHER_AGENT_PORT_OPTIONS = ("--dashboard-agent-grpc-port", "--metrics-export-port", "--runtime-env-agent-port")
 RANDOM_PORT_OPTIONS = (*OTHER_AGENT_PORT_OPTIONS, "--node-manager-port", "--object-manager-port")

@@ -58,13 +58,13 @@ accepted, message = GcsClient(address=sys.argv[1]).drain_node(
 if not accepted:
     sys.exit(message or "the drain was rejected")
 """
-DEATH_REASON = "sage-cluster found that it had ended"
+RAYLET_DEATH_MESSAGE = "sage-cluster found that it had ended"
 UNREGISTER_NODES_PROGRAM = f"""
 import sys
 from ray._private.gcs_utils import create_gcs_channel
 from ray.core.generated import common_pb2, gcs_service_pb2, gcs_service_pb2_grpc
 nodes = gcs_service_pb2_grpc.NodeInfoGcsServiceStub(create_gcs_channel(sys.argv[1]))
-why = common_pb2.NodeDeathInfo(reason="UNEXPECTED_TERMINATION", reason_message="{DEATH_REASON}")
+why = common_pb2.NodeDeathInfo(reason="UNEXPECTED_TERMINATION", reason_message="{RAYLET_DEATH_MESSAGE}")
 for node_id in sys.argv[3:]:
     ended = gcs_service_pb2.UnregisterNodeRequest(node_id=bytes.fromhex(node_id), node_death_info=why)
     nodes.UnregisterNode(ended, timeout=float(sys.argv[2]))
@@ -178,7 +178,12 @@ def _unregister_nodes(spec: StartSpec, node_ids: Sequence[str]) -> None:
     with suppress(OSError, ValueError):
         for node_id in node_ids:
             unregister_node(
-                host, port, attempt_timeout, read_stored_token(spec["temp_dir"]), node_id=node_id, reason=DEATH_REASON
+                host,
+                port,
+                attempt_timeout,
+                read_stored_token(spec["temp_dir"]),
+                node_id=node_id,
+                reason=RAYLET_DEATH_MESSAGE,
             )
         return
     _run_in_ray_python(

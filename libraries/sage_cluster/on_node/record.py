@@ -90,15 +90,15 @@ def read_succeeded_job_keys(spec: NodeSpec) -> set[str]:
     }
 
 
-def _attach_shared_config(spec: NodeSpec, record: Record, known_tag: str | None) -> Record:
+def _attach_shared_config(spec: NodeSpec, record: Record, controller_checksum: str | None) -> Record:
     """Add the checksum of this node's copy of the cluster configuration to ``record``, and return ``record``.
 
-    ``known_tag`` is the checksum of the controller's copy, or None. If the two copies differ, the configuration itself
-    is added too.
+    ``controller_checksum`` is the checksum of the controller's copy, or None. If the two copies differ, the
+    configuration itself is added too.
     """
     definition = _read_entries(spec, DEFINITION_KEY)
     record["definition_tag"] = tag = intent.compute_entries_checksum(definition)
-    if known_tag not in (None, tag):
+    if controller_checksum not in (None, tag):
         record["definition"] = intent.pack_entries(definition)
     return record
 

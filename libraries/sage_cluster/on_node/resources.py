@@ -51,9 +51,9 @@ def get_resource_warnings(spec: StartSpec) -> list[str]:
     """Return warnings if Ray would advertise more CPUs, GPUs or memory than its tasks can use on this node."""
     usable_cpus, detected_cpus = cgroups.get_cpu_limits()
     configured_cpus = get_resource_amount(spec["num_cpus"], spec["ray_args"], "--num-cpus")
-    ray_cpu_count = detected_cpus if configured_cpus is None else configured_cpus
+    advertised_cpus = detected_cpus if configured_cpus is None else configured_cpus
     warnings = [
-        get_worker_port_warning(ray_cpu_count, spec["ray_args"]),
+        get_worker_port_warning(advertised_cpus, spec["ray_args"]),
         _get_memory_warning(spec),
         _get_gpu_warning(spec),
     ]
@@ -62,9 +62,9 @@ def get_resource_warnings(spec: StartSpec) -> list[str]:
             f"a cgroup limits this node to {usable_cpus:g} CPUs, which Ray rounds down to 0, so no task runs here; "
             "set num_cpus to 1, or raise the limit"
         )
-    elif usable_cpus < (os.cpu_count() or 1) and ray_cpu_count >= usable_cpus + 1:
+    elif usable_cpus < (os.cpu_count() or 1) and advertised_cpus >= usable_cpus + 1:
         warnings.append(
-            f"Ray offers {ray_cpu_count} CPUs, but a cgroup or CPU affinity limits it to {usable_cpus:g}, so tasks are "
+            f"Ray offers {advertised_cpus} CPUs, but a cgroup or CPU affinity limits it to {usable_cpus:g}, so tasks are "
             f"throttled; set num_cpus to {max(1, int(usable_cpus))}, or raise the limit"
         )
     return list(filter(None, warnings))

@@ -87,12 +87,12 @@ class RestApi:
 
         Runs from an earlier head are left out, because they ended with that head.
         """
-        head_jobs = [
+        current_head_runs = [
             job
             for job in self.call("GET", JOBS_API_PATH)
             if (job.get("metadata") or {}).get("sage_head") == self.head_id
         ]
-        return sorted(head_jobs, key=get_run_number)
+        return sorted(current_head_runs, key=get_run_number)
 
     def latest_runs(self, runs: list[str] | None) -> dict[str, dict[str, Any]]:
         """Return the latest run of each configured job, keyed by job identifier.

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from typing import Any
 
-DEFAULT_OPTIONS = {
+DEFAULT_SERVE_OPTIONS = {
     "proxy_location": "EveryNode",
     "http_options.host": "0.0.0.0",  # noqa: S104 - only compared
     "http_options.port": 8000,
@@ -30,8 +30,11 @@ def find_changes_needing_restart(
     if not serve_status.get("http_options"):
         return []
     old_options = _extract_startup_options(previous_config)
-    new_options = {**{name: DEFAULT_OPTIONS.get(name) for name in old_options}, **_extract_startup_options(new_config)}
-    live_options = {**DEFAULT_OPTIONS, **old_options, **_extract_startup_options(serve_status)}
+    new_options = {
+        **{name: DEFAULT_SERVE_OPTIONS.get(name) for name in old_options},
+        **_extract_startup_options(new_config),
+    }
+    live_options = {**DEFAULT_SERVE_OPTIONS, **old_options, **_extract_startup_options(serve_status)}
     # Ray always ignores unknown HTTP options, and it does not report the options of Serve's controller.
     comparable_names = (name for name in new_options if name in live_options or name.startswith("controller_options."))
     return [

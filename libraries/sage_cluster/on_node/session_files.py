@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 SESSION_NAME_GLOB = "session_[0-9][0-9][0-9][0-9]-[0-9]*_*_*_[0-9]*"  # session_2026-11-22_16-29-35_019379_4804
 SAVED_LOGS_PREFIX = "saved_"
-MOVE_TIMEOUT_SECONDS = 10.0
+LOG_MOVE_TIMEOUT_SECONDS = 10.0
 """Time limit for moving logs. Large logs, or all nodes writing to a shared home, must not time out a stop."""
 CHUNK_BYTES = 2**20
 PROC_MOUNTS_PATH = Path("/proc/self/mounts")
@@ -102,7 +102,7 @@ def remove_sessions(temp_dir: str, log_dir: str, keep_count: int, limits: LogLim
     The logs of the newest ``keep_count`` sessions are retained. Logs that cannot be moved stay in ``temp_dir`` until
     the next call. The ``limits`` apply to the logs in both directories together.
     """
-    existing_log_dirs = list_unarchived_logs(temp_dir)
+    unarchived_logs_before = list_unarchived_logs(temp_dir)
     links = find_session_symlinks(temp_dir).items()
     removed_names = [
         Path(link).name for link, session in links if _unlink_session(Path(link), Path(session), bool(log_dir))
@@ -118,7 +118,7 @@ def remove_sessions(temp_dir: str, log_dir: str, keep_count: int, limits: LogLim
             removed_names.append(directory.name)
     _remove_leftovers(Path(temp_dir))
     state_files.remove(temp_dir, DASHBOARD_COMMAND_FILE)
-    for logs in set(list_unarchived_logs(temp_dir)).difference(existing_log_dirs):
+    for logs in set(list_unarchived_logs(temp_dir)).difference(unarchived_logs_before):
         with suppress(OSError):
             os.utime(logs)  # their age counts from now
     if log_dir and limits:  # before the move, which could fill the disk of log_dir
@@ -211,7 +211,7 @@ def _archive_logs(temp_dir: str, log_dir: Path, keep_count: int) -> None:
     A full, unavailable, read-only or slow ``log_dir`` must not keep the node from stopping. Logs that cannot be moved
     in time are therefore left for the next call.
     """
-    deadline = time.monotonic() + MOVE_TIMEOUT_SECONDS
+    deadline = time.monotonic() + LOG_MOVE_TIMEOUT_SECONDS
 
     def check_deadline() -> None:
         if time.monotonic() >= deadline:

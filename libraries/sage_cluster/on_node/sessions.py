@@ -43,7 +43,7 @@ FINGERPRINT_VARIABLE = "SAGE_CLUSTER_FINGERPRINT"
 """The variable with a digest of each setting that Ray was started with."""
 DASHBOARD_COMMAND_FILE = "sage_cluster_dashboard.json"
 """The state file that says how Ray runs the dashboard."""
-SESSION_OPTIONS = ("--session-dir", "--logs-dir", "--log-dir", "--raylet-socket-name")
+SESSION_PATH_OPTIONS = ("--session-dir", "--logs-dir", "--log-dir", "--raylet-socket-name")
 RAYLET_PID_VARIABLE = "RAY_RAYLET_PID"
 OTHER_ROLE = "other"
 AGENT_PROCESS_TITLES = ("ray::DashboardAgent", "ray::RuntimeEnvAgent")
@@ -84,7 +84,7 @@ class Process(ProcessStat):
         self.external_session = ""
         """The session path of a raylet that was started for ``temp_dir`` but keeps its session elsewhere."""
         if self.role != OTHER_ROLE:
-            self.session = _find_session_name([options.get(name, "") for name in SESSION_OPTIONS], temp_dir)
+            self.session = _find_session_name([options.get(name, "") for name in SESSION_PATH_OPTIONS], temp_dir)
         # If a task starts its own Ray, that Ray also inherits SAGE_CLUSTER_TEMP_DIR.
         is_started_for_this_node = _is_same_path(self.node_temp_dir, temp_dir) and not get_variable(
             self.environ, RAYLET_PID_VARIABLE

@@ -49,7 +49,7 @@ from sage_cluster.on_node.node_lock import has_other_local_nodes, with_lock_unle
 from sage_cluster.on_node.ports import describe_port_owner, find_listening_ports, get_raylet_identity, join_host_port
 from sage_cluster.on_node.processes import ProcessHandle, get_variable, is_alive, read_proc_strings
 from sage_cluster.on_node.ray_arguments import (
-    AGENT_PORT_OPTION,
+    AGENT_LISTEN_PORT_OPTION,
     DEFAULT_PORT_BY_OPTION,
     WORKER_PORT_LIST_OPTION,
     WORKER_PORT_RANGE_DEFAULTS,
@@ -108,7 +108,7 @@ On a slow machine, the log appears long before the process.
 """
 LOG_NAME_BY_SERVER_ROLE = {"raylet": "raylet.out", "gcs": "gcs_server.out"}
 """The servers that `ray start` waits for, by their role, and the log that each creates first."""
-ROLE_NAMES = {"raylet": "raylet", "gcs": "GCS"}
+DISPLAY_NAME_BY_ROLE = {"raylet": "raylet", "gcs": "GCS"}
 DASHBOARD_TIMEOUT_VARIABLES = ("RAY_DASHBOARD_STARTUP_TIMEOUT_S", "RAY_DASHBOARD_SUBPROCESS_MODULE_WAIT_READY_TIMEOUT")
 """Ray's dashboard timeouts. By default it gives up on a slow dashboard after 30 s, whatever the start timeout."""
 FAST_RETRY_ENVIRON = {
@@ -189,7 +189,7 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> StartRespon
     if spec["role"] == "worker":
         member_mark.write_member_marker(spec)
     increase_open_file_limit()
-    preflight_result = preflight.check_start(spec, token, launcher.process.pid if launcher else 0)
+    preflight_result = preflight.run_preflight_checks(spec, token, launcher.process.pid if launcher else 0)
     link_external_sessions(temp_dir, preflight_result.running_processes)
     if preflight_result.raylet:
         pid, identity = preflight_result.raylet.pid, get_raylet_identity(preflight_result.raylet)
@@ -203,8 +203,8 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> StartRespon
             "fingerprint": get_variable(preflight_result.raylet.environ, FINGERPRINT_VARIABLE),
             **identity,
         }
-    if head_dir := head_directory.get_inherited_temp_dir(spec, preflight_result.environment):
-        head_directory.check_inherited_temp_dir(head_dir)
+    if inherited_temp_dir := head_directory.get_inherited_temp_dir(spec, preflight_result.environment):
+        head_directory.check_inherited_temp_dir(inherited_temp_dir)
     preflight.make_directory(temp_dir)
     cleanup_notes = describe_processes(preflight_result.running_processes)
     if preflight_result.running_processes:
@@ -221,13 +221,13 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> StartRespon
     # A raylet at a different address is still alive, on the machine that had this node's name before.
     dead_node_ids = [node_id for node_id, node_address in spec["counts_on"].items() if node_address == address]
     oom_kills_before = cgroups.count_oom_kills()
-    session_lock = head_directory.link_and_lock_session(head_dir, spec, time.monotonic() + spec["timeout"])
+    session_lock = head_directory.link_and_lock_session(inherited_temp_dir, spec, time.monotonic() + spec["timeout"])
     with session_lock, ThreadPoolExecutor(max_workers=1) as executor:
         store_token(temp_dir, preflight_result.token)
-        make_storage_directory(preflight_result.storage_variables)
-        report_future = executor.submit(report_dead_raylets, spec, dead_node_ids)
+        make_storage_directory(preflight_result.gcs_storage_environ)
+        dead_raylet_report_future = executor.submit(report_dead_raylets, spec, dead_node_ids)
         _run_ray_start(command, preflight_result, spec, launcher, address)
-    cleanup_notes += report_future.result()
+    cleanup_notes += dead_raylet_report_future.result()
     preflight.restrict_directory_permissions(temp_dir)
     for process in find_session_processes(temp_dir):
         if process.role == "raylet":
@@ -261,7 +261,7 @@ def plan_start(spec: StartSpec) -> StartPlan:
     token = receive_token() if spec["token_authentication"] else ""
     if token == DRY_RUN_PLACEHOLDER:
         token = read_stored_token(spec["temp_dir"]) or token
-    preflight_result = preflight.check_start(spec, token)
+    preflight_result = preflight.run_preflight_checks(spec, token)
     if preflight_result.raylet:
         return {"already_running": True, "address": preflight_result.raylet.address, "ends": [], "command": []}
     preflight.check_directory_creatable(spec["temp_dir"])
@@ -364,12 +364,15 @@ def _get_free_port_arguments(spec: StartSpec, stopping_pids: Collection[int] = (
     They are needed only if another node or process on this machine might use the defaults. The processes in
     ``stopping_pids`` are ignored.
     """
-    port = DEFAULT_PORT_BY_OPTION[AGENT_PORT_OPTION]
+    port = DEFAULT_PORT_BY_OPTION[AGENT_LISTEN_PORT_OPTION]
     if not has_other_local_nodes(stopping_pids) and (
         port in find_listening_ports(set(stopping_pids)) or not describe_port_owner(port)
     ):
         return []
-    options = {AGENT_PORT_OPTION: (AGENT_PORT_OPTION,), WORKER_PORT_LIST_OPTION: tuple(WORKER_PORT_RANGE_DEFAULTS)}
+    options = {
+        AGENT_LISTEN_PORT_OPTION: (AGENT_LISTEN_PORT_OPTION,),
+        WORKER_PORT_LIST_OPTION: tuple(WORKER_PORT_RANGE_DEFAULTS),
+    }
     user_options = {argument.partition("=")[0] for argument in spec["ray_args"]}
     return [
         f"{option}=0"
@@ -405,18 +408,18 @@ def _run_ray_start(
     address: str,
 ) -> None:
     temp_dir, deadline = spec["temp_dir"], time.monotonic() + spec["timeout"]
-    has_port_files = _waits_for_port_files(spec, preflight_result)
+    waits_for_port_files = _waits_for_port_files(spec, preflight_result)
     oom_kills_before = cgroups.count_oom_kills()
 
     def on_raylet_started(raylet: Process) -> None:
-        if has_port_files:
+        if waits_for_port_files:
             agent_ports.write_agent_port_file(temp_dir, raylet, command)
 
     environ = build_ray_environ(
         spec,
         preflight_result.environment,
         {
-            **preflight_result.storage_variables,
+            **preflight_result.gcs_storage_environ,
             **versions_to_environ(preflight_result.versions),
             **get_auth_environ(temp_dir),
         },
@@ -437,7 +440,7 @@ def _run_ray_start(
         problem = _await_ray_start(process, temp_dir, float(spec["timeout"]), on_raylet_started, existing_logs)
         if not problem:
             _report_stage(spec, STAGE_REGISTERED)
-        if has_port_files and not problem:
+        if waits_for_port_files and not problem:
             problem = _await_agents(temp_dir, deadline)
         if not problem:
             return
@@ -502,7 +505,7 @@ def _await_ray_start(
     """
     start_time = time.monotonic()
     servers: dict[str, Process] = {}
-    missing_since: dict[str, float] = {}
+    first_missing_time_by_role: dict[str, float] = {}
     handle = ProcessHandle(process.pid)
     try:
         while not _exits_within(
@@ -522,12 +525,14 @@ def _await_ray_start(
                 live_roles = {role for role, server in servers.items() if is_alive(server)}
                 if "raylet" in live_roles:
                     on_raylet_started(servers["raylet"])
-            missing_since = {role: missing_since.get(role, now) for role in started_roles - live_roles}
-            for role, first_missing_time in missing_since.items():
+            first_missing_time_by_role = {
+                role: first_missing_time_by_role.get(role, now) for role in started_roles - live_roles
+            }
+            for role, first_missing_time in first_missing_time_by_role.items():
                 if now - first_missing_time >= (
                     SERVER_EXIT_GRACE_SECONDS if role in servers else timeout * SERVER_SPAWN_TIMEOUT_FRACTION
                 ):
-                    return _abort_start(process, now - start_time, f": the {ROLE_NAMES[role]} had ended")
+                    return _abort_start(process, now - start_time, f": the {DISPLAY_NAME_BY_ROLE[role]} had ended")
             if now - start_time >= timeout:
                 return _abort_start(process, now - start_time)
     finally:

@@ -19,12 +19,12 @@ ADVICE_BY_LIMIT_ERROR = {
 }
 
 
-def get_start_failure_advice(output: str, oom_kills: int) -> str:
+def get_start_failure_advice(output: str, num_oom_kills: int) -> str:
     """Return advice on fixing a failed `ray start`, or "" if the cause is unknown.
 
-    ``output`` is the command's output. ``oom_kills`` is the number of OOM kills that happened while it ran.
+    ``output`` is the command's output. ``num_oom_kills`` is the number of OOM kills that happened while it ran.
     """
-    if oom_kills:
+    if num_oom_kills:
         return (
             f"the OOM killer ended a process during the start, "
             f"with {cgroups.get_memory_limits()[0] / 1e6:.0f} MB allowed here: "

@@ -27,7 +27,7 @@ with open(find_spec("ray").submodule_search_locations[0] + "/_version.py") as fi
     exec(file.read(), found)
 print(found["version"])"""
 """Reads the version from Ray's own version file, because importlib.metadata takes four times as long to load."""
-FIND_OPTION_PROGRAM = """
+OPTION_SUPPORT_PROGRAM = """
 import importlib.metadata, importlib.util, mmap, pathlib, sys
 ray = pathlib.Path(importlib.util.find_spec("ray").origin).parent
 with open(ray / "core/src/ray/gcs/gcs_server", "rb") as file:
@@ -62,8 +62,8 @@ def check_versions(spec: StartSpec, environment: RayEnvironment) -> Versions:
         return {}
     versions = query_ray_versions(environment)
     if Path(environment.python).parent != Path(environment.ray).parent:
-        python_versions = _query_versions(environment.python, PYTHON_AND_RAY_VERSION_PROGRAM, environment.environ)
-        _check_versions_match(versions, python_versions, f"{environment.python} has", environment)
+        interpreter_versions = _query_versions(environment.python, PYTHON_AND_RAY_VERSION_PROGRAM, environment.environ)
+        _check_versions_match(versions, interpreter_versions, f"{environment.python} has", environment)
     return versions
 
 
@@ -107,7 +107,7 @@ def why_option_unsupported(environment: RayEnvironment, option: str) -> str:
     """
     try:
         result = run(
-            [environment.python, "-c", FIND_OPTION_PROGRAM, option], environment.environ, QUERY_TIMEOUT_SECONDS
+            [environment.python, "-c", OPTION_SUPPORT_PROGRAM, option], environment.environ, QUERY_TIMEOUT_SECONDS
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         return f"cannot be found: {error}"

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from typing import Any
 
-    from sage_cluster.on_node.protocol import NodeSpec, WorkSpec, WorkState, WorkStatusRow
+    from sage_cluster.on_node.protocol import NodeSpec, WorkSpec, WorkStatusResponse, WorkStatusRow
     from sage_cluster.on_node.sessions import Process
 
     WorkConfig = dict[str, Any]
@@ -46,7 +46,7 @@ TRANSITIONAL_STATES = ("PENDING", "NOT_STARTED", "DEPLOYING", "DELETING", "UNHEA
 POLL_SECONDS = 0.25
 
 
-def apply_work(spec: WorkSpec) -> WorkState:
+def apply_work(spec: WorkSpec) -> WorkStatusResponse:
     """Start the configured Serve applications and jobs, and wait until they are running.
 
     Those that are running and unchanged are left alone. If Ray rejects a change or fails to start it, the previous
@@ -124,7 +124,9 @@ def _replace_work_or_revert(
     current_work = previous_work if is_previous_work_running else None
     try:
         if declared_work["serve"]:
-            _check_options(ray_api, declared_work["serve"], current_work["serve"] if current_work else None)
+            _check_serve_startup_options(
+                ray_api, declared_work["serve"], current_work["serve"] if current_work else None
+            )
         return _replace_work(spec, ray_api, declared_work, current_work, last_good_work)
     except WorkError as error:
         if previous_work == declared_work:
@@ -165,9 +167,11 @@ def _replace_work(
     return runs
 
 
-def _check_options(ray_api: RestApi, serve_config: dict[str, Any], previous_work: dict[str, Any] | None) -> None:
+def _check_serve_startup_options(
+    ray_api: RestApi, serve_config: dict[str, Any], previous_serve_config: dict[str, Any] | None
+) -> None:
     if changed_options := find_changes_needing_restart(
-        serve_config, previous_work or {}, ray_api.call("GET", SERVE_API_PATH)
+        serve_config, previous_serve_config or {}, ray_api.call("GET", SERVE_API_PATH)
     ):
         raise WorkError(
             f"Serve reads {', '.join(changed_options)} only when it starts, so this Serve config was not applied; "
@@ -250,12 +254,12 @@ def _apply_jobs(spec: WorkSpec, ray_api: RestApi, declared_jobs: dict[str, Any],
     all_runs = ray_api.jobs()
     # Read after listing the runs, so that a job that ends in between is not missed.
     succeeded_job_keys = read_succeeded_job_keys(spec)
-    latest_ids, failures = {}, read_failures(spec)
+    latest_run_id_by_job, failures = {}, read_failures(spec)
     for identity, job in jobs_by_identity.items():
         runs = [run for run in all_runs if run["metadata"]["sage_job"] == identity]
         states = [run["status"] for run in runs]
         if runs:
-            latest_ids[identity] = runs[-1]["submission_id"]
+            latest_run_id_by_job[identity] = runs[-1]["submission_id"]
         key = get_job_success_key(identity.rpartition("-")[0], job)
         if (
             key in succeeded_job_keys
@@ -265,12 +269,12 @@ def _apply_jobs(spec: WorkSpec, ray_api: RestApi, declared_jobs: dict[str, Any],
             continue
         if spec["restores"] and failures.get(identity, {}).get("is_exhausted"):
             continue
-        latest_ids[identity] = submit(
+        latest_run_id_by_job[identity] = submit(
             spec, ray_api, identity.rpartition("-")[0], job, get_run_number(runs[-1]) if runs else 0
         )
         if not spec["restores"] and failures.pop(identity, None):  # an operator's start renews the retries
             write_failures(spec, failures)
-    return list(latest_ids.values())
+    return list(latest_run_id_by_job.values())
 
 
 def _build_status_rows(

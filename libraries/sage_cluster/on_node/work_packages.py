@@ -79,13 +79,13 @@ def publish_packages(spec: NodeSpec, ray_api: RestApi, work: dict[str, Any]) -> 
         ray_api.call("PUT", PACKAGES_API_PATH + PACKAGE_URI_PREFIX.replace("://", "/") + name, data)
 
 
-def remove_unused_packages(spec: NodeSpec, address: str, *active_declarations: dict[str, Any] | None) -> None:
-    """Delete the uploaded code archives that no job or Serve application in ``active_declarations`` uses.
+def remove_unused_packages(spec: NodeSpec, address: str, *active_work_configs: dict[str, Any] | None) -> None:
+    """Delete the uploaded code archives that no job or Serve application in ``active_work_configs`` uses.
 
     The archives are deleted from the disk and from the GCS. If the GCS uses TLS, its copies cannot be deleted from
     here, and remain until it restarts.
     """
-    used_names = {name for work in active_declarations if work for name in _get_package_names(work)}
+    used_names = {name for work in active_work_configs if work for name in _get_package_names(work)}
     for name in set(cluster_files.list_names_with_prefix(spec, PACKAGE_FILE_PREFIX)) - used_names:
         with suppress(OSError, ValueError):
             os.unlink(_get_package_path(spec, name))

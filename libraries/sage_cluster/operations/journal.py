@@ -22,7 +22,7 @@ from sage_cluster.state.lock import Lock, LockTimeoutError, open_private_file
 from sage_cluster.state.paths import StatePaths
 
 MAX_JOURNAL_BYTES = 5_000_000
-BLOCK_BYTES = 65536
+READ_BLOCK_BYTES = 65536
 LOCK_TIMEOUT_SECONDS = 2.0
 TAIL_BYTES = 64
 TRAILING_VERSION_PATTERN = re.compile(rb'"%s": (\d+)}\n$' % FORMAT_VERSION_KEY.encode())
@@ -165,7 +165,7 @@ def _read_last_lines(file: BinaryIO, count: int) -> list[bytes]:
     blocks: list[bytes] = []
     offset, newline_count = file.seek(0, os.SEEK_END), 0
     while offset and newline_count <= count:
-        size = min(offset, BLOCK_BYTES)
+        size = min(offset, READ_BLOCK_BYTES)
         offset -= size
         file.seek(offset)
         blocks.append(file.read(size))

@@ -25,7 +25,7 @@ from sage_cluster.ssh.text import escape_control_characters
 SYSTEM_CONFIG = Path("/etc/ssh/ssh_config")
 SYSTEM_KNOWN_HOSTS_FILES = (Path("/etc/ssh/ssh_known_hosts"), Path("/etc/ssh/ssh_known_hosts2"))
 DEFAULT_KEY_FILES = ("~/.ssh/id_rsa", "~/.ssh/id_ecdsa", "~/.ssh/id_ed25519")
-READ_TIMEOUT_SECONDS = 10.0
+CONFIG_READ_TIMEOUT_SECONDS = 10.0
 RELEVANT_OPTION_PATTERN = re.compile(
     r"^\s*(HostName|Port|User|Identit\w+|Proxy\w+|UserKnownHostsFile|GlobalKnownHostsFile|HostKeyAlias|Match|Canonical\w+)"
     r"\b",
@@ -80,12 +80,12 @@ def resolve_route(host: str, port: int, settings: SshConfig) -> Route:
         "l": os.uname().nodename,
         "L": os.uname().nodename.partition(".")[0],
     }
-    user_files: tuple[Path, ...] = (Path(settings.known_hosts).expanduser(),)
+    user_known_hosts_files: tuple[Path, ...] = (Path(settings.known_hosts).expanduser(),)
     if "known_hosts" not in explicit_fields and "userknownhostsfile" in options:
-        user_files = _expand_paths(PATH_SEPARATOR_PATTERN.split(options["userknownhostsfile"]), tokens) or (
+        user_known_hosts_files = _expand_paths(PATH_SEPARATOR_PATTERN.split(options["userknownhostsfile"]), tokens) or (
             Path(os.devnull),
         )
-    system_files = (
+    system_known_hosts_files = (
         _expand_paths(PATH_SEPARATOR_PATTERN.split(options["globalknownhostsfile"]), tokens)
         if "globalknownhostsfile" in options
         else SYSTEM_KNOWN_HOSTS_FILES
@@ -94,7 +94,7 @@ def resolve_route(host: str, port: int, settings: SshConfig) -> Route:
         host=hostname,
         port=port,
         user=user,
-        known_hosts=(*user_files, *system_files),
+        known_hosts=(*user_known_hosts_files, *system_known_hosts_files),
         key_path=Path(settings.key_path).expanduser() if settings.key_path else None,
         key_files=_expand_paths(
             options["identityfile"].split("\n") if "identityfile" in options else DEFAULT_KEY_FILES, tokens
@@ -156,7 +156,12 @@ def _read_options(argv: tuple[str, ...], _file_versions: tuple[tuple[str, int, i
     """Run `ssh -G` and return its options as a mapping. The values of a repeated option are joined by newlines."""
     try:
         result = subprocess.run(
-            argv, capture_output=True, text=True, timeout=READ_TIMEOUT_SECONDS, check=False, stdin=subprocess.DEVNULL
+            argv,
+            capture_output=True,
+            text=True,
+            timeout=CONFIG_READ_TIMEOUT_SECONDS,
+            check=False,
+            stdin=subprocess.DEVNULL,
         )
         problem = escape_control_characters(result.stderr.strip()) if result.returncode else ""
     except (OSError, subprocess.TimeoutExpired) as error:

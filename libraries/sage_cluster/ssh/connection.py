@@ -30,12 +30,12 @@ from sage_cluster.ssh.watchdog import call_on_timeout
 from sage_cluster.waiting import Deadline
 
 TIMEOUT_MARGIN_SECONDS = 5.0
-TRAILING_OUTPUT_SECONDS = 1.0
+TRAILING_OUTPUT_WAIT_SECONDS = 1.0
 FIRST_OUTPUT_TIMEOUT_SECONDS = 10.0
 END_OF_INPUT = "\x04"
 """The Ctrl-D character. It signals end of file to a program that reads a terminal, without closing the terminal."""
 RETRY_INTERVAL_SECONDS = 0.5
-SESSIONS_PER_CONNECTION = 8  # sshd allows 10 (MaxSessions in sshd_config(5))
+MAX_SESSIONS_PER_CONNECTION = 8  # sshd allows 10 (MaxSessions in sshd_config(5))
 MAX_OUTPUT_BYTES = 10_000_000
 MAX_LINE_BYTES = 10_000_000
 KILLED_EXIT_STATUS = -1  # paramiko's exit status for a command killed by a signal, or whose connection broke
@@ -307,7 +307,7 @@ class _SessionLimiter:
     def begin(self, timeout: float) -> bool:
         """Acquire a session slot, waiting up to ``timeout`` seconds. Return whether a slot was acquired."""
         with self._session_ended:
-            if not self._session_ended.wait_for(lambda: self._running < SESSIONS_PER_CONNECTION, timeout):
+            if not self._session_ended.wait_for(lambda: self._running < MAX_SESSIONS_PER_CONNECTION, timeout):
                 return False
             self._running += 1
             return True
@@ -457,7 +457,7 @@ class _OutputReader:
         """Read the output. Returns True once the command has ended, or False if the deadline passes first."""
         poller = select.poll()
         poller.register(self._channel.fileno(), select.POLLIN)
-        ended_at = None
+        exit_time = None
         while True:
             had_data = self._read_chunks()
             now = time.monotonic()
@@ -470,11 +470,11 @@ class _OutputReader:
                 return self._channel.status_event.is_set()
             if self._channel.exit_status_ready():
                 # A background child may keep the output open forever, so wait only briefly for more output.
-                ended_at = ended_at or now
-                if now >= ended_at + TRAILING_OUTPUT_SECONDS:
+                exit_time = exit_time or now
+                if now >= exit_time + TRAILING_OUTPUT_WAIT_SECONDS:
                     return True
             if not had_data:
-                wake_time = min(self._deadline, (ended_at or now) + TRAILING_OUTPUT_SECONDS)
+                wake_time = min(self._deadline, (exit_time or now) + TRAILING_OUTPUT_WAIT_SECONDS)
                 poller.poll(max(1.0, (wake_time - now) * 1000))
 
     def text(self, stream: str) -> str:

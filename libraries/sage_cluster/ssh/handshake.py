@@ -50,19 +50,19 @@ MAX_BANNER_BYTES = 8192  # OpenSSH's limit for a line before the banner
 
 
 def open_connection(
-    target: Target, settings: SshConfig, slot: AbstractContextManager[object] | None = None
+    target: Target, settings: SshConfig, handshake_slot: AbstractContextManager[object] | None = None
 ) -> SshConnection:
     """Connect to a node and log in, without retries. Each step may take ``settings.connect_timeout`` seconds.
 
-    ``slot`` is a context manager that limits concurrent handshakes. It is entered only after the host has sent its
-    banner, so that an unresponsive host does not delay others. Raises a subclass of SshError on failure.
+    ``handshake_slot`` is a context manager that limits concurrent handshakes. It is entered only after the host has
+    sent its banner, so that an unresponsive host does not delay others. Raises a subclass of SshError on failure.
     """
     settings = apply_target_overrides(target, settings)
     route = resolve_route(target.host, target.port, settings)
     start_time = time.monotonic()
     sock = _connect(target, route, settings.connect_timeout)
     connected_at = time.monotonic()
-    with slot or nullcontext():
+    with handshake_slot or nullcontext():
         if time.monotonic() - connected_at > MAX_SLOT_WAIT_SECONDS:
             # Reconnect, because sshd counts the wait against LoginGraceTime and could disconnect during the login.
             sock.close()

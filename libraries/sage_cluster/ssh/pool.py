@@ -21,7 +21,7 @@ from sage_cluster.ssh.target import Target
 from sage_cluster.ssh.watchdog import call_on_timeout
 from sage_cluster.waiting import join_threads
 
-BACKOFF_SECONDS = 0.2
+INITIAL_BACKOFF_SECONDS = 0.2
 BACKOFF_LIMIT_SECONDS = 3.0
 MAX_PARALLEL_HANDSHAKES = 50
 """Maximum parallel handshakes. They share the CPU, so a thousand at once would all miss their deadlines."""
@@ -102,9 +102,9 @@ class SshPool:
         with self._lock:
             attempt = self._attempts.setdefault(target, _ConnectionAttempt())
         called_at = time.monotonic()
-        with attempt.state_changed:
+        with attempt.state_condition:
             # A plain lock is unfair: each new caller could take it first, and add its own timeout to this wait.
-            attempt.state_changed.wait_for(lambda: not attempt.is_connecting or attempt.get_error_since(called_at))
+            attempt.state_condition.wait_for(lambda: not attempt.is_connecting or attempt.get_error_since(called_at))
             existing_connection = self._connections.get(target)
             if existing_connection and existing_connection.is_open:
                 return existing_connection
@@ -126,7 +126,7 @@ class SshPool:
         call_with_retries = Retrying(
             retry=retry_if_exception_type(ConnectionLostError),
             stop=stop_after_attempt(1 + settings.retries) | stop_after_delay(settings.connect_timeout),
-            wait=wait_exponential_jitter(multiplier=BACKOFF_SECONDS, max=BACKOFF_LIMIT_SECONDS),
+            wait=wait_exponential_jitter(multiplier=INITIAL_BACKOFF_SECONDS, max=BACKOFF_LIMIT_SECONDS),
             reraise=True,
         )
         slots = self._failed_node_slots if attempt.error else self._handshake_slots
@@ -165,7 +165,7 @@ class SshPool:
 class _ConnectionAttempt:
     """The outcome of the last attempt to connect to a node. Only one attempt runs at a time."""
 
-    state_changed: threading.Condition = field(default_factory=threading.Condition)
+    state_condition: threading.Condition = field(default_factory=threading.Condition)
     is_connecting: bool = False
     error: SshError | None = None
     ended_at: float = 0.0
@@ -176,9 +176,9 @@ class _ConnectionAttempt:
 
     def end_attempt(self, error: SshError | None) -> None:
         """Record the outcome of a connection attempt, and wake the threads that are waiting for it."""
-        with self.state_changed:
+        with self.state_condition:
             self.is_connecting, self.error, self.ended_at = False, error, time.monotonic()
-            self.state_changed.notify_all()
+            self.state_condition.notify_all()
 
 
 @contextmanager

@@ -77,9 +77,9 @@ class ClientTransport(paramiko.Transport):
         super().run()
         for listener in list(self.listeners.values()):
             listener()
-        self._break_cycles()
+        self._break_reference_cycles()
 
-    def _break_cycles(self) -> None:
+    def _break_reference_cycles(self) -> None:
         """Break reference cycles, so that a closed connection is freed immediately.
 
         An idle process may not run a full garbage collection for hours.

@@ -71,13 +71,13 @@ def tunnel(
 
 def _relay(client: socket.socket, node: socket.socket) -> None:
     """Copy data between two sockets in both directions until the node closes its connection."""
-    socket_pairs_by_fd = {client.fileno(): (client, node), node.fileno(): (node, client)}
+    source_and_sink_by_fd = {client.fileno(): (client, node), node.fileno(): (node, client)}
     poller = select.poll()
-    for descriptor in socket_pairs_by_fd:
+    for descriptor in source_and_sink_by_fd:
         poller.register(descriptor, select.POLLIN)
     while True:
         for descriptor, _ in poller.poll():
-            source, sink = socket_pairs_by_fd[descriptor]
+            source, sink = source_and_sink_by_fd[descriptor]
             if data := source.recv(CHUNK_BYTES):
                 sink.sendall(data)
             elif source is node:

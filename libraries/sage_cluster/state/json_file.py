@@ -35,10 +35,10 @@ class JsonFile(Generic[Value]):
     file is missing or unreadable. ``data_loss_warning`` tells the user what is lost if the file is unreadable.
     """
 
-    def __init__(self, path: Path, parse: Callable[[Any], Value], empty: Value, data_loss_warning: str) -> None:
+    def __init__(self, path: Path, parse: Callable[[Any], Value], empty_value: Value, data_loss_warning: str) -> None:
         self.path = path
         self._parse = parse
-        self._empty_value = empty
+        self._empty_value = empty_value
         self._data_loss_warning = data_loss_warning
 
     def read(self) -> Value:

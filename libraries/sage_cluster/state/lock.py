@@ -102,7 +102,7 @@ class Lock:
 
     def is_held(self) -> bool:
         """Return whether any process holds the lock. If the file is unreadable, log a warning and return False."""
-        descriptor = self._open_to_read()
+        descriptor = self._open_read_only()
         if descriptor is None:
             return False
         try:
@@ -115,7 +115,7 @@ class Lock:
 
     def recorded_holder(self) -> Holder | None:
         """Return the holder recorded in the lock file, even if that process has exited. The lock is not acquired."""
-        descriptor = self._open_to_read()
+        descriptor = self._open_read_only()
         if descriptor is None:
             return None
         try:
@@ -177,7 +177,7 @@ class Lock:
         except OSError as error:
             log.warning("%s: its holder cannot be named there: %s", self.path, error.strerror)
 
-    def _open_to_read(self) -> int | None:
+    def _open_read_only(self) -> int | None:
         try:
             return os.open(self.path, os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK)
         except (FileNotFoundError, NotADirectoryError):

@@ -46,17 +46,17 @@ class StatePaths:
         )
 
     @classmethod
-    def _from_base_name(cls, config: Path, base: str) -> StatePaths:
+    def _from_base_name(cls, config: Path, base_name: str) -> StatePaths:
         return cls(
-            journal=config.with_name(f"{base}.journal.jsonl"),
+            journal=config.with_name(f"{base_name}.journal.jsonl"),
             journal_lock=config.with_name(f".{config.name}.journal"),
             wanted=config.with_name(f".{config.name}.wanted"),
             intent=config.with_name(f".{config.name}.intent"),
             definition=config.with_name(f".{config.name}.private") / "definition.secret",
             operation_lock=config.with_name(f".{config.name}.operation"),
             supervisor_lock=config.with_name(f".{config.name}.supervisor"),
-            supervisor_states=config.with_name(f"{base}.supervisor.json"),
-            supervisor_log=config.with_name(f"{base}.supervisor.log"),
+            supervisor_states=config.with_name(f"{base_name}.supervisor.json"),
+            supervisor_log=config.with_name(f"{base_name}.supervisor.log"),
         )
 
     @property

@@ -139,11 +139,11 @@ def _copy_owner_and_mode(target: Path, descriptor: int) -> None:
 def make_file_error(action: str, path: Path, error: OSError | RuntimeError) -> ConfigError:
     """Build the error for a failed file operation, with a suggested fix."""
     reason = error.strerror if isinstance(error, OSError) else str(error)
-    fixes = {
+    fix_by_errno = {
         errno.EACCES: "give this user write access to the file and its directory",
         errno.EPERM: "make this user the owner of the file and its directory",
         errno.ENOSPC: "free space on that disk",
         **LOCKING_UNSUPPORTED_ADVICE,
     }
-    fix = fixes.get(error.errno or 0, "") if isinstance(error, OSError) else ""
+    fix = fix_by_errno.get(error.errno or 0, "") if isinstance(error, OSError) else ""
     return ConfigError(f"cannot {action}: {reason}", where=str(path), fix=fix or "check the path, then try again")

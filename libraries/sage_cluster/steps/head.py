@@ -62,11 +62,11 @@ def start_head(context: ClusterContext, request: StartRequest, on_stage: StageCa
                 details["problem"] = problem = str(error)
         if uses_current_settings(head, answer):
             sections = HEAD_SECTIONS if config.workers else (*HEAD_SECTIONS, *WORKER_SECTIONS)
-            context.coordinator.accept_edits(lambda key: key[0] in sections and key not in VERSION_KEYS)
+            context.coordinator.record_applied_edits(lambda key: key[0] in sections and key not in VERSION_KEYS)
         context.membership.mark_wanted([head.name])
         return details
 
-    (result,) = on_all(context, [head_node(config)], start, doing="starting", done="running")
+    (result,) = on_all(context, [head_node(config)], start, running_phase="starting", success_phase="running")
     return HeadStartResult(OperationResult("start head", (result,), error=problem), result.success, is_new)
 
 

@@ -25,30 +25,31 @@ def on_all(
     nodes: Sequence[Node],
     work: Callable[[Node], Mapping[str, object]],
     *,
-    doing: str,
-    done: str,
+    running_phase: str,
+    success_phase: str,
     limit: int | None = None,
 ) -> tuple[NodeResult, ...]:
     """Call ``work`` for all nodes in parallel, and return a result for each node.
 
-    ``doing`` is the phase to report during the call, such as "stopping". ``done`` is the phase to report on success,
-    such as "stopped". If ``work`` raises an exception, the node gets a failed result in the ``doing`` phase.
+    ``running_phase`` is the phase to report during the call, such as "stopping". ``success_phase`` is the phase to
+    report on success, such as "stopped". If ``work`` raises an exception, the node gets a failed result in the
+    ``running_phase`` phase.
 
     ``limit`` is the maximum number of parallel calls, and defaults to ``ssh.max_connections``.
     """
 
     def run_on_node(node: Node) -> NodeResult:
         start_time = time.monotonic()
-        context.report(node.name, doing)
+        context.report(node.name, running_phase)
         try:
             context.coordinator.check_lease_held()
             details = dict(work(node))
         except Exception as error:  # noqa: BLE001 - one node's defect must not hide what became of the others
-            context.report(node.name, f"{doing} failed")
+            context.report(node.name, f"{running_phase} failed")
             reported_error = error if isinstance(error, SageError) else DefectError.of(error, node.name)
-            return NodeResult(node.name, False, doing, time.monotonic() - start_time, str(reported_error))
-        context.report(node.name, done)
-        return NodeResult(node.name, True, done, time.monotonic() - start_time, details=details)
+            return NodeResult(node.name, False, running_phase, time.monotonic() - start_time, str(reported_error))
+        context.report(node.name, success_phase)
+        return NodeResult(node.name, True, success_phase, time.monotonic() - start_time, details=details)
 
     results = []
     for _, result in fan_out(nodes, run_on_node, limit or context.config.load().ssh.max_connections):

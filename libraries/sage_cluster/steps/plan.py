@@ -119,7 +119,7 @@ class Plans:
     def _plan_on_all(
         self, nodes: Sequence[RayNode], plan: Callable[[RayNode], Mapping[str, object]]
     ) -> tuple[NodeResult, ...]:
-        return on_all(self._context, nodes, plan, doing=CHECKING_PHASE, done="checked")
+        return on_all(self._context, nodes, plan, running_phase=CHECKING_PHASE, success_phase="checked")
 
 
 def _describe_start(plan: StartPlan) -> dict[str, object]:

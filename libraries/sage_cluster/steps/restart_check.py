@@ -65,7 +65,7 @@ def _find_start_errors(context: ClusterContext, head: RayNode, workers: Sequence
         try:
             raylet = nodes.probe(worker)["raylet"]
         except (NodeError, SshError) as error:
-            if isinstance(error, ACCESS_ERRORS) and _is_alive(context, worker):
+            if isinstance(error, ACCESS_ERRORS) and _is_alive_in_ray(context, worker):
                 raise
             return
         if raylet:
@@ -74,7 +74,7 @@ def _find_start_errors(context: ClusterContext, head: RayNode, workers: Sequence
     return [error for _, error in fan_out(workers, check_worker, config.ssh.max_connections) if error]
 
 
-def _is_alive(context: ClusterContext, worker: RayNode) -> bool:
+def _is_alive_in_ray(context: ClusterContext, worker: RayNode) -> bool:
     with suppress(NodeError, SshError):
         rows = context.nodes.probe(head_node(context.config.load())).get("nodes", [])
         return any(row["node_name"] == worker.name and row["state"] == "ALIVE" for row in rows)

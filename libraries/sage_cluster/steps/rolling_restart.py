@@ -45,16 +45,16 @@ class RollingRestart:
             set(required_names) - skipped_names,
         )
         results: dict[str, NodeResult] = {}
-        failed_name = ""
+        failed_node_name = ""
         for node in sorted(workers, key=lambda worker: worker.name in alive_names):
             result = (
-                make_skipped_result(node.name, f"{failed_name} is away")
-                if failed_name
+                make_skipped_result(node.name, f"{failed_node_name} is away")
+                if failed_node_name
                 else self._restart(node, required_names)
             )
             results[node.name] = result
-            if not result.success and not failed_name:
-                failed_name = node.name
+            if not result.success and not failed_node_name:
+                failed_node_name = node.name
         return tuple(results[node.name] for node in workers)
 
     def _restart(self, node: RayNode, required_names: Collection[str]) -> NodeResult:
@@ -69,7 +69,7 @@ class RollingRestart:
                     return make_skipped_result(node.name, f"{', '.join(missing_names)} is away")
                 self._context.journal.record("away", node=node.name)
                 stop = partial(self._steps.drain_and_stop, head_address=address, node_id=row["node_id"])
-                stop_result = on_all(self._context, [node], stop, doing="draining", done="stopped")[0]
+                stop_result = on_all(self._context, [node], stop, running_phase="draining", success_phase="stopped")[0]
                 if not stop_result.success:
                     return stop_result
             start_result = self._steps.start([node])[0]

@@ -16,8 +16,8 @@ from sage_cluster.nodes.status import (
     NodeTableIndex,
     UnknownNode,
     build_node_status,
-    probe_or_error,
     query_all_nodes,
+    try_probe,
     unknown_nodes,
 )
 from sage_cluster.on_node.protocol import (
@@ -76,7 +76,9 @@ class WorkerSteps:
 
         limit = config.cluster.start_concurrency
         try:
-            results = on_all(self._context, nodes, start, doing="starting", done="running", limit=limit)
+            results = on_all(
+                self._context, nodes, start, running_phase="starting", success_phase="running", limit=limit
+            )
         except KeyboardInterrupt:
             self._context.membership.mark_wanted(
                 attempted_names
@@ -128,7 +130,7 @@ class WorkerSteps:
             }
         return tuple(results_by_name.values())
 
-    def _record_settings(self, nodes: Sequence[RayNode], accepted_names: Collection[str]) -> None:
+    def _record_settings(self, nodes: Sequence[RayNode], up_to_date_names: Collection[str]) -> None:
         """Record the workers' settings in the cluster's shared configuration.
 
         An existing worker's entry is updated only if the worker has started with the new settings. A new worker is
@@ -142,10 +144,10 @@ class WorkerSteps:
         members = {
             (WORKER_ENTRY_SECTION, node.name)
             for node in nodes
-            if node.name in accepted_names or node.name not in recorded_names
+            if node.name in up_to_date_names or node.name not in recorded_names
         }
-        self._context.coordinator.accept_edits(
-            lambda key: key in members or (bool(accepted_names) and key[0] in WORKER_SECTIONS)
+        self._context.coordinator.record_applied_edits(
+            lambda key: key in members or (bool(up_to_date_names) and key[0] in WORKER_SECTIONS)
         )
 
     def build_join_request(self, *, fence: bool) -> StartRequest:
@@ -179,8 +181,8 @@ class WorkerSteps:
             self._context,
             nodes,
             lambda node: self._nodes.stop(node, grace=grace_seconds),
-            doing="stopping",
-            done="stopped",
+            running_phase="stopping",
+            success_phase="stopped",
         )
 
     def check_removable(self, node: RayNode, is_configured: bool) -> tuple[NodeStatus, str]:
@@ -189,9 +191,9 @@ class WorkerSteps:
         The address is empty if the worker does not need to be drained. Raises NodeError or SshError.
         """
         config = self._context.config.load()
-        head_probe = probe_or_error(self._nodes, head_node(config))
+        head_probe = try_probe(self._nodes, head_node(config))
         rows = [] if isinstance(head_probe, SageError) else head_probe.get("nodes", [])
-        probe = probe_or_error(self._nodes, node)
+        probe = try_probe(self._nodes, node)
         status = build_node_status(node, probe, NodeTableIndex(rows))
         if isinstance(probe, SageError) and status.ray_state == "ALIVE":
             raise probe

@@ -65,7 +65,7 @@ class Alerts:
                         return
                     self._handle_event(event)
                 if self._pending_incidents and self._events.empty():
-                    self._confirm_incidents()
+                    self._announce_pending_incidents()
             except SageError as error:
                 log.warning("an alert is lost: %s", error)
 
@@ -88,7 +88,7 @@ class Alerts:
             if kind == "quarantined":  # a health check quarantines a node without an incident
                 self._open_incidents.add(node)
 
-    def _confirm_incidents(self) -> None:
+    def _announce_pending_incidents(self) -> None:
         leadership = self._leadership
         if leadership.other_operator_is_active or leadership.is_paused or not leadership.is_leader:
             self._settle_deadline = Deadline(

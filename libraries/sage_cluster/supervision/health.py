@@ -16,7 +16,7 @@ from sage_cluster.model import SupervisorView
 from sage_cluster.on_node.conditions import HEALTH_FILES_MISSING
 from sage_cluster.on_node.protocol import Heartbeat, HeartbeatMessage, ProcessExitMessage
 
-BUSY_TIMEOUT_FACTOR = 5
+SLOW_AGENT_TIMEOUT_FACTOR = 5
 MAX_BACKOFF_DOUBLINGS = 32
 REJOIN_TIMEOUT_SECONDS = 30.0  # how long a surviving worker may take to reconnect to a restarted head
 CONFIRMATION_SECONDS = 2.0  # how long Ray must disagree with a node's heartbeat before Ray is believed
@@ -76,7 +76,7 @@ class NodeRecord:
     tried: list[str] = field(default_factory=list)
     num_dashboard_respawns: int = 0  # restarts of the node's dashboard
     next_respawn_time: float = 0.0
-    check_failure: str = ""  # why the last health check failed
+    health_check_error: str = ""  # why the last health check failed
     is_unhealthy: bool = False  # quarantined by that check
 
     def is_new(self, now: float, settings: RecoveryConfig) -> bool:
@@ -86,8 +86,8 @@ class NodeRecord:
     @property
     def view(self) -> SupervisorView:
         """The node's state as shown to operators. A running node whose health check failed is shown as suspect."""
-        state = Health.SUSPECT if self.check_failure and self.state is Health.RUNNING else self.state
-        return {"state": str(state), "reason": self.reason or self.check_failure, "tried": self.tried}
+        state = Health.SUSPECT if self.health_check_error and self.state is Health.RUNNING else self.state
+        return {"state": str(state), "reason": self.reason or self.health_check_error, "tried": self.tried}
 
     def discard_heartbeat(self, now: float) -> None:
         """Discard the node's last heartbeat and failure time, because they describe a raylet that has been replaced."""
@@ -161,7 +161,7 @@ def assess_health(  # noqa: PLR0911, PLR0912 - one return per cause, the most se
         # A suspended process certainly hangs. A slow agent may only be busy, and fencing would kill running work.
         if is_rejoining and not stopped_roles:
             return Verdict(Health.SUSPECT, f"{reason}: it is looking for its head")
-        timeout = settings.hung_after if stopped_roles else BUSY_TIMEOUT_FACTOR * settings.hung_after
+        timeout = settings.hung_after if stopped_roles else SLOW_AGENT_TIMEOUT_FACTOR * settings.hung_after
         if record.unhealthy_since is None or now - record.unhealthy_since < timeout:
             return Verdict(Health.SUSPECT, reason)
         return Verdict(Health.LOST, reason, Repair.FENCE)

@@ -8,7 +8,7 @@ from dataclasses import replace
 from sage_cluster.model import Incident
 from sage_cluster.operations.journal import JournalEvent
 
-MAX_JOURNAL_EVENTS = 400
+MAX_EVENTS_TO_SCAN = 400
 UNHEALTHY_STATES = ("suspect", "lost")
 
 

@@ -20,11 +20,12 @@ log = logging.getLogger(__name__)
 class _RetryDeadlines:
     """The deadlines for retrying a job.
 
-    The retry is due at the ``backoff`` deadline. While workers are missing, it is postponed until ``workers_deadline``.
+    The retry is due at the ``backoff`` deadline. While workers are missing, it is postponed until
+    ``worker_wait_deadline``.
     """
 
     backoff: Deadline
-    workers_deadline: Deadline
+    worker_wait_deadline: Deadline
 
 
 class JobRetries:
@@ -48,7 +49,7 @@ class JobRetries:
         due_runs = [
             run
             for run, deadlines in self._retry_deadlines.items()
-            if deadlines.backoff.passed() and (has_all_workers or deadlines.workers_deadline.passed())
+            if deadlines.backoff.passed() and (has_all_workers or deadlines.worker_wait_deadline.passed())
         ]
         if due_runs:
             with self._repairer.operation("work"):

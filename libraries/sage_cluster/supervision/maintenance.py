@@ -72,7 +72,7 @@ class MaintenanceTasks:
     def _repeat(self, name: str, task: Callable[[], None], wake_event: threading.Event) -> None:
         delay_seconds, last_error = POLL_SECONDS, ""
         while not self._stop_event.is_set():
-            initial_interruptions = self._repairer.interruptions
+            num_interruptions_before = self._repairer.interruptions
             try:
                 if self._may_repair():
                     task()
@@ -81,7 +81,7 @@ class MaintenanceTasks:
                 delay_seconds = 2 * POLL_SECONDS  # an operator who waits gets a turn
             except Exception as error:
                 delay_seconds = min(2 * delay_seconds, 60 * POLL_SECONDS)
-                was_interrupted = self._stop_event.is_set() or self._repairer.interruptions != initial_interruptions
+                was_interrupted = self._stop_event.is_set() or self._repairer.interruptions != num_interruptions_before
                 if str(error) != last_error and not was_interrupted:
                     last_error = str(error)
                     self._context.journal.record("repair failed", node=name, action="restore", error=last_error)
@@ -117,7 +117,7 @@ class MaintenanceTasks:
             names = self._checks.get_unhealthy_names() & self._context.membership.wanted()
             drain = partial(WorkerSteps(self._context).remove, is_configured=True)
             nodes = [node for node in nodes if node.name in names]
-            for result in on_all(self._context, nodes, drain, doing="draining", done="stopped"):
+            for result in on_all(self._context, nodes, drain, running_phase="draining", success_phase="stopped"):
                 if result.success:
                     self._context.journal.record("drained", node=result.name)
                 else:  # it is tried again after the next check

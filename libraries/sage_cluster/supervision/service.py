@@ -73,14 +73,16 @@ class LocalService:
             "a service has no SSH agent: set ssh.key_path to a key without a passphrase, or use --on head",
             [self._config.load().head.host],
         )
-        log_command = _run_locally(lambda: systemd.install(self._unit, [*self._command, "supervise", "--service"]))
+        view_logs_command = _run_locally(
+            lambda: systemd.install(self._unit, [*self._command, "supervise", "--service"])
+        )
         if not process.is_service():
             process.end()
         if not wait_until(process.is_service, START_TIMEOUT_SECONDS):
             raise NodeError(
                 "the service was installed, but does not supervise",
                 where=LOCAL_MACHINE_LABEL,
-                fix=f"see why: {log_command}",
+                fix=f"see why: {view_logs_command}",
             )
         return [
             NodeResult(
@@ -88,7 +90,7 @@ class LocalService:
                 True,
                 "installed",
                 time.monotonic() - start_time,
-                details={"unit": self._unit, "log": log_command},
+                details={"unit": self._unit, "log": view_logs_command},
             )
         ]
 
@@ -149,8 +151,8 @@ class HeadService:
             self._context,
             [self._head],
             lambda _: self._call(home.remove_service),
-            doing="uninstalling",
-            done="uninstalled",
+            running_phase="uninstalling",
+            success_phase="uninstalled",
         )
         head, *workers = self.revoke_key([self._head, *worker_nodes(config)])
         if removal_results[0].success:
@@ -226,7 +228,7 @@ class HeadService:
             self._nodes.call(node, authorize, spec, node.spec["answer_timeout"])
             return {"known_host": f"{node.target} {self._context.pool.connection(node.target).host_key}\n"}
 
-        return on_all(self._context, nodes, update_keys, doing=doing, done=done)
+        return on_all(self._context, nodes, update_keys, running_phase=doing, success_phase=done)
 
     def _check_head_reaches_nodes(self, directory: str, nodes: Iterable[str]) -> None:
         head = self._head

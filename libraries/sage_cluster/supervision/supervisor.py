@@ -218,10 +218,10 @@ class Supervisor:
         Heartbeats missed during that time do not count as node failures.
         """
         last_awake_time, self._last_awake_time = self._last_awake_time, time.clock_gettime(time.CLOCK_BOOTTIME)
-        pause_seconds = self._last_awake_time - last_awake_time
-        if pause_seconds <= max(MIN_SUSPENSION_SECONDS, self._settings.suspect_after / 2):
+        seconds_since_last_awake = self._last_awake_time - last_awake_time
+        if seconds_since_last_awake <= max(MIN_SUSPENSION_SECONDS, self._settings.suspect_after / 2):
             return
-        self._journal.record("paused", seconds=round(pause_seconds, 3))
+        self._journal.record("paused", seconds=round(seconds_since_last_awake, 3))
         self._last_awake_time = time.clock_gettime(time.CLOCK_BOOTTIME)  # a slow journal write is not another pause
         for record in self._records.values():
             record.discard_heartbeat(time.monotonic() + RESUME_GRACE_SECONDS)
@@ -276,7 +276,7 @@ class Supervisor:
         """
         watcher = self._watchers.get(node.name)
         if watcher is None:
-            self._watch(NodeRecord(node.name, node.role, time.monotonic()), node)
+            self._start_watcher(NodeRecord(node.name, node.role, time.monotonic()), node)
         elif not watcher.has_settings(node, self._settings.heartbeat_interval):
             self._restart_watcher(node, "its configuration changed")
         elif not watcher.is_alive():
@@ -289,9 +289,9 @@ class Supervisor:
         if watcher and (
             node.name in started_names or (record.attempts and self._configured_nodes[0].name in started_names)
         ):
-            self._reset(record)
+            self._reset_repair_history(record)
 
-    def _watch(self, record: NodeRecord, node: RayNode) -> None:
+    def _start_watcher(self, record: NodeRecord, node: RayNode) -> None:
         on_event = partial(self._event_queue.put, record)
         self._records[node.name] = record
         interval = self._settings.heartbeat_interval
@@ -304,9 +304,9 @@ class Supervisor:
         self._journal.record("watched anew", node=node.name, reason=reason)
         record = replace(self._records[node.name], role=node.role)
         record.discard_heartbeat(time.monotonic())
-        self._watch(record, node)
+        self._start_watcher(record, node)
 
-    def _reset(self, record: NodeRecord) -> None:
+    def _reset_repair_history(self, record: NodeRecord) -> None:
         """Clear a node's repair history after an operator has restarted the node or the head."""
         record.reset(time.monotonic())
         if record.state is Health.QUARANTINED:
@@ -334,7 +334,7 @@ class Supervisor:
             if is_head_down and settings.keep_workers and record.role == "worker":
                 record.rejoin_deadline = now + REJOIN_TIMEOUT_SECONDS
             verdict = assess_health(record, ray_states, now, settings)
-            if self._awaits_head(record, verdict, settings):
+            if self._is_waiting_for_head(record, verdict, settings):
                 verdict = Verdict(Health.RECOVERING, "it restarts with its head")
             self._record_verdict(record, verdict, now, settings)
             if verdict.repair is Repair.DASHBOARD:
@@ -362,8 +362,8 @@ class Supervisor:
     def _apply_health_check(self, record: NodeRecord, now: float) -> None:
         """Quarantine a worker that fails its health check, and lift the quarantine once the worker is healthy."""
         failure, is_unhealthy = self._checks.get_failure_message(record.name), self._checks.is_unhealthy(record.name)
-        self._needs_publish |= failure != record.check_failure
-        was_unhealthy, record.is_unhealthy, record.check_failure = record.is_unhealthy, is_unhealthy, failure
+        self._needs_publish |= failure != record.health_check_error
+        was_unhealthy, record.is_unhealthy, record.health_check_error = record.is_unhealthy, is_unhealthy, failure
         if is_unhealthy:
             if not was_unhealthy:
                 self._journal.record("quarantined", node=record.name, reason=failure)
@@ -372,7 +372,7 @@ class Supervisor:
             record.reset(now)
             self._set_state(record, Health.RECOVERING, "its quarantine has ended")
 
-    def _awaits_head(self, record: NodeRecord, verdict: Verdict, settings: RecoveryConfig) -> bool:
+    def _is_waiting_for_head(self, record: NodeRecord, verdict: Verdict, settings: RecoveryConfig) -> bool:
         """Return whether a responsive worker is unhealthy only because the head is down.
 
         Such a worker is not reported as a separate incident.

@@ -24,10 +24,10 @@ PING_SECONDS = 5.0  # interval of the pings that tell the node that the supervis
 HEARTBEAT_OVERDUE_FACTOR = 1.5  # heartbeat intervals of silence, after which pings let TCP detect a dead node
 RETRY_SECONDS = 1.0
 SSHD_CHECK_INTERVAL_SECONDS = 5.0  # each check adds a line to the node's sshd log
-SSHD_CHECKS_PER_SECOND = 20  # cluster-wide: each check is a TCP connection, which costs more than a heartbeat
+MAX_SSHD_CHECKS_PER_SECOND = 20  # cluster-wide: each check is a TCP connection, which costs more than a heartbeat
 SSHD_RECHECK_SECONDS = 1.0  # a restarting sshd listens again within this time
-SSHD_TIMEOUT = 2.0
-STARTUP_SLOTS = threading.BoundedSemaphore(40)
+SSHD_CHECK_TIMEOUT_SECONDS = 2.0
+WATCHER_START_SEMAPHORE = threading.BoundedSemaphore(40)
 """Limits how many watchers start in parallel, because each start needs an extra thread.
 
 Retries are exempt from the limit, so they cannot delay other watchers.
@@ -43,7 +43,7 @@ class NodeWatcher:
     def __init__(
         self, node: RayNode, nodes: RayNodes, heartbeat_seconds: float, on_event: EventCallback, cluster_size: int = 1
     ) -> None:
-        self._sshd_check_seconds = max(SSHD_CHECK_INTERVAL_SECONDS, cluster_size / SSHD_CHECKS_PER_SECOND)
+        self._sshd_check_seconds = max(SSHD_CHECK_INTERVAL_SECONDS, cluster_size / MAX_SSHD_CHECKS_PER_SECOND)
         self._node = node
         self._nodes = nodes
         self._heartbeat_seconds = heartbeat_seconds
@@ -87,7 +87,7 @@ class NodeWatcher:
 
     def _start_watch(self) -> None:
         is_first_attempt, self._is_new = self._is_new, False
-        with hold_handshake_slot(STARTUP_SLOTS) if is_first_attempt else nullcontext():
+        with hold_handshake_slot(WATCHER_START_SEMAPHORE) if is_first_attempt else nullcontext():
             if not self._stop_event.is_set():
                 self._try_start_watch()
 
@@ -102,9 +102,9 @@ class NodeWatcher:
             self._handle_watch_end({**_make_failure_event(error), "sshd_refuses": is_refused})
         else:
             with self._lock:
-                self._thread = stream.listen(lambda: self._keep_listening(stream))
+                self._thread = stream.listen(lambda: self._listen_or_close(stream))
 
-    def _keep_listening(self, stream: WatchStream) -> float:
+    def _listen_or_close(self, stream: WatchStream) -> float:
         """Process the node's messages, or close the stream if monitoring has stopped or failed.
 
         Returns the number of seconds until this method should be called again.
@@ -128,20 +128,23 @@ class NodeWatcher:
         for message in stream.messages():
             self._on_event(message)
             self._last_message_at = now
-        overdue_seconds = HEARTBEAT_OVERDUE_FACTOR * self._heartbeat_seconds
+        overdue_threshold_seconds = HEARTBEAT_OVERDUE_FACTOR * self._heartbeat_seconds
         if (
             self._requests
             or now - self._last_ping_at >= PING_SECONDS
-            or now - max(self._last_message_at, self._last_ping_at) >= overdue_seconds
+            or now - max(self._last_message_at, self._last_ping_at) >= overdue_threshold_seconds
         ):
             requests, self._requests = self._requests, []
             stream.send("".join(f"{request}\n" for request in requests) or "ping\n")
             self._last_ping_at = now
         if now >= self._next_sshd_check:
-            was_refused, self._sshd_refused = self._sshd_refused, self._nodes.sshd_refuses(self._node, SSHD_TIMEOUT)
+            was_refused, self._sshd_refused = (
+                self._sshd_refused,
+                self._nodes.sshd_refuses(self._node, SSHD_CHECK_TIMEOUT_SECONDS),
+            )
             self._on_event({"sshd_refuses": was_refused and self._sshd_refused})
             self._next_sshd_check = now + (SSHD_RECHECK_SECONDS if self._sshd_refused else self._sshd_check_seconds)
-        return min(POLL_SECONDS, overdue_seconds)
+        return min(POLL_SECONDS, overdue_threshold_seconds)
 
     def _handle_watch_end(self, reason: ConnectionStatus) -> None:
         """Report why monitoring ended, and schedule a reconnect unless `stop` was called."""

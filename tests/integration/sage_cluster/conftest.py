@@ -37,7 +37,7 @@ def config_manager(lab: Lab, tmp_path: Path) -> ConfigManager:
     manager.set("recovery.enabled", False)
     with closing(ClusterContext.of(manager)) as context:  # else an earlier test's edits count as a colleague's
         context.coordinator.refresh()
-        context.config.mark_edited(context.config.compare().newer_settings)
+        context.config.mark_edited(context.config.compare().newer_cluster_settings)
     return manager
 
 

@@ -111,7 +111,7 @@ def test_what_is_no_longer_declared_ends_and_other_work_stays(ray):
 def test_a_new_head_gets_the_last_declaration_once_whoever_repairs_it(ray):
     ray.apply(serve=SERVE, ingest="sleep 9")
     ray.raylet.node_id, ray.applications = "second", {}  # Ray's kept tables still call the old job RUNNING
-    assert ray.apply(restores=True, newer_settings="true") == {"shop": "RUNNING", "ingest": "RUNNING"}
+    assert ray.apply(restores=True, newer_cluster_settings="true") == {"shop": "RUNNING", "ingest": "RUNNING"}
     assert ray.apply(restores=True) == {}
     assert len(ray.jobs) == 2
 
@@ -270,9 +270,9 @@ def test_variables_and_dates_stay_as_typed(tmp_path, is_inline):
 
 
 def check(ray, limit=1, **request):
-    return job_retries.check_jobs({**ray.spec, "limits": {"etl": limit}, "reported": [], "retry": [], **request})[
-        "failed"
-    ]
+    return job_retries.record_and_retry_failed_jobs(
+        {**ray.spec, "limits": {"etl": limit}, "reported": [], "retry": [], **request}
+    )["failed"]
 
 
 def fail(ray):

@@ -18,7 +18,7 @@ from sage_cluster.errors import NodeError
 from sage_cluster.on_node.deploy.environ import build_release_environ
 from sage_cluster.on_node.deploy.facts import list_installed_packages
 from sage_cluster.on_node.deploy.signatures import SIGNATURES_FILE_NAME
-from sage_cluster.on_node.deploy.store import DeployError, ReleaseStore, list_process_python_paths
+from sage_cluster.on_node.deploy.store import DeployError, ReleaseStore, list_process_pythonpaths
 from sage_cluster.on_node.sessions import TEMP_DIR_VARIABLE
 from tests.support.nodes import Make, Node
 from tests.support.waiting import wait_for
@@ -195,7 +195,7 @@ def test_a_release_in_use_is_kept_and_a_restart_is_required(node: Node, package:
     environ[TEMP_DIR_VARIABLE] = node.node.spec["temp_dir"]
     running = subprocess.Popen(["raylet"], executable="/bin/sh", stdin=subprocess.PIPE, env=environ)
     try:
-        wait_for(lambda: environ["PYTHONPATH"] in list_process_python_paths())
+        wait_for(lambda: environ["PYTHONPATH"] in list_process_pythonpaths())
         answers = [node.deploy(package(word), keep=1) for word in ("new", "newer")]
         assert [answer["restart_needed"] for answer in answers] == [True, True]
         assert [name[:4] for name in node.store.list_installed_releases()] == ["0001", "0003"]

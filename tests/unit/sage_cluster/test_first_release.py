@@ -147,7 +147,7 @@ def test_each_block_of_a_journal_without_newlines_is_searched_once(monkeypatch):
         def read(self, size):
             return Block(super().read(size))
 
-    monkeypatch.setattr(journal, "BLOCK_BYTES", 10)
+    monkeypatch.setattr(journal, "READ_BLOCK_BYTES", 10)
     content = os.urandom(500).hex().encode()
     assert journal._read_last_lines(File(content), 5) == [content]
     assert sum(searched) == len(content)

@@ -13,7 +13,7 @@ from sage_cluster.on_node.log_limits import TRUNCATION_NOTICE, get_log_size_warn
 from sage_cluster.on_node.session_files import remove_sessions
 
 
-def end_session(root, day, files, max_bytes=None, max_days=None):
+def stop_old_cluster(root, day, files, max_bytes=None, max_days=None):
     logs = root / f"ray/session_2026-01-{day:02}_00-00-00_000000_1/logs"
     logs.mkdir(parents=True)
     for name, content in files.items():
@@ -24,33 +24,33 @@ def end_session(root, day, files, max_bytes=None, max_days=None):
 
 
 def test_the_oldest_sessions_go_first(tmp_path):
-    kept = [end_session(tmp_path, day, dict.fromkeys("abcdefghij", bytes(40)), 1000) for day in (1, 2, 3)]
+    kept = [stop_old_cluster(tmp_path, day, dict.fromkeys("abcdefghij", bytes(40)), 1000) for day in (1, 2, 3)]
     assert [session.exists() for session in kept] == [False, True, True]
 
 
 def test_a_huge_log_keeps_its_end(tmp_path):
-    kept = end_session(tmp_path, 1, {"huge": bytes(5000) + b"crash", "small": b"all"}, 1000)
+    kept = stop_old_cluster(tmp_path, 1, {"huge": bytes(5000) + b"crash", "small": b"all"}, 1000)
     assert (kept / "huge").read_bytes() == TRUNCATION_NOTICE + bytes(95) + b"crash"
     assert (kept / "small").read_bytes() == b"all"
 
 
 def test_many_small_files_are_limited_too(tmp_path):
-    assert len(list(end_session(tmp_path, 1, {str(n): bytes(100) for n in range(50)}, 1000).iterdir())) == 10
+    assert len(list(stop_old_cluster(tmp_path, 1, {str(n): bytes(100) for n in range(50)}, 1000).iterdir())) == 10
 
 
 def test_linked_files_are_not_changed(tmp_path):
-    kept = end_session(tmp_path, 1, {})
+    kept = stop_old_cluster(tmp_path, 1, {})
     (other := tmp_path / "other").write_bytes(bytes(5000))
     (kept / "hard").hardlink_to(other)
     (kept / "soft").symlink_to(tmp_path)
-    end_session(tmp_path, 2, {}, 1000)
+    stop_old_cluster(tmp_path, 2, {}, 1000)
     assert (kept / "hard").stat().st_size < 1000 < other.stat().st_size
 
 
 @pytest.mark.parametrize("days", [None, 30])
 def test_age_counts_from_the_end_of_a_session(tmp_path, days):
-    os.utime(old := end_session(tmp_path, 1, {}), (0, 0))
-    assert end_session(tmp_path, 2, {}, max_days=days).exists()
+    os.utime(old := stop_old_cluster(tmp_path, 1, {}), (0, 0))
+    assert stop_old_cluster(tmp_path, 2, {}, max_days=days).exists()
     assert old.exists() == (days is None)
 
 

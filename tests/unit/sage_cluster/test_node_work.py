@@ -99,7 +99,9 @@ def test_every_node_gets_its_result_and_its_phases_are_reported(tmp_path: Path) 
             raise NodeError("no room", where=node.name, fix="make room")
         return {"node_id": node.name}
 
-    results = on_all(context(tmp_path, reports), NODES[:3], work, doing="starting", done="running", limit=2)
+    results = on_all(
+        context(tmp_path, reports), NODES[:3], work, running_phase="starting", success_phase="running", limit=2
+    )
     assert [(r.name, r.success, r.phase) for r in results] == [
         ("w0", True, "running"),
         ("w1", False, "starting"),
@@ -115,7 +117,7 @@ def test_a_defect_of_the_program_fails_its_node_and_no_other(tmp_path: Path) -> 
     def work(node: RayNode) -> dict[str, Any]:
         return {"x": 1 // (node.name != "w0")}
 
-    failed, good = on_all(context(tmp_path), NODES[:2], work, doing="a", done="b", limit=1)
+    failed, good = on_all(context(tmp_path), NODES[:2], work, running_phase="a", success_phase="b", limit=1)
     assert (failed.success, failed.phase, good.details) == (False, "a", {"x": 1})
     assert failed.error.startswith("w0: unexpected ZeroDivisionError: ")
 
@@ -128,7 +130,7 @@ def test_time_is_taken_per_node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
         now[0] += 5.0 if node.name == "w0" else 0.0
         return {}
 
-    slow, fast = on_all(context(tmp_path), NODES[:2], work, doing="a", done="b", limit=1)
+    slow, fast = on_all(context(tmp_path), NODES[:2], work, running_phase="a", success_phase="b", limit=1)
     assert (slow.elapsed, fast.elapsed) == (5.0, 0.0)
 
 

@@ -9,7 +9,7 @@ import pytest
 from sage_cluster.on_node import agent_ports, preflight
 from sage_cluster.on_node import start as start_module
 from sage_cluster.on_node.ray_arguments import (
-    AGENT_PORT_OPTION,
+    AGENT_LISTEN_PORT_OPTION,
     OTHER_AGENT_PORT_OPTIONS,
     get_option_value,
     get_port_option,
@@ -48,8 +48,8 @@ def test_only_releases_with_the_known_port_files_are_affected(version, expected)
 def test_the_raylet_gets_its_file_and_the_start_waits_for_the_agents(tmp_path, temp_dir, release):
     release("2.60.1")
     ray = fake_ray(tmp_path, WAITS_FOR_THE_FILE + LATE_AGENTS)
-    answer = start(head_spec(temp_dir, ray, ray_args=[f"{AGENT_PORT_OPTION}=0"]))
-    assert (temp_dir / "seen").read_text() == get_option_value(answer["command"], AGENT_PORT_OPTION) != "0"
+    answer = start(head_spec(temp_dir, ray, ray_args=[f"{AGENT_LISTEN_PORT_OPTION}=0"]))
+    assert (temp_dir / "seen").read_text() == get_option_value(answer["command"], AGENT_LISTEN_PORT_OPTION) != "0"
     assert all(get_port_option(answer["command"], option) for option in OTHER_AGENT_PORT_OPTIONS)
     assert (temp_dir / SESSION / "dashboard_agent_listen_port_abc").read_text() == "agent\n"
 
@@ -74,7 +74,7 @@ def test_given_ports_stay_and_chosen_ones_avoid_them(tmp_path):
         "9123",
         "--min-worker-port=10002",
         "--max-worker-port=32000",
-        AGENT_PORT_OPTION,
+        AGENT_LISTEN_PORT_OPTION,
         "0",
     ]
     arguments = agent_ports.add_agent_port_arguments(head_spec(tmp_path, ""), given)

@@ -194,7 +194,7 @@ def test_a_home_that_is_slow_hinders_no_stop_either(tmp_path: Path, monkeypatch:
 
     monkeypatch.setattr(os, "rename", rename_on_one_disk)
     with monkeypatch.context() as slow:
-        slow.setattr(session_files, "MOVE_TIMEOUT_SECONDS", 0.0)
+        slow.setattr(session_files, "LOG_MOVE_TIMEOUT_SECONDS", 0.0)
         assert remove_sessions(str(tmp_path / "ray"), str(log_dir), 5) == [SESSION]
     assert list(log_dir.iterdir()) == []
     assert [(logs / "raylet.out").read_text() for logs in list_unarchived_logs(str(tmp_path / "ray"))] == [

@@ -307,7 +307,7 @@ def test_a_process_that_got_the_pid_of_a_torn_operation_is_not_taken_for_it(conf
 
 
 def test_only_the_end_of_a_long_journal_is_read(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(journal, "BLOCK_BYTES", 64)
+    monkeypatch.setattr(journal, "READ_BLOCK_BYTES", 64)
     operations = Operations(config)
     for number in range(50):
         operations.journal.record("event", number=number, filling="ä" * 30)

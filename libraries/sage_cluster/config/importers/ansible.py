@@ -9,7 +9,7 @@ from typing import Any
 
 from sage_cluster.config.importers.ansible_cfg import read_ssh_defaults
 from sage_cluster.config.importers.ansible_inventory import Inventory
-from sage_cluster.config.importers.draft import KEY_LOGIN_ADVICE, ConfigData, DraftConfig
+from sage_cluster.config.importers.draft import USE_SSH_KEY_ADVICE, ConfigData, DraftConfig
 from sage_cluster.config.importers.limits import MAX_VALUE_LENGTH, check_limit
 from sage_cluster.config.workers import SSH_PORT, make_worker
 from sage_cluster.errors import ConfigError
@@ -27,7 +27,7 @@ _IMPORTED_VARIABLES = {
     *(name for names in _VARIABLES_BY_SETTING.values() for name in names),
 }
 _OMISSION_REASONS = {
-    r"ansible_(ssh_)?pass(word)?": KEY_LOGIN_ADVICE,
+    r"ansible_(ssh_)?pass(word)?": USE_SSH_KEY_ADVICE,
     r"ansible_ssh_(common_|extra_)?args": "write these options into ~/.ssh/config",
     r"ansible_python_interpreter": "set python_path if this Python has Ray",
     r".*": "the configuration has no such setting",
@@ -106,9 +106,7 @@ def _choose_head(inventory: Inventory, hosts: list[str], draft: DraftConfig) -> 
 def _build_node_entry(file_name: str, name: str, variables: Mapping[str, Any], draft: DraftConfig) -> ConfigData:
     """Build the configuration entry for a host. The entry is empty if Ansible does not reach the host over SSH."""
     if (
-        connection := _to_length_checked_string(file_name, variables.get("ansible_connection", "ssh")).rpartition(".")[
-            2
-        ]
+        connection := _stringify_within_limit(file_name, variables.get("ansible_connection", "ssh")).rpartition(".")[2]
     ) not in _SUPPORTED_CONNECTIONS:
         draft.record_omission(name, f"its connection is {connection}, not SSH")
         return {}
@@ -119,11 +117,11 @@ def _build_node_entry(file_name: str, name: str, variables: Mapping[str, Any], d
             variable := next((candidate for candidate in names if variables.get(candidate) not in (None, "")), None)
         ):
             continue
-        template = _to_length_checked_string(file_name, variables[variable])
-        value = _to_length_checked_string(
+        template = _stringify_within_limit(file_name, variables[variable])
+        value = _stringify_within_limit(
             file_name,
             _TEMPLATE_VARIABLE_PATTERN.sub(
-                lambda match: _to_length_checked_string(file_name, template_values.get(match[1], match[0])), template
+                lambda match: _stringify_within_limit(file_name, template_values.get(match[1], match[0])), template
             ),
         )
         if not re.search(r"\{[{%]", value):
@@ -145,7 +143,7 @@ def _build_node_entry(file_name: str, name: str, variables: Mapping[str, Any], d
     return node
 
 
-def _to_length_checked_string(file_name: str, value: object) -> str:
+def _stringify_within_limit(file_name: str, value: object) -> str:
     text = str(value)
     check_limit(file_name, len(text), MAX_VALUE_LENGTH, "characters in an SSH setting")
     return text

@@ -142,8 +142,8 @@ class Inventory:
             for host in hosts:
                 self._groups_by_host[host].add(name)
 
-    def _count_towards_limit(self, values: int) -> None:
-        self._value_count += values
+    def _count_towards_limit(self, num_values: int) -> None:
+        self._value_count += num_values
         check_limit(
             self._file_name, self._value_count, MAX_VALUE_COUNT, "group memberships and variables over all hosts"
         )

@@ -16,7 +16,7 @@ from sage_cluster.config.shell.redaction import redact_secrets
 ConfigData = dict[str, Any]
 
 NEW_CLUSTER_DEFAULTS: ConfigData = {"log_max_size": "1 GB", "log_max_days": 30, "keepalive": FAST_KEEPALIVE_SECONDS}
-KEY_LOGIN_ADVICE = "log in with a key: `sage-cluster setup-ssh` puts it there"
+USE_SSH_KEY_ADVICE = "log in with a key: `sage-cluster setup-ssh` puts it there"
 _NO_AUTOSCALING_REASON = "the machines exist already, and no others are made"
 _OMISSION_REASONS = {
     "cluster_name": "a cluster is named by its configuration file",
@@ -26,8 +26,8 @@ _OMISSION_REASONS = {
     "initialization_commands": "run them on the nodes yourself",
     "file_mounts": "see `sage-cluster deploy` for a project and what it needs",
     "docker": "Ray is run as the user who logs in, in no container",
-    "password": KEY_LOGIN_ADVICE,
-    "ssh_password": KEY_LOGIN_ADVICE,
+    "password": USE_SSH_KEY_ADVICE,
+    "ssh_password": USE_SSH_KEY_ADVICE,
     "ssh_proxy_command": "write it as ProxyCommand into ~/.ssh/config",
     **dict.fromkeys(("min_workers", "max_workers", "upscaling_speed", "idle_timeout_minutes"), _NO_AUTOSCALING_REASON),
 }

@@ -9,7 +9,7 @@ from sage_cluster.config.importers.draft import DraftConfig
 from sage_cluster.config.shell.syntax import ShellWord
 from sage_cluster.config.values import KEY_BY_RAY_OPTION
 from sage_cluster.on_node.ray_arguments import (
-    AGENT_PORT_OPTION,
+    AGENT_LISTEN_PORT_OPTION,
     RANDOM_PORT_OPTIONS,
     WORKER_PORT_LIST_OPTION,
     WORKER_PORT_RANGE_DEFAULTS,
@@ -31,7 +31,7 @@ _PASSTHROUGH_FLAGS = frozenset(
 )
 _PASSTHROUGH_OPTIONS = frozenset(
     {
-        AGENT_PORT_OPTION,
+        AGENT_LISTEN_PORT_OPTION,
         *RANDOM_PORT_OPTIONS,
         *WORKER_PORT_RANGE_DEFAULTS,
         WORKER_PORT_LIST_OPTION,

@@ -69,7 +69,7 @@ class StartCommandImporter:
                 self._draft.record_omission(condition, "Ray is started without a condition")
             self._visit_ray_start(statement)
         elif prepares_environment(statement):
-            self._keep_setup_command(statement, conditions)
+            self._import_setup_command(statement, conditions)
         else:
             self._omit_statement(statement, conditions)
 
@@ -134,7 +134,7 @@ class StartCommandImporter:
         else:
             self._visit(parse_script(f"export {word.text}"))  # the `env` setting cannot express shell expansions
 
-    def _keep_setup_command(self, statement: Statement, conditions: tuple[str, ...]) -> None:
+    def _import_setup_command(self, statement: Statement, conditions: tuple[str, ...]) -> None:
         text = f"if {' && '.join(conditions)}; then {statement.text}; fi" if conditions else statement.text
         self._remember_variables(statement, is_unconditional=isinstance(statement, Command) and not conditions)
         words = statement.words if isinstance(statement, Command) and not conditions else ()

@@ -7,7 +7,7 @@ import re
 from sage_cluster.config.shell.syntax import Command, Statement, iter_commands
 
 CONDA_PROGRAMS = frozenset({"conda", "mamba", "micromamba"})
-_TEST_PROGRAMS = frozenset({"test", "[", "which", "type", "grep"})
+_CONDITION_PROGRAMS = frozenset({"test", "[", "which", "type", "grep"})
 
 _ENVIRONMENT_BUILTINS = frozenset(
     {"export", "unset", "declare", "typeset", "readonly", "ulimit", "umask", "cd", "pushd", "popd"}
@@ -36,7 +36,7 @@ _QUERY_SUBCOMMANDS = {
     "pyenv": "root|prefix",
     "command": "-[vV]",
 }
-_READ_ONLY_PROGRAMS = _TEST_PROGRAMS | {
+_READ_ONLY_PROGRAMS = _CONDITION_PROGRAMS | {
     *("true", "false", ":", "echo", "printf", "sleep", "pwd", "nproc", "id", "whoami", "uname", "printenv", "getconf"),
     *("cat", "cut", "head", "tail", "tr", "wc", "ls", "dirname", "basename", "realpath", "readlink", "expr", "seq"),
 }
@@ -62,7 +62,9 @@ def is_condition(statement: Statement) -> bool:
     """Return whether a shell statement is a side-effect-free test, such as `[ -f FILE ]`."""
     programs = {command.program for command in iter_commands(statement)}
     return (
-        is_harmless(statement) and not prepares_environment(statement) and bool(programs & {*_TEST_PROGRAMS, "command"})
+        is_harmless(statement)
+        and not prepares_environment(statement)
+        and bool(programs & {*_CONDITION_PROGRAMS, "command"})
     )
 
 
@@ -114,6 +116,6 @@ def _is_read_only(command: Command) -> bool:
     return command.program in _READ_ONLY_PROGRAMS or _matches_subcommand(command, _QUERY_SUBCOMMANDS)
 
 
-def _matches_subcommand(command: Command, subcommands: dict[str, str]) -> bool:
-    pattern = subcommands.get(command.program)
+def _matches_subcommand(command: Command, regex_by_program: dict[str, str]) -> bool:
+    pattern = regex_by_program.get(command.program)
     return bool(pattern and re.match(rf"({pattern})( |$)", " ".join(command.arguments[1:])))

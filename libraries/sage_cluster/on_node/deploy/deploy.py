@@ -44,7 +44,7 @@ def deploy(spec: DeploySpec, channel: Channel) -> DeployResponse:
     A ``dry_run`` ends after reporting the missing files. If an error is raised, the current release is unchanged.
     """
     store = ReleaseStore(spec["sage_home"])
-    environment = _get_test_environment(spec, store)
+    environment = _get_import_check_environment(spec, store)
     channel.send({"facts": query_python_facts(environment)})
     digest = channel.receive(None)["manifest_digest"]  # The controller may need minutes to build the package.
     key = f"{digest} {environment.python} {store.root}"  # scripts contain both paths
@@ -68,7 +68,7 @@ def rollback(spec: RollbackSpec, channel: Channel) -> DeployResponse:
     a successful rollback, retry it, and end up two releases back.
     """
     store = ReleaseStore(spec["sage_home"])
-    environment = _get_test_environment(spec, store)
+    environment = _get_import_check_environment(spec, store)
     with store.locked(LOCK_TIMEOUT_SECONDS):
         current_release = store.get_release_to_roll_back(spec["operation_id"])
         predecessor = store.before(current_release)
@@ -91,7 +91,7 @@ def rollback(spec: RollbackSpec, channel: Channel) -> DeployResponse:
         return {"release": predecessor, "previous": current_release, **_finish_switch(spec, store, predecessor)}
 
 
-def _get_test_environment(spec: NodeSpec, store: ReleaseStore) -> RayEnvironment:
+def _get_import_check_environment(spec: NodeSpec, store: ReleaseStore) -> RayEnvironment:
     """Return the Python environment and the variables with which to test a release.
 
     The variables are those that Ray starts with, because the project may read them on import. Deployed releases are
@@ -190,8 +190,10 @@ def _check_blobs(
     holds the sizes of the missing or damaged files.
     """
     sizes = {digest: size for _, digest, size, _ in manifest["files"]}
-    intact_signatures = store.find_intact_blobs(sizes, saved_signatures.blobs)
-    return intact_signatures, {digest: size for digest, size in sizes.items() if digest not in intact_signatures}
+    intact_blob_signatures = store.find_intact_blobs(sizes, saved_signatures.blobs)
+    return intact_blob_signatures, {
+        digest: size for digest, size in sizes.items() if digest not in intact_blob_signatures
+    }
 
 
 def _finish_without_changes(spec: NodeSpec, store: ReleaseStore, channel: Channel, release: str) -> DeployResponse:

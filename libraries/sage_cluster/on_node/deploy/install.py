@@ -104,7 +104,7 @@ def _link_or_copy(blob_path: str, target: str, mode: int) -> bool:
 
 
 def verify_release(
-    store: ReleaseStore, release: str, manifest: Manifest, python: str, blobs: Mapping[str, str]
+    store: ReleaseStore, release: str, manifest: Manifest, python: str, blob_signatures: Mapping[str, str]
 ) -> dict[str, str] | None:
     """Check that the files of an installed release match ``manifest``.
 
@@ -120,7 +120,9 @@ def verify_release(
     for path, digest in digests.items():
         file = f"{directory}/{validate_release_path(path)}"
         signatures[path] = get_stat_signature(file)
-        if signatures[path] != blobs.get(digest) and not (os.path.isfile(file) and file_digest(file) == digest):
+        if signatures[path] != blob_signatures.get(digest) and not (
+            os.path.isfile(file) and file_digest(file) == digest
+        ):
             return None
     return signatures
 

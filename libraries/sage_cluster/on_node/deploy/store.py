@@ -200,14 +200,14 @@ class ReleaseStore:
         for name in filter(PARTIAL_BLOB_NAME_PATTERN.fullmatch, os.listdir(self.blobs)):
             os.unlink(f"{self.blobs}/{name}")
 
-    def prune(self, keep_count: int) -> list[str]:
+    def prune(self, num_releases_to_keep: int) -> list[str]:
         """Remove old releases, and return their names.
 
-        The last ``keep_count`` releases are kept, counting back from the current one. Releases that a running process
-        uses are also kept. Uploaded files that no release needs any more are deleted.
+        The last ``num_releases_to_keep`` releases are kept, counting back from the current one. Releases that a running
+        process uses are also kept. Uploaded files that no release needs any more are deleted.
         """
         releases_to_keep, release = self.find_releases_in_use(), self.current()
-        for _ in range(keep_count):
+        for _ in range(num_releases_to_keep):
             releases_to_keep.add(release)
             release = self.before(release)
         removed_releases = [name for name in self.list_installed_releases() if name not in releases_to_keep]
@@ -228,7 +228,7 @@ class ReleaseStore:
         """Return the names of the releases that are on the PYTHONPATH of a running process, such as Ray or a driver."""
         prefix = f"{self.releases.resolve()}/"
         releases = set()
-        for path in list_process_python_paths():
+        for path in list_process_pythonpaths():
             releases |= {
                 entry.removeprefix(prefix).split("/")[0] for entry in path.split(":") if entry.startswith(prefix)
             }
@@ -255,7 +255,7 @@ def _try_lock(lock_fd: int) -> bool:
     return True
 
 
-def list_process_python_paths() -> list[str]:
+def list_process_pythonpaths() -> list[str]:
     return [get_variable(read_proc_strings(process.pid, "environ"), "PYTHONPATH") for process in list_all_processes()]
 
 
