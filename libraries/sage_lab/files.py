@@ -13,12 +13,18 @@ from sage_cli.formats import FORMAT_VERSION_ENTRY
 from sage_lab.inventory import Inventory
 from sage_lab.machine import commands
 from sage_lab.machine.namespaces import CONTROLLER_HOSTS_FILE_NAME
-from sage_lab.model import CLUSTER_NETWORK, CONTROL_NETWORK, CONTROLLER_LAST_OCTET, LOOPBACK_ADDRESS, LabNode
+from sage_lab.model import (
+    CLUSTER_NETWORK_PREFIX,
+    CONTROL_NETWORK_PREFIX,
+    CONTROLLER_LAST_OCTET,
+    LOOPBACK_ADDRESS,
+    LabNode,
+)
 
 CLUSTER_USER = "sage"
 SSH_PORT = 22
 HOST_KEY_FILE_NAME = "ssh_host_ed25519_key"
-TEMP_DIRECTORY = "/tmp/ray"  # noqa: S108 - on the nodes
+RAY_TEMP_DIRECTORY = "/tmp/ray"  # noqa: S108 - on the nodes
 SHARED_DIRECTORY = "/mnt/shared"
 """A directory that all container nodes can read and write. Its content survives the loss of a node."""
 CONNECT_TIMEOUT = 10
@@ -41,7 +47,7 @@ def make_controller_addresses(control: str, cluster: str) -> dict[str, str]:
     }
 
 
-CONTROLLER_ADDRESSES = make_controller_addresses(CONTROL_NETWORK, CLUSTER_NETWORK)
+CONTROLLER_ADDRESSES = make_controller_addresses(CONTROL_NETWORK_PREFIX, CLUSTER_NETWORK_PREFIX)
 
 
 def create_ssh_key(path: Path, comment: str) -> str:
@@ -51,19 +57,19 @@ def create_ssh_key(path: Path, comment: str) -> str:
     return path.with_name(f"{path.name}.pub").read_text(encoding="utf-8").strip()
 
 
-def write_all(
+def write_lab_config_files(
     directory: Path,
     nodes: Sequence[LabNode],
     host_keys: Sequence[str],
     *,
     controller: Mapping[str, str] = CONTROLLER_ADDRESSES,
-    environment_home: str = sys.prefix,
+    python_prefix: str = sys.prefix,
     dashboard: bool = True,
 ) -> None:
     """Write the hosts files, known_hosts, and the SSH and SAGE configurations into the lab's directory.
 
     ``host_keys`` has the public host key of each node in ``nodes``. ``controller`` maps this machine's host names to
-    its addresses. ``environment_home`` is the Python environment in which Ray is installed on the nodes. If
+    its addresses. ``python_prefix`` is the Python environment in which Ray is installed on the nodes. If
     ``dashboard`` is false, Ray starts only its essential processes.
     """
     public_keys = {node.name: key for node, key in zip(nodes, host_keys, strict=True)}
@@ -73,7 +79,7 @@ def write_all(
         CONTROLLER_HOSTS_FILE_NAME: render_controller_hosts_file(nodes, controller),
         "known_hosts": render_known_hosts(nodes, public_keys),
         "ssh_config": render_ssh_config(nodes, key, known_hosts_path),
-        "config.yaml": render_sage_config(nodes, key, known_hosts_path, environment_home, dashboard=dashboard),
+        "config.yaml": render_sage_config(nodes, key, known_hosts_path, python_prefix, dashboard=dashboard),
     }.items():
         (directory / name).write_text(text, encoding="utf-8")
 
@@ -145,7 +151,7 @@ def render_sage_config(
     """Return the lab's SAGE cluster configuration as YAML. Spare nodes are omitted."""
     program_paths = {"ray_command": f"{environment_home}/bin/ray", "python_path": f"{environment_home}/bin/python"}
     node_settings = {
-        "temp_dir": TEMP_DIRECTORY,
+        "temp_dir": RAY_TEMP_DIRECTORY,
         "num_cpus": 1,
         "object_store_memory": 80_000_000,
     }

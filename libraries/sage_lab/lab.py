@@ -335,7 +335,7 @@ class Lab(compat.DeprecatedLabMixin):
         if not replace and is_complete(self.name):
             self._log_provider_warnings()
             raise LabExistsError(
-                f"the lab {self.name} is up, and {self._describe_difference()}",
+                f"the lab {self.name} is up, and {self._describe_mismatch_with_request()}",
                 where=str(self.directory),
                 fix="use --replace to remove it first, or --name NAME to create a second lab",
             )
@@ -406,7 +406,7 @@ class Lab(compat.DeprecatedLabMixin):
                 problems.append(f"{node.name} {'is unplugged' if node.ssh else 'does not answer over SSH'}")
         return problems
 
-    def _describe_difference(self) -> str:
+    def _describe_mismatch_with_request(self) -> str:
         """Describe how the running lab differs from the requested one."""
         saved_description, requested_description = read_description(self.directory) or {}, self._build_description()
         if saved_description == requested_description:

@@ -90,15 +90,15 @@ class Ledger:
         with self._lock, self._open(os.O_RDWR | os.O_CREAT) as descriptor:
             fcntl.flock(descriptor, fcntl.LOCK_EX)
             # A killed writer or a full disk may have left a partial line, which would corrupt the next entry.
-            valid_length = os.pread(descriptor, os.fstat(descriptor).st_size, 0).rfind(b"\n") + 1
-            os.ftruncate(descriptor, valid_length)
+            complete_lines_length = os.pread(descriptor, os.fstat(descriptor).st_size, 0).rfind(b"\n") + 1
+            os.ftruncate(descriptor, complete_lines_length)
             bytes_written = 0
             try:
-                bytes_written = os.pwrite(descriptor, line.encode(), valid_length)
+                bytes_written = os.pwrite(descriptor, line.encode(), complete_lines_length)
                 os.fsync(descriptor)
             finally:
                 if bytes_written < len(line):
-                    os.ftruncate(descriptor, valid_length)
+                    os.ftruncate(descriptor, complete_lines_length)
             if bytes_written < len(line):
                 raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 

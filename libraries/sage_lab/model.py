@@ -20,8 +20,8 @@ MachineLifetime = Literal["boot", "lab", "own"]
 independently of the lab.
 """
 
-CONTROL_NETWORK = "198.18.0"
-CLUSTER_NETWORK = "198.18.1"
+CONTROL_NETWORK_PREFIX = "198.18.0"
+CLUSTER_NETWORK_PREFIX = "198.18.1"
 LOOPBACK_ADDRESS = "127.0.0.1"
 CONTROLLER_LAST_OCTET = 1
 HEAD_LAST_OCTET = 10
@@ -97,6 +97,6 @@ def list_topology_nodes(topology: Topology) -> tuple[LabNode, ...]:
     names_and_roles += [(f"worker-{number}", "worker") for number in range(1, topology.workers + 1)]
     names_and_roles += [(spare, "spare") for spare in topology.spares]
     return tuple(
-        LabNode(name, role, f"{CONTROL_NETWORK}.{number}", f"{CLUSTER_NETWORK}.{number}")
+        LabNode(name, role, f"{CONTROL_NETWORK_PREFIX}.{number}", f"{CLUSTER_NETWORK_PREFIX}.{number}")
         for number, (name, role) in enumerate(names_and_roles, start=HEAD_LAST_OCTET)
     )

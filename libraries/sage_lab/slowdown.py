@@ -33,7 +33,7 @@ messages = min((time.process_time() - import_seconds) / {BASELINE_SOCKET_SECONDS
 print("slowdown", max(import_seconds / {BASELINE_IMPORT_SECONDS}, messages))
 """
 _SLOWDOWN_FILE_NAME = "slowdown"
-_LEGACY_FILE_NAME = "pace"
+_LEGACY_SLOWDOWN_FILE_NAME = "pace"
 _IMPORT_TIMEOUT = 300.0
 
 
@@ -47,15 +47,15 @@ def measure_slowdown(
 
     Raises NodeNotReadyError if the head cannot import Ray.
     """
-    factor = _run_probe(head, run_python)
+    factor = _measure_head_slowdown(head, run_python)
     if factor > 1:  # the first import after a boot runs with cold disk and emulator caches
-        factor = min(factor, _run_probe(head, run_python))
+        factor = min(factor, _measure_head_slowdown(head, run_python))
     slowdown = round(max(1.0, nodes_per_cpu * factor), 1)
     (directory / _SLOWDOWN_FILE_NAME).write_text(f"{slowdown}\n", encoding="utf-8")
     return slowdown
 
 
-def _run_probe(head: str, run_python: Callable[[str, float], Completed]) -> float:
+def _measure_head_slowdown(head: str, run_python: Callable[[str, float], Completed]) -> float:
     result = run_python(PROBE_SCRIPT, _IMPORT_TIMEOUT)
     timing_lines = [line.split() for line in result.stdout.splitlines() if line.startswith("slowdown ")]
     if result.returncode != 0 or not timing_lines:
@@ -69,7 +69,7 @@ def _run_probe(head: str, run_python: Callable[[str, float], Completed]) -> floa
 
 def read_slowdown_factor(directory: Path) -> float:
     """Return the slowdown factor saved in a lab's directory, or 1 if the lab has not been built."""
-    for name in (_SLOWDOWN_FILE_NAME, _LEGACY_FILE_NAME):
+    for name in (_SLOWDOWN_FILE_NAME, _LEGACY_SLOWDOWN_FILE_NAME):
         with contextlib.suppress(FileNotFoundError):
             return float((directory / name).read_text(encoding="utf-8"))
     return 1.0

@@ -19,7 +19,7 @@ ESCAPES = "\x1b]0;owned\x07\x1b[2J"
 GREETING = b"SSH-2.0-hostile\r\n"
 Play = Callable[["HostileSsh", socket.socket], None]
 KINDS: dict[str, Play] = {}
-HOST_KEY = paramiko.RSAKey.generate(2048)
+HOST_KEY_PATH = paramiko.RSAKey.generate(2048)
 
 
 class HostileSsh:
@@ -195,7 +195,7 @@ class _Server(paramiko.ServerInterface):
 def _served(kind: type[_Server]) -> type[_Server]:
     def play(hostile: HostileSsh, sock: socket.socket) -> None:
         transport = paramiko.Transport(sock)
-        transport.add_server_key(HOST_KEY)
+        transport.add_server_key(HOST_KEY_PATH)
         transport.start_server(threading.Event(), kind(hostile, transport))
         hostile.ended.wait()
         transport.close()

@@ -35,7 +35,7 @@ class DependencyServer:
     def __init__(self, lab: Lab, node: Machine, dependency: Dependency, timeout: float) -> None:
         self._lab, self._timeout = lab, timeout
         self.node, self.dependency = node, dependency
-        self._directory = f"{dependency_faults.DEPENDENCY_HOME}/{dependency.name}"
+        self._directory = f"{dependency_faults.DEPENDENCIES_DIRECTORY}/{dependency.name}"
 
     def __str__(self) -> str:
         return f"the dependency {self.dependency.name} on {self.node.name}"

@@ -9,7 +9,7 @@ import re
 from collections.abc import Callable, Sequence
 from typing import Self
 
-from sage_lab.faults.on_node.dependency_faults import DEPENDENCY_HOME
+from sage_lab.faults.on_node.dependency_faults import DEPENDENCIES_DIRECTORY
 from sage_lab.providers import Machine
 from SageLibrary.arguments.node_name import is_valid_node_name, list_node_names
 from SageLibrary.arguments.vocabulary import format_suggestion, normalise_name
@@ -98,7 +98,7 @@ def _list_resources(node: Machine) -> set[str]:
 
 
 def _list_dependencies(node: Machine) -> set[str]:
-    return set(node.run(["ls", DEPENDENCY_HOME]).stdout.split())
+    return set(node.run(["ls", DEPENDENCIES_DIRECTORY]).stdout.split())
 
 
 def _raise_target_not_allowed(_: list[Machine]) -> list[Machine]:

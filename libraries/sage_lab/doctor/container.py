@@ -126,16 +126,16 @@ def _check_cgroup_controllers() -> Finding:
 
 
 def check_memory(
-    topology: Topology, available: int, head_bytes: int = HEAD_MEMORY, worker_bytes: int = WORKER_MEMORY
+    topology: Topology, available_bytes: int, head_bytes: int = HEAD_MEMORY, worker_bytes: int = WORKER_MEMORY
 ) -> Finding:
     """Check that the available memory is enough for all nodes. All sizes are in bytes."""
     workers = topology.workers + len(topology.spares)  # a spare may become a worker
     needed_bytes = head_bytes + workers * worker_bytes
-    max_workers = max(0, (available - head_bytes) // worker_bytes)
+    max_workers = max(0, (available_bytes - head_bytes) // worker_bytes)
     return _make_finding(
         "memory",
-        available >= needed_bytes,
-        f"{available / GIB:.1f} GiB available, {needed_bytes / GIB:.1f} GiB needed for {workers} workers and spares",
+        available_bytes >= needed_bytes,
+        f"{available_bytes / GIB:.1f} GiB available, {needed_bytes / GIB:.1f} GiB needed for {workers} workers and spares",
         f"end other programs, or use fewer workers and spares: at most {max_workers} together",
     )
 
@@ -154,10 +154,10 @@ def _check_disk() -> Finding:
 
 
 def _check_leftovers() -> Finding:
-    unfinished_labs = list_abandoned_labs()
+    abandoned_labs = list_abandoned_labs()
     return _make_finding(
         "leftovers",
-        not unfinished_labs,
-        f"unfinished labs: {', '.join(unfinished_labs)}" if unfinished_labs else "none",
-        "; ".join(f"sage-lab sweep --name {name}" for name in unfinished_labs),
+        not abandoned_labs,
+        f"unfinished labs: {', '.join(abandoned_labs)}" if abandoned_labs else "none",
+        "; ".join(f"sage-lab sweep --name {name}" for name in abandoned_labs),
     )

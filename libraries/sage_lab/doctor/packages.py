@@ -38,7 +38,9 @@ def _find_missing_packages(group: CheckGroup) -> list[str]:
     package_by_program = {**commands.PACKAGE_BY_PROGRAM, **_COMMON_PACKAGES}
     if group != "container lab":
         package_by_program = {
-            program: package for program, package in package_by_program.items() if program not in vm.ROOT_ONLY_CHECKS
+            program: package
+            for program, package in package_by_program.items()
+            if program not in vm.CHECKS_SKIPPED_IF_ROOTLESS
         }
         package_by_program["mke2fs"] = "e2fsprogs"
     if group == "VM lab":

@@ -17,10 +17,10 @@ from sage_lab.providers.uml.kernel import (
     DISK_IMAGE_NAME,
     KERNEL_ENV_VAR,
     TUN_DEVICE,
+    are_kernel_and_disk_built,
     get_image_cache_directory,
     get_kernel_setup_advice,
     get_tun_access_advice,
-    is_built,
     try_booting_kernel,
 )
 from sage_lab.providers.vagrant.acceleration import probe_kvm, search_command_output
@@ -30,12 +30,12 @@ from sage_lab.topology import GIB, MIB, Topology
 LIBVIRT_SOCKET = Path("/run/libvirt/libvirt-sock")
 HASHICORP_VAGRANT_DIRECTORY = Path("/opt/vagrant")
 """The installation directory of HashiCorp's build of Vagrant, which ignores plugins installed with apt."""
-DISK_PER_NODE = 4 * GIB
+DISK_BYTES_PER_NODE = 4 * GIB
 # With Ray 2.60, the guest kernel takes 0.85 GiB on a head with its dashboard and 0.45 GiB on a worker, and never
 # returns memory to the host. The rest is for small tasks.
 HEAD_MEMORY = GIB
 WORKER_MEMORY = 512 * MIB
-ROOT_ONLY_CHECKS = {"root", "runc", "tini", "sshd", "control groups", "overlay file system", "disk", "memory"}
+CHECKS_SKIPPED_IF_ROOTLESS = {"root", "runc", "tini", "sshd", "control groups", "overlay file system", "disk", "memory"}
 """The names of the container lab checks that do not apply to a rootless lab, or that it performs differently."""
 BOX_BUILD_PACKAGES = {"mmdebstrap": "mmdebstrap", "newuidmap": "uidmap", "mke2fs": "e2fsprogs"}
 """Maps each program needed to build a VM image without root to its Debian package."""
@@ -108,7 +108,11 @@ def check_rootless_requirements(topology: Topology) -> list[Finding]:
         ),
         _check_uml_available(),
         check_vm_memory(topology, psutil.virtual_memory().available),
-        *(finding for finding in container.check_requirements(topology) if finding.check not in ROOT_ONLY_CHECKS),
+        *(
+            finding
+            for finding in container.check_requirements(topology)
+            if finding.check not in CHECKS_SKIPPED_IF_ROOTLESS
+        ),
     ]
     return [replace(finding, group="rootless lab") for finding in findings]
 
@@ -221,7 +225,7 @@ def check_user_mode_linux() -> Finding:
 
 def _check_uml_available() -> Finding:
     """Check that User Mode Linux boots. If it has not been built yet, check that the build tools are installed."""
-    if os.environ.get(KERNEL_ENV_VAR) or is_built():
+    if os.environ.get(KERNEL_ENV_VAR) or are_kernel_and_disk_built():
         return check_user_mode_linux()
     missing_packages = [
         package
@@ -236,9 +240,9 @@ def _check_uml_available() -> Finding:
     )
 
 
-def check_vm_memory(topology: Topology, available: int) -> Finding:
+def check_vm_memory(topology: Topology, available_bytes: int) -> Finding:
     """Check that the host has enough available memory to run Ray in the topology's virtual machines."""
-    return replace(container.check_memory(topology, available, HEAD_MEMORY, WORKER_MEMORY), group="VM lab")
+    return replace(container.check_memory(topology, available_bytes, HEAD_MEMORY, WORKER_MEMORY), group="VM lab")
 
 
 def check_libvirtd() -> Finding:
@@ -261,7 +265,7 @@ def check_libvirtd() -> Finding:
 
 def _check_disk(workers: int) -> Finding:
     free_bytes = shutil.disk_usage("/var/lib").free
-    needed_bytes = (1 + workers) * DISK_PER_NODE
+    needed_bytes = (1 + workers) * DISK_BYTES_PER_NODE
     return _make_finding(
         "disk",
         free_bytes >= needed_bytes,

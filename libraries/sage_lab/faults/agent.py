@@ -20,7 +20,7 @@ from sage_lab.lab import Lab
 
 Request = TypeVar("Request")
 Response = TypeVar("Response", bound=Mapping[str, object])
-RESULT_PREFIX = "sage-lab-answer:"
+RESULT_LINE_PREFIX = "sage-lab-answer:"
 _ON_NODE_PACKAGE = main.__name__.rpartition(".")[0]
 _IMPORT_PATTERN = re.compile(rf"^from {re.escape(_ON_NODE_PACKAGE)}(\.\w+)? import (.+)$", re.MULTILINE)
 _LOADER_TEMPLATE = """
@@ -39,20 +39,20 @@ print({answer!r} + sys.modules[{main!r}].run(getattr(sys.modules[module], work),
 
 
 def call_on_node(
-    lab: Lab, node: str, function: Callable[[Request], Response], request: Request, *, needs: str = ""
+    lab: Lab, node: str, function: Callable[[Request], Response], request: Request, *, extra_module: str = ""
 ) -> Response:
     """Call ``function(request)`` as root on a node, and return the result.
 
     The function must belong to the ``on_node`` package, and must take and return JSON values. The module `protocol`
-    defines types for those values. ``needs`` names an additional module to send to the node.
+    defines types for those values. ``extra_module`` names an additional module to send to the node.
 
     Raises NodeRefusedError if the node reports a problem or returns no result. Errors of ``Lab.run`` propagate.
     """
     argv = [lab.node(node).python, "-I", "-S", "-", f"{function.__module__}.{function.__name__}", json.dumps(request)]
-    result = lab.run(node, argv, stdin=build_node_program(function.__module__, needs))
+    result = lab.run(node, argv, stdin=build_node_program(function.__module__, extra_module))
     for line in result.stdout.splitlines():
-        if line.startswith(RESULT_PREFIX):
-            answer: Response = json.loads(line[len(RESULT_PREFIX) :])
+        if line.startswith(RESULT_LINE_PREFIX):
+            answer: Response = json.loads(line[len(RESULT_LINE_PREFIX) :])
             if "problem" in answer:
                 raise NodeRefusedError(str(answer["problem"]), where=node)
             return answer
@@ -76,7 +76,7 @@ def build_node_program(*modules: str) -> str:
     parts = _ON_NODE_PACKAGE.split(".")
     packages = [".".join(parts[:end]) for end in range(1, len(parts) + 1)]
     return _LOADER_TEMPLATE.format(
-        packages=packages, sources=list(sources.items()), answer=RESULT_PREFIX, main=main.__name__
+        packages=packages, sources=list(sources.items()), answer=RESULT_LINE_PREFIX, main=main.__name__
     )
 
 

@@ -57,7 +57,7 @@ class AtRandom:
     seconds: tuple[float, float] = (0.0, 0.0)
 
 
-SHORT_RANDOM_DURATION = AtRandom(seconds=(2.0, 5.0))
+SHORT_FAULT_RANDOM_SETTINGS = AtRandom(seconds=(2.0, 5.0))
 
 
 class Injector(Protocol):

@@ -23,7 +23,7 @@ from sage_lab.machine.namespaces import call_on_host
 
 LEDGER_KIND = "fault-watcher"
 LOG_FILE_NAME = "watcher.log"
-START_MESSAGE = "go\n"
+START_TIMER_MESSAGE = "go\n"
 _EXIT_TIMEOUT = 5.0
 
 
@@ -82,4 +82,4 @@ def _start_watcher(directory: Path, fault: str, seconds: float) -> None:
                 fix="see that file for the reason",
             )
         Ledger(directory).record(LEDGER_KIND, f"{pid} {processes.read_start_time(int(pid))} {fault}")
-        setsid_process.stdin.write(START_MESSAGE)
+        setsid_process.stdin.write(START_TIMER_MESSAGE)

@@ -14,7 +14,7 @@ import time
 from sage_cli.waiting import Deadline
 from sage_lab.faults import record
 from sage_lab.faults.inject import find
-from sage_lab.faults.lease import START_MESSAGE
+from sage_lab.faults.lease import START_TIMER_MESSAGE
 from sage_lab.lab import Lab
 
 
@@ -23,7 +23,7 @@ def main(lab: str, fault: str, seconds: float) -> None:
     deadline = Deadline(seconds)
     sys.stdout.write(f"{os.getpid()}\n")
     sys.stdout.flush()
-    if sys.stdin.readline() != START_MESSAGE:
+    if sys.stdin.readline() != START_TIMER_MESSAGE:
         return
     time.sleep(deadline.left())  # a timer: there is no condition to poll
     attached_lab = Lab.attach(lab)

@@ -74,7 +74,7 @@ class OnNodeInjector:
             "plan": plan,
             "lease": lease,
         }
-        return call_on_node(lab, node, function, request, needs=module)
+        return call_on_node(lab, node, function, request, extra_module=module)
 
     def _get_extra_parameters(
         self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options

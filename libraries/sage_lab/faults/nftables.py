@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from sage_lab.faults.on_node.network_faults import CLUSTER_INTERFACE
 
-_MAX_BASIS_POINTS = 10_000
+_TOTAL_LOSS_BASIS_POINTS = 10_000
 
 
 def make_table_name(fault: str) -> str:
@@ -77,10 +77,10 @@ def make_reject_filter() -> PacketFilter:
 def make_loss_filter(percent: float) -> PacketFilter:
     basis_points = round(percent * 100)
     # nftables refuses a comparison that is always true.
-    rule = f"numgen random mod 10000 < {basis_points} drop" if basis_points < _MAX_BASIS_POINTS else "drop"
+    rule = f"numgen random mod 10000 < {basis_points} drop" if basis_points < _TOTAL_LOSS_BASIS_POINTS else "drop"
     return PacketFilter([rule], [rule])
 
 
-def make_rate_limit_rules(kilobytes: int) -> list[str]:
-    """Return nftables rules that drop all traffic in excess of ``kilobytes`` per second."""
-    return [f"limit rate over {kilobytes} kbytes/second burst 16 kbytes drop"]
+def make_rate_limit_rules(kilobytes_per_second: int) -> list[str]:
+    """Return nftables rules that drop all traffic in excess of ``kilobytes_per_second`` per second."""
+    return [f"limit rate over {kilobytes_per_second} kbytes/second burst 16 kbytes drop"]

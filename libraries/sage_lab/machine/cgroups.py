@@ -19,7 +19,7 @@ CPU_SHARES_PER_PROCESS = 1024
 """The number of CPU shares that the kernel gives to a process of normal priority."""
 DEFAULT_CPU_WEIGHT_BY_FILE = {"cpu.shares": CPU_SHARES_PER_PROCESS, "cpu.weight": 100}
 """Maps the name of the CPU weight file in cgroup v1 and v2 to the value that equals one normal process."""
-MAX_SHARES = 100 * CPU_SHARES_PER_PROCESS
+MAX_CPU_SHARES = 100 * CPU_SHARES_PER_PROCESS
 _REMOVAL_TIMEOUT = 10.0
 
 
@@ -31,15 +31,15 @@ def list_hierarchies(mounts: Path = Path("/proc/thread-self/mountinfo")) -> list
     """
     if user_namespace.NAMESPACE_HOLDER_PID_SYMLINK.is_symlink():
         return []
-    mount_by_device: dict[str, tuple[str, Path]] = {}
+    root_and_mount_by_device: dict[str, tuple[str, Path]] = {}
     for line in mounts.read_text(encoding="utf-8", errors="surrogateescape").splitlines():
         fields, _, filesystem_fields = line.partition(" - ")
         _, _, device, root, mount_point, *_ = fields.split()
         if filesystem_fields.split()[0] in {"cgroup", "cgroup2"} and len(root) < len(
-            mount_by_device.get(device, (f"{root}/", None))[0]
+            root_and_mount_by_device.get(device, (f"{root}/", None))[0]
         ):
-            mount_by_device[device] = root, Path(mount_point)
-    return [mount_point for _, mount_point in mount_by_device.values()]
+            root_and_mount_by_device[device] = root, Path(mount_point)
+    return [mount_point for _, mount_point in root_and_mount_by_device.values()]
 
 
 def create_lab_cgroup(name: str, ledger: Ledger) -> None:
@@ -152,7 +152,7 @@ def _set_shares(group: Path, shares: int) -> None:
         if (group / file).exists():
             value = min(
                 max(shares * default_weight // CPU_SHARES_PER_PROCESS, 2),
-                MAX_SHARES * default_weight // CPU_SHARES_PER_PROCESS,
+                MAX_CPU_SHARES * default_weight // CPU_SHARES_PER_PROCESS,
             )
             (group / file).write_text(f"{value}\n", encoding="utf-8")
 

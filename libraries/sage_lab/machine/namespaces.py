@@ -200,9 +200,9 @@ def _get_host_namespaces() -> HostNamespaces | None:
     if _SavedNamespaces.host is None and _is_in_a_lab("thread-self"):
         # Once a user's last lab is gone, the next one is created in this process's current namespaces.
         try:
-            fallback_process = _find_ancestor_outside_lab() if user_namespace.is_real_root() else "thread-self"
+            fallback_proc_entry = _find_ancestor_outside_lab() if user_namespace.is_real_root() else "thread-self"
             _SavedNamespaces.host = _open_namespaces(
-                str(detached.read_running_pid(user_namespace.NAMESPACE_HOLDER_PID_SYMLINK) or fallback_process)
+                str(detached.read_running_pid(user_namespace.NAMESPACE_HOLDER_PID_SYMLINK) or fallback_proc_entry)
             )
         except OSError as error:
             raise LabError(

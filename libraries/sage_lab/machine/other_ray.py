@@ -12,7 +12,7 @@ from sage_lab.errors import LabError
 from sage_lab.machine import commands, lock
 
 RAY_CACHE_DIRECTORY = Path("/var/cache/sage-lab")
-_COMPLETE_MARKER = "complete"
+_INSTALLED_MARKER_FILE_NAME = "complete"
 _INSTALL_TIMEOUT = 900.0
 
 
@@ -37,7 +37,7 @@ def install(release: str) -> None:
         return
     RAY_CACHE_DIRECTORY.mkdir(mode=0o755, parents=True, exist_ok=True)
     with lock.hold(directory.with_name(f"{directory.name}.lock"), deadline=_INSTALL_TIMEOUT):
-        if (directory / _COMPLETE_MARKER).exists():
+        if (directory / _INSTALLED_MARKER_FILE_NAME).exists():
             return
         commands.run([sys.executable, "-m", "venv", "--clear", str(directory)])
         argv = [f"{directory}/bin/pip", "install", "--quiet", "--disable-pip-version-check", f"ray[default]=={release}"]
@@ -49,4 +49,4 @@ def install(release: str) -> None:
                 where="pip",
                 fix=f"choose a release with a wheel for Python {platform.python_version()}, and check that pip works",
             )
-        (directory / _COMPLETE_MARKER).touch()
+        (directory / _INSTALLED_MARKER_FILE_NAME).touch()

@@ -109,7 +109,7 @@ class NamespacedProvider(Provider):
         other_ray.install(release)
         return other_ray.get_environment_path(release)
 
-    def make_keys(self) -> tuple[str, list[str]]:
+    def create_ssh_keys(self) -> tuple[str, list[str]]:
         """Create all SSH keys. Returns the public key of the cluster's user, and the nodes' public host keys."""
         keys_directory = self.directory / "keys"
         host_key_arguments = [

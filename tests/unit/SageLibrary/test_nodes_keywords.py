@@ -17,7 +17,7 @@ from sage_cluster.nodes.spec import worker_nodes
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.start import build_ray_start_argv
 from sage_lab import Topology, files
-from sage_lab.faults.agent import RESULT_PREFIX
+from sage_lab.faults.agent import RESULT_LINE_PREFIX
 from sage_lab.faults.errors import NodeRefusedError
 from sage_lab.model import Completed, list_topology_nodes
 from sage_results.recording.verdict import InfraError
@@ -45,7 +45,7 @@ def words(tmp_path: Path, status: int, stdout: str = "", stderr: str = "") -> No
 
 
 def processes(*found: list[object]) -> str:
-    return f"{RESULT_PREFIX}{json.dumps({'processes': found})}"
+    return f"{RESULT_LINE_PREFIX}{json.dumps({'processes': found})}"
 
 
 def test_processes_that_cannot_be_read_are_no_clean_node(tmp_path: Path) -> None:

@@ -52,7 +52,7 @@ def test_the_boot_sector_prints_its_message_on_an_emulated_processor():
 def test_kvm_is_chosen_without_a_kernel_image_as_soon_as_the_guest_prints(qemu):
     qemu(f"echo '{BOOT_MESSAGE}'; {FOREVER}")
     warnings, began = [], time.monotonic()
-    assert acceleration.select_acceleration(warnings.append) == "kvm"
+    assert acceleration.select_libvirt_driver(warnings.append) == "kvm"
     assert warnings == []
     assert time.monotonic() - began < acceleration.BOOT_TIMEOUT
 
@@ -76,7 +76,7 @@ def test_a_silent_guest_is_ended_at_the_deadline(qemu, monkeypatch):
     qemu(FOREVER)
     monkeypatch.setattr(acceleration, "BOOT_TIMEOUT", 0.2)
     warnings = []
-    assert acceleration.select_acceleration(warnings.append) == "qemu"
+    assert acceleration.select_libvirt_driver(warnings.append) == "qemu"
     assert "printed nothing for 0.2 s" in warnings[0]
 
 

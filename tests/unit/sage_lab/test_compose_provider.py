@@ -114,14 +114,14 @@ def test_the_image_has_places_for_the_programs_and_nothing_private(tmp_path: Pat
     shared = tmp_path / "private" / "environment"
     root = tmp_path / "image"
     root.mkdir()
-    base_layer.prepare_image(root, [shared])
+    base_layer.populate_image_root(root, [shared])
     assert (root / shared.relative_to("/")).parent.is_dir()
     assert all((root / path.relative_to("/")).is_dir() for path in base_layer.list_program_directories())
     assert not any((root / "root").iterdir())
     assert not any((root / "usr").iterdir())
     assert (root / "etc" / "passwd").is_file()
     strange = {entry.name for entry in root.iterdir() if not base_layer.is_visible_to_nodes(entry.name)}
-    assert strange == set(base_layer.EMPTY_DIRECTORIES)
+    assert strange == set(base_layer.EMPTY_DIRECTORY_MODES)
 
 
 def test_the_memory_group_of_a_process_is_known() -> None:
@@ -206,7 +206,7 @@ def test_a_pulled_cable_is_kept_while_the_machine_is_off(programs: Path, tmp_pat
 def test_temporary_directory_stays_writable_with_an_environment_below_it(tmp_path, temporary, monkeypatch):
     monkeypatch.setattr(base_layer, "_populate_etc_directory", lambda _: None)  # only root can copy this machine's /etc
     environment = Path("/", temporary, "team", "venv")
-    base_layer.prepare_image(tmp_path, [environment])
+    base_layer.populate_image_root(tmp_path, [environment])
     base_layer._create_mount_point(tmp_path, environment)
     assert (tmp_path / temporary).stat().st_mode & 0o7777 == 0o1777
     assert (tmp_path / temporary / "team").stat().st_mode & 0o7777 == 0o755

@@ -37,7 +37,7 @@ def test_every_program_loads_by_itself(of: object) -> None:
     order: EffectRequest = {"effect": (effect.__name__, "Effect"), "fault": "ab", "plan": {"x": 1}, "lease": 0}
     done = run(agent.build_node_program(main.__name__, needs), main.prepare, order)
     assert done.returncode == 0, done.stderr
-    assert json.loads(done.stdout.removeprefix(agent.RESULT_PREFIX)) == {"plan": {"x": 1}}
+    assert json.loads(done.stdout.removeprefix(agent.RESULT_LINE_PREFIX)) == {"plan": {"x": 1}}
 
 
 def test_a_module_comes_after_those_that_it_imports_and_alone_with_them() -> None:
@@ -78,6 +78,6 @@ def test_what_a_node_cannot_do_is_reported_in_its_own_words() -> None:
         "lease": 0,
     }
     with pytest.raises(NodeRefusedError, match="/no/such/file is not there"):
-        agent.call_on_node(NodeHere(), "head", main.prepare, order, needs=module)
+        agent.call_on_node(NodeHere(), "head", main.prepare, order, extra_module=module)
     with pytest.raises(NodeRefusedError, match=r"(?s)'prepare' ended with status 1 and no answer: .*KeyError"):
         agent.call_on_node(NodeHere(), "head", main.prepare, order)

@@ -53,7 +53,7 @@ def test_what_another_fault_moved_is_not_moved_again(tmp_path: Path) -> None:
 def test_a_host_key_that_another_fault_changed_is_not_changed_again(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(ssh_faults, "HOST_KEY", tmp_path / "key")
+    monkeypatch.setattr(ssh_faults, "HOST_KEY_PATH", tmp_path / "key")
     assert ChangedHostKey("f2", {}).prepare() == {}
     (tmp_path / "key.sage-fault-f1").touch()
     with pytest.raises(CannotError, match="is there already"):

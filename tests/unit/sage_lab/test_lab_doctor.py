@@ -36,16 +36,16 @@ def test_every_failure_has_a_fix_and_no_success_has_one(tmp_path: Path, monkeypa
 
 
 def test_memory_for_too_many_workers_is_refused_with_the_number_that_fits() -> None:
-    finding = container.check_memory(Topology.of(9, ["spare"]), available=2 * GIB)
+    finding = container.check_memory(Topology.of(9, ["spare"]), available_bytes=2 * GIB)
     assert not finding.good
     assert "at most 3" in finding.fix
-    assert container.check_memory(Topology.of(3), available=2 * GIB).good
-    assert not container.check_memory(Topology.of(3, ["spare"]), available=2 * GIB).good
+    assert container.check_memory(Topology.of(3), available_bytes=2 * GIB).good
+    assert not container.check_memory(Topology.of(3, ["spare"]), available_bytes=2 * GIB).good
 
 
 def test_full_machines_need_more_memory_than_containers() -> None:
-    assert container.check_memory(Topology.of(3), available=2 * GIB).good
-    finding = vm.check_vm_memory(Topology.of(3), available=2 * GIB)
+    assert container.check_memory(Topology.of(3), available_bytes=2 * GIB).good
+    finding = vm.check_vm_memory(Topology.of(3), available_bytes=2 * GIB)
     assert not finding.good
     assert "at most 2" in finding.fix
 

@@ -32,7 +32,7 @@ def spec() -> dict[str, Any]:
         group="sage-lab/t-lab/worker-1",
         network=Path("/run/netns/t-lab.worker-1"),
         topology=TOPOLOGY,
-        shared=[Path("/opt/environment")],
+        shared_directories=[Path("/opt/environment")],
     )
 
 

@@ -112,7 +112,7 @@ def changed(kind: Kind, key: str) -> list[str]:
 
 def test_what_a_fault_may_leave_is_looked_for_where_it_would_be() -> None:
     """The node is told no row of the catalogue: it has places of its own, which have to follow."""
-    paths = [str(ssh_faults.HOST_KEY), *(path for kind in catalogue() for path in changed(kind, "path"))]
+    paths = [str(ssh_faults.HOST_KEY_PATH), *(path for kind in catalogue() for path in changed(kind, "path"))]
     directories = [
         str(ssh_faults.SSHD_CONFIG_DIRECTORY),
         *(path for kind in catalogue() for path in changed(kind, "directory")),

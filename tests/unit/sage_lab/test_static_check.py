@@ -16,9 +16,9 @@ from sage_lab.providers.known_hosts import look_up_host_keys
 from sage_lab.providers.ssh_access import MachineSshClient, SshLoginSettings
 from sage_lab.providers.static.check import check_machines
 from sage_lab.providers.static.provider import StaticProvider
-from tests.support.hostile_ssh import HOST_KEY
+from tests.support.hostile_ssh import HOST_KEY_PATH
 
-KEY = f"{HOST_KEY.get_name()} {HOST_KEY.get_base64()}"
+KEY = f"{HOST_KEY_PATH.get_name()} {HOST_KEY_PATH.get_base64()}"
 
 
 def test_silent_machines_cost_one_reading_and_a_line_each(
@@ -29,7 +29,7 @@ def test_silent_machines_cost_one_reading_and_a_line_each(
     monkeypatch.setattr(paramiko.HostKeys, "load", lambda keys, name: (readings.append(name), load(keys, name)))
     monkeypatch.setattr(logging.root, "handlers", [])  # as in a command, where Python prints what no handler takes
     known, key = tmp_path / "known_hosts", str(tmp_path / "key")
-    HOST_KEY.write_private_key_file(key)
+    HOST_KEY_PATH.write_private_key_file(key)
     with socket.create_server(("127.0.0.1", 0), backlog=64) as server:
         port = server.getsockname()[1]
         known.write_text(f"[127.0.0.1]:{port} {KEY}\n")
@@ -52,7 +52,7 @@ def test_a_key_that_is_added_later_is_found_also_under_a_hashed_name(tmp_path: P
     known.write_text(f"a {KEY}\n")
     assert look_up_host_keys(known, "b") == {}
     known.write_text(f"a {KEY}\n{paramiko.HostKeys.hash_host('b')} {KEY}\n")
-    assert look_up_host_keys(known, "b") == {HOST_KEY.get_name(): HOST_KEY}
+    assert look_up_host_keys(known, "b") == {HOST_KEY_PATH.get_name(): HOST_KEY_PATH}
 
 
 def test_a_slow_machine_has_longer_to_report_its_health(tmp_path, monkeypatch):

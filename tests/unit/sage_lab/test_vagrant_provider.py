@@ -33,7 +33,7 @@ def test_a_vpn_that_takes_all_traffic_leaves_networks_free() -> None:
 def test_labs_that_are_built_at_once_do_not_choose_the_same_networks(tmp_path: Path) -> None:
     for lab, text in {"t-one": '{"control": "198.18.2", "cluster": "198.18.3"}', "t-written-anew": ""}.items():
         (tmp_path / lab).mkdir()
-        (tmp_path / lab / free_networks.NODES_FILE_NAME).write_text(text)
+        (tmp_path / lab / free_networks.SAVED_SETTINGS_FILE_NAME).write_text(text)
     assert free_networks.choose_subnets(2, "", "[]", labs=tmp_path) == ["198.18.4", "198.18.5"]
 
 
@@ -57,7 +57,9 @@ def test_a_lab_that_does_not_come_up_is_swept_and_its_logs_are_kept(
     session_log = replay(programs, "vagrant", session)
     kept = [(words, "") for words in ("undefine", "destroy", "vol-delete", "net-undefine", "net-destroy")]
     player = virsh(programs, ("net-dumpxml", DEFAULT_NET), *LEFT, *kept)
-    monkeypatch.setattr(libvirt, "require_free_names", lambda *_: None)  # the played virsh has them from the beginning
+    monkeypatch.setattr(
+        libvirt, "require_unused_names", lambda *_: None
+    )  # the played virsh has them from the beginning
     with pytest.raises(LabError, match="extra does not boot") as raised:
         Lab.up(Topology.of(workers=1, spares=("extra",)), "t-vm", provider="vagrant")
     assert [call["words"] for call in session_log.calls] == [
@@ -82,7 +84,7 @@ def test_a_lab_that_does_not_come_up_is_swept_and_its_logs_are_kept(
 )
 def test_timeouts_under_kvm_grow_with_the_slowdown(tmp_path, monkeypatch, driver, slowdown, boot, banner):
     made = {"driver": driver, "control": "198.18.2", "cluster": "198.18.3", "addresses": {}}
-    (tmp_path / free_networks.NODES_FILE_NAME).write_text(json.dumps(made))
+    (tmp_path / free_networks.SAVED_SETTINGS_FILE_NAME).write_text(json.dumps(made))
     (tmp_path / "slowdown").write_text(str(slowdown))
     deadlines = []
     monkeypatch.setattr(provider.sshd, "wait_until_reachable", lambda *_, deadline: deadlines.append(deadline))

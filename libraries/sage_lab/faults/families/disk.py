@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 
-from sage_lab.faults.kinds import SHORT_RANDOM_DURATION, Family, Kind, Option, Plan
+from sage_lab.faults.kinds import SHORT_FAULT_RANDOM_SETTINGS, Family, Kind, Option, Plan
 from sage_lab.faults.means import OffNodeInjector, OnNodeInjector
 from sage_lab.faults.on_node.device_faults import BrokenDisk
 from sage_lab.faults.on_node.disk_faults import FullDisk, UnwritableDirectory
-from sage_lab.files import TEMP_DIRECTORY
+from sage_lab.files import RAY_TEMP_DIRECTORY
 from sage_lab.lab import Lab
 from sage_lab.model import Completed
 from sage_lab.providers import Capability
@@ -65,7 +65,7 @@ def _define_broken_disk_fault(name: str, failure_mode: str, description: str) ->
     )
 
 
-_MOUNT_POINT_OPTION = Option("directory", TEMP_DIRECTORY, "the mount point")
+_MOUNT_POINT_OPTION = Option("directory", RAY_TEMP_DIRECTORY, "the mount point")
 KINDS = (
     Kind(
         "disk slow",
@@ -76,7 +76,7 @@ KINDS = (
             end=lambda lab, node, _: lab.node(node).slow_disk(None),
             effective_probe=_check_throttled,
             recovered_probe=_check_not_throttled,
-            before=lambda *_: {"directory": TEMP_DIRECTORY},
+            before=lambda *_: {"directory": RAY_TEMP_DIRECTORY},
         ),
         (Option("kilobytes", 256, "the limit per second", least=64, most=4096),),
         needs=Capability.OWN_DISK,
@@ -91,12 +91,12 @@ KINDS = (
         "disk full",
         Family.DISK,
         "Fills the node's disk.",
-        OnNodeInjector(FullDisk, {"ray": TEMP_DIRECTORY}, survives_power_off=True),
+        OnNodeInjector(FullDisk, {"ray": RAY_TEMP_DIRECTORY}, survives_power_off=True),
         (
             Option("directory", "/var/tmp", "a directory on the disk to fill"),  # noqa: S108 - on the node
             Option("leave", 0, "the bytes to leave free", least=0, most=2**40),
         ),
-        at_random=SHORT_RANDOM_DURATION,
+        at_random=SHORT_FAULT_RANDOM_SETTINGS,
     ),
     Kind(
         "read-only temp dir",
@@ -117,6 +117,6 @@ KINDS = (
         Family.DISK,
         "Denies the cluster's user write access to the temp dir; existing subdirectories stay writable.",
         OnNodeInjector(UnwritableDirectory, survives_power_off=True),
-        (Option("directory", TEMP_DIRECTORY, "the temp dir, created temporarily if missing"),),
+        (Option("directory", RAY_TEMP_DIRECTORY, "the temp dir, created temporarily if missing"),),
     ),
 )

@@ -14,7 +14,7 @@ from sage_lab.faults.on_node.environment_faults import (
     WrongRayVersion,
 )
 from sage_lab.faults.on_node.gpu_faults import LostGpu
-from sage_lab.files import TEMP_DIRECTORY
+from sage_lab.files import RAY_TEMP_DIRECTORY
 from sage_lab.lab import Lab
 
 CONDA_DIRECTORY = "/opt/conda"
@@ -45,14 +45,14 @@ KINDS = (
         Family.ENVIRONMENT,
         "Leaves the files of a crashed Ray session in the temp dir, as the latest session.",
         OnNodeInjector(StaleSession, survives_power_off=True),
-        (Option("directory", TEMP_DIRECTORY, "Ray's temp dir", of_cluster="temp dir"),),
+        (Option("directory", RAY_TEMP_DIRECTORY, "Ray's temp dir", of_cluster="temp dir"),),
     ),
     Kind(
         "temp dir emptied",
         Family.ENVIRONMENT,
         "Deletes all files in the temp dir, as a temp cleaner would. Healing does not restore them.",
         OnNodeInjector(EmptiedTempDir, survives_power_off=True),
-        (Option("directory", TEMP_DIRECTORY, "Ray's temp dir", of_cluster="temp dir"),),
+        (Option("directory", RAY_TEMP_DIRECTORY, "Ray's temp dir", of_cluster="temp dir"),),
     ),
     Kind(
         "conda missing",

@@ -11,7 +11,7 @@ import time
 from sage_lab.faults import nftables
 from sage_lab.faults.agent import check_netem_support, check_nftables_support, check_tbf_support
 from sage_lab.faults.filtering import PacketFilterInjector, QdiscFactory, make_bridge_injector
-from sage_lab.faults.kinds import SHORT_RANDOM_DURATION, AtRandom, Family, Kind, Option, Options, Plan
+from sage_lab.faults.kinds import SHORT_FAULT_RANDOM_SETTINGS, AtRandom, Family, Kind, Option, Options, Plan
 from sage_lab.faults.means import OffNodeInjector, OnNodeInjector, Probe
 from sage_lab.faults.on_node.network_faults import LinkDown
 from sage_lab.faults.reach import CONTROLLER_NAME, TrafficCounts, measure_traffic
@@ -22,13 +22,15 @@ _MEASURE_SECONDS = 1.0
 _PACKET_BYTES = 1000
 _OVERLOAD_FACTOR = 5
 _BURST_KILOBYTES = 16
-_THRESHOLD_FRACTION = 0.5
+_EFFECT_THRESHOLD_FRACTION = 0.5
 _ROUND_TRIP_SAMPLES = 3
 _CONNECT_TIMEOUT = 2.0
 
 
-def _measure_link(lab: Lab, node: str, *, burst: int = 4) -> TrafficCounts:
-    return measure_traffic(lab, node, CONTROLLER_NAME, seconds=_MEASURE_SECONDS, size=_PACKET_BYTES, burst=burst)
+def _measure_link(lab: Lab, node: str, *, packets_per_burst: int = 4) -> TrafficCounts:
+    return measure_traffic(
+        lab, node, CONTROLLER_NAME, seconds=_MEASURE_SECONDS, size=_PACKET_BYTES, burst=packets_per_burst
+    )
 
 
 def _check_loss_both_ways(lab: Lab, node: str, plan: Plan) -> str:
@@ -46,7 +48,7 @@ def _check_loss(packet_counts: dict[str, int], plan: Plan) -> str:
     if not packet_count:
         return "" if float(plan["percent"]) == 100 else "nothing arrives at all"  # noqa: PLR2004 - 100 percent
     loss_rate = packet_counts["missing"] / packet_count
-    is_lossy = loss_rate > 0 and loss_rate >= _THRESHOLD_FRACTION * float(plan["percent"]) / 100
+    is_lossy = loss_rate > 0 and loss_rate >= _EFFECT_THRESHOLD_FRACTION * float(plan["percent"]) / 100
     return "" if is_lossy else f"{packet_counts['missing']} of {packet_count} packets are missing"
 
 
@@ -71,12 +73,12 @@ def _check_reordering(lab: Lab, node: str, _: Plan) -> str:
 
 def _check_rate_limited(lab: Lab, node: str, plan: Plan) -> str:
     """Send traffic far above the bandwidth limit, and check that less than half of it arrives in each direction."""
-    traffic = _measure_link(lab, node, burst=_compute_burst_size(plan))
+    traffic = _measure_link(lab, node, packets_per_burst=_compute_burst_size(plan))
     delivered_fraction = max(
         packet_counts["received"] / max(1, packet_counts["sent"])
         for packet_counts in (traffic.incoming, traffic.outgoing)
     )
-    return "" if delivered_fraction < _THRESHOLD_FRACTION else f"{delivered_fraction:.0%} came through"
+    return "" if delivered_fraction < _EFFECT_THRESHOLD_FRACTION else f"{delivered_fraction:.0%} came through"
 
 
 def _compute_burst_size(plan: Plan) -> int:
@@ -84,7 +86,7 @@ def _compute_burst_size(plan: Plan) -> int:
     return max(4, _OVERLOAD_FACTOR * int(plan["kilobytes"]) // (100 * _PACKET_BYTES // 1000))
 
 
-def _measure_round_trip(lab: Lab, node: str) -> float:
+def _measure_round_trip_seconds(lab: Lab, node: str) -> float:
     """Measure the round-trip time to a node over the cluster network, in seconds.
 
     The result is the shortest time that any of several TCP connections took to open.
@@ -100,9 +102,9 @@ def _measure_round_trip(lab: Lab, node: str) -> float:
 
 
 def _check_delayed(lab: Lab, node: str, plan: Plan) -> str:
-    elapsed = _measure_round_trip(lab, node)
-    min_delay = max(1.0, float(plan["milliseconds"]) - float(plan["jitter"]))
-    return "" if elapsed * 1000 >= min_delay else f"a round trip took {elapsed * 1000:.1f} ms"
+    elapsed = _measure_round_trip_seconds(lab, node)
+    min_delay_ms = max(1.0, float(plan["milliseconds"]) - float(plan["jitter"]))
+    return "" if elapsed * 1000 >= min_delay_ms else f"a round trip took {elapsed * 1000:.1f} ms"
 
 
 def _check_not_delayed(lab: Lab, node: str, plan: Plan) -> str:
@@ -193,7 +195,7 @@ KINDS = (
         Option("milliseconds", 100.0, "the delay", least=5, most=10_000),
         Option("jitter", 0.0, "the random variation in milliseconds", least=0, most=10_000),
         recovered_probe=_check_not_delayed,
-        at_random=SHORT_RANDOM_DURATION,
+        at_random=SHORT_FAULT_RANDOM_SETTINGS,
     ),
     Kind(
         "lossy",
@@ -204,7 +206,7 @@ KINDS = (
         besides=check_nftables_support,
         at_port=make_bridge_injector(_PACKET_LOSS_INJECTOR, _PACKET_LOSS_INJECTOR.rules),
         needs=Capability.CLUSTER_LINK,
-        at_random=SHORT_RANDOM_DURATION,
+        at_random=SHORT_FAULT_RANDOM_SETTINGS,
     ),
     _define_netem_fault(
         "corrupting",
@@ -248,7 +250,7 @@ KINDS = (
             recovered_probe=_check_plugged,
         ),
         needs=Capability.UNPLUG,
-        at_random=SHORT_RANDOM_DURATION,
+        at_random=SHORT_FAULT_RANDOM_SETTINGS,
     ),
     Kind(
         "interface down",

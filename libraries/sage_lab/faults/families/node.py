@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from sage_lab.errors import LabError, NodeStateError
-from sage_lab.faults.kinds import SHORT_RANDOM_DURATION, AtRandom, Family, Kind, Plan
+from sage_lab.faults.kinds import SHORT_FAULT_RANDOM_SETTINGS, AtRandom, Family, Kind, Plan
 from sage_lab.faults.means import OffNodeInjector
 from sage_lab.lab import Lab
 from sage_lab.providers import Capability
@@ -110,7 +110,7 @@ KINDS = (
             recovered_probe=_check_running,
         ),
         needs=Capability.POWER,
-        at_random=SHORT_RANDOM_DURATION,
+        at_random=SHORT_FAULT_RANDOM_SETTINGS,
     ),
     Kind(
         "reboot",
@@ -163,6 +163,6 @@ KINDS = (
             recovered_probe=_check_running,
         ),
         needs=Capability.FREEZE,
-        at_random=SHORT_RANDOM_DURATION,
+        at_random=SHORT_FAULT_RANDOM_SETTINGS,
     ),
 )

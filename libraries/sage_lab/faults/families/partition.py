@@ -9,7 +9,7 @@ from sage_lab.faults import nftables
 from sage_lab.faults.agent import check_nftables_support
 from sage_lab.faults.errors import FaultOptionError
 from sage_lab.faults.filtering import FilterFactory, PacketFilterInjector, make_bridge_injector
-from sage_lab.faults.kinds import SHORT_RANDOM_DURATION, AtRandom, Family, Kind, Option, Options, Plan
+from sage_lab.faults.kinds import SHORT_FAULT_RANDOM_SETTINGS, AtRandom, Family, Kind, Option, Options, Plan
 from sage_lab.faults.means import Probe
 from sage_lab.faults.reach import CONTROLLER_NAME, measure_traffic, probe_connection
 from sage_lab.lab import Lab
@@ -114,19 +114,19 @@ KINDS = (
         "isolated",
         "Silently drops all cluster network traffic to and from each target.",
         _make_injector(_make_fixed_filter_factory(nftables.DROP_ALL_FILTER)),
-        at_random=SHORT_RANDOM_DURATION,
+        at_random=SHORT_FAULT_RANDOM_SETTINGS,
     ),
     _define_partition_fault(
         "one way in",
         "Drops the targets' incoming packets; outgoing ones still arrive.",
         _make_injector(_make_fixed_filter_factory(nftables.DROP_INCOMING_FILTER), (False, True)),
-        at_random=SHORT_RANDOM_DURATION,
+        at_random=SHORT_FAULT_RANDOM_SETTINGS,
     ),
     _define_partition_fault(
         "one way out",
         "Drops the targets' outgoing packets; incoming ones still arrive.",
         _make_injector(_make_fixed_filter_factory(nftables.DROP_OUTGOING_FILTER), (True, False)),
-        at_random=SHORT_RANDOM_DURATION,
+        at_random=SHORT_FAULT_RANDOM_SETTINGS,
     ),
     _define_partition_fault(
         "halves",

@@ -6,7 +6,7 @@ from sage_lab.faults.kinds import Family, Kind
 from sage_lab.faults.means import OnNodeInjector
 from sage_lab.faults.on_node.disk_faults import FullDisk
 from sage_lab.faults.on_node.shared_directory_faults import VanishedDirectory
-from sage_lab.files import SHARED_DIRECTORY, TEMP_DIRECTORY
+from sage_lab.files import RAY_TEMP_DIRECTORY, SHARED_DIRECTORY
 from sage_lab.lab import Lab
 
 
@@ -25,7 +25,7 @@ KINDS = (
         Family.DISK,
         "Fills the shared directory, for all nodes.",
         OnNodeInjector(
-            FullDisk, {"directory": SHARED_DIRECTORY, "ray": TEMP_DIRECTORY, "leave": 0}, survives_power_off=True
+            FullDisk, {"directory": SHARED_DIRECTORY, "ray": RAY_TEMP_DIRECTORY, "leave": 0}, survives_power_off=True
         ),
         besides=_check_lab_owns_directory,
     ),

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 import time
 
-from sage_lab.faults.kinds import SHORT_RANDOM_DURATION, AtRandom, Family, Kind, Option, Plan
+from sage_lab.faults.kinds import SHORT_FAULT_RANDOM_SETTINGS, AtRandom, Family, Kind, Option, Plan
 from sage_lab.faults.means import OnNodeInjector, Probe
 from sage_lab.faults.on_node.environment_faults import MissingPath
 from sage_lab.faults.on_node.ssh_faults import ChangedHostKey, MisbehavingSshd, SaturatedSshd, StoppedSshd
@@ -18,7 +18,7 @@ from sage_lab.machine import commands
 from sage_lab.providers import Capability
 from sage_lab.providers.sshd import read_banner
 
-AUTHORIZED_KEYS = "/home/sage/.ssh/authorized_keys"
+NODE_AUTHORIZED_KEYS_PATH = "/home/sage/.ssh/authorized_keys"
 _BANNER_TIMEOUT = 1.0
 _LOGIN_TIMEOUT = 10.0
 _LOGIN_ATTEMPTS = 2
@@ -106,14 +106,14 @@ KINDS = (
             effective_probe=_make_banner_error_check(ConnectionRefusedError),
             recovered_probe=_check_login,
         ),
-        at_random=SHORT_RANDOM_DURATION,
+        at_random=SHORT_FAULT_RANDOM_SETTINGS,
     ),
     _define_ssh_fault(
         "key refused",
         "Makes the SSH server reject the key of the cluster's user.",
         OnNodeInjector(
             MissingPath,
-            {"path": AUTHORIZED_KEYS},
+            {"path": NODE_AUTHORIZED_KEYS_PATH},
             effective_probe=_make_login_error_check("Permission denied"),
             recovered_probe=_check_login,
             survives_power_off=True,
@@ -148,7 +148,7 @@ KINDS = (
             effective_probe=_make_banner_error_check(ConnectionResetError),
             recovered_probe=_check_login,
         ),
-        at_random=SHORT_RANDOM_DURATION,
+        at_random=SHORT_FAULT_RANDOM_SETTINGS,
     ),
     _define_ssh_fault(
         "slow login",

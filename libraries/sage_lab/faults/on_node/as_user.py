@@ -10,7 +10,7 @@ from pathlib import Path
 
 from sage_lab.faults.on_node.processes import CLUSTER_USER
 
-_UNKNOWN_ERROR = 255
+_UNKNOWN_ERRNO = 255
 
 
 def run_as_cluster_user(function: Callable[[], object]) -> int:
@@ -20,7 +20,7 @@ def run_as_cluster_user(function: Callable[[], object]) -> int:
     """
     child_pid = os.fork()
     if child_pid == 0:
-        error_number = _UNKNOWN_ERROR
+        error_number = _UNKNOWN_ERRNO
         try:
             user = pwd.getpwnam(CLUSTER_USER)
             os.setgroups([])
@@ -29,7 +29,7 @@ def run_as_cluster_user(function: Callable[[], object]) -> int:
             function()
             error_number = 0
         except OSError as error:
-            error_number = error.errno or _UNKNOWN_ERROR
+            error_number = error.errno or _UNKNOWN_ERRNO
         finally:
             os._exit(error_number)
     return os.waitstatus_to_exitcode(os.waitpid(child_pid, 0)[1])

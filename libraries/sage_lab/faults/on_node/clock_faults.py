@@ -55,14 +55,18 @@ class DriftingClock(Effect):
 
     def prepare(self) -> dict[str, Any]:
         """Record the wall clock's current speed (its tick length) and its offset from the raw monotonic clock."""
-        return {"right": time.time() - _read_raw_monotonic_clock(), "tick": _adjust_tick(None), "boot": _read_boot_id()}
+        return {
+            "right": time.time() - _read_raw_monotonic_clock(),
+            "tick": _get_or_set_tick_length(None),
+            "boot": _read_boot_id(),
+        }
 
     def begin(self) -> None:
-        _adjust_tick(round(_NORMAL_TICK_MICROSECONDS * (1 + self.plan["percent"] / 100)))
+        _get_or_set_tick_length(round(_NORMAL_TICK_MICROSECONDS * (1 + self.plan["percent"] / 100)))
 
     def heal(self) -> None:
         if self.plan["boot"] == _read_boot_id():  # a reboot corrects the clock
-            _adjust_tick(self.plan["tick"])
+            _get_or_set_tick_length(self.plan["tick"])
             _set_clock(self.plan["right"])
 
     def effective(self) -> str:
@@ -74,7 +78,7 @@ class DriftingClock(Effect):
         if self.plan["boot"] != _read_boot_id():
             return ""
         offset = time.time() - _read_raw_monotonic_clock() - self.plan["right"]
-        tick = _adjust_tick(None)
+        tick = _get_or_set_tick_length(None)
         if tick != self.plan["tick"]:
             return f"the clock's tick is {tick} microseconds, it was {self.plan['tick']}"
         return "" if abs(offset) <= _TOLERANCE_SECONDS else f"the clock is {offset:+.1f} s from where it should be"
@@ -92,12 +96,13 @@ class _Timex(ctypes.Structure):
     )
 
 
-def _adjust_tick(tick: int | None) -> int:
+def _get_or_set_tick_length(tick_microseconds: int | None) -> int:
     """Set the length of the kernel's clock tick, and return the current length.
 
-    If ``tick`` is None, the length is only read. Lengths are in microseconds, and there are 100 ticks per second.
+    If ``tick_microseconds`` is None, the length is only read. Lengths are in microseconds, and there are 100 ticks per
+    second.
     """
-    timex = _Timex(modes=0 if tick is None else _ADJ_TICK, tick=tick or 0)
+    timex = _Timex(modes=0 if tick_microseconds is None else _ADJ_TICK, tick=tick_microseconds or 0)
     if ctypes.CDLL(None, use_errno=True).adjtimex(ctypes.byref(timex)) < 0:
         raise CannotError(f"the clock's speed cannot be set: {os.strerror(ctypes.get_errno())}")
     return int(timex.tick)

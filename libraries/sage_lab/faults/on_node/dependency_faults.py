@@ -10,7 +10,7 @@ from sage_lab.faults.on_node import processes
 from sage_lab.faults.on_node.effect import CannotError, wait
 from sage_lab.faults.on_node.process_faults import SignalEffect
 
-DEPENDENCY_HOME = "/var/tmp/sage-dependencies"  # noqa: S108 - on the node
+DEPENDENCIES_DIRECTORY = "/var/tmp/sage-dependencies"  # noqa: S108 - on the node
 """The parent directory of all dependencies. Each dependency runs in a subdirectory that is named after it."""
 
 
@@ -47,9 +47,9 @@ def _find_processes(name: str) -> list[list[int]]:
     These are the processes that run in the server's directory, and all their descendants. Process titles and process
     groups would be unreliable, because servers change them.
     """
-    directory = Path(DEPENDENCY_HOME, name)
+    directory = Path(DEPENDENCIES_DIRECTORY, name)
     pids_in_directory = {pid for pid in processes.iter_pids() if _runs_in_directory(pid, directory)}
-    pids = [pid for pid in processes.iter_pids() if pids_in_directory.intersection(processes.iter_ancestors(pid))]
+    pids = [pid for pid in processes.iter_pids() if pids_in_directory.intersection(processes.iter_ancestor_pids(pid))]
     return [
         [pid, start_time]
         for pid in sorted(pids)

@@ -35,7 +35,7 @@ class ExhaustedDescriptors(Effect):
                     f"process {pid} answers at none of its ports {list_listening_ports(pid)}: "
                     "the effect cannot be verified"
                 )
-            target_processes.append([pid, start_time, *_read_file_limits(pid), responsive_ports])
+            target_processes.append([pid, start_time, *_read_open_file_limits(pid), responsive_ports])
         return {"processes": target_processes}
 
     def begin(self) -> None:
@@ -45,22 +45,22 @@ class ExhaustedDescriptors(Effect):
         """
         for pid, start_time, _, hard_limit, _ in self.plan["processes"]:
             if processes.read_state(pid, start_time):
-                _set_file_limits(pid, _find_free_descriptor(pid), hard_limit)
+                _set_open_file_limits(pid, _find_free_descriptor(pid), hard_limit)
 
     def heal(self) -> None:
         for pid, start_time, soft_limit, hard_limit, _ in self.plan["processes"]:
             if processes.read_state(pid, start_time):
-                _set_file_limits(pid, soft_limit, hard_limit)
+                _set_open_file_limits(pid, soft_limit, hard_limit)
 
     def effective(self) -> str:
         """Check that the processes have no descriptors left and no longer accept connections."""
         if not self._list_live_targets():
             return "the processes have ended"
-        pids_below_limit = [
-            pid for pid, *_ in self._list_live_targets() if _read_file_limits(pid)[0] > _find_free_descriptor(pid)
+        pids_with_free_descriptors = [
+            pid for pid, *_ in self._list_live_targets() if _read_open_file_limits(pid)[0] > _find_free_descriptor(pid)
         ]
-        if pids_below_limit:
-            return f"processes {pids_below_limit} can still open files"
+        if pids_with_free_descriptors:
+            return f"processes {pids_with_free_descriptors} can still open files"
         responsive_ports = [
             port for *_, known_ports in self._list_live_targets() for port in known_ports if _port_responds(port)
         ]
@@ -69,7 +69,7 @@ class ExhaustedDescriptors(Effect):
     def recovered(self) -> str:
         target_processes = self._list_live_targets()
         pids_with_wrong_limit = [
-            pid for pid, _, soft_limit, _, _ in target_processes if _read_file_limits(pid)[0] != soft_limit
+            pid for pid, _, soft_limit, _, _ in target_processes if _read_open_file_limits(pid)[0] != soft_limit
         ]
         if pids_with_wrong_limit:
             return f"processes {pids_with_wrong_limit} do not have their original limit"
@@ -95,7 +95,7 @@ def _port_responds(port: int) -> bool:
     return False
 
 
-def _read_file_limits(pid: int) -> tuple[int, int]:
+def _read_open_file_limits(pid: int) -> tuple[int, int]:
     for line in Path(f"/proc/{pid}/limits").read_text(encoding="utf-8").splitlines():
         if line.startswith("Max open files"):
             soft_limit, hard_limit = (
@@ -105,7 +105,7 @@ def _read_file_limits(pid: int) -> tuple[int, int]:
     raise CannotError(f"process {pid} has no limit of open files")
 
 
-def _set_file_limits(pid: int, soft_limit: int, hard_limit: int) -> None:
+def _set_open_file_limits(pid: int, soft_limit: int, hard_limit: int) -> None:
     """Set a process's limits on open files.
 
     The change is made as the cluster's user, because root may lack the permission in a container.

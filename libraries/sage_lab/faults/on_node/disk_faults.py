@@ -41,13 +41,13 @@ class FullDisk(Effect):
         return {"places": [str(directory), str(ray_directory)] if should_fill_ray_disk else [str(directory)]}
 
     def begin(self) -> None:
-        bytes_to_leave = int(self.plan["leave"])
+        bytes_to_keep_free = int(self.plan["leave"])
         for path in self._filler_files:
             with path.open("wb") as file:
                 chunk_bytes = _MAX_CHUNK_BYTES
                 while chunk_bytes >= _BLOCK_BYTES:
                     if (
-                        bytes_to_leave and _get_free_bytes(path.parent) - chunk_bytes < bytes_to_leave
+                        bytes_to_keep_free and _get_free_bytes(path.parent) - chunk_bytes < bytes_to_keep_free
                     ) or not _extend_file(file.fileno(), chunk_bytes):
                         chunk_bytes //= 2
 

@@ -16,7 +16,7 @@ from sage_lab.faults.on_node.effect import CannotError, Effect, require_no_backu
 from sage_lab.faults.on_node.sockets import find_listeners
 
 STALE_SESSION_NAME = "session_2020-01-01_00-00-00_000000_1"
-LATEST_LINK_NAME = "session_latest"
+LATEST_SESSION_LINK_NAME = "session_latest"
 
 
 class OccupiedPort(Effect):
@@ -59,7 +59,7 @@ class StaleSession(Effect):
         return Path(self.plan["directory"])
 
     def prepare(self) -> dict[str, Any]:
-        link = self._temp_dir / LATEST_LINK_NAME
+        link = self._temp_dir / LATEST_SESSION_LINK_NAME
         if (self._temp_dir / STALE_SESSION_NAME).exists():
             raise CannotError(f"{self._temp_dir / STALE_SESSION_NAME} is there already")
         return {"made": not self._temp_dir.exists(), "latest": str(link.readlink()) if link.is_symlink() else ""}
@@ -72,7 +72,7 @@ class StaleSession(Effect):
             with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as server_socket:
                 server_socket.bind(str(session / "sockets" / name))
         (session / "node_ip_address.json").write_text('{"node_ip_address": "192.0.2.1"}', encoding="utf-8")
-        self._set_latest_link(str(session))
+        self._set_latest_session_link(str(session))
         for path in [session, *session.rglob("*"), *([self._temp_dir] if self.plan["made"] else [])]:
             chown_to_cluster_user(path)
 
@@ -81,18 +81,18 @@ class StaleSession(Effect):
 
         If Ray has started a real session in the meantime, the ``session_latest`` link is left unchanged.
         """
-        session, link = self._temp_dir / STALE_SESSION_NAME, self._temp_dir / LATEST_LINK_NAME
+        session, link = self._temp_dir / STALE_SESSION_NAME, self._temp_dir / LATEST_SESSION_LINK_NAME
         if session.exists():
             shutil.rmtree(session)
         if link.is_symlink() and str(link.readlink()) == str(session):
             link.unlink()
             if self.plan["latest"]:
-                self._set_latest_link(self.plan["latest"])
+                self._set_latest_session_link(self.plan["latest"])
         if self.plan["made"] and self._temp_dir.is_dir() and not any(self._temp_dir.iterdir()):
             self._temp_dir.rmdir()
 
     def effective(self) -> str:
-        link = self._temp_dir / LATEST_LINK_NAME
+        link = self._temp_dir / LATEST_SESSION_LINK_NAME
         latest_session = str(link.readlink()) if link.is_symlink() else "nothing"
         return (
             ""
@@ -107,11 +107,11 @@ class StaleSession(Effect):
             else ""
         )
 
-    def _set_latest_link(self, target: str) -> None:
-        temporary_link = self._temp_dir / f"{LATEST_LINK_NAME}.{self.fault}"
+    def _set_latest_session_link(self, target: str) -> None:
+        temporary_link = self._temp_dir / f"{LATEST_SESSION_LINK_NAME}.{self.fault}"
         temporary_link.symlink_to(target)
         chown_to_cluster_user(temporary_link)  # stopping the cluster removes only links that its user owns
-        temporary_link.replace(self._temp_dir / LATEST_LINK_NAME)
+        temporary_link.replace(self._temp_dir / LATEST_SESSION_LINK_NAME)
 
 
 class EmptiedTempDir(Effect):
@@ -130,8 +130,8 @@ class EmptiedTempDir(Effect):
         entries = [path.name for path in root.iterdir()] if root.is_dir() else []
         if not processes.find_by_role("raylet"):
             raise CannotError(f"no raylet of user {processes.CLUSTER_USER} runs here")
-        if entries and LATEST_LINK_NAME not in entries:
-            raise CannotError(f"{root} is not Ray's temp dir: it has no {LATEST_LINK_NAME}")
+        if entries and LATEST_SESSION_LINK_NAME not in entries:
+            raise CannotError(f"{root} is not Ray's temp dir: it has no {LATEST_SESSION_LINK_NAME}")
         return {"made": not root.exists(), "entries": entries}
 
     def begin(self) -> None:
@@ -150,7 +150,9 @@ class EmptiedTempDir(Effect):
             self._marker_file.parent.rmdir()
 
     def effective(self) -> str:
-        sessions = (self._marker_file.parent / name for name in self.plan["entries"] if name != LATEST_LINK_NAME)
+        sessions = (
+            self._marker_file.parent / name for name in self.plan["entries"] if name != LATEST_SESSION_LINK_NAME
+        )
         sockets = [str(socket) for session in sessions for socket in session.glob("sockets/raylet")]
         return (
             f"{sockets[0]} is still there" if sockets else "" if self._marker_file.exists() else "nothing was deleted"

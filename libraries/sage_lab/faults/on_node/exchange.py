@@ -53,15 +53,17 @@ def exchange_datagrams(request: ExchangeRequest, should_stop: Callable[[], bool]
 
 def count_packets(sequence_numbers: Sequence[int]) -> dict[str, int]:
     """Count the received, missing, duplicate and out-of-order sequence numbers."""
-    unique_numbers = set(sequence_numbers)
-    expected_count = max(unique_numbers) - min(unique_numbers) + 1 if unique_numbers else 0
+    unique_sequence_numbers = set(sequence_numbers)
+    num_expected_packets = (
+        max(unique_sequence_numbers) - min(unique_sequence_numbers) + 1 if unique_sequence_numbers else 0
+    )
     out_of_order_count = sum(
         1 for previous_number, number in zip(sequence_numbers, sequence_numbers[1:]) if number < previous_number
     )
     return {
-        "received": len(unique_numbers),
-        "missing": expected_count - len(unique_numbers),
-        "duplicates": len(sequence_numbers) - len(unique_numbers),
+        "received": len(unique_sequence_numbers),
+        "missing": num_expected_packets - len(unique_sequence_numbers),
+        "duplicates": len(sequence_numbers) - len(unique_sequence_numbers),
         "disordered": out_of_order_count,
     }
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from sage_lab.faults.on_node.environment_faults import MissingPath
 
-FAKE_NVIDIA_SMI = b"#!/bin/sh\necho 'GPU is lost (a fault of sage-lab)'\nexit 15\n"
+FAKE_NVIDIA_SMI_SCRIPT = b"#!/bin/sh\necho 'GPU is lost (a fault of sage-lab)'\nexit 15\n"
 """The fake script. The real ``nvidia-smi`` exits with status 15 if a GPU has fallen off the bus."""
 
 
@@ -21,7 +21,7 @@ class LostGpu(MissingPath):
     def begin(self) -> None:
         if self.plan["existed"]:
             super().begin()
-        Path(self.plan["path"]).write_bytes(FAKE_NVIDIA_SMI)
+        Path(self.plan["path"]).write_bytes(FAKE_NVIDIA_SMI_SCRIPT)
         Path(self.plan["path"]).chmod(0o755)
 
     def heal(self) -> None:
@@ -38,4 +38,4 @@ class LostGpu(MissingPath):
 
     def _is_fake_installed(self) -> bool:
         path = Path(self.plan["path"])
-        return path.is_file() and path.read_bytes() == FAKE_NVIDIA_SMI
+        return path.is_file() and path.read_bytes() == FAKE_NVIDIA_SMI_SCRIPT

@@ -9,7 +9,7 @@ from typing import Any
 from sage_lab.faults.on_node.effect import CannotError, Effect
 
 CLUSTER_INTERFACE = "cluster0"
-_FEATURE_TESTS = {
+_PROBE_COMMANDS_BY_FEATURE = {
     "netem": (
         ["tc", "qdisc", "add", "dev", "lo", "root", "netem", "delay", "0ms"],
         ["tc", "qdisc", "delete", "dev", "lo", "root"],
@@ -105,7 +105,7 @@ def probe_kernel_feature(request: dict[str, str]) -> dict[str, str]:
 
     Returns ``{"refused": error}``. The error is an empty string if the feature works.
     """
-    add_command, delete_command = _FEATURE_TESTS[request["what"]]
+    add_command, delete_command = _PROBE_COMMANDS_BY_FEATURE[request["what"]]
     try:
         _run_command(add_command)
         _run_command(delete_command)

@@ -47,7 +47,7 @@ DISK_USAGE_IGNORED_DIRECTORIES = ("/tmp/ray", "/home/sage/.sage/logs", "/var/log
 They hold Ray's sessions, the logs that the cluster managers save, and the system logs (about 16 MB per boot).
 """
 _FAULT_FILE_MARKER = "sage-fault-"
-_JOB_SCHEDULERS = {"cron", "crond", "atd"}
+_CRON_PROGRAM_NAMES = {"cron", "crond", "atd"}
 _SERVICE_CGROUP_PATTERN = re.compile(r":/(?:init\.scope|system\.slice/(?:[^/]+\.slice/)?(?!sshd?[.@])[^/]+\.service)")
 
 
@@ -98,7 +98,7 @@ def cluster_processes(_: object) -> dict[str, list[tuple[int, str]]]:
     The SSH server's processes, this process and its ancestors are left out.
     """
     uid = pwd.getpwnam(processes.CLUSTER_USER).pw_uid
-    excluded_pids = sshd.find_server_pids() | set(processes.iter_ancestors(os.getpid()))
+    excluded_pids = sshd.find_server_pids() | set(processes.iter_ancestor_pids(os.getpid()))
     user_processes = [
         (pid, _read_first_line(f"/proc/{pid}/comm"))
         for pid in processes.iter_pids()
@@ -115,7 +115,7 @@ def _find_unexpected_processes() -> dict[str, str]:
     A process is unexpected unless it belongs to the cluster's user, the operating system or this program.
     """
     uid = pwd.getpwnam(processes.CLUSTER_USER).pw_uid
-    excluded_pids = sshd.find_server_pids() | set(processes.iter_ancestors(os.getpid()))
+    excluded_pids = sshd.find_server_pids() | set(processes.iter_ancestor_pids(os.getpid()))
     commands = {}
     for pid in processes.iter_pids():
         start_time, argv = processes.read_start_time(pid), processes.read_command_line(pid)
@@ -128,7 +128,7 @@ def _find_unexpected_processes() -> dict[str, str]:
         ):
             continue
         if not is_system_process(
-            _read_lines(f"/proc/{pid}/cgroup"), map(processes.read_executable_path, processes.iter_ancestors(pid))
+            _read_lines(f"/proc/{pid}/cgroup"), map(processes.read_executable_path, processes.iter_ancestor_pids(pid))
         ):
             commands[f"{pid}.{start_time}"] = " ".join(argv)[:80]
     return commands
@@ -168,17 +168,17 @@ def measure_deleted_file_bytes(pids: Iterable[int], disk_path: str) -> int:
     return sum(bytes_by_inode.values())
 
 
-def is_system_process(control_groups: Iterable[str], programs: Iterable[str]) -> bool:
+def is_system_process(cgroup_lines: Iterable[str], programs: Iterable[str]) -> bool:
     """Return whether a process belongs to the operating system, for example to systemd, udev or cron.
 
-    ``control_groups`` holds the lines of the process's /proc/PID/cgroup. ``programs`` holds the executables of the
+    ``cgroup_lines`` holds the lines of the process's /proc/PID/cgroup. ``programs`` holds the executables of the
     process and its ancestors.
 
     Membership in the SSH service's cgroup does not make a process a system process. If sshd runs without PAM, that
     cgroup also contains everything that users have started over SSH.
     """
-    is_systemd_service = any(_SERVICE_CGROUP_PATTERN.search(line) for line in control_groups)
-    return is_systemd_service or any(program.rpartition("/")[2] in _JOB_SCHEDULERS for program in programs)
+    is_systemd_service = any(_SERVICE_CGROUP_PATTERN.search(line) for line in cgroup_lines)
+    return is_systemd_service or any(program.rpartition("/")[2] in _CRON_PROGRAM_NAMES for program in programs)
 
 
 def _find_leftover_files() -> list[str]:

@@ -45,7 +45,7 @@ def read_cpu_seconds(pid: int) -> float:
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK") if fields else 0.0
 
 
-def list_group_members(group: int) -> list[int]:
+def list_process_group_pids(group: int) -> list[int]:
     return [pid for pid in iter_pids() if (fields := _read_stat_fields(pid)) and int(fields[2]) == group]
 
 
@@ -73,7 +73,7 @@ def read_executable_path(pid: int) -> str:
         return ""
 
 
-def iter_ancestors(pid: int) -> Iterator[int]:
+def iter_ancestor_pids(pid: int) -> Iterator[int]:
     """Yield ``pid``, then the pid of its parent, and so on up to the node's first process."""
     while pid > 0:
         yield pid
@@ -133,7 +133,7 @@ def kill_group(leader_pid: int, start_ticks: int) -> bool:
     """Kill a process group, even if its leader has already exited. Return False if the group has no processes."""
     if read_start_time(leader_pid) not in {0, start_ticks}:
         return False
-    live_pids = [pid for pid in list_group_members(leader_pid) if read_state(pid, read_start_time(pid))]
+    live_pids = [pid for pid in list_process_group_pids(leader_pid) if read_state(pid, read_start_time(pid))]
     if live_pids:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(leader_pid, signal.SIGKILL)

@@ -32,7 +32,7 @@ class CpuHog(Effect):
 
     def effective(self) -> str:
         background_process = lease.find_background_process(self.fault)
-        member_pids = processes.list_group_members(background_process[0]) if background_process else []
+        member_pids = processes.list_process_group_pids(background_process[0]) if background_process else []
         busy_pids = [pid for pid in member_pids if processes.read_cpu_seconds(pid) > 0]
         num_requested_processes = int(self.plan["processes"])
         return (

@@ -16,9 +16,9 @@ from sage_lab.faults.on_node import lease, sshd
 from sage_lab.faults.on_node.effect import Effect, require_no_backup, wait
 from sage_lab.faults.on_node.sockets import find_listeners
 
-HOST_KEY = Path("/etc/ssh/ssh_host_ed25519_key")
+HOST_KEY_PATH = Path("/etc/ssh/ssh_host_ed25519_key")
 SSHD_CONFIG_DIRECTORY = Path("/etc/ssh/sshd_config.d")
-_RECONNECT_SECONDS = 0.2
+_CONNECT_INTERVAL_SECONDS = 0.2
 
 
 class StoppedSshd(Effect):
@@ -91,7 +91,7 @@ class ChangedHostKey(Effect):
     """Replaces the SSH server's host key."""
 
     def prepare(self) -> dict[str, Any]:
-        require_no_backup(HOST_KEY)
+        require_no_backup(HOST_KEY_PATH)
         return {}
 
     def begin(self) -> None:
@@ -99,7 +99,7 @@ class ChangedHostKey(Effect):
             if path.exists() and not self._get_backup_path(path).exists():
                 shutil.copy2(path, self._get_backup_path(path))
                 path.unlink()
-        keygen_command = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(HOST_KEY)]
+        keygen_command = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(HOST_KEY_PATH)]
         subprocess.run(keygen_command, check=True, capture_output=True, stdin=subprocess.DEVNULL)
         sshd.reload()
 
@@ -145,7 +145,7 @@ class SaturatedSshd(Effect):
             connection = _open_idle_connection()
             if connection is not None:
                 open_connections.append(connection)
-            time.sleep(_RECONNECT_SECONDS)
+            time.sleep(_CONNECT_INTERVAL_SECONDS)
 
     def heal(self) -> None:
         existing_files = [path for path in self._config_files if path.exists()]
@@ -173,7 +173,7 @@ def _open_idle_connection() -> socket.socket | None:
 
 
 def _list_host_key_files() -> list[Path]:
-    return [HOST_KEY, HOST_KEY.with_name(f"{HOST_KEY.name}.pub")]
+    return [HOST_KEY_PATH, HOST_KEY_PATH.with_name(f"{HOST_KEY_PATH.name}.pub")]
 
 
 def _try_bind(server_socket: socket.socket) -> bool:

@@ -23,7 +23,7 @@ from sage_lab.providers.namespaced import NODE_STATE_BY_CONTAINER_STATUS, User
 
 _PROJECT_LABEL = "com.docker.compose.project"
 _SERVICE_LABEL = "com.docker.compose.service"
-_LOCAL_SCHEME = "unix://"
+_UNIX_SOCKET_SCHEME = "unix://"
 _DOCKER_INFO_TIMEOUT = 20.0
 _GRACE_SECONDS = 10.0
 _SIGKILL_STATUS = 137
@@ -58,7 +58,7 @@ class Engine:
                 f"no container engine answers: {problem}", where=self.address, fix="start it, then try again"
             )
         kernel_version = info.get("KernelVersion", "")
-        if not self.address.startswith(_LOCAL_SCHEME) or kernel_version != os.uname().release:
+        if not self.address.startswith(_UNIX_SOCKET_SCHEME) or kernel_version != os.uname().release:
             raise LabError(
                 f"the container engine runs on another host or in a virtual machine (its kernel is {kernel_version})",
                 where=self.address,
@@ -120,7 +120,7 @@ class Engine:
         result = _run_docker(["--host", self.address, "logs", self.get_container_name(node)], timeout=60.0)
         return result.stdout + result.stderr
 
-    def require_free_name(self) -> None:
+    def require_unused_project_name(self) -> None:
         """Raise LabNameError if a Compose project with the lab's name already exists.
 
         This check protects the existing project from being deleted when the lab is removed.
@@ -137,10 +137,10 @@ class Engine:
 
     def remove(self) -> bool:
         """Remove the project's containers, networks, volumes and image. Returns whether any existed."""
-        objects = {kind: names for kind, names in self._list_docker_objects().items() if names}
-        for kind, names in objects.items():
+        object_ids_by_kind = {kind: names for kind, names in self._list_docker_objects().items() if names}
+        for kind, names in object_ids_by_kind.items():
             self.run(kind, "rm", *(["--force"] if kind in {"container", "image"} else []), *names)
-        return bool(objects)
+        return bool(object_ids_by_kind)
 
     def _list_docker_objects(self) -> dict[str, list[str]]:
         """Return the IDs of the project's Docker objects, keyed by object type.
@@ -169,7 +169,7 @@ class Engine:
         commands.run(["tar", "--create", "--numeric-owner", "--file", str(archive), "--directory", str(root), "."])
         self.run("import", "--change", "ENV PATH=" + commands.SYSTEM_PATH, str(archive), self.image)
         archive.unlink()
-        build_container = self.get_container_name("provision")
+        provision_container_name = self.get_container_name("provision")
         volume_options = [
             argument for source, target in mounts.items() for argument in ("--volume", f"{source}:{target}:ro")
         ]
@@ -177,7 +177,7 @@ class Engine:
         result = self._try_run(
             "run",
             "--name",
-            build_container,
+            provision_container_name,
             *labels,
             "--network",
             "none",
@@ -187,8 +187,8 @@ class Engine:
             timeout=120,
         )
         if result.returncode == 0:
-            self.run("commit", "--change", "CMD []", build_container, self.image)
-        self.run("container", "rm", "--force", build_container)
+            self.run("commit", "--change", "CMD []", provision_container_name, self.image)
+        self.run("container", "rm", "--force", provision_container_name)
         return result
 
     def _try_run(self, *argv: str, timeout: float, stdin: str | None = None) -> Completed:

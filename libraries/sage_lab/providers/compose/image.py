@@ -18,26 +18,26 @@ def build_node_image(
     engine: Engine,
     root: Path,
     nodes: Sequence[LabNode],
-    user_key: str,
+    user_public_key: str,
     shared_directories: Sequence[Path],
-    ray_home: str,
+    python_prefix: str,
 ) -> None:
     """Build the Docker image for the nodes, using ``root`` as a new staging directory.
 
-    ``shared_directories`` are the host directories to mount on the nodes. ``ray_home`` is the Python environment in
-    which Ray is installed. ``user_key`` is the public SSH key to authorize for the cluster's user. Raises
+    ``shared_directories`` are the host directories to mount on the nodes. ``python_prefix`` is the Python environment
+    in which Ray is installed. ``user_public_key`` is the public SSH key to authorize for the cluster's user. Raises
     ProvisionError or HostCommandError.
     """
     root.mkdir()
-    base_layer.prepare_image(root, shared_directories)
-    base_layer.write_network_files(root / "etc", files.render_hosts_file(nodes))
+    base_layer.populate_image_root(root, shared_directories)
+    base_layer.write_name_resolution_files(root / "etc", files.render_hosts_file(nodes))
     mounts = {
         **{path: path for path in shared_directories},
         base_layer.PROVISION_SCRIPTS_DIRECTORY: base_layer.PROVISION_MOUNT_POINT,
     }
     provision_command = [
         "env",
-        *base_layer.build_provision_environment(user_key, ray_home),
+        *base_layer.build_provision_environment(user_public_key, python_prefix),
         *base_layer.build_provision_command(),
     ]
     base_layer.check_provision_result(engine.build_image(root, provision_command, mounts))

@@ -23,26 +23,28 @@ def is_plugged_in(pid: int) -> bool:
     return "LOWER_UP" in _get_cluster_interface(pid)["flags"]
 
 
-def set_cluster_link(pid: int, *, plugged_in: bool) -> None:
+def set_cluster_link_state(pid: int, *, plugged_in: bool) -> None:
     """Connect a node to the cluster network or disconnect it, and wait until the node sees the change.
 
     This sets the host end of the node's veth pair up or down. Raises LabError if that end is not in the current network
     namespace, or if the link state does not change.
     """
-    host_links = {link["ifindex"]: link["ifname"] for link in _list_interfaces([])}
-    peer_index = _get_cluster_interface(pid)["link_index"]
-    if peer_index not in host_links:
+    host_link_names_by_index = {link["ifindex"]: link["ifname"] for link in _list_interfaces([])}
+    host_link_index = _get_cluster_interface(pid)["link_index"]
+    if host_link_index not in host_link_names_by_index:
         raise LabError(
             "the host end of its cluster link is not in this network namespace",
             where=f"process {pid}",
             fix="use the engine from the network namespace that it runs in",
         )
-    commands.run(["ip", "link", "set", "dev", host_links[peer_index], "up" if plugged_in else "down"])
+    commands.run(
+        ["ip", "link", "set", "dev", host_link_names_by_index[host_link_index], "up" if plugged_in else "down"]
+    )
     if wait_while(lambda: is_plugged_in(pid) != plugged_in, Deadline(_LINK_CHANGE_TIMEOUT)):
         raise LabError(
             f"the link does not change within {_LINK_CHANGE_TIMEOUT:g} s: {_get_cluster_interface(pid)}",
-            where=f"process {pid}, link {host_links[peer_index]}",
-            fix=f"check it on this machine: ip link show {host_links[peer_index]}",
+            where=f"process {pid}, link {host_link_names_by_index[host_link_index]}",
+            fix=f"check it on this machine: ip link show {host_link_names_by_index[host_link_index]}",
         )
 
 

@@ -37,7 +37,7 @@ class ComposeProvider(NamespacedProvider):
     def __init__(self, lab: str, directory: Path, topology: Topology) -> None:
         super().__init__(lab, directory, topology)
         self._shared_directories = [*base_layer.list_program_directories(), *environment.list_shared_directories()]
-        self._apply_settings(free_networks.load_saved_settings(directory / free_networks.NODES_FILE_NAME))
+        self._apply_settings(free_networks.load_saved_settings(directory / free_networks.SAVED_SETTINGS_FILE_NAME))
 
     def describe(self) -> Mapping[str, Any]:
         """Return the paths of the nodes' Python environment and a digest of compose.yaml."""
@@ -47,12 +47,12 @@ class ComposeProvider(NamespacedProvider):
         """Build the image, start all nodes and wait until each is reachable over SSH. Raises LabError on failure."""
         self.install_ray(report)
         self._choose_engine_and_networks()
-        user_key, host_keys = self.make_keys()
+        user_key, host_keys = self.create_ssh_keys()
         controller_addresses = files.make_controller_addresses(self._choices["control"], self._choices["cluster"])
-        files.write_all(
-            self.directory, self.machines, host_keys, controller=controller_addresses, environment_home=self.ray_home
+        files.write_lab_config_files(
+            self.directory, self.machines, host_keys, controller=controller_addresses, python_prefix=self.ray_home
         )
-        self.layers.mount_shared(self.topology.disk)
+        self.layers.mount_shared_directory(self.topology.disk)
         for node in self.machines:
             self._make_disk(project.get_disk_path(self.directory, node))
         # Recorded after the disks, so that the containers that use them are removed first.
@@ -85,11 +85,13 @@ class ComposeProvider(NamespacedProvider):
     def _choose_engine_and_networks(self) -> None:
         """Choose the Docker engine and two free subnets, and save the choices. Call this before creating nodes."""
         engine = Engine.from_environment(self.lab)
-        engine.require_free_name()
+        engine.require_unused_project_name()
         with lock.hold_host_lock():
             control_prefix, cluster_prefix = free_networks.choose_subnets(2, labs=self.directory.parent)
             choices = {"engine": engine.address, "control": control_prefix, "cluster": cluster_prefix}
-            (self.directory / free_networks.NODES_FILE_NAME).write_text(json.dumps(choices) + "\n", encoding="utf-8")
+            (self.directory / free_networks.SAVED_SETTINGS_FILE_NAME).write_text(
+                json.dumps(choices) + "\n", encoding="utf-8"
+            )
         self._apply_settings(choices)
 
     def _apply_settings(self, choices: Mapping[str, str]) -> None:
@@ -139,13 +141,13 @@ class ComposeMachine(NamespacedMachine):
         """Disconnect the node from the cluster network. The node stays disconnected after a power cycle."""
         self._unplugged_marker.touch()
         if pid := self.provider.runtime.inspect(self.name)[1]:
-            links.set_cluster_link(pid, plugged_in=False)
+            links.set_cluster_link_state(pid, plugged_in=False)
 
     @in_host_namespaces
     def plug(self) -> None:
         self._unplugged_marker.unlink(missing_ok=True)
         if pid := self.provider.runtime.inspect(self.name)[1]:
-            links.set_cluster_link(pid, plugged_in=True)
+            links.set_cluster_link_state(pid, plugged_in=True)
 
     def _start_container(self) -> None:
         self.provider.runtime.run("start", self.provider.runtime.get_container_name(self.name))

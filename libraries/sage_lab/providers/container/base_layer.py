@@ -22,7 +22,7 @@ from sage_lab.providers.namespaced import USERS_BY_NAME
 PROVISION_SCRIPTS_DIRECTORY = bundled_path("provision/node")
 PROVISION_MOUNT_POINT = Path("/run/provision")
 """The directory on a node where the provisioning scripts are mounted while they run."""
-EMPTY_DIRECTORIES = {
+EMPTY_DIRECTORY_MODES = {
     "root": 0o700,
     "tmp": 0o1777,
     **dict.fromkeys(("home", "opt", "srv", "mnt", "media", "run", "boot", "dev", "proc", "sys", "etc", "var"), 0o755),
@@ -40,7 +40,7 @@ PUBLIC_ETC_ENTRIES = """
 """The entries of /etc that are copied to nodes, if they are world-readable."""
 
 EMPTY_ETC_FILES = ("environment", "fstab", "resolv.conf", "motd")
-VAR_DIRECTORIES = {
+VAR_SUBDIRECTORY_MODES = {
     **dict.fromkeys(("cache", "lib", "local", "log", "mail", "opt", "spool"), 0o755),
     "tmp": 0o1777,
 }
@@ -67,9 +67,9 @@ def prepare(upper_directory: Path, shared_directories: Sequence[Path]) -> None:
     """
     upper_directory.chmod(0o755)
     for name in (entry.name for entry in os.scandir("/")):
-        if not is_visible_to_nodes(name) and name not in EMPTY_DIRECTORIES:
+        if not is_visible_to_nodes(name) and name not in EMPTY_DIRECTORY_MODES:
             os.mknod(upper_directory / name, stat.S_IFCHR, os.makedev(0, 0))
-    for name, mode in EMPTY_DIRECTORIES.items():
+    for name, mode in EMPTY_DIRECTORY_MODES.items():
         _make_opaque_directory(upper_directory / name, mode)
     _populate_var_directory(upper_directory / "var")
     _populate_etc_directory(upper_directory / "etc")
@@ -77,7 +77,7 @@ def prepare(upper_directory: Path, shared_directories: Sequence[Path]) -> None:
         _create_mount_point(upper_directory, directory)
 
 
-def prepare_image(root: Path, shared_directories: Sequence[Path]) -> None:
+def populate_image_root(root: Path, shared_directories: Sequence[Path]) -> None:
     """Create an image's root file system in ``root``, with mount points for the host's program directories."""
     root.chmod(0o755)
     for entry in os.scandir("/"):
@@ -85,7 +85,7 @@ def prepare_image(root: Path, shared_directories: Sequence[Path]) -> None:
             (root / entry.name).symlink_to(Path(entry.path).readlink())
         elif is_visible_to_nodes(entry.name):
             (root / entry.name).mkdir()
-    for name, mode in EMPTY_DIRECTORIES.items():
+    for name, mode in EMPTY_DIRECTORY_MODES.items():
         (root / name).mkdir()
         (root / name).chmod(mode)
     _populate_var_directory(root / "var")
@@ -132,7 +132,7 @@ def check_provision_result(result: Completed) -> None:
         )
 
 
-def write_network_files(etc_directory: Path, hosts: str) -> None:
+def write_name_resolution_files(etc_directory: Path, hosts: str) -> None:
     """Write a node's hosts file, and configure the node to use only that file for name resolution."""
     (etc_directory / "hosts").write_text(hosts, encoding="utf-8")
     nsswitch = etc_directory / "nsswitch.conf"
@@ -169,7 +169,7 @@ def _make_world_accessible(directory: Path) -> None:
 
 
 def _populate_var_directory(var_directory: Path) -> None:
-    for name, mode in VAR_DIRECTORIES.items():
+    for name, mode in VAR_SUBDIRECTORY_MODES.items():
         (var_directory / name).mkdir()
         (var_directory / name).chmod(mode)
     (var_directory / "run").symlink_to("/run")

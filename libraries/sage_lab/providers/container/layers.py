@@ -40,7 +40,7 @@ class FileSystemLayers:
         """The directory that all nodes share."""
         return self.path(SHARED_LAYER_NAME)
 
-    def mount_shared(self, size: int) -> None:
+    def mount_shared_directory(self, size: int) -> None:
         """Mount a world-writable tmpfs of ``size`` bytes on the directory that all nodes share."""
         self.mount("tmpfs", self.shared_directory, "tmpfs", f"mode=1777,size={size}")
 

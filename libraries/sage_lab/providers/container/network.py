@@ -19,9 +19,9 @@ from sage_lab.ledger import Ledger, undoes
 from sage_lab.machine import commands, kernel, lock
 from sage_lab.machine.mounts import unmount
 from sage_lab.machine.namespaces import NETNS_DIRECTORY, call_in_network
-from sage_lab.model import CLUSTER_NETWORK, CONTROL_NETWORK, CONTROLLER_LAST_OCTET, LabNode
+from sage_lab.model import CLUSTER_NETWORK_PREFIX, CONTROL_NETWORK_PREFIX, CONTROLLER_LAST_OCTET, LabNode
 
-NETWORK_PREFIX_BY_LINK = {"control": CONTROL_NETWORK, "cluster": CLUSTER_NETWORK}
+NETWORK_PREFIX_BY_LINK = {"control": CONTROL_NETWORK_PREFIX, "cluster": CLUSTER_NETWORK_PREFIX}
 NETNS_MOUNT_MARKER_FILE = Path("/run/sage-lab.netns")
 """A marker file that exists if /run/netns was mounted for a lab rather than by another program."""
 _LINK_UP_TIMEOUT = 10.0

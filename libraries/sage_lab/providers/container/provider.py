@@ -13,7 +13,7 @@ from typing import Any, ClassVar, TypeVar
 from sage_lab import files
 from sage_lab.machine import cgroups, environment, kernel, namespaces
 from sage_lab.machine.namespaces import in_host_namespaces
-from sage_lab.model import CLUSTER_NETWORK, CONTROLLER_LAST_OCTET, LabNode, list_topology_nodes
+from sage_lab.model import CLUSTER_NETWORK_PREFIX, CONTROLLER_LAST_OCTET, LabNode, list_topology_nodes
 from sage_lab.progress import Report, report_step
 from sage_lab.providers import sshd
 from sage_lab.providers.container import base_layer, runc
@@ -53,14 +53,14 @@ class ContainerProvider(NamespacedProvider):
         self.install_ray(report)
         cgroups.create_lab_cgroup(self._cgroup_name, self.ledger)
         with report_step(report, "keys made"):
-            user_key, host_keys = self.make_keys()
-        files.write_all(self.directory, self.machines, host_keys, environment_home=self.ray_home)
+            user_key, host_keys = self.create_ssh_keys()
+        files.write_lab_config_files(self.directory, self.machines, host_keys, python_prefix=self.ray_home)
         with report_step(report, "base layer provisioned"):
             self._provision_base_layer(user_key)
         with report_step(report, "network laid"):
             self.network.build(self.machines)
         with report_step(report, f"{len(self.machines)} nodes started"):
-            self.layers.mount_shared(self.topology.disk)
+            self.layers.mount_shared_directory(self.topology.disk)
             for node in self.machines:
                 self._make_disk(node)
             self.start_all()
@@ -71,7 +71,7 @@ class ContainerProvider(NamespacedProvider):
         return namespaces.call_in_network(self.network.path, work)
 
     def controller_address(self) -> str:
-        return f"{CLUSTER_NETWORK}.{CONTROLLER_LAST_OCTET}"
+        return f"{CLUSTER_NETWORK_PREFIX}.{CONTROLLER_LAST_OCTET}"
 
     def starved_seconds(self) -> float:
         return cgroups.read_cpu_stall_seconds(self._cgroup_name)
@@ -113,7 +113,7 @@ class ContainerProvider(NamespacedProvider):
             ),
         )
         base_layer.check_provision_result(self.runtime.run_to_completion("base", bundle, timeout=_PROVISION_TIMEOUT))
-        base_layer.write_network_files(bundle / "rootfs" / "etc", files.render_hosts_file(self.machines))
+        base_layer.write_name_resolution_files(bundle / "rootfs" / "etc", files.render_hosts_file(self.machines))
         kernel.umount(bundle / "rootfs")
 
     def _make_disk(self, node: LabNode) -> None:
@@ -139,7 +139,7 @@ class ContainerProvider(NamespacedProvider):
             group=self.runtime.group(name),
             network=network,
             topology=self.topology,
-            shared=self._shared_directories,
+            shared_directories=self._shared_directories,
             **spec_options,
         )
         (bundle / "config.json").write_text(json.dumps(spec, indent=1), encoding="utf-8")

@@ -38,7 +38,7 @@ def build_oci_spec(
     group: str,
     network: Path | None,
     topology: Topology,
-    shared: Sequence[Path],
+    shared_directories: Sequence[Path],
     argv: Sequence[str] = (
         "/usr/bin/env",
         "--default-signal",
@@ -79,7 +79,7 @@ def build_oci_spec(
         "mounts": [
             *(_with_shm_size(mount, topology) for mount in template["mounts"]),
             {**run_directory_mount, "options": ["nosuid", "nodev", "mode=755", f"size={topology.shared_memory}"]},
-            *(define_read_only_mount(path, path) for path in shared),
+            *(define_read_only_mount(path, path) for path in shared_directories),
             *mounts,
         ],
         "linux": {
@@ -161,11 +161,11 @@ class Runtime:
         if not self._state_directory.is_dir():
             return "stopped", 0
         entries = json.loads(commands.run([*self._runc_command, "list", "--format", "json"]).stdout) or []
-        containers = {
+        state_and_pid_by_id = {
             entry["id"]: (NODE_STATE_BY_CONTAINER_STATUS.get(entry["status"], "stopped"), entry["pid"])
             for entry in entries
         }
-        return containers.get(self._get_container_id(node), ("stopped", 0))
+        return state_and_pid_by_id.get(self._get_container_id(node), ("stopped", 0))
 
     def delete(self, node: str) -> None:
         """Kill and delete a node's container. Its OCI bundle directory is kept."""

@@ -54,7 +54,7 @@ def check_machines(inventory: Inventory, connections: Mapping[str, MachineSshCli
 def _inspect_machine(machine: ListedMachine, connection: MachineSshClient) -> tuple[dict[str, Any], list[str]]:
     try:
         result = connection.run([machine.python, "-I", "-c", _INSPECT_SCRIPT, machine.ray], timeout=_COMMAND_TIMEOUT)
-        root_result = (
+        root_check_result = (
             connection.run(["id", "-u"], root=True, timeout=_COMMAND_TIMEOUT) if machine.become != "none" else None
         )
     except NodeStateError as error:
@@ -70,7 +70,7 @@ def _inspect_machine(machine: ListedMachine, connection: MachineSshClient) -> tu
         problems.append(f"{machine.name}: {machine.python} has no Ray")
     if not facts["command"]:
         problems.append(f"{machine.name}: {machine.ray!r} not found; give its path as 'ray'")
-    if root_result is not None and (root_result.returncode != 0 or root_result.stdout.strip() != "0"):
-        reason = root_result.stderr.strip()[-300:] or f"'id -u' says {root_result.stdout.strip()}"
+    if root_check_result is not None and (root_check_result.returncode != 0 or root_check_result.stdout.strip() != "0"):
+        reason = root_check_result.stderr.strip()[-300:] or f"'id -u' says {root_check_result.stdout.strip()}"
         problems.append(f"{machine.name}: no root access by 'become: {machine.become}': {reason}")
     return facts, problems

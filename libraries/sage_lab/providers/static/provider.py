@@ -35,7 +35,7 @@ UNSUPPORTED_REASONS: Mapping[Capability, str] = {
     Capability.SSH_SERVER: "it would break the SSH server by which the lab itself reaches the machine",
     Capability.CLUSTER_LINK: "it needs a control_address for each machine, and a cluster link named cluster0",
 }
-_FACTS_FILE = "machines.json"
+_MACHINE_FACTS_FILE_NAME = "machines.json"
 _CLUSTER_INTERFACE = "cluster0"
 _USAGE_QUERY_TIMEOUT = 10.0
 
@@ -77,7 +77,7 @@ class StaticProvider(Provider):
             facts = check.check_machines(
                 self._inventory, {machine.name: machine.connection for machine in self.machines}
             )
-        (self.directory / _FACTS_FILE).write_text(json.dumps(facts) + "\n", encoding="utf-8")
+        (self.directory / _MACHINE_FACTS_FILE_NAME).write_text(json.dumps(facts) + "\n", encoding="utf-8")
         files.write_static_lab_configs(self.directory, self._inventory)
         head = self.machines[0]
         for warning in exposure.collect_head_warnings(head, head.connection, self.directory / "config.yaml"):
@@ -113,7 +113,7 @@ class StaticProvider(Provider):
 
         This requires a separate control address and an interface named ``cluster0`` on every machine.
         """
-        facts = free_networks.load_saved_settings(self.directory / _FACTS_FILE)
+        facts = free_networks.load_saved_settings(self.directory / _MACHINE_FACTS_FILE_NAME)
         has_two_addresses = all(node.control_address != node.cluster_address for node in self.machines)
         return (
             bool(facts)

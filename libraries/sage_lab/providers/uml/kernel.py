@@ -48,14 +48,14 @@ def list_kernel_mounts() -> list[tuple[Path, Path]]:
     ]
 
 
-def is_built() -> bool:
+def are_kernel_and_disk_built() -> bool:
     """Return whether the User Mode Linux kernel and the base disk image have been built."""
     return get_kernel_directory().exists() and (get_image_cache_directory() / DISK_IMAGE_NAME).exists()
 
 
 def get_kernel_setup_advice() -> str:
     """Return advice on how to get a working User Mode Linux kernel and disk image."""
-    if os.environ.get(KERNEL_ENV_VAR) and is_built():
+    if os.environ.get(KERNEL_ENV_VAR) and are_kernel_and_disk_built():
         return f"set {KERNEL_ENV_VAR} to a kernel built with ARCH=um, or unset it"
     return f"remove {get_kernel_directory()} if it exists; 'sage-lab up --provider uml' builds what is missing"
 

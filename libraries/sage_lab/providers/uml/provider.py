@@ -27,13 +27,13 @@ from sage_lab.providers.uml.kernel import (
     KERNEL_EXECUTABLE,
     KERNEL_UID,
     TUN_DEVICE,
+    are_kernel_and_disk_built,
     get_image_cache_directory,
     get_kernel_directory,
     get_kernel_path,
     get_kernel_setup_advice,
     get_owner_uid,
     get_tun_access_advice,
-    is_built,
     list_kernel_mounts,
     try_booting_kernel,
 )
@@ -88,8 +88,8 @@ class UmlProvider(ContainerProvider):
         self.access = VmConnectionPool(directory, login, MANAGEMENT_SSH_PORT, _JOIN_CGROUP_COMMAND_PREFIX)
 
     def describe(self) -> Mapping[str, Any]:
-        images = (get_kernel_path(), self.disk)
-        return {path.name: path.stat().st_mtime_ns if path.exists() else 0 for path in images}
+        kernel_and_disk_paths = (get_kernel_path(), self.disk)
+        return {path.name: path.stat().st_mtime_ns if path.exists() else 0 for path in kernel_and_disk_paths}
 
     def missing(self) -> str:
         """Return an error message if the kernel or the base disk image is missing, or an empty string otherwise."""
@@ -98,7 +98,7 @@ class UmlProvider(ContainerProvider):
 
     def prepare(self, report: Report) -> None:
         """Build the kernel and the base disk unless they already exist. Raises HostCommandError."""
-        if not is_built():
+        if not are_kernel_and_disk_built():
             report("building the kernel and the disk from Debian's packages, once; it takes a few minutes")
             script = bundled_path("provision/uml/prepare.sh")
             box_scripts.run(script, directory=self.disk.parent, report=report, fix="fix the errors above")
@@ -119,8 +119,8 @@ class UmlProvider(ContainerProvider):
             )
         cgroups.create_lab_cgroup(self._cgroup_name, self.ledger)
         with report_step(report, "keys made"):
-            user_key, host_keys = self.make_keys()
-        files.write_all(self.directory, self.machines, host_keys, environment_home=_GUEST_PYTHON_PREFIX)
+            user_key, host_keys = self.create_ssh_keys()
+        files.write_lab_config_files(self.directory, self.machines, host_keys, python_prefix=_GUEST_PYTHON_PREFIX)
         self.access.add_known_hosts(self.machines, host_keys)
         with report_step(report, "network laid"):
             self.network.build(self.machines)

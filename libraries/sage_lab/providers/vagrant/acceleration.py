@@ -47,14 +47,14 @@ class KvmCheckResult:
     fix: str = ""
 
 
-def select_acceleration(report: Report) -> str:
+def select_libvirt_driver(report: Report) -> str:
     """Return the libvirt driver named by $SAGE_ACCELERATION, or detect one if the variable is not set.
 
     Raises LabError if KVM is requested but does not work.
     """
     requested_driver = os.environ.get("SAGE_ACCELERATION")
     if not requested_driver:
-        return detect_acceleration(report)
+        return detect_libvirt_driver(report)
     if requested_driver not in DRIVER_DISPLAY_NAMES:
         raise LabError(
             f"SAGE_ACCELERATION is {requested_driver!r}",
@@ -70,7 +70,7 @@ def select_acceleration(report: Report) -> str:
     return requested_driver
 
 
-def detect_acceleration(report: Report) -> str:
+def detect_libvirt_driver(report: Report) -> str:
     """Return ``kvm`` if a test guest boots with KVM. Otherwise warn and return ``qemu`` (software emulation)."""
     kvm_check = probe_kvm()
     if kvm_check.good:
@@ -194,15 +194,15 @@ def try_boot_with_libvirt(driver: str) -> tuple[bool, str]:
         )
 
 
-def _evaluate_boot(console: Path, *, timed_out: bool, failure_reason: str) -> tuple[bool, str]:
-    if _find_console_line(console, boot_sector.BOOT_MESSAGE):
+def _evaluate_boot(console_log: Path, *, timed_out: bool, failure_reason: str) -> tuple[bool, str]:
+    if _find_console_line(console_log, boot_sector.BOOT_MESSAGE):
         return True, ""
     return False, f"it printed nothing for {BOOT_TIMEOUT:g} s" if timed_out else failure_reason
 
 
-def _find_console_line(console: Path, *texts: str) -> str:
+def _find_console_line(console_log: Path, *texts: str) -> str:
     """Return the first line of a console log that contains one of ``texts``, or an empty string."""
-    lines = console.read_text(errors="replace").splitlines()
+    lines = console_log.read_text(errors="replace").splitlines()
     return next((line for line in lines if any(text in line for text in texts)), "")
 
 

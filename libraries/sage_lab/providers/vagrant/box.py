@@ -53,8 +53,10 @@ def get_or_build_box(report: Report) -> Box:
     if any((boxes_directory / name).rglob("box.img")):
         return Box(name)
     with lock.hold(get_image_cache_directory() / "box.lock", deadline=_BUILD_LOCK_TIMEOUT):
-        name_file = box_file.with_name(f"{box_file.name}.name")
-        if not (box_file.exists() and name_file.exists() and name_file.read_text(encoding="utf-8").strip() == name):
+        box_name_file = box_file.with_name(f"{box_file.name}.name")
+        if not (
+            box_file.exists() and box_name_file.exists() and box_name_file.read_text(encoding="utf-8").strip() == name
+        ):
             report(f"building the box {name} from Debian's packages, once; it takes a few minutes")
             _run_build_script("box", report)
     return Box(name, str(box_file))

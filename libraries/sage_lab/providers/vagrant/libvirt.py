@@ -165,7 +165,7 @@ def transient_domain(name: str, definition: Path) -> Iterator[Callable[[], bool]
         _try_virsh("destroy", name)
 
 
-def require_free_names(domains: Sequence[str], networks: Sequence[str]) -> None:
+def require_unused_names(domains: Sequence[str], networks: Sequence[str]) -> None:
     """Raise LabNameError if libvirt already has a machine, volume or network with one of these names.
 
     This check protects the existing object from being deleted when the lab is removed.
@@ -198,12 +198,12 @@ def reject_orphaned_domains(domains: Sequence[str]) -> None:
         )
 
 
-def _belongs_to_lab(lab_directory: Path, target: str) -> bool:
+def _belongs_to_lab(lab_directory: Path, object_name: str) -> bool:
     """Return whether a libvirt object's name starts with the lab's name and an underscore.
 
     The match is unambiguous because lab names cannot contain underscores.
     """
-    return target.partition("_")[0] == lab_directory.name
+    return object_name.partition("_")[0] == lab_directory.name
 
 
 @undoes("libvirt-domain", owns=_belongs_to_lab)

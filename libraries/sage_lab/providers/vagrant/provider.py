@@ -27,7 +27,7 @@ from sage_lab.model import CONTROLLER_LAST_OCTET, Completed, LabNode, NodeHealth
 from sage_lab.progress import Report, report_step
 from sage_lab.providers import Capability, Machine, Provider, free_networks, sshd
 from sage_lab.providers.vagrant import box, libvirt
-from sage_lab.providers.vagrant.acceleration import DRIVER_DISPLAY_NAMES, select_acceleration
+from sage_lab.providers.vagrant.acceleration import DRIVER_DISPLAY_NAMES, select_libvirt_driver
 from sage_lab.providers.vagrant.settings import make_cluster_mac_address
 from sage_lab.providers.vm_access import VmConnectionPool
 from sage_lab.providers.vm_write_protection import write_protect
@@ -70,7 +70,7 @@ class VagrantProvider(Provider):
         super().__init__(lab, directory)
         self._topology = topology
         self.project = VagrantProject(directory / "vagrant")
-        self._apply_settings(free_networks.load_saved_settings(directory / free_networks.NODES_FILE_NAME))
+        self._apply_settings(free_networks.load_saved_settings(directory / free_networks.SAVED_SETTINGS_FILE_NAME))
 
     def describe(self) -> Mapping[str, Any]:
         """Return $SAGE_BOX, $SAGE_ACCELERATION and a digest of the Vagrantfile and the provisioning scripts."""
@@ -86,7 +86,7 @@ class VagrantProvider(Provider):
         """
         libvirt.start_storage_pool()
         if os.environ.get("SAGE_ACCELERATION"):
-            select_acceleration(report)  # refuse now, not after minutes of building
+            select_libvirt_driver(report)  # refuse now, not after minutes of building
         box.get_or_build_box(report)
 
     def join(self) -> None:
@@ -183,14 +183,14 @@ class VagrantProvider(Provider):
         """
         domains = [libvirt.make_object_name(self.lab, node.name) for node in self.machines]
         networks = [libvirt.make_object_name(self.lab, link) for link in ("control", "cluster")]
-        libvirt.require_free_names(domains, networks)
+        libvirt.require_unused_names(domains, networks)
         for kind, names in (("libvirt-network", networks), ("libvirt-domain", domains)):
             for name in names:
                 Ledger(self.directory).record(kind, name)
 
     def _choose_driver_and_networks(self, report: Report) -> None:
         """Choose the libvirt driver and two free subnets, and save the choices. Call this before creating machines."""
-        driver = select_acceleration(report)
+        driver = select_libvirt_driver(report)
         networks_xml = libvirt.dump_networks_xml()
         with lock.hold_host_lock():
             control_prefix, cluster_prefix = free_networks.choose_subnets(2, networks_xml, labs=self.directory.parent)
@@ -223,12 +223,12 @@ class VagrantProvider(Provider):
             }
         )
         host_keys = [self._scan_host_key(node) for node in self.machines]
-        files.write_all(
+        files.write_lab_config_files(
             self.directory,
             self.machines,
             host_keys,
             controller=files.make_controller_addresses(self._choices["control"], self._choices["cluster"]),
-            environment_home=_GUEST_PYTHON_PREFIX,
+            python_prefix=_GUEST_PYTHON_PREFIX,
             # Three emulated machines with a dashboard saturate two cores.
             dashboard=self._choices["driver"] == "kvm",
         )
@@ -259,11 +259,11 @@ class VagrantProvider(Provider):
             )
         return keys[0]
 
-    def _save_settings(self, choices: dict[str, Any]) -> None:
-        (self.directory / free_networks.NODES_FILE_NAME).write_text(
-            json.dumps(choices, indent=1) + "\n", encoding="utf-8"
+    def _save_settings(self, settings: dict[str, Any]) -> None:
+        (self.directory / free_networks.SAVED_SETTINGS_FILE_NAME).write_text(
+            json.dumps(settings, indent=1) + "\n", encoding="utf-8"
         )
-        self._apply_settings(choices)
+        self._apply_settings(settings)
 
     def _apply_settings(self, choices: dict[str, Any]) -> None:
         self._choices = choices

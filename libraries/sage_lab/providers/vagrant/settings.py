@@ -19,7 +19,7 @@ from sage_lab.model import SPARE, LabNode, list_topology_nodes
 from sage_lab.progress import Report
 from sage_lab.providers import free_networks
 from sage_lab.providers.vagrant import box, libvirt
-from sage_lab.providers.vagrant.acceleration import select_acceleration
+from sage_lab.providers.vagrant.acceleration import select_libvirt_driver
 from sage_lab.providers.vm_access import MANAGEMENT_SSH_PORT
 from sage_lab.state import get_lab_directory, get_state_directory, write_json_atomically
 from sage_lab.topology import MIB, Topology
@@ -108,7 +108,7 @@ def save(project: VagrantProject, topology: Topology, report: Report) -> None:
     control_prefix, cluster_prefix = (
         (saved_settings["control"], saved_settings["cluster"])
         if saved_settings
-        else _choose_networks(is_new=not existing_machines)
+        else _choose_network_prefixes(is_new=not existing_machines)
     )
     write_json_atomically(project.settings_path, {**settings, "control": control_prefix, "cluster": cluster_prefix})
 
@@ -124,7 +124,7 @@ def _choose_lab_name(project: VagrantProject, *, is_new: bool) -> str:
 
 def _choose_driver(saved_settings: dict[str, Any], report: Report) -> str:
     if not saved_settings:
-        return select_acceleration(report)
+        return select_libvirt_driver(report)
     if (requested_driver := os.environ.get("SAGE_ACCELERATION", "")) not in {"", saved_settings["driver"]}:
         raise LabError(
             f"SAGE_ACCELERATION is {requested_driver!r}, but the machines were made for {saved_settings['driver']}",
@@ -143,7 +143,7 @@ def _choose_cpu_count(driver: str) -> int:
     return min(2, os.cpu_count() or 1) if driver == "kvm" else 1
 
 
-def _choose_networks(*, is_new: bool) -> list[str]:
+def _choose_network_prefixes(*, is_new: bool) -> list[str]:
     prefixes = os.environ.get("SAGE_NETWORKS") or ("" if is_new else _LEGACY_NETWORK_PREFIXES)
     if not prefixes:
         with lock.hold_host_lock():
