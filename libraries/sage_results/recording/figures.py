@@ -99,7 +99,7 @@ class Figures:
 
         The limit is measured from the end of the fault.
         """
-        return self._compare_with_limit(self.repaired_after, self.repaired_limit, self.watched - self._fault_seconds)
+        return self._compare_with_limit(self.repaired_after, self.repaired_limit, self.watched - self._fault_duration)
 
     @property
     def repaired_after(self) -> float | None:
@@ -108,7 +108,7 @@ class Figures:
         A test's recovery limit is measured in the same way. The result is 0 if the nodes recovered before the fault
         ended, and None if they did not recover.
         """
-        return None if self.repaired is None else max(self.repaired - self._fault_seconds, 0.0)
+        return None if self.repaired is None else max(self.repaired - self._fault_duration, 0.0)
 
     @property
     def noticed_limit(self) -> float | None:
@@ -157,7 +157,7 @@ class Figures:
         }
 
     @property
-    def _fault_seconds(self) -> float:
+    def _fault_duration(self) -> float:
         return 0.0 if self.fault.healed is None else self.fault.healed - self.fault.injected
 
     def _compare_with_limit(self, seconds: float | None, limit: float | None, observed_seconds: float) -> BudgetVerdict:
@@ -175,10 +175,10 @@ def measure(recording: Recording) -> list[Figures]:
     fault_timings: list[Figures] = []
     faults = sorted(recording.faults, key=lambda fault: fault.injected)
     for number, fault in enumerate(faults, start=1):
-        later_injections = (
+        later_injection_times = (
             later_fault.injected for later_fault in faults[number:] if set(later_fault.targets) & set(fault.targets)
         )
-        end_time = min(later_injections, default=recording.end)
+        end_time = min(later_injection_times, default=recording.end)
         if fault.is_unsupervised:
             times_by_node = {
                 node: _measure_unsupervised_node(node, fault, recording.observations, end_time)
@@ -241,13 +241,15 @@ def _measure_unsupervised_node(
     The node is considered recovered when it last entered the running state. This time is never earlier than the end of
     the fault, because the test only starts polling the node then.
     """
-    poll_start = fault.injected if fault.healed is None else fault.healed
-    node_states = [
+    poll_start_time = fault.injected if fault.healed is None else fault.healed
+    node_observations = [
         observation for observation in observations if observation.node == node and observation.at < end_time
     ]
-    if not node_states or node_states[-1].state != RUNNING_STATE:
+    if not node_observations or node_observations[-1].state != RUNNING_STATE:
         return NodeTimings()
-    return NodeTimings(repaired=round(max(node_states[-1].at, poll_start) - fault.get_injection_time(node), 3))
+    return NodeTimings(
+        repaired=round(max(node_observations[-1].at, poll_start_time) - fault.get_injection_time(node), 3)
+    )
 
 
 def _seconds_since_injection(timestamp: float | None, fault: Fault) -> float | None:

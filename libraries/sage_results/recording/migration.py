@@ -40,7 +40,7 @@ def convert_legacy_test(test: JsonObject, start_time: float) -> tuple[Recording,
 
 def _convert_fault(number: int, fault_data: JsonObject, start_time: float) -> Figures:
     injection_time = start_time + fault_data["injected"]
-    has_missed_limit = BudgetVerdict.OVER_BUDGET.value in (fault_data["noticed_kept"], fault_data["repaired_kept"])
+    has_exceeded_limit = BudgetVerdict.OVER_BUDGET.value in (fault_data["noticed_kept"], fault_data["repaired_kept"])
     has_limits = fault_data["repaired_budget"] is not None and fault_data["noticed_budget"] is not None
     fault = Fault(
         fault_data["fault"],
@@ -51,7 +51,7 @@ def _convert_fault(number: int, fault_data: JsonObject, start_time: float) -> Fi
         _add_offset(injection_time, fault_data["healed"]),
         not fault_data["took_effect"],
         {node: injection_time + delay for node, delay in fault_data["struck"].items()},
-        Limits(fault_data["noticed_budget"], fault_data["repaired_budget"], has_missed_limit) if has_limits else None,
+        Limits(fault_data["noticed_budget"], fault_data["repaired_budget"], has_exceeded_limit) if has_limits else None,
     )
     # The file has these for the fault as a whole, not for each target.
     times = NodeTimings("running", *(fault_data[key] for key in ("noticed", "decided", "repaired", "quarantined")))

@@ -153,11 +153,11 @@ def collect(
     fault's ID to the time limits that the test set for it.
     """
     journal_file = read_events(journal) if journal else None
-    fault_file = read_events(faults) if faults else None
+    fault_event_file = read_events(faults) if faults else None
     events = journal_file.events if journal_file else ()
     active_faults = [
         replace(fault, limits=limits.get(fault.id))
-        for fault in _extract_faults(fault_file.events if fault_file else ())
+        for fault in _extract_faults(fault_event_file.events if fault_event_file else ())
         if fault.injected <= end
         and (fault.healed is None or fault.healed >= begin)
         and not _is_earlier_ineffective_fault(fault, begin)
@@ -178,7 +178,8 @@ def collect(
         faults=tuple(active_faults),
         journal=tuple(event for event in events if journal_start_time <= event.at <= end),
         work=tuple(workload for workload in work if workload.begin <= end and workload.end >= begin),
-        unreadable=(journal_file.unreadable if journal_file else 0) + (fault_file.unreadable if fault_file else 0),
+        unreadable=(journal_file.unreadable if journal_file else 0)
+        + (fault_event_file.unreadable if fault_event_file else 0),
     )
 
 

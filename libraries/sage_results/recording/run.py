@@ -151,8 +151,8 @@ class Run:
         content = {**self.summary(), "measures": self.measures, "results": [_test_as_dict(test) for test in self.tests]}
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(json.dumps(content, indent=1) + "\n", encoding="utf-8")
-        full_run = {**FORMAT_VERSION_ENTRY, **TypeAdapter(Run).dump_python(self, mode="json")}
-        path.with_name(RUN_FILE).write_text(json.dumps(full_run), encoding="utf-8")
+        serialized_run = {**FORMAT_VERSION_ENTRY, **TypeAdapter(Run).dump_python(self, mode="json")}
+        path.with_name(RUN_FILE).write_text(json.dumps(serialized_run), encoding="utf-8")
 
     @staticmethod
     def read(directory: Path) -> Run:

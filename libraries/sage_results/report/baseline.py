@@ -13,14 +13,14 @@ from sage_results.report.moments import LogMessage
 BASELINES_DIRECTORY = "baselines"
 PARTIAL_RUN_SUFFIX_PATTERN = re.compile(r"/(attempt-\d+|pabot_results/[^/]+)$")
 """Matches the output subdirectory of a rerun or a parallel suite. These use the baselines of the parent directory."""
-UNUSUAL_DIRECTORY_NAMES = ("a b", "A+b=c,d@e~f", "a-b_c.d")
+RANDOMIZED_DIRECTORY_NAMES = ("a b", "A+b=c,d@e~f", "a-b_c.d")
 """The directory names that randomized configurations use for Ray's files.
 
 They contain characters that are special in shells and regular expressions. Changing the names invalidates stored
 baselines.
 """
 VARYING_TEXT_PATTERN = re.compile(
-    "|".join([*map(re.escape, UNUSUAL_DIRECTORY_NAMES), r"\b(?=[a-f]*\d)[0-9a-f]{8,}\b", r"\d+"])
+    "|".join([*map(re.escape, RANDOMIZED_DIRECTORY_NAMES), r"\b(?=[a-f]*\d)[0-9a-f]{8,}\b", r"\d+"])
 )
 """Matches the parts of a log message that vary between runs: directory names, hexadecimal IDs and numbers."""
 
@@ -32,28 +32,28 @@ def save_baseline(results: Path, test: str, messages: Iterable[LogMessage]) -> N
     path.write_text("\n".join(sorted({_compute_checksum(message) for message in messages})), encoding="utf-8")
 
 
-def mark_new_messages(results: Path, test: str, messages: Sequence[LogMessage]) -> list[LogMessage]:
+def mark_new_messages(results_directory: Path, test_name: str, messages: Sequence[LogMessage]) -> list[LogMessage]:
     """Return the log messages, with ``new`` set on those that did not occur when the test last passed.
 
     If the test has no stored baseline, no message is marked.
     """
-    path = _get_baseline_path(results, test)
+    path = _get_baseline_path(results_directory, test_name)
     if not path.exists():
         return list(messages)
     baseline_checksums = {*path.read_text(encoding="utf-8").split()}
     return [message._replace(new=_compute_checksum(message) not in baseline_checksums) for message in messages]
 
 
-def get_run_directory(results: Path) -> Path:
+def get_run_directory(results_directory: Path) -> Path:
     """Return the top-level output directory of a test run.
 
-    ``results`` is either that directory itself or the subdirectory of a rerun or a parallel suite.
+    ``results_directory`` is either that directory itself or the subdirectory of a rerun or a parallel suite.
     """
-    return Path(PARTIAL_RUN_SUFFIX_PATTERN.sub("", str(results)))
+    return Path(PARTIAL_RUN_SUFFIX_PATTERN.sub("", str(results_directory)))
 
 
-def _get_baseline_path(results: Path, test: str) -> Path:
-    return get_run_directory(results) / BASELINES_DIRECTORY / f"{NON_WORD_PATTERN.sub('_', test)}.txt"
+def _get_baseline_path(results_directory: Path, test_name: str) -> Path:
+    return get_run_directory(results_directory) / BASELINES_DIRECTORY / f"{NON_WORD_PATTERN.sub('_', test_name)}.txt"
 
 
 def _compute_checksum(message: LogMessage) -> str:

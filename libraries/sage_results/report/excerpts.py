@@ -29,9 +29,9 @@ def split_message(message: str) -> list[Excerpt]:
     The first lines, the last lines and the end of each traceback stay visible.
     """
     lines = to_plain_lines(message)
-    first_frame = next((index for index, line in enumerate(lines) if FRAME_PATTERN.search(line)), len(lines))
-    head_count = max(1, min(MESSAGE_HEAD_LINES, first_frame))
-    return _split_into_excerpts(lines, head_count, MESSAGE_TAIL_LINES, find_exception_line_indexes(lines))
+    first_frame_index = next((index for index, line in enumerate(lines) if FRAME_PATTERN.search(line)), len(lines))
+    head_line_count = max(1, min(MESSAGE_HEAD_LINES, first_frame_index))
+    return _split_into_excerpts(lines, head_line_count, MESSAGE_TAIL_LINES, find_exception_line_indexes(lines))
 
 
 def split_output(lines: Sequence[str]) -> list[Excerpt]:
@@ -43,9 +43,9 @@ def split_output(lines: Sequence[str]) -> list[Excerpt]:
 
 
 def _split_into_excerpts(
-    lines: Sequence[str], head_count: int, tail_count: int, exception_indexes: Sequence[int]
+    lines: Sequence[str], head_line_count: int, tail_line_count: int, exception_indexes: Sequence[int]
 ) -> list[Excerpt]:
-    visible_indexes = {*range(head_count), *range(len(lines) - tail_count, len(lines))}
+    visible_indexes = {*range(head_line_count), *range(len(lines) - tail_line_count, len(lines))}
     for index in exception_indexes:
         visible_indexes.update(range(index - LINES_BEFORE_EXCEPTION, index + LINES_AFTER_EXCEPTION + 1))
     excerpts: list[Excerpt] = []

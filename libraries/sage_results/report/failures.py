@@ -79,23 +79,23 @@ def _find_first_error(log_lines: Iterator[tuple[str, str]]) -> str:
     log, line = next((entry for entry in log_lines if ERROR_PATTERN.search(entry[1])), ("", ""))
     if not line:
         return ""
-    continuation = takewhile(lambda entry: entry[0] == log and not TIMESTAMP_PATTERN.match(entry[1]), log_lines)
-    lines = to_plain_lines("\n".join([line, *(text for _, text in continuation)]))
+    continuation_lines = takewhile(lambda entry: entry[0] == log and not TIMESTAMP_PATTERN.match(entry[1]), log_lines)
+    lines = to_plain_lines("\n".join([line, *(text for _, text in continuation_lines)]))
     exceptions = find_exception_line_indexes(lines)
     if not exceptions:
         return f"{log}: {lines[0].strip()}"
-    message_start = lines[0].replace(TRACEBACK_HEADER, "")[: MAX_ERROR_CHARACTERS // 2].strip()
-    return " ".join(filter(None, (f"{log}:", message_start, lines[exceptions[0]].strip())))
+    truncated_first_line = lines[0].replace(TRACEBACK_HEADER, "")[: MAX_ERROR_CHARACTERS // 2].strip()
+    return " ".join(filter(None, (f"{log}:", truncated_first_line, lines[exceptions[0]].strip())))
 
 
-def read_logs_since_test_start(ray_logs: Path) -> Iterator[tuple[str, str]]:
+def read_logs_since_test_start(ray_logs_path: Path) -> Iterator[tuple[str, str]]:
     """Yield (log name, line) for each line that Ray logged on a node after the test began.
 
     Ray's state dumps are skipped. Times are compared on the node's clock. A line without a timestamp takes the time of
     the previous line, or the file's modification time if it is the first line.
     """
     test_start_time = timestamp = log_name = ""
-    for line in ray_logs.read_text(encoding="utf-8", errors="replace").splitlines():
+    for line in ray_logs_path.read_text(encoding="utf-8", errors="replace").splitlines():
         text = line.removeprefix(LOG_HEADER_PREFIX)
         if match := TIMESTAMP_PATTERN.match(text):
             timestamp = match[1]
@@ -124,7 +124,7 @@ def write_evidence(
     ``run_page`` is the path of the main report, which the page links to.
     """
     files_by_node = _read_evidence_files(directory)
-    timed_messages = [
+    message_rows = [
         (
             message,
             detect_log_level(message.text),
@@ -138,7 +138,7 @@ def write_evidence(
         failed=failed,
         errors=find_first_errors(directory),
         back=f"{quote(os.path.relpath(run_page, directory))}#{quote(get_evidence_path(test))}" if run_page else "",
-        moments=timed_messages,
+        moments=message_rows,
         is_timed=began is not None,
         parts=files_by_node,
         has_polls=any(

@@ -148,7 +148,7 @@ def compute_layout(
 
 
 def _build_lane(node: str, recording: Recording, fault_timings: Sequence[Figures], axis: Axis) -> Lane:
-    node_faults = [timings for timings in fault_timings if node in timings.nodes]
+    node_fault_timings = [timings for timings in fault_timings if node in timings.nodes]
     changes = _merge_node_observations(node, recording)
     end_times = [*(observation.at for observation, _ in changes), recording.end][1:]
     states = [
@@ -163,10 +163,10 @@ def _build_lane(node: str, recording: Recording, fault_timings: Sequence[Figures
         for (observation, description), end in zip(changes, end_times, strict=True)
     ]
     steps = _build_step_bars(node, recording, axis)
-    if not node_faults and all(observation.state == UNSUPERVISED_STATE for observation, _ in changes):
+    if not node_fault_timings and all(observation.state == UNSUPERVISED_STATE for observation, _ in changes):
         states = []  # such as the controller, which has steps but never a state
-    event_markers = [marker for timings in node_faults for marker in _build_event_markers(timings, node, axis)]
-    return Lane(node, states, [_build_fault_bar(timings, axis) for timings in node_faults], event_markers, steps)
+    event_markers = [marker for timings in node_fault_timings for marker in _build_event_markers(timings, node, axis)]
+    return Lane(node, states, [_build_fault_bar(timings, axis) for timings in node_fault_timings], event_markers, steps)
 
 
 def _is_node_absent(lane: Lane) -> bool:

@@ -10,8 +10,8 @@ from sage_results.report.frame import render
 Row = tuple[object, ...]
 
 
-def render_table(heads: Sequence[str], rows: Iterable[Row]) -> str:
-    return render("table", heads=heads, rows=rows)
+def render_table(headings: Sequence[str], rows: Iterable[Row]) -> str:
+    return render("table", heads=headings, rows=rows)
 
 
 def render_workload_table(workloads: Iterable[WorkloadStatistics], test_start_time: float | None = None) -> str:

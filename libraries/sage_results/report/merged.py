@@ -20,13 +20,13 @@ from sage_results.report.summary import FinishedTest
 ROBOT_LOG_FILE_NAME = "log.html"
 
 
-def write_parallel_run_report(output: Path, parts: Iterable[Path]) -> None:
+def write_parallel_run_report(output: Path, suite_directories: Iterable[Path]) -> None:
     """Write one HTML report for suites that ran in parallel.
 
-    ``output`` is the merged output.xml, and the report is written next to it. ``parts`` are the output directories of
-    the individual suites.
+    ``output`` is the merged output.xml, and the report is written next to it. ``suite_directories`` are the output
+    directories of the individual suites.
     """
-    runs = [_read_run(part, output.parent) for part in sorted(parts)]
+    runs = [_read_run(part, output.parent) for part in sorted(suite_directories)]
     write(_merge_runs(output, [(output, runs)]), output.parent)
 
 
@@ -86,24 +86,24 @@ def _merge_runs(output: Path, attempts: Iterable[tuple[Path, list[Run]]]) -> Run
     )
 
 
-def _compute_wall_seconds(parts: Iterable[Run]) -> float | None:
+def _compute_wall_seconds(runs: Iterable[Run]) -> float | None:
     """Return the wall-clock seconds from the earliest start to the latest end of these runs.
 
     Return None if no run has a start time.
     """
-    times = [(datetime.fromisoformat(run.time).timestamp(), run.seconds) for run in parts if run.time]
+    times = [(datetime.fromisoformat(run.time).timestamp(), run.seconds) for run in runs if run.time]
     return max(start_time + seconds for start_time, seconds in times) - min(times)[0] if times else None
 
 
-def _read_run(directory: Path, results: Path) -> Run:
+def _read_run(directory: Path, results_directory: Path) -> Run:
     """Load the test run in ``directory``, or return an empty run if there is none.
 
-    The file paths of the tests are made relative to ``results``.
+    The file paths of the tests are made relative to ``results_directory``.
     """
     if not any((directory / name).exists() for name in (RUN_FILE, RECORDINGS_FILE_NAME)):
         return Run("", "")
     run = Run.read(directory)
-    relative_directory = Path(os.path.relpath(directory, results))
+    relative_directory = Path(os.path.relpath(directory, results_directory))
     return replace(run, tests=[replace(test, home=str(relative_directory / test.home)) for test in run.tests])
 
 

@@ -37,18 +37,18 @@ class LogMessage(NamedTuple):
     new: bool = False
 
 
-def read_messages(directory: Path, start_time: datetime, names: Mapping[str, str]) -> list[LogMessage]:
+def read_messages(directory: Path, start_time: datetime, names_by_address: Mapping[str, str]) -> list[LogMessage]:
     """Read the messages logged since ``start_time`` from a test's evidence directory, and return them oldest first.
 
-    ``names`` maps node addresses to node names. Each address in a message is replaced by its name.
+    ``names_by_address`` maps node addresses to node names. Each address in a message is replaced by its name.
     """
     messages = [*_read_event_messages(directory / "journal.jsonl"), *_read_event_messages(directory / "faults.jsonl")]
     for log_path in directory.glob(f"*/{RAY_LOGS_FILE_NAME}"):
         messages += _read_log_messages(log_path, start_time)
     recent_messages = sorted((entry for entry in messages if entry.time >= start_time), key=lambda entry: entry.time)
-    pattern = re.compile("|".join(map(re.escape, sorted(names, key=len, reverse=True))) or "$^")
+    pattern = re.compile("|".join(map(re.escape, sorted(names_by_address, key=len, reverse=True))) or "$^")
     return [
-        message._replace(text=pattern.sub(lambda address: names[address[0]], message.text))
+        message._replace(text=pattern.sub(lambda address: names_by_address[address[0]], message.text))
         for message in recent_messages
     ]
 

@@ -98,18 +98,18 @@ def write_report_html(run: Run, directory: Path) -> Path:
 
 
 def render_report(
-    run: Run, past_runs: list[dict[str, Any]], results: Path, last_passing_run: green.PassingRun | None = None
+    run: Run, past_runs: list[dict[str, Any]], results_directory: Path, last_passing_run: green.PassingRun | None = None
 ) -> str:
     """Render the HTML report of a test run.
 
-    ``past_runs`` holds the summaries from the history file, ending with this run. ``results`` is the report's
+    ``past_runs`` holds the summaries from the history file, ending with this run. ``results_directory`` is the report's
     directory.
     """
     entries = [
         ReportEntry(
             number,
             test,
-            [Attempt.of(attempt, results) for attempt in test.attempts or (test,)],
+            [Attempt.of(attempt, results_directory) for attempt in test.attempts or (test,)],
             build_rerun_command(test),
         )
         for number, test in enumerate(run.tests)

@@ -33,12 +33,12 @@ class Chart:
     base: ClassVar = CHART_HEIGHT - BOTTOM_MARGIN
 
     @classmethod
-    def of(cls, title: str, points: list[tuple[str, float]], unit: str, axis_limit: float | None = None) -> Chart:
+    def of(cls, title: str, points: list[tuple[str, float]], unit: str, fixed_axis_max: float | None = None) -> Chart:
         """Build a chart from (label, value) points, oldest first.
 
-        ``axis_limit`` is the upper end of the vertical axis. It defaults to the largest value.
+        ``fixed_axis_max`` is the upper end of the vertical axis. It defaults to the largest value.
         """
-        axis_max = axis_limit or max(value for _, value in points) or 1.0
+        axis_max = fixed_axis_max or max(value for _, value in points) or 1.0
         point_spacing = (CHART_WIDTH - LEFT_MARGIN - RIGHT_MARGIN) / max(len(points) - 1, 1)
         dots = [
             (
