@@ -123,11 +123,11 @@ def _read_group_docs() -> dict[str, tuple[str, str]]:
 
     Both texts come from the docstring of the class that defines the keyword.
     """
-    docs = {}
+    group_docs_by_keyword = {}
     for name, method in SageLibrary().keywords.items():  # touches no machine
         title, _, introduction = (inspect.getdoc(type(method.__self__)) or "").partition("\n\n")
-        docs[name.replace("_", " ").title()] = title.removesuffix("."), introduction
-    return docs
+        group_docs_by_keyword[name.replace("_", " ").title()] = title.removesuffix("."), introduction
+    return group_docs_by_keyword
 
 
 def write_page(path: Path) -> None:

@@ -109,14 +109,14 @@ def rerun_failed_tests(directory: Path, options: Sequence[str], suites: Sequence
     """
     status = 0
     for _ in range(max_reruns):
-        previous_run = ExecutionResult(directory / OUTPUT_FILE_NAME).suite
-        failed_test_names = [test.name for test in previous_run.all_tests if test.failed]
+        previous_suite_result = ExecutionResult(directory / OUTPUT_FILE_NAME).suite
+        failed_test_names = [test.name for test in previous_suite_result.all_tests if test.failed]
         if not failed_test_names:
             break
         number = len(_find_attempt_outputs(directory)) or 1
         attempt_directory = directory / f"attempt-{number + 1}"
         # Suites that ran in parallel were named by pabot, and tests are chosen by their full names.
-        rerun_options = ["--rerunfailed", str(directory / OUTPUT_FILE_NAME), "--name", previous_run.name]
+        rerun_options = ["--rerunfailed", str(directory / OUTPUT_FILE_NAME), "--name", previous_suite_result.name]
         status = run_robot(
             [
                 "--outputdir",

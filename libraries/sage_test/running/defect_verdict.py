@@ -68,18 +68,20 @@ def _classify_test(test: TestCase) -> DefectVerdict:
 
 
 def _judge_failure(test: TestCase) -> DefectVerdict:
-    scopes: list[TestCase | TestSuite] = [test]
-    while parent := scopes[-1].parent:
-        scopes.append(parent)
+    test_and_parent_suites: list[TestCase | TestSuite] = [test]
+    while parent := test_and_parent_suites[-1].parent:
+        test_and_parent_suites.append(parent)
     steps = _list_steps(test)
     setup_step_count = _count_setup_steps(steps)
-    if any(scope.setup.failed for scope in scopes if scope.has_setup) or any(
+    if any(scope.setup.failed for scope in test_and_parent_suites if scope.has_setup) or any(
         step.failed for step in steps[:setup_step_count]
     ):
         return DefectVerdict.SETUP_FAILED
     if any(map(_failed_outside_teardown, steps)):
         return DefectVerdict.CAUGHT
-    if any(scope.teardown.failed for scope in scopes if scope.has_teardown) or any(step.failed for step in steps):
+    if any(scope.teardown.failed for scope in test_and_parent_suites if scope.has_teardown) or any(
+        step.failed for step in steps
+    ):
         return DefectVerdict.TEARDOWN_FAILED
     return DefectVerdict.CAUGHT  # by the checks that the library runs after every operation and every test
 

@@ -153,7 +153,7 @@ def run_all_defects(defects: dict[int, Defect], max_parallel_runs: int, director
     Each result is printed as soon as it is known. All results are written to trials.json in ``directory``, even after
     an interrupt.
     """
-    trials: dict[int, DefectResult] = {}
+    results_by_number: dict[int, DefectResult] = {}
     control_runs: dict[str, DefectResult] = {}
 
     def run_trial(number: int, whole_suite: bool) -> None:
@@ -171,7 +171,7 @@ def run_all_defects(defects: dict[int, Defect], max_parallel_runs: int, director
                 trial = replace(
                     trial, verdict=DefectVerdict.CONTROL_RUN_FAILED, message=control_runs[selection].message
                 )
-        trials[number] = trial
+        results_by_number[number] = trial
         click.echo(f"{number:4}  {trial.verdict:17}  {trial.seconds:6.1f} s  {trial.defect}")
 
     try:
@@ -179,12 +179,12 @@ def run_all_defects(defects: dict[int, Defect], max_parallel_runs: int, director
             numbers = [
                 defect_number
                 for defect_number in defects
-                if not whole_suite or trials[defect_number].verdict is DefectVerdict.SURVIVED
+                if not whole_suite or results_by_number[defect_number].verdict is DefectVerdict.SURVIVED
             ]
             with ThreadPoolExecutor(max_workers=max_parallel_runs) as pool:
                 list(pool.map(run_trial, numbers, repeat(whole_suite)))
     finally:
-        ordered_trials = [trials[number] for number in defects if number in trials]
-        text = json.dumps([asdict(trial) for trial in ordered_trials], indent=2, ensure_ascii=False)
+        ordered_results = [results_by_number[number] for number in defects if number in results_by_number]
+        text = json.dumps([asdict(trial) for trial in ordered_results], indent=2, ensure_ascii=False)
         (directory / "trials.json").write_text(text, encoding="utf-8")
-    return ordered_trials
+    return ordered_results

@@ -109,13 +109,15 @@ def _choose_working_directory(script: Path, arguments: Sequence[str]) -> Path:
     script imports its modules.
     """
     cwd = Path.cwd().resolve()
-    folders = [folder for folder in script.parents if folder.is_relative_to(cwd)]
+    parents_within_cwd = [folder for folder in script.parents if folder.is_relative_to(cwd)]
     project_folders = [
-        folder for folder in folders if any(_belongs_to_application(folder / name) for name in DEPENDENCY_FILES)
+        folder
+        for folder in parents_within_cwd
+        if any(_belongs_to_application(folder / name) for name in DEPENDENCY_FILES)
     ]
-    if folders and _contains_script_input(cwd, script, arguments):
+    if parents_within_cwd and _contains_script_input(cwd, script, arguments):
         return cwd
-    imports_from_cwd = folders and len(_collect_scripts(cwd, [script])) > 1
+    imports_from_cwd = parents_within_cwd and len(_collect_scripts(cwd, [script])) > 1
     return next(iter(project_folders), cwd if imports_from_cwd else script.parent)
 
 

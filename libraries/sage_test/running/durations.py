@@ -50,16 +50,16 @@ def read_recorded_durations(files: Iterable[Path]) -> Durations:
 
     Runs in which the test passed are preferred. Malformed files are skipped.
     """
-    passed_durations: Durations = {}
+    passed_test_durations: Durations = {}
     fallback_durations: Durations = {}
     for path in sorted(set(files), key=lambda path: path.stat().st_mtime):
         try:
             for test in json.loads(path.read_text(encoding="utf-8"))["results"]:
-                durations = passed_durations if test["outcome"] == Outcome.PASSED.value else fallback_durations
+                durations = passed_test_durations if test["outcome"] == Outcome.PASSED.value else fallback_durations
                 durations[test["suite"].rpartition(".")[2], test["name"]] = float(test["seconds"])
         except (ValueError, KeyError, TypeError, AttributeError):
             continue
-    return fallback_durations | passed_durations
+    return fallback_durations | passed_test_durations
 
 
 def estimate_duration(durations: Durations, test: TestCase) -> DurationEstimate:

@@ -73,7 +73,7 @@ def plan(
     return [_make_planned_test(test, listener, durations) for test in dry_run.suite.all_tests]
 
 
-def find_typos(paths: Sequence[str | Path]) -> list[str]:
+def describe_character_errors(paths: Sequence[str | Path]) -> list[str]:
     """Return a message for each encoding error or look-alike character that would make Robot misread the suites."""
     return [f"{format_location(file, line)}: {cause}" for file, line, cause in find_character_errors(map(Path, paths))]
 

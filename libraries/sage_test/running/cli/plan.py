@@ -62,7 +62,7 @@ def check(suites: tuple[str, ...], **robot_options: tuple[str, ...]) -> None:
     help="Earlier runs, for the estimates.",
 )
 @json_option()
-def plan(suites: tuple[str, ...], results: Path, **chosen: tuple[str, ...]) -> None:
+def plan(suites: tuple[str, ...], results: Path, **robot_options: tuple[str, ...]) -> None:
     """List the tests with their nodes, faults and estimated duration.
 
     Needs no lab. Exits with 1 if a test cannot run, for example because of a misspelt keyword.
@@ -75,7 +75,7 @@ def plan(suites: tuple[str, ...], results: Path, **chosen: tuple[str, ...]) -> N
     from sage_test.running.durations import find_recordings, read_recorded_durations
     from sage_test.running.plan import format_plan_as_json, format_plan_as_text
 
-    tests = _plan_tests(suites, read_recorded_durations(find_recordings(results)), **chosen)
+    tests = _plan_tests(suites, read_recorded_durations(find_recordings(results)), **robot_options)
     click.echo(format_plan_as_json(tests) if wants_json() else format_plan_as_text(tests))
     sys.exit(1 if any(test.problem for test in tests) else 0)
 
@@ -83,10 +83,12 @@ def plan(suites: tuple[str, ...], results: Path, **chosen: tuple[str, ...]) -> N
 def _plan_tests(suites: tuple[str, ...], durations: Durations, **robot_options: tuple[str, ...]) -> list[PlannedTest]:
     from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
 
-    from sage_test.running.plan import find_typos, plan
+    from sage_test.running.plan import describe_character_errors, plan
 
-    if typos := find_typos(suites):
-        raise click.ClickException("\n".join(["the suites have encoding errors or look-alike characters:", *typos]))
+    if character_errors := describe_character_errors(suites):
+        raise click.ClickException(
+            "\n".join(["the suites have encoding errors or look-alike characters:", *character_errors])
+        )
     try:
         return plan(suites, durations, **robot_options)
     except DataError as error:

@@ -189,7 +189,7 @@ def try_job(
         text = render_suite(search.tests(faults, promises, {**checks, "upgrade": upgrade}), template=search.keyword)
         search.clear()
     _write_suite(text, outputdir / SUITE_FILE_NAME, save)
-    _show_application(kind, app, all_requirements)
+    _print_application_summary(kind, app, all_requirements)
     worker_cpus = resources["worker.num_cpus"] or (1 if uses_default_lab else None)
     click.echo(
         f"cluster: {workers} workers{f' of {worker_cpus} CPU' if worker_cpus else ''}, {KEEPALIVE_VARIABLE}={keepalive}"
@@ -206,7 +206,7 @@ def _write_suite(suite: str, *files: Path | None) -> None:
         file.write_text(suite, encoding="utf-8")
 
 
-def _show_application(kind: str, app: Application, all_requirements: tuple[str, ...]) -> None:
+def _print_application_summary(kind: str, app: Application, all_requirements: tuple[str, ...]) -> None:
     click.echo(f"{kind}: {app.name}" + (f", with the directory {app.working_dir}" if app.working_dir else ""))
     requirements_text = ", ".join(
         dict.fromkeys(os.path.relpath(item) if item.startswith("/") else item for item in all_requirements)
@@ -220,8 +220,8 @@ def _uses_default_lab() -> bool:
     from sage_lab.state import find_vagrant_project, get_lab_directory, is_complete
 
     name = get_lab_directory(None).name
-    is_user_defined = is_complete(name) or find_vagrant_project(name) or os.environ.get("SAGE_LAB_TOPOLOGY")
-    return not is_user_defined and (os.environ.get("SAGE_LAB_PROVIDER") or DEFAULT_PROVIDER) == DEFAULT_PROVIDER
+    has_custom_lab = is_complete(name) or find_vagrant_project(name) or os.environ.get("SAGE_LAB_TOPOLOGY")
+    return not has_custom_lab and (os.environ.get("SAGE_LAB_PROVIDER") or DEFAULT_PROVIDER) == DEFAULT_PROVIDER
 
 
 def _collect_requirements(app: Application, arguments: Mapping[str, str]) -> tuple[str, ...]:
