@@ -74,7 +74,7 @@ class ClusterStarter:
         return sample
 
     def wrap_with_task_on_every_node(self, start_cluster: Callable[[], dict[str, Any]]) -> Callable[[], dict[str, Any]]:
-        """Return a function that calls ``start_cluster`` and then runs a task on every node, from a driver on the head."""
+        """Return a function that calls ``start_cluster``, then runs a task on every node from the head."""
         source = find_data_path("resources/jobs", "task_on_every_node.py", ".py").read_text(encoding="utf-8")
         address = f"{self._lab.node('head').cluster_address}:{self.config.head.head_port}"
         argv = [

@@ -296,14 +296,14 @@ Driver Script Should Finish Correctly
     Run On Node    head    touch /tmp/job.enough    user=sage
     Driver Script Output Should Be    right
 
-Show The Timeline And Leave The Lab
-    [Documentation]    Suite teardown: runs `Show The Timeline`, then `Leave The Lab`.
+Show The Timeline And Tear Down The Lab
+    [Documentation]    Suite teardown: runs `Show The Timeline`, then `Tear Down The Lab`.
     ...
     ...    Fails if the lab cannot be taken down within two minutes.
-    ...    | Show The Timeline And Leave The Lab |
+    ...    | Show The Timeline And Tear Down The Lab |
     [Timeout]    2 minutes
     Show The Timeline
-    Leave The Lab
+    Tear Down The Lab
 
 # Former names, kept for existing suites.
 
@@ -394,5 +394,5 @@ Wait Until Ray Is Being Started On
     Wait Until Ray Is Starting On    ${node}
 
 Leave The Lab With A Timeline
-    [Documentation]    *DEPRECATED* Use `Show The Timeline And Leave The Lab`.
-    Show The Timeline And Leave The Lab
+    [Documentation]    *DEPRECATED* Use `Show The Timeline And Tear Down The Lab`.
+    Show The Timeline And Tear Down The Lab

@@ -5,7 +5,7 @@ Documentation     Runs random workloads under random faults, and reduces a failu
 Resource          cluster.resource
 
 Suite Setup       Bring The Lab Up With A Running Cluster
-Suite Teardown    Leave The Lab
+Suite Teardown    Tear Down The Lab
 Test Teardown     Heal Every Fault
 
 Test Tags         destructive

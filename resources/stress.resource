@@ -8,10 +8,10 @@ Resource         cluster.resource
 Bring A Large Lab Up
     [Documentation]    Runs `Bring The Lab Up` with long timeouts and no supervisor.
     ...
-    ...    With ``workers`` 0, uses `Get Worker Capacity`. Fails if the lab cannot be built.
+    ...    With ``workers`` 0, uses `Get Max Worker Count`. Fails if the lab cannot be built.
     ...    | Bring A Large Lab Up | 20 |
     [Arguments]    ${workers}
-    ${workers}=    Get Worker Capacity    ${workers}
+    ${workers}=    Get Max Worker Count    ${workers}
     Bring The Lab Up    workers=${workers}
     Skip Unless The Lab Has Workers    ${workers}
     Configure    recovery.enabled    false

@@ -5,7 +5,7 @@ Documentation     The job in the variable JOB without faults, and then under eac
 Resource          cluster.resource
 
 Suite Setup       Bring The Lab Up And Submit The Job
-Suite Teardown    Leave The Lab
+Suite Teardown    Tear Down The Lab
 Test Teardown     Heal Every Fault
 Test Timeout      45 minutes
 Test Template     Job Should Survive
@@ -15,7 +15,7 @@ Test Tags         destructive
 
 *** Test Cases ***
 # FAULT    TARGET    LASTING
-One Of Its Processes Is Killed    worker process killed    each component    0 s
+A Worker Process Is Killed    worker process killed    each component    0 s
 A Raylet Is Killed    raylet killed    each component    0 s
 A Worker Loses Its Power    power cut    each component    4 s
 A Worker Freezes    frozen    each component    5 s

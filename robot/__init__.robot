@@ -5,4 +5,4 @@ Documentation     Acceptance tests for a Ray cluster and its managers on the nod
 Resource          ../resources/cluster.resource
 
 Suite Setup       Bring The Lab Up
-Suite Teardown    Leave The Lab
+Suite Teardown    Tear Down The Lab

@@ -6,7 +6,7 @@ Documentation     Unchanged applications on Ray Serve, Data, Train and Tune meet
 Resource          ../resources/cluster.resource
 
 Suite Setup       Bring The Lab Up With A Running Cluster
-Suite Teardown    Show The Timeline And Leave The Lab
+Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Teardown     Heal Every Fault
 Test Timeout      15 minutes
 
@@ -86,17 +86,17 @@ Single-Replica Service Fails And A Fix Is Suggested
     Then Run Keyword And Expect Error    *Prices has one replica: set num_replicas to 2*
     ...    Service Should Survive    power cut    a node with a GPU    10 s    stall at most 5 s
 
-Data Job Without Retries Fails And A Fix Is Suggested
+A Fix Is Suggested If Ray Data Fails With Retries Disabled
     Given Submit The Data Job    --max-retries 0
     Then Run Keyword And Expect Error    *give it max_retries*
     ...    Job Should Survive    raylet killed    the busiest worker    0 s
 
-Training Without Restarts Fails And A Fix Is Suggested
+A Fix Is Suggested If Ray Train Fails With Restarts Disabled
     Given Submit The Training Job    --max-failures 0
     Then Run Keyword And Expect Error    *Ray Train did not restart its workers: set max_failures*
     ...    Job Should Survive    raylet killed    the busiest worker    0 s    when=log says 'finished epoch 4'
 
-Tuning Without Restarts Fails And A Fix Is Suggested
+A Fix Is Suggested If Ray Tune Fails With Restarts Disabled
     Given Submit The Tuning Job    --max-failures 0
     Then Run Keyword And Expect Error    *a trial of Ray Tune was not run again: set max_failures*
     ...    Job Should Survive    raylet killed    the busiest worker    0 s
@@ -117,7 +117,7 @@ A Service Produces Logs And Metrics
     And Run Keyword And Expect Error    *the nearest name is ray_shop_quotes_total*
     ...    Metric Should Be    ray_shop_quote_total    at most 5    within=0 s
 
-Two Faults Can Target Workers By Label
+Combined Faults Can Target A Worker Selected By Label
     Given Declare Worker    worker-1    cpus=2    memory=1 GiB    labels=zone=East, disk=fast
     And Submit Job    python sums.py --tasks 24    working_dir=sums    expect=total 276
     Then Metric Should Be    ray_resources{Name="CPU"}    2    target=a node with label zone=East

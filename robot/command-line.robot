@@ -5,7 +5,7 @@ Documentation     Tests the `sage-cluster` commands: their exit status, their ou
 Resource          ../resources/cluster.resource
 
 Suite Setup       Bring The Lab Up Without A Supervisor
-Suite Teardown    Show The Timeline And Leave The Lab
+Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Setup        The Cluster Is Running
 Test Timeout      5 minutes
 
@@ -42,7 +42,7 @@ Info Shows The Configured Head Port
     ${address}=    Get Node Address    head
     Command Should Exit With    0    info    gcs_address    ${address}:${port}
 
-Head Is Recognised By Its Address
+Configuration May Name The Head By Its IP Address
     [Documentation]    A head named by its address is still the head of the same cluster, which can be stopped.
     ${address}=    Get Node Address    head
     Given Configure    head.host    ${address}
@@ -199,7 +199,7 @@ Status Reports A Missing Worker
     1    worker status    worker-1    stopped    worker-2    running
     0    head status    running
 
-Unconfigured Worker Is Reported And Drained
+Ray Node Missing From The Configuration Is Reported And Drained
     [Documentation]    Ray was started on a machine that is not in the configuration. It is drained even while a
     ...    configured worker does not answer. That worker does not block a restart of the others; a rolling restart is
     ...    refused until it is removed from the configuration.
@@ -231,7 +231,7 @@ No Worker Is Removed While The Head Is Unreachable
     Then Command Should Exit With    1    scale remove no-such-node    does not resolve
     [Teardown]    Clean Up After The Test
 
-Head Can Still Be Repaired After A Failed Restart
+Nodes Stay Marked For Repair After A Failed Restart
     [Documentation]    First the head restarts without a dashboard or a usable log directory, and does not wait for the
     ...    workers, which keep running. Then two restarts fail. The head and the workers must still be marked as wanted,
     ...    so that a supervisor would try again; the check after every operation verifies that.
@@ -318,7 +318,7 @@ Configured Resources Are Passed To Ray
     Then Command Should Exit With    1    start --dry-run    worker.bind_host    not an address of this machine
     [Teardown]    Remove The Symlink And Restore The Configuration
 
-Head Address And Temp Dir Are Passed To Ray
+Head Address And Worker Temp Dir Are Passed To Ray
     [Documentation]    Every worker gets the head's own address. Directories may contain the names of node and user.
     [Setup]    The Cluster Is Stopped
     ${address}=    Get Node Address    head
@@ -331,7 +331,7 @@ Head Address And Temp Dir Are Passed To Ray
 Dry Run Reports Settings That Would Break A Start
     [Documentation]    A configured value, and the error that a dry run reports for it.
     [Setup]    Stop The Cluster And Create Another User's Directory
-    [Template]    Dry Run Should Fail With Setting
+    [Template]    Setting Should Make The Dry Run Fail
     # KEY    VALUE    EXPECTED ERROR
     head.ray_command    no-such-ray    'no-such-ray' is not an executable file
     head.conda_env    nothing    conda environment 'nothing' is not on this node
@@ -367,7 +367,7 @@ Dry Run Reports A Port In Use
 
 
 *** Keywords ***
-Dry Run Should Fail With Setting
+Setting Should Make The Dry Run Fail
     [Documentation]    Sets the key. Fails unless a dry run of the start fails and prints all the texts.
     [Arguments]    ${key}    ${value}    @{texts}
     Configure    ${key}    ${value}

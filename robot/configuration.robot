@@ -34,7 +34,7 @@ All Worker List Formats Are Accepted
     ssh: {workers: []}\nworkers_ssh_hosts: "a:22"    a:22
     head: {host: head}    ${EMPTY}
 
-Bad Files Are Refused With A Reason
+Invalid Config Files Are Refused With A Reason
     [Template]    Config File Should Be Rejected
     # FILE    EXPECTED ERROR
     head: {head_port: 70000}    head.head_port    70000    1 to 65535
@@ -88,13 +88,13 @@ Removing A Worker Changes Nothing Else
     ssh: {workers: [{host: a}]}\nworkers_ssh_hosts: "b"\n    a    ssh: {workers: []}\nworkers_ssh_hosts: ""\n
     worker_groups: {gpu: {hosts: "a,b"}}\n    b    worker_groups: {gpu: {hosts: "a"}}\n
 
-Removing A Worker Does Not Rename Others On Its Host
+Removing A Worker Keeps The Names Of Other Workers On The Same Host
     [Template]    Removing A Worker Should Update The Config
     # BEFORE    WORKER    AFTER
     workers_ssh_hosts: [{host: a}, {host: a, port: 23}]\n    a:22
     ...    workers_ssh_hosts: [{host: a, port: 23, name: 'a:23'}]\n
 
-Setting A Value Changes Nothing Else
+Changing One Setting Preserves The Rest Of The Config File
     [Documentation]    Without a key, the value is the whole content of the file.
     [Template]    Setting A Key Should Update The Config
     # BEFORE    KEY    VALUE    AFTER
@@ -118,7 +118,7 @@ Concurrent Edit In A Text Editor Is Not Lost
 
 Commands Handle Unusual Configuration Files
     [Documentation]    Files unlike the lab's: other names, other forms, nodes that do not answer.
-    [Template]    Exit Status With Custom Config Should Be
+    [Template]    Command With Custom Config Should Exit With
     # FILE    STATUS    COMMAND    EXPECTED OUTPUT
     ${EMPTY}    0    config init    written
     pool: {hosts: [a, b, c]}    0    config import FILE    good, 2 workers
@@ -139,7 +139,7 @@ Commands Handle Unusual Configuration Files
     head: {host: a}    0    journal    earlier\nthen \ later
 
 Workers With Similar Names Are Not Confused
-    [Template]    Exit Status With Custom Config Should Be
+    [Template]    Command With Custom Config Should Exit With
     # FILE    STATUS    COMMAND    EXPECTED OUTPUT
     workers_ssh_hosts: "x=a, y=a"    1    config remove-worker a    several workers    x, y
     workers_ssh_hosts: b    1    scale add b=c    another node is named b
@@ -149,7 +149,7 @@ Workers With Similar Names Are Not Confused
     ...    /ray-630bd342    /ray-fa0282f8
 
 Commands Show The Effective Settings
-    [Template]    Exit Status With Custom Config Should Be
+    [Template]    Command With Custom Config Should Exit With
     # FILE    STATUS    COMMAND    EXPECTED OUTPUT
     worker: {python_path: /all}\nworker_groups: {gpu: {hosts: "a, b", conda_env: mine}}    0    config check
     ...    good, 2 workers    conda_env mine
@@ -171,7 +171,7 @@ Commands Show The Effective Settings
 Configuration File Overrides The User's SSH Config
     [Documentation]    ~/.ssh/config applies where the file sets nothing. Its jump host has a port of its own.
     [Setup]    Write The User's Ssh Config    UserKnownHostsFile /known-to-ssh\nProxyJump gateway:2222
-    [Template]    Exit Status With Custom Config Should Be
+    [Template]    Command With Custom Config Should Exit With
     # FILE    STATUS    COMMAND    EXPECTED OUTPUT
     head: {host: a}    0    config check --resolve    /known-to-ssh    -p 2222 -W '[a]:22' -- gateway
     head: {host: a}\nssh: {known_hosts: /of-the-file}    0    config check --resolve    /of-the-file
@@ -179,14 +179,14 @@ Configuration File Overrides The User's SSH Config
 
 SAGE Command Aliases Work
     [Documentation]    SAGE's own command line has other names for some commands.
-    [Template]    Exit Status With Custom Config Should Be
+    [Template]    Command With Custom Config Should Exit With
     # FILE    STATUS    COMMAND    EXPECTED OUTPUT
     head: {host: a}    0    config show    head.head_port    6379
     worker: {num_cpus: 3}    0    worker config    "num_cpus": 3
     recovery: {beat: 7}    0    config set recovery.beat 5    7.0 -> 5.0
     ${NOBODY THERE}    1    worker add 127.0.0.4:1    nothing listens
 
-Ray Cluster File Is Imported
+Ray Cluster Launcher YAML Is Imported
     [Template]    Imported Config Should Equal
     # FILE    CONFIGURATION
     provider: {head_ip: a, worker_ips: [b]}\nauth: {ssh_user: me, ssh_private_key: /key}
@@ -197,13 +197,13 @@ Ray Cluster File Is Imported
     ...    {head: {host: a}, worker: {conda_env: gpu, num_gpus: 4}, workers_ssh_hosts: []}
 
 Configuration File Is Found In The Usual Locations
-    [Template]    First Config File Should Be Used
+    [Template]    Config File Lookup Should Prefer The First Path
     # FILES, THE FIRST IS USED
     .sage/config.yaml    .sage/cluster.yaml
     .sage/cluster.yaml
     named.yaml    .sage/config.yaml
 
-Wrong Options Are Refused
+Python API Refuses Invalid Option Values
     [Documentation]    Invalid options are refused before any node is touched.
     [Template]    Python Api Call Should Reject Option
     # CALL    OPTION    EXPECTED ERROR
@@ -218,7 +218,7 @@ Operation On An Empty Worker List Does Nothing
     stop_workers    names: []
 
 Every Operation Supports The Wait Option
-    [Template]    Command Should Wait While Cluster Is Busy
+    [Template]    Command Should Wait For The Cluster Lock
     # COMMAND    EXTRA CONFIGURATION
     start
     stop

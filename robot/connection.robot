@@ -6,7 +6,7 @@ Resource          ../resources/firewall.resource
 Resource          ../resources/ssh.resource
 
 Suite Setup       Bring The Lab Up
-Suite Teardown    Show The Timeline And Leave The Lab
+Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Timeout      2 minutes
 
 Test Tags         connection    quick
@@ -170,7 +170,7 @@ Login To A Busy SSH Server Is Retried
     Then Login To A Busy Ssh Server Should Succeed    worker-1    2222
     [Teardown]    Stop The Extra Ssh Server On    worker-1
 
-One Known Host Key Is Enough To Log In
+Login Succeeds If Only One Of A Server's Host Keys Is Known
     [Documentation]    The server has two host keys, and only the less common type is in the known hosts file. Like
     ...    `ssh`, the client asks for that type. An outdated key in the file does no harm; if it is the only one, the
     ...    advice includes the port. The file is configured just before the login.
@@ -194,7 +194,7 @@ Many Commands Run In Parallel
     Then Commands Should Run In Parallel    16    8    worker-1    port=2222
     [Teardown]    Stop The Extra Ssh Server On    worker-1
 
-SSH Command Uses The Configured User, Key And Timeout
+SSH Subcommand Uses The Configured User, Key And Timeout
     [Documentation]    `sage-cluster ssh` uses the managers' user, key and timeout: it gives up on a node that does not
     ...    answer. The workers have a key of their own, which remote commands use as well.
     [Tags]    destructive

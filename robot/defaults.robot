@@ -6,7 +6,7 @@ Library           OperatingSystem
 Resource          ../resources/cluster.resource
 
 Suite Setup       Bring The Lab Up
-Suite Teardown    Leave The Lab
+Suite Teardown    Tear Down The Lab
 Test Timeout      6 minutes
 
 Test Tags         defaults    service

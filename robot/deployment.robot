@@ -6,7 +6,7 @@ Library           Process
 Resource          ../resources/cluster.resource
 
 Suite Setup       Bring The Lab Up For Deployments
-Suite Teardown    Show The Timeline And Leave The Lab
+Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Teardown     Clean Up And Remove Every Release
 Test Timeout      5 minutes
 
@@ -84,7 +84,7 @@ Only Changed Files Are Sent
     And Files Sent By The Deployment Should Be    @{sent}
     And Every Node Should Print The Greeting    Goodbye
 
-A Newer Wheel Is Detected
+Deployment Picks Up A Replaced Dependency Wheel
     [Documentation]    The project depends on another one, whose wheel in deploy.wheels is replaced meanwhile.
     Given Use A Wheel Of The Greeting Project    Hello
     And Use A Directory As The Project    visitor
@@ -149,7 +149,7 @@ Interrupted Transfer Is Resumed
     And Deployed Command Should Print    greet    Hello, world!    worker-1
     And Deploy The Project    worker-1
     And The Operation Should Succeed
-    And Deployment Should Have Sent Fewer Files    worker-1    than=121
+    And Sent File Count Should Be Less Than    worker-1    than=121
     [Teardown]    Reconnect The Node And Clean Up    worker-1
 
 Deployment Times Out If The Project Hangs On Import
@@ -165,7 +165,7 @@ Deployment Times Out If The Project Hangs On Import
     And Deploy The Project    worker-1
     Then The Operation Should Succeed
 
-Deployment Follows Each Node's Own Settings
+Deployment Uses Each Node's Own Settings
     [Documentation]    One worker has a Python without Ray: what works on the head need not work there, so it gets
     ...    nothing. The other one keeps its releases elsewhere, and only as many as deploy.keep says.
     Given Deploy The Greeting Project    Hello
@@ -224,7 +224,7 @@ Node Keeps Its Old Release If Deployment Fails
     And Roll The Deployment Back
     Then The Operation Should Fail    licence    to try again, name only head, worker-2:
     And Deployed Command Should Print    greet    Welcome, world!    head
-    [Teardown]    Remove The Licence And Clean Up
+    [Teardown]    Remove The Licence File And Clean Up
 
 Full Disk On One Node Does Not Block The Others
     [Tags]    destructive
@@ -353,7 +353,7 @@ Remove The Worker And All Deployed Releases
     Clean Up And Remove Worker    ${worker}
     Remove Every Release
 
-Remove The Licence And Clean Up
+Remove The Licence File And Clean Up
     [Documentation]    Teardown for the test that creates a licence file.
     FOR    ${node}    IN    @{NODES}
         Run On Node    ${node}    rm -f /etc/licence

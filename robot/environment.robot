@@ -6,7 +6,7 @@ Library           OperatingSystem
 Resource          ../resources/cluster.resource
 
 Suite Setup       Bring The Lab Up With A Stopped Cluster
-Suite Teardown    Restore The Preinstalled Ray And Leave The Lab
+Suite Teardown    Restore The Preinstalled Ray And Tear Down The Lab
 Test Setup        The Nodes Have No Python
 Test Teardown     Stop The Cluster And Restore The Nodes
 Test Timeout      20 minutes
@@ -95,10 +95,10 @@ Stop The Cluster And Restore The Nodes
     The Cluster Is Stopped
     Restore The Configuration
 
-Restore The Preinstalled Ray And Leave The Lab
+Restore The Preinstalled Ray And Tear Down The Lab
     [Documentation]    A start without the two versions ends the use of managed environments.
     The Cluster Is Running
-    Leave The Lab
+    Tear Down The Lab
 
 Configure Python And Ray Versions
     [Documentation]    Names a Python and a Ray release in the configuration.

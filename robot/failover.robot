@@ -4,7 +4,7 @@ Documentation     Work moves off lost and sick workers: fast failover, retries o
 Resource          ../resources/team/steps.resource
 
 Suite Setup       Bring The Lab Up
-Suite Teardown    Leave The Lab
+Suite Teardown    Tear Down The Lab
 Test Setup        Start A Cluster With Alerts
 Test Teardown     Clean Up After The Team Test
 Test Timeout      6 minutes
@@ -42,7 +42,7 @@ A Job Without Retries Stays Failed And Is Reported
     And Command Should Exit With    1    status    FAILED
     And Job Run Count Should Be    etl    head    1
 
-Job Retry Limit Survives Supervisor And Head Restarts
+Job Retry Count Persists Across Supervisor And Head Restarts
     Given Run Command As The Colleague    --wait 60 start
     And Add The Job To The Configuration    sleep 8; echo out of range; exit 3    2
     And Job Run Count Should Be    etl    head    2
@@ -67,7 +67,7 @@ Unhealthy Worker Gets No Work Until Its Check Passes
     Then Wait Until Events Are Received    worker-1    quarantined    repaired    recovered
     And A Task Should Run On Nodes    @{NODES}
 
-No Node Is Drained If Most Fail Their Health Check
+Unhealthy Workers Are Not Drained If Most Workers Fail The Health Check
     ${raylet}=    Get Raylet Identity    worker-2
     When Configure    worker.health_check    {command: no-such-program, interval: 1}
     Then Wait Until Events Are Received    worker-2    unhealthy

@@ -9,7 +9,7 @@ Documentation     Injects faults, with one table per fault family. A row gives t
 Resource          ../resources/cluster.resource
 
 Suite Setup       Bring The Lab Up With A Running Cluster
-Suite Teardown    Show The Timeline And Leave The Lab
+Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Teardown     Heal Every Fault
 Test Timeout      5 minutes
 
@@ -17,7 +17,7 @@ Test Tags         failure    orchestration    destructive
 
 
 *** Test Cases ***
-Time To Start Ray Manually Is Measured
+Duration Of A Manual Ray Start Is Measured
     [Documentation]    How long Ray itself needs to start on a node: the baseline for the repairs of this run.
     Given Stop Workers    worker-1
     And The Operation Should Succeed
@@ -108,7 +108,7 @@ Repair Is Retried Until SSH Works Again
     connections reset    Connection reset
     too many sessions    the SSH handshake failed
 
-A Slow Login Only Delays A Repair
+Repair Succeeds Despite Slow SSH Logins
     [Documentation]    The fault delays each login by 5 s, and lasts until the worker is back.
     ${timeout}=    Get Setting    ssh.connect_timeout
     Given Configure    ssh.connect_timeout    ${{ $timeout + 5 }}

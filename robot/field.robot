@@ -7,7 +7,7 @@ Resource          ../resources/cluster.resource
 Resource          ../resources/firewall.resource
 
 Suite Setup       Bring The Lab Up
-Suite Teardown    Show The Timeline And Leave The Lab
+Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Setup        The Cluster Is Stopped
 Test Timeout      4 minutes
 
@@ -15,7 +15,7 @@ Test Tags         field    service    destructive
 
 
 *** Test Cases ***
-Login Scripts Do No Harm
+Cluster Starts Despite Noisy Or Slow Shell Login Scripts
     [Documentation]    One script prints no newline, one reads all input, and one is slow and puts a broken Python first
     ...    in PATH. A file in the home directory shadows a Python module. The start and the supervisor must still work,
     ...    and Ray must get the variables that setup_commands export.
@@ -140,7 +140,7 @@ Long User Name Is Shortened In The Temp Path
     ...    name. Here the directory will be on a disk of its own, whose free space the status shows.
     ${number}=    Run On Node    worker-1    id -u sage
     ${free}=    Run On Node    worker-1    df --output=avail -B1 /dev/shm | tail -n 1
-    Given Give The User A Long Name On    worker-1
+    Given Give The User A Long Username On    worker-1
     And Configure    worker.temp_dir    /dev/shm/{user}
     Then Command Should Exit With    0    start --dry-run    --temp-dir=/dev/shm/${number.strip()}
     And Json Output Should Contain Value    worker status    0.free_bytes    ${free}
@@ -194,7 +194,7 @@ Another User's Ray Is Left Alone
     And Run On Node    worker-1    ! find /tmp/ray -name '*token' | grep .
     [Teardown]    Remove The Other User From    worker-1
 
-Clients Without Access Are Refused
+GCS And Dashboard Refuse Clients Without The Token
     [Documentation]    The GCS and the dashboard refuse a client without the token. By default the dashboard cannot be
     ...    reached from another machine at all.
     Given Configure    cluster.auth_token_path    ${OUTPUT DIR}/token
@@ -204,11 +204,11 @@ Clients Without Access Are Refused
     And Live Ray Nodes Should Be    @{NODES}
     And The Gcs Should Refuse A Client Without The Token
     And The Dashboard Should Answer
-    And The Dashboard Should Refuse    head    127.0.0.1    HTTP Error 401
-    And The Dashboard Should Refuse    worker-1    head    Connection refused
+    And Dashboard Request Should Fail From    head    127.0.0.1    HTTP Error 401
+    And Dashboard Request Should Fail From    worker-1    head    Connection refused
     [Teardown]    Run Keywords    The Cluster Is Stopped    AND    Restore The Configuration
 
-Another Cluster In The Same Directory Is Left Alone
+Another Cluster Using The Same Temp Dir Is Left Alone
     [Documentation]    Two clusters of one user share a machine.
     Given Another Cluster Runs On    worker-1    sage
     And Configure    worker.temp_dir    /tmp/another
@@ -301,7 +301,7 @@ Restore The Login Shell On
         Run On Node    ${node}    usermod --shell /bin/bash sage
     END
 
-Give The User A Long Name On
+Give The User A Long Username On
     [Documentation]    Adds a long name for the cluster's user at the top of /etc/passwd. Skips the test if that user
     ...    needs sudo, which would not know the new name and so could not remove it.
     [Arguments]    ${node}
@@ -367,7 +367,7 @@ The Gcs Should Refuse A Client Without The Token
     Run Keyword And Expect Error    *uthentication*
     ...    Run On Node    worker-1    RAY_AUTH_MODE=disabled ${python} -c '${program}'    user=sage    timeout=1 minute
 
-The Dashboard Should Refuse
+Dashboard Request Should Fail From
     [Documentation]    A request for its jobs, sent from this node to this host without a token, fails with this error.
     [Arguments]    ${node}    ${host}    ${error}
     ${python}=    Get Setting    remote.python_path

@@ -5,7 +5,7 @@ Documentation     A cluster of one head and two workers starts, is inspected, st
 Resource          ../resources/cluster.resource
 
 Suite Setup       Bring The Lab Up Without A Supervisor
-Suite Teardown    Show The Timeline And Leave The Lab
+Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Timeout      3 minutes
 
 Test Tags         lifecycle    service
@@ -89,7 +89,7 @@ Stop Leaves Nothing Behind
     Then The Operation Should Succeed
     And No Process Should Have Been Killed
     And Every Node Should Be Clean
-    And Logs Should Be Kept    ${session}    @{NODES}
+    And Ray Session Logs Should Be Archived    ${session}    @{NODES}
 
 Stop Ends Nothing But The Cluster
     [Documentation]    The same user also runs another cluster, a reader of Ray's log and an editor of Ray's source.

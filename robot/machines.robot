@@ -5,7 +5,7 @@ Documentation     Faults of the machines themselves: each takes effect and is he
 Resource          ../resources/cluster.resource
 
 Suite Setup       Bring The Lab Up
-Suite Teardown    Leave The Lab
+Suite Teardown    Tear Down The Lab
 Test Teardown     Heal Every Fault
 Test Timeout      3 minutes
 Test Template     Fault Should Take Effect And Heal

@@ -5,7 +5,7 @@ Documentation     Recovery scenarios: the cluster handles failures of nodes, con
 Resource          ../resources/cluster.resource
 
 Suite Setup       Bring The Lab Up With A Running Cluster
-Suite Teardown    Show The Timeline And Leave The Lab
+Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Setup        The Supervised Cluster Is Running
 Test Teardown     Clean Up After The Test
 Test Timeout      4 minutes
@@ -39,7 +39,7 @@ Repair Count Is Reset Once A Worker Is Stable
     When Simulate Failure    worker-1
     Then Worker Should Recover Automatically    worker-1    within=30 s
 
-Second Repair Is Delayed Unless An Operator Intervenes
+Repair Backoff Applies Until An Operator Starts The Worker
     [Documentation]    The backoff between repairs is ten minutes here. An operator's start resets it.
     Given Configure    recovery.backoff    600
     And Configure    recovery.backoff_limit    600
@@ -80,7 +80,7 @@ Cluster Restarts When Its Head Dies
     And Session Should Have Changed From    ${before}
     And Repair Count Should Be At Most    2
 
-Start Command Restarts A Worker From An Old Ray Session
+Start Command Restarts A Worker That Is Still In An Old Ray Session
     [Documentation]    A raylet outlives a restart of the head for a while, but does not join the new session.
     ...    Recovery is off, because the supervisor would fence the worker first.
     Given Configure    recovery.enabled    false
@@ -143,7 +143,7 @@ Worker Is Restarted After A Long Network Partition
     And Raylet Should Have Changed From    worker-1    ${before}
     And Repair Count Should Be At Most    1
 
-Worker Is Stopped Once Ray Marks It Dead
+Worker Is Stopped After Ray Marks It Dead
     [Documentation]    Ray calls the worker DEAD and gives it no work, but its raylet does not know. A start reports the
     ...    worker, and the supervisor ends the raylet as soon as a supervisor runs.
     Given Stop The Supervisor
@@ -283,7 +283,7 @@ Operator Command Preempts A Repair
     Then Worker Should Recover Automatically    worker-1    within=1 minute
     And Ray Should Stay Stopped On    worker-2    3 s
 
-Workers Join And Leave Only On An Operator's Command
+Supervisor Does Not Start Newly Listed Or Removed Workers
     [Documentation]    A worker that is only in the file is not started, and a removed one is not started again.
     Given Add Worker To The Configuration    new-worker
     Then Node State Should Remain    new-worker    stopped    3 s

@@ -5,7 +5,7 @@ Documentation     Workers join and leave a running cluster: alone or together, a
 Resource          ../resources/cluster.resource
 
 Suite Setup       Bring The Lab Up For Scaling
-Suite Teardown    Show The Timeline And Leave The Lab
+Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Setup        The Cluster Runs With Two Workers
 Test Teardown     Clean Up After The Test
 Test Timeout      4 minutes
@@ -119,7 +119,7 @@ Crashed Worker Can Be Removed
     Then The Operation Should Succeed
     And The Configured Workers Should Be    worker-1
     And Node Should Be Clean    worker-2
-    And Logs Should Be Kept    ${session}    worker-2
+    And Ray Session Logs Should Be Archived    ${session}    worker-2
 
 Powered-Off Worker Can Be Removed Once Ray Marks It Dead
     [Documentation]    Until then the raylet may still run behind a network cut, and a removal could not stop it.
@@ -193,13 +193,13 @@ Worker Without The Right Ray Version Is Refused
     ray missing    bin/ray
     conda missing    conda
 
-Ray Refuses A Version Mismatch If The Version Check Is Off
+Ray Itself Refuses A Version Mismatch If Our Check Is Off
     [Documentation]    With cluster.version_check off, Ray itself refuses a worker with another version.
     [Tags]    destructive
     Given Configure    cluster.version_check    false
     Then Adding A Conda Worker Should Be Refused    wrong ray version    Version mismatch
 
-Scaling A Busy Cluster Fails Without The Wait Option
+Scaling During Another Operation Fails Without The Wait Option
     Given Begin Operation    scale    add    ${SPARE}
     And Operation Should Print    ${SPARE}: starting
     Then Run Keyword And Expect Error    *busy*add worker ${SPARE}*    Scale The Cluster    remove    worker-2

@@ -5,7 +5,7 @@ Documentation     A Ray Serve shop keeps its orders in PostgreSQL through faults
 Resource          ../resources/cluster.resource
 
 Suite Setup       Bring The Lab Up With A Running Cluster    head.num_cpus=0
-Suite Teardown    Show The Timeline And Leave The Lab
+Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Teardown     Heal Every Fault
 Test Timeout      15 minutes
 
@@ -37,7 +37,7 @@ Orders Are Lost If Acknowledged Before They Are Stored
     Then Run Keyword And Expect Error    lost * acknowledged writes under 'dependency killed'*before the fault began*
     ...    Service Should Survive    dependency killed    dependency postgresql    2 s    lose no write
 
-A Blind Retry Duplicates Orders
+Retrying A Non-Idempotent Write Duplicates Orders
     Given Open The Shop    orders/blind-retry.yaml
     Then Run Keyword And Expect Error    duplicated * writes under 'frozen'*stored 2 times*
     ...    Service Should Survive    frozen    dependency postgresql    5 s    duplicate no write
@@ -47,7 +47,7 @@ Random Fault Search Detects Lost Orders
     Then Run Keyword And Expect Error    lost * acknowledged writes*this row failed in 3 of 3 runs*
     ...    Application Should Survive Random Faults    1 s    lose no write    faults=dependency killed
 
-A Job Keeps Its Results In Redis
+Job That Uses Redis Survives Redis Outages
     Given Start Dependency    redis
     And Start Dependency    files    command=python3 -m http.server --bind $HOST $PORT    port=8080
     And Submit Job    python visits.py    working_dir=visits    requirements=redis    expect=80 visits

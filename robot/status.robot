@@ -5,7 +5,7 @@ Library           OperatingSystem
 Resource          ../resources/cluster.resource
 
 Suite Setup       Bring The Lab Up Without A Supervisor
-Suite Teardown    Show The Timeline And Leave The Lab
+Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Timeout      8 minutes
 
 Test Tags         status    service    destructive

@@ -6,7 +6,7 @@ Documentation     Many workers, a hundred operations at random, eight callers at
 Resource          ../resources/stress.resource
 
 Suite Setup       Bring A Large Lab Up    ${LAB_WORKERS}
-Suite Teardown    Leave The Lab
+Suite Teardown    Tear Down The Lab
 Test Timeout      60 minutes
 
 Test Tags         stress    orchestration    slow    destructive

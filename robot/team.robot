@@ -6,7 +6,7 @@ Documentation     A cluster that a team can leave alone: operators do not undo e
 Resource          ../resources/team/steps.resource
 
 Suite Setup       Bring The Lab Up
-Suite Teardown    Leave The Lab
+Suite Teardown    Tear Down The Lab
 Test Setup        The Shared Cluster Is Running
 Test Teardown     Clean Up After The Team Test
 Test Timeout      6 minutes
@@ -99,7 +99,7 @@ Pending Start Is Refused After A Colleague Stops The Cluster
     [Documentation]    Your controller loses its lease unnoticed, so only the mark on the node can refuse its start.
     Given Command Should Exit With    0    worker stop worker-2
     And Configure    cluster.lease_timeout    600
-    ${process}=    Begin A Worker Start And Pause It    worker-2
+    ${process}=    Begin A Paused Start Of A Worker    worker-2
     When Delete The Cluster Lease From All Nodes
     And Run Command As The Colleague    --wait 60 worker stop worker-2
     Then Delayed Start Should Be Refused    ${process}

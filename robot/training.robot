@@ -5,7 +5,7 @@ Documentation     PyTorch trains on two workers whose host names resolve to 127.
 Resource          ../resources/cluster.resource
 
 Suite Setup       Start A Cluster With Loopback Host Names
-Suite Teardown    Restore The Host Names And Leave The Lab
+Suite Teardown    Restore The Host Names And Tear Down The Lab
 Test Teardown     Heal Every Fault
 Test Timeout      20 minutes
 
@@ -15,7 +15,7 @@ Test Tags         training    orchestration    destructive
 *** Test Cases ***
 Training Resumes And Ends With The Same Weights
     [Documentation]    A run that started from the beginning again would have more than 12 checkpoints.
-    [Setup]    Submit The Classifier
+    [Setup]    Submit The Classifier Training Job
     [Template]    Job Should Survive
     # FAULT    TARGET    LASTING    SHOULD
     raylet killed    worker-1    0 s    finish within 5 min    when=log says 'finished epoch 3'
@@ -25,7 +25,7 @@ Training Resumes And Ends With The Same Weights
 Training Fails If PyTorch Binds To Loopback
     [Documentation]    The control: PyTorch ignores an empty variable, and then binds to 127.0.1.1.
     Run Keyword And Expect Error    *Gloo*127.0.1.1*
-    ...    Submit The Classifier    --max-failures 0    environment=GLOO_SOCKET_IFNAME=
+    ...    Submit The Classifier Training Job    --max-failures 0    environment=GLOO_SOCKET_IFNAME=
 
 
 *** Keywords ***
@@ -39,16 +39,16 @@ Start A Cluster With Loopback Host Names
     Configure    head.num_cpus    0
     The Supervised Cluster Is Running
 
-Restore The Host Names And Leave The Lab
+Restore The Host Names And Tear Down The Lab
     [Documentation]    The next suite may use the same lab.
     FOR    ${node}    IN    @{WORKERS}
         Run On Node    ${node}    mv /etc/hosts.kept /etc/hosts
     END
     Ensure The Cluster Is Stopped
     Restore The Configuration
-    Leave The Lab
+    Tear Down The Lab
 
-Submit The Classifier
+Submit The Classifier Training Job
     [Documentation]    Runs the training without faults; later runs must write the same digest of the weights.
     [Arguments]    ${options}=${EMPTY}    &{settings}
     Submit Job    python train.py $SHARED_DIR ${options}    working_dir=classifier    requirements=requirements.txt

@@ -7,7 +7,7 @@ Documentation     Upgrades Ray on the nodes of a running cluster. All nodes need
 Resource          ../resources/cluster.resource
 
 Suite Setup       Bring The Lab Up Without A Supervisor
-Suite Teardown    Show The Timeline And Leave The Lab
+Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Setup        Start The Cluster With Ray Version    ${BEFORE}
 Test Teardown     Restore The Configuration
 Test Timeout      5 minutes
@@ -41,7 +41,7 @@ Rolling Upgrade Is Refused
     And Ray Version On Every Node Should Be    ${BEFORE}
     And Driver Script Should Finish Correctly
 
-Worker Upgraded Before The Head Keeps Running
+Worker With A Newer Ray Than The Head Is Not Restarted
     Given Install Ray    ${AFTER}    worker-1
     When Restart Workers
     Then The Operation Should Fail Only On    worker-1

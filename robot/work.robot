@@ -10,7 +10,7 @@ Resource          ../resources/cluster.resource
 Suite Setup       Bring The Lab Up With A Running Cluster
 ...                   head.env.RAY_object_manager_pull_timeout_ms=${PULL_RETRY_MS}
 ...                   worker.env.RAY_object_manager_pull_timeout_ms=${PULL_RETRY_MS}
-Suite Teardown    Show The Timeline And Leave The Lab
+Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Teardown     Heal Faults And Stop The Workload
 Test Timeout      5 minutes
 

@@ -85,8 +85,8 @@ def reclassify_starvation_stalls(error: Exception, violations: Sequence[Violatio
 def _make_starvation_error(error: Exception, starved_seconds: float, seconds: float) -> InfraError:
     message = textwrap.indent(str(error), "    ")  # so that the verdict does not classify each part separately
     return InfraError(
-        f"a deadline was missed while this machine withheld the CPU from the lab for {starved_seconds:.1f} of {seconds:.1f} s; "
-        f"run it again without other load:\n{message}"
+        f"a deadline was missed while this machine withheld the CPU from the lab for {starved_seconds:.1f} of "
+        f"{seconds:.1f} s; run it again without other load:\n{message}"
     )
 
 

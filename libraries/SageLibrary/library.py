@@ -72,7 +72,8 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
     """Starts, breaks and checks a Ray cluster on the nodes of a lab.
 
     Importing the library touches no machine. A suite creates the lab with `Bring The Lab Up` and removes it with
-    `Leave The Lab`. Most suites import ``cluster.resource``, which adds setups, teardowns and Given/When/Then steps.
+    `Tear Down The Lab`. Most suites import ``cluster.resource``, which adds setups, teardowns and Given/When/Then
+    steps.
 
     Operations such as `Start The Cluster` keep their result for `The Operation Should Succeed`.
     `Fault Should Be Repaired` and similar keywords test the cluster's recovery; `Work Should Survive`,

@@ -215,8 +215,8 @@ class ClusterReport:
             names_by_author.setdefault(intent.get_node_entry(name)[3], []).append(name)
         for author, names in names_by_author.items():
             if author != get_author():
-                are_all_nodes_stopped = intent.value(ALL_NODES_KEY) and not intent.wanted
-                yield f"{author} stopped or removed {'all nodes' if are_all_nodes_stopped else _abbreviate_names(names)}"
+                is_full_stop = intent.value(ALL_NODES_KEY) and not intent.wanted
+                yield f"{author} stopped or removed {'all nodes' if is_full_stop else _abbreviate_names(names)}"
 
     def _iter_config_drift_warnings(self) -> Iterator[str]:
         names_by_changed_settings: dict[str, list[str]] = {}

@@ -221,7 +221,7 @@ Power Off The Head For
     Run On Node    head    rm -rf ${{ shlex.quote($directory) }}
     Command Should Exit With    0    resume
 
-Begin A Worker Start And Pause It
+Begin A Paused Start Of A Worker
     [Documentation]    Returns a process that holds the lease and has not started this worker yet.
     [Arguments]    ${worker}
     ${path}=    Run Cluster Command    config path
@@ -238,7 +238,7 @@ Delete The Cluster Lease From All Nodes
     END
 
 Delayed Start Should Be Refused
-    [Documentation]    Resumes the process of `Begin A Worker Start And Pause It`. Its start must be refused.
+    [Documentation]    Resumes the process of `Begin A Paused Start Of A Worker`. Its start must be refused.
     [Arguments]    ${process}
     ${output}=    Evaluate    $process.communicate(timeout=120)[0].decode()
     Should Contain    ${output}    an operator stopped this node

@@ -38,7 +38,7 @@ Language: zh-CN
     ...
     ...    | 离开实验环境并留下时间线 |
     [超时]    2 minutes
-    Show The Timeline And Leave The Lab
+    Show The Timeline And Tear Down The Lab
 
 集群已停止
     [说明]    作为前提条件，停止集群。任何节点停止不成功则失败。

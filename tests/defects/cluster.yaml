@@ -86,7 +86,7 @@
   find: "if not isinstance(value, bool):"
   put: "if not isinstance(value, bool | str):"
   harm: stop_cluster(force='false') kills all processes at once, restart_cluster(dry_run='no') does nothing and succeeds.
-  caught_by: configuration / Wrong Options Are Refused
+  caught_by: configuration / Python API Refuses Invalid Option Values
   subtle: true
 - name: a remote command ends after a minute, whatever time it was given
   file: worker_manager.py
@@ -112,7 +112,7 @@
   find: "self._start(get_ready_nodes(), False)"
   put: "self._start(nodes, False)"
   harm: A worker that was left alone, since it would not start again, is reported as restarted.
-  caught_by: upgrade / Worker Upgraded Before The Head Keeps Running
+  caught_by: upgrade / Worker With A Newer Ray Than The Head Is Not Restarted
   subtle: true
 - name: only workers that started are repaired
   file: worker_manager.py
@@ -163,7 +163,7 @@
   find: "if (candidate.host, candidate.port) == (host, port))"
   put: "if False)"
   harm: Where a node has a user or a key of its own, every remote command there answers no.
-  caught_by: connection / SSH Command Uses The Configured User, Key And Timeout
+  caught_by: connection / SSH Subcommand Uses The Configured User, Key And Timeout
   subtle: true
 - name: a head that is localhost does not look for the address that leads to its workers
   file: steps/head.py

@@ -4,14 +4,14 @@
   find: "if _identify_entry(entry) != worker.place] if value else value"
   put: "if _identify_entry(entry)[0] != worker.host] if value else value"
   harm: Of two workers behind one address, the removal of one loses both.
-  caught_by: configuration / Removing A Worker Does Not Rename Others On Its Host
+  caught_by: configuration / Removing A Worker Keeps The Names Of Other Workers On The Same Host
   subtle: true
 - name: port 0 is a port
   file: config/values.py
   find: "ge=1, le=65535, description=VALID_PORT_DESCRIPTION)"
   put: "ge=0, le=65535, description=VALID_PORT_DESCRIPTION)"
   harm: Ray takes any port, and no worker finds it.
-  caught_by: configuration / Bad Files Are Refused With A Reason
+  caught_by: configuration / Invalid Config Files Are Refused With A Reason
   subtle: true
 - name: the wrong list of workers counts
   file: config/schema.py
@@ -56,7 +56,7 @@
   find: "        self._pin_names_before_removal(worker)\n"
   put: ""
   harm: "After `scale remove box` the worker box:2222 is called box: the status calls it stopped or unknown, though it runs."
-  caught_by: configuration / Removing A Worker Does Not Rename Others On Its Host
+  caught_by: configuration / Removing A Worker Keeps The Names Of Other Workers On The Same Host
   subtle: true
 - name: an empty ssh.workers hides the workers of workers_ssh_hosts
   file: config/schema.py
@@ -84,7 +84,7 @@
   find: "draft.set(\"ssh\", ssh_setting, auth.get(auth_key),"
   put: "draft.set(\"ssh\", ssh_setting, None,"
   harm: The configuration made of a file of `ray up` reaches no node.
-  caught_by: configuration / Ray Cluster File Is Imported
+  caught_by: configuration / Ray Cluster Launcher YAML Is Imported
 - name: a new worker loses its login name in a list of texts
   file: config/workers.py
   find: return [*entries, worker.login]
@@ -111,13 +111,13 @@
   find: ', "worker_start_ray_commands": "worker"}'
   put: "}"
   harm: The GPUs of the workers are not offered, and their conda environment is not used.
-  caught_by: configuration / Ray Cluster File Is Imported
+  caught_by: configuration / Ray Cluster Launcher YAML Is Imported
 - name: a saved configuration keeps what was taken out of it
   file: config_manager.py
   find: "            data.clear()\n"
   put: ""
   harm: "A program removes a section and saves: the section is still there."
-  caught_by: configuration / Setting A Value Changes Nothing Else
+  caught_by: configuration / Changing One Setting Preserves The Rest Of The Config File
   subtle: true
 - name: a value behind an alias is changed everywhere
   file: config_manager.py
@@ -131,7 +131,7 @@
   find: "(file_stat.st_dev, file_stat.st_ino, file_stat.st_size, file_stat.st_mtime_ns, file_stat.st_ctime_ns)"
   put: "(file_stat.st_dev, file_stat.st_size, int(file_stat.st_mtime))"
   harm: Right after a port was changed the old one is used.
-  caught_by: configuration / Setting A Value Changes Nothing Else
+  caught_by: configuration / Changing One Setting Preserves The Rest Of The Config File
   subtle: true
 - name: a port of the head may be one of those that Ray gives to its workers
   file: config/schema.py

@@ -79,7 +79,7 @@
   find: "                if not isinstance(head_session, SageError):\n                    check_versions(node.name, node_platform, head.name, head_session[1])\n"
   put: ""
   harm: The deployment succeeds on a node that can never join.
-  caught_by: deployment / Deployment Follows Each Node's Own Settings
+  caught_by: deployment / Deployment Uses Each Node's Own Settings
 - name: a running Ray changes its release with each deployment
   file: on_node/deploy/environ.py
   find: "(Path(sage_home).expanduser() / DEPLOY_DIR_NAME / CURRENT_LINK_NAME).resolve()"
@@ -119,7 +119,7 @@
   find: "{platform}{self._fingerprint_local_wheels()}"
   put: "{platform}"
   harm: The mended library is there, and every deployment goes on with the broken one.
-  caught_by: deployment / A Newer Wheel Is Detected
+  caught_by: deployment / Deployment Picks Up A Replaced Dependency Wheel
   subtle: true
 - name: a change that keeps the length of a file is not deployed
   file: deployment/source_tree.py
@@ -137,8 +137,8 @@
   subtle: true
 - name: a deployment to one named worker goes to the head as well
   file: deployment_manager.py
-  find: "return on_all(self._context, nodes, work, doing=\"deploying\""
-  put: "return on_all(self._context, list(targets.values()), work, doing=\"deploying\""
+  find: "nodes,\n                work,"
+  put: "list(targets.values()),\n                work,"
   harm: Who tries a release on one worker first has it on the head too, where the next restart takes it.
   caught_by: deployment / Full Disk On One Node Does Not Block The Others
   subtle: true
@@ -154,7 +154,7 @@
   find: "f\"{name}:{stat.st_size}:{stat.st_mtime_ns}\" for name, stat in wheel_stats"
   put: "name for name, stat in wheel_stats"
   harm: A library that was corrected in deploy.wheels stays the old one on all nodes, though the deployment worked.
-  caught_by: deployment / A Newer Wheel Is Detected
+  caught_by: deployment / Deployment Picks Up A Replaced Dependency Wheel
   subtle: true
 - name: the reason of a node that ended during a transfer is not read
   file: deployment/session.py

@@ -76,7 +76,7 @@
   find: "-I -S -c"
   put: "-S -c"
   harm: A script of the user that is named json.py or select.py in the home makes the node unusable.
-  caught_by: field / Login Scripts Do No Harm
+  caught_by: field / Cluster Starts Despite Noisy Or Slow Shell Login Scripts
   subtle: true
 - name: cluster.start_concurrency is ignored
   file: steps/parallel.py
@@ -96,7 +96,7 @@
   find: "if name != node.name and name not in rows_by_name]"
   put: "if name == node.name and name not in rows_by_name]"
   harm: With one of two workers dead, the restart takes the other one too, and all jobs stand still.
-  caught_by: command-line / Unconfigured Worker Is Reported And Drained
+  caught_by: command-line / Ray Node Missing From The Configuration Is Reported And Drained
   subtle: true
 - name: a start that Ray gave up is not tried again
   file: steps/parallel.py
@@ -144,7 +144,7 @@
   find: "self._steps.build_join_request(fence=restart)"
   put: "replace(self._steps.build_join_request(fence=restart), head_versions=None)"
   harm: A worker that was upgraded too early is stopped, and cannot join again.
-  caught_by: upgrade / Worker Upgraded Before The Head Keeps Running
+  caught_by: upgrade / Worker With A Newer Ray Than The Head Is Not Restarted
   subtle: true
 - name: drained work has half a minute, whatever is configured
   file: steps/worker_steps.py
@@ -165,7 +165,7 @@
   find: versions=head.spec["version_check"]
   put: versions=True
   harm: Who knows that two builds of Ray work together cannot use them.
-  caught_by: scaling / Ray Refuses A Version Mismatch If The Version Check Is Off
+  caught_by: scaling / Ray Itself Refuses A Version Mismatch If Our Check Is Off
   subtle: true
 - name: env is not given to Ray
   file: nodes/spec.py
@@ -178,7 +178,7 @@
   find: 'NodeState.RUNNING if ray_state == "ALIVE" else'
   put: 'NodeState.RUNNING if ray_state else'
   harm: Half of the cluster gets no work, and everything looks well.
-  caught_by: recovery / Worker Is Stopped Once Ray Marks It Dead
+  caught_by: recovery / Worker Is Stopped After Ray Marks It Dead
   subtle: true
 - name: a followed log begins with lines that were not asked for
   file: nodes/agent.py

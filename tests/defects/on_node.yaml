@@ -83,7 +83,7 @@
   find: "environ = {**environ, \"PATH\": f\"{ray.parent}:{path}\"}"
   put: "environ = {\"PATH\": f\"{ray.parent}:{path}\"}"
   harm: After `module load cuda` Ray starts without its libraries, and tasks on the GPU fail.
-  caught_by: field / Login Scripts Do No Harm
+  caught_by: field / Cluster Starts Despite Noisy Or Slow Shell Login Scripts
   subtle: true
 - name: a hung raylet counts as running when a node is started
   file: on_node/preflight.py
@@ -96,7 +96,7 @@
   find: "\"DEAD\" if node.get_integer(STATE_FIELD) else \"ALIVE\""
   put: '"DEAD"'
   harm: With head.dashboard false no cluster starts, and while a dashboard is repaired all nodes count as dead.
-  caught_by: command-line / Head Can Still Be Repaired After A Failed Restart
+  caught_by: command-line / Nodes Stay Marked For Repair After A Failed Restart
   subtle: true
 - name: a full disk is not noticed before the start
   file: on_node/preflight.py
@@ -110,14 +110,14 @@
   find: "    _refuse_other_cluster(initial_processes, spec)\n"
   put: ""
   harm: Two teams share a machine and its user, and who stops one cluster ends the other team's work there.
-  caught_by: field / Another Cluster In The Same Directory Is Left Alone
+  caught_by: field / Another Cluster Using The Same Temp Dir Is Left Alone
   subtle: true
 - name: a start ends the Ray of another cluster of the same user
   file: on_node/preflight.py
   find: "    _refuse_other_cluster(spec, running_processes)\n"
   put: ""
   harm: Whoever starts a cluster takes a shared machine away from the other one, with its work.
-  caught_by: field / Another Cluster In The Same Directory Is Left Alone
+  caught_by: field / Another Cluster Using The Same Temp Dir Is Left Alone
   subtle: true
 - name: the status calls a head whose GCS hangs well
   file: on_node/probe.py
@@ -137,7 +137,7 @@
   find: "raylet_head_host in (\"\", spec[\"cluster\"]) or _may_be_same_host(raylet_head_host, spec[\"cluster\"])"
   put: "raylet_head_host in (\"\", spec[\"cluster\"])"
   harm: Once the head's address stands in the file for its name, the cluster that runs cannot be stopped.
-  caught_by: command-line / Head Is Recognised By Its Address
+  caught_by: command-line / Configuration May Name The Head By Its IP Address
 - name: whether a worker reaches the head's raylet is not checked
   file: on_node/addresses.py
   find: "    problem = ports.diagnose_connection(spec[\"head_raylet\"], _find_source_address(spec)) if spec[\"head_raylet\"] else \"\"\n"
@@ -171,7 +171,7 @@
   find: "        test_socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)\n"
   put: ''
   harm: For a minute after its end a head with workers does not start again, as old connections still have its port.
-  caught_by: command-line / Head Can Still Be Repaired After A Failed Restart
+  caught_by: command-line / Nodes Stay Marked For Repair After A Failed Restart
   subtle: true
 - name: only the last of the setup_commands has to work
   file: on_node/login_shell.py
@@ -213,14 +213,14 @@
   find: "_resolve_routable_address(spec[\"bind_host\"] or spec[\"head_host\"])"
   put: "_resolve_routable_address(spec[\"head_host\"])"
   harm: A head with a fast and a slow network uses the slow one.
-  caught_by: command-line / Head Address And Temp Dir Are Passed To Ray
+  caught_by: command-line / Head Address And Worker Temp Dir Are Passed To Ray
   subtle: true
 - name: "{user} is a number for every user"
   file: on_node/main.py
   find: "return name if re.fullmatch(r\"[A-Za-z0-9_.-]{1,12}\", name) else str(uid)"
   put: "return str(uid)"
   harm: After an upgrade of the managers the Ray that runs is looked for in another directory, and a second one starts.
-  caught_by: command-line / Head Address And Temp Dir Are Passed To Ray
+  caught_by: command-line / Head Address And Worker Temp Dir Are Passed To Ray
   subtle: true
 - name: a stop does not end a start whose controller has died
   file: on_node/stop.py
@@ -254,7 +254,7 @@
   find: "shutil.which(str(Path(program).expanduser()), path=path)"
   put: "shutil.which(program, path=path)"
   harm: A Ray in the home directory is not found where the configuration says that it is.
-  caught_by: deployment / Deployment Follows Each Node's Own Settings
+  caught_by: deployment / Deployment Uses Each Node's Own Settings
 - name: a start whose controller has died begins all the same
   file: on_node/node_lock.py
   find: "event & (select.POLLHUP | select.POLLERR)"
@@ -336,14 +336,14 @@
   find: "**get_auth_environ(temp_dir)"
   put: "**get_auth_environ(temp_dir), \"RAY_AUTH_MODE\": \"disabled\""
   harm: Anyone who reaches the cluster can run code on it, though a token is configured.
-  caught_by: field / Clients Without Access Are Refused
+  caught_by: field / GCS And Dashboard Refuse Clients Without The Token
   subtle: true
 - name: the dashboard listens on every address
   file: on_node/start.py
   find: "f\"--dashboard-host={spec['dashboard_host']}\","
   put: "\"--dashboard-host=0.0.0.0\","
   harm: Other machines can submit jobs to a dashboard that was meant for the head alone.
-  caught_by: field / Clients Without Access Are Refused
+  caught_by: field / GCS And Dashboard Refuse Clients Without The Token
   subtle: true
 - name: labels are in the plan but not in the start
   file: on_node/start.py
@@ -371,5 +371,5 @@
   find: "return raylet if not spec[\"session\"] or raylet.session == spec[\"session\"] else None"
   put: "return raylet"
   harm: After a restart of the head, a start leaves the workers outside the new cluster.
-  caught_by: recovery / Start Command Restarts A Worker From An Old Ray Session
+  caught_by: recovery / Start Command Restarts A Worker That Is Still In An Old Ray Session
   subtle: true

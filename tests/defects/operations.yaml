@@ -4,7 +4,7 @@
   find: "                interrupted_holder = stack.enter_context(self._lock.held(operation, wait))"
   put: "                interrupted_holder = None"
   harm: Two people start and stop one cluster at once.
-  caught_by: scaling / Scaling A Busy Cluster Fails Without The Wait Option
+  caught_by: scaling / Scaling During Another Operation Fails Without The Wait Option
 - name: the journal has no results
   file: operations/operations.py
   find: "            if is_outermost:\n                self.journal.record(\"result\", **result.to_dict())"
@@ -106,7 +106,7 @@
   find: 'lambda: config.load().ssh'
   put: 'lambda ssh=config.load().ssh: ssh'
   harm: Who corrects ssh.user or ssh.key_path while a supervisor or a manager runs sees it fail on with the old value.
-  caught_by: connection / One Known Host Key Is Enough To Log In
+  caught_by: connection / Login Succeeds If Only One Of A Server's Host Keys Is Known
   subtle: true
 - name: a supervisor does not notice that its lock was removed
   file: state/lock.py

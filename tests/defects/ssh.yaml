@@ -173,7 +173,7 @@
   find: "        if _base_key_type(all_algorithms[0]) in known_key_types:"
   put: "        if known_key_types:"
   harm: A node of which only the RSA or ECDSA key is recorded is refused as a changed host, perhaps an attack.
-  caught_by: connection / One Known Host Key Is Enough To Log In
+  caught_by: connection / Login Succeeds If Only One Of A Server's Host Keys Is Known
   subtle: true
 - name: a jump host is reached at the node's port
   file: ssh/client_config.py

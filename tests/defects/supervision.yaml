@@ -104,14 +104,14 @@
   find: "self.attempts, self.num_dashboard_respawns, self.next_repair_time, self.tried = 0, 0, 0.0, []"
   put: "self.attempts, self.num_dashboard_respawns, self.tried = 0, 0, []"
   harm: A worker that was started by hand after some failures, and dies once more, stays dead for minutes.
-  caught_by: recovery / Second Repair Is Delayed Unless An Operator Intervenes
+  caught_by: recovery / Repair Backoff Applies Until An Operator Starts The Worker
   subtle: true
 - name: repairs follow each other without a pause
   file: supervision/supervisor.py
   find: " and now >= record.next_repair_time:"
   put: ":"
   harm: A worker that needs a minute until it can start uses up all its repairs within seconds, and is given up.
-  caught_by: recovery / Second Repair Is Delayed Unless An Operator Intervenes
+  caught_by: recovery / Repair Backoff Applies Until An Operator Starts The Worker
   subtle: true
 - name: a node that is only busy is fenced as soon as a stopped one
   file: supervision/health.py
@@ -139,7 +139,7 @@
   find: "if self._missing_config_deadline.passed()"
   put: "if True"
   harm: After the next change of the file nothing is repaired any more.
-  caught_by: recovery / Workers Join And Leave Only On An Operator's Command
+  caught_by: recovery / Supervisor Does Not Start Newly Listed Or Removed Workers
   subtle: true
 - name: workers are repaired while there is no head
   file: supervision/supervisor.py
@@ -153,7 +153,7 @@
   find: '    if ray_state != "ALIVE":'
   put: '    if ray_state == "unknown":'
   harm: Ray gives the worker no work until somebody restarts it by hand.
-  caught_by: recovery / Worker Is Stopped Once Ray Marks It Dead
+  caught_by: recovery / Worker Is Stopped After Ray Marks It Dead
   subtle: true
 - name: a repair that gave way to a person counts as one that failed
   file: supervision/supervisor.py
@@ -167,7 +167,7 @@
   find: "if config is not self._config:"
   put: "if self._config is None:"
   harm: A worker that is added to a running cluster is never watched, and stays dead when it dies.
-  caught_by: recovery / Workers Join And Leave Only On An Operator's Command
+  caught_by: recovery / Supervisor Does Not Start Newly Listed Or Removed Workers
   subtle: true
 - name: another setting decides when repairs are forgotten
   file: supervision/supervisor.py

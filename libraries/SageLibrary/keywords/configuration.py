@@ -279,7 +279,7 @@ class ConfigFileKeywords(Component):
             raise AssertionError(f"the workers were {format_for_message(sorted(actual))}, should be {writers}")
 
     @keyword
-    def exit_status_with_custom_config_should_be(self, text: str, status: int, command: str, *parts: str) -> None:
+    def command_with_custom_config_should_exit_with(self, text: str, status: int, command: str, *parts: str) -> None:
         """Like `Command Should Exit With`, but uses a configuration file that contains ``text``. Needs no lab.
 
         If ``text`` is empty, the configuration file does not exist yet. The same applies if ``command`` contains the
@@ -287,7 +287,7 @@ class ConfigFileKeywords(Component):
 
         Also fails if the command changes the configuration file's permissions, or creates one that others can read.
 
-        | Exit Status With Custom Config Should Be | head: {host: a} | 0 | config get head.num_cpus | null |
+        | Command With Custom Config Should Exit With | head: {host: a} | 0 | config get head.num_cpus | null |
         """
         path = self._create_config_file(text).path
         creates_config_file = not text or "FILE" in command
@@ -298,13 +298,13 @@ class ConfigFileKeywords(Component):
             raise AssertionError(f"the mode of the file was {mode:o} after '{command}', should be {expected_mode:o}")
 
     @keyword
-    def command_should_wait_while_cluster_is_busy(self, command: str, text: str = "") -> None:
+    def command_should_wait_for_the_cluster_lock(self, command: str, text: str = "") -> None:
         """Runs a ``sage-cluster`` command with ``--wait``. Fails unless it waits for the cluster's lock.
 
         The lock is first held by this machine, and then by another machine that shares the configuration directory.
         ``text`` is appended to the configuration file. Needs no lab.
 
-        | Command Should Wait While Cluster Is Busy | head restart |
+        | Command Should Wait For The Cluster Lock | head restart |
         """
         path = self._create_config_file(f"head: {{host: a}}\nworkers_ssh_hosts: b\n{text}\n").path
         expected_messages = ("waiting for 'another operation'", "the cluster is busy")
@@ -395,12 +395,12 @@ class ConfigFileKeywords(Component):
             raise AssertionError(f"the configuration was {actual}, should be {expected_data}")
 
     @keyword
-    def first_config_file_should_be_used(self, *paths: str) -> None:
+    def config_file_lookup_should_prefer_the_first_path(self, *paths: str) -> None:
         """Creates these files in a temporary home directory. Fails unless ``sage-cluster`` uses the first one.
 
         If the first path is not under ``.sage``, it is passed in ``$SAGE_CONFIG``.
 
-        | First Config File Should Be Used | .sage/config.yaml | .sage/cluster.yaml |
+        | Config File Lookup Should Prefer The First Path | .sage/config.yaml | .sage/cluster.yaml |
         """
         home = self._create_config_file("").path.with_suffix(".home")
         for path in paths:

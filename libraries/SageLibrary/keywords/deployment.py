@@ -190,10 +190,10 @@ class DeploymentKeywords(Component):
                 raise AssertionError(f"the bytes sent to {node.name} were {node.details['bytes_sent']}, should be 0")
 
     @keyword
-    def deployment_should_have_sent_fewer_files(self, node: NodeName, than: int) -> None:
+    def sent_file_count_should_be_less_than(self, node: NodeName, than: int) -> None:
         """Fails unless the last deployment sent the node at least one file and fewer than the limit ``than``.
 
-        | Deployment Should Have Sent Fewer Files | worker-1 | than=121 |
+        | Sent File Count Should Be Less Than | worker-1 | than=121 |
         """
         sent_file_count = next(
             result.details["files_sent"] for result in self.last_result().nodes if result.name == node

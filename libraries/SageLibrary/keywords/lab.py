@@ -49,8 +49,8 @@ class LabKeywords(Component):
         """Creates a lab with a head, ``workers`` workers and the spare ``new-worker``. Does not start Ray.
 
         Fails if the lab cannot be built. A lab that is already up (``sage-lab up``, ``vagrant up``) is used as it is
-        and stays up; tests that need a node it lacks are skipped. Suites can nest: the outermost `Leave The Lab` takes
-        the lab down.
+        and stays up; tests that need a node it lacks are skipped. Suites can nest: the outermost `Tear Down The Lab`
+        takes the lab down.
 
         These variables (``robot --variable NAME:value``) apply:
         - ``WORKER_COUNT``: the default for ``workers``, normally 2.
@@ -89,7 +89,7 @@ class LabKeywords(Component):
         logger.info(f"lab {lab.name}: {', '.join(node.name for node in lab.nodes)}; files in {lab.directory}")
 
     @keyword
-    def leave_the_lab(self) -> None:
+    def tear_down_the_lab(self) -> None:
         """Stops the cluster and removes the lab.
 
         The lab stays up if an outer suite still uses it, if this run did not build it, or if the environment has
@@ -98,7 +98,7 @@ class LabKeywords(Component):
 
         Fails if the lab cannot be removed. If the cluster cannot be stopped, only a warning is logged.
 
-        | Leave The Lab |
+        | Tear Down The Lab |
         """
         self._active_suite_count -= 1
         if (

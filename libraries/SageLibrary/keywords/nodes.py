@@ -134,14 +134,14 @@ class NodeKeywords(Component):
         return sorted({line.split()[3].rpartition(":")[2] for line in self.shell_on("head", "ss -Hltn").splitlines()})
 
     @keyword
-    def logs_should_be_kept(self, session: str, *nodes: NodeName) -> None:
+    def ray_session_logs_should_be_archived(self, session: str, *nodes: NodeName) -> None:
         """Fails unless the logs of an ended Ray session are in the configured ``log_dir`` on these nodes.
 
         Not checked if the cluster manager does not support ``log_dir``.
 
         | ${session}= | Get Ray Session |
         | Stop The Cluster |
-        | Logs Should Be Kept | ${session} | head | worker-1 |
+        | Ray Session Logs Should Be Archived | ${session} | head | worker-1 |
         """
         require_at_least_one_node(nodes)
         for node in nodes:

@@ -99,10 +99,10 @@ class ScalingKeywords(Component):
         self, workers: tuple[str, ...], down_sets_from_ray: list[set[str]], down_sets_from_journal: list[set[str]]
     ) -> None:
         for source, down_sets in (("Ray", down_sets_from_ray), ("the journal", down_sets_from_journal)):
-            largest_down_set = max(down_sets, key=len, default=set())
-            if len(largest_down_set) > 1:
+            largest_outage = max(down_sets, key=len, default=set())
+            if len(largest_outage) > 1:
                 raise AssertionError(
-                    f"the workers down at the same time were {format_for_message(sorted(largest_down_set))} by {source}, "
+                    f"the workers down at the same time were {format_for_message(sorted(largest_outage))} by {source}, "
                     "should be one at most"
                 )
             workers_never_down = set(workers).difference(*down_sets)

@@ -35,13 +35,13 @@ class StressKeywords(Component):
     """Stress."""
 
     @keyword
-    def get_worker_capacity(self, wanted: int = 0) -> int:
+    def get_max_worker_count(self, wanted: int = 0) -> int:
         """Returns the number of workers that fit in half of this machine's free memory, up to 60.
 
         Fails with an infrastructure error if fewer than ten fit. If ``wanted`` is not 0, it is returned instead and the
         memory is not checked.
 
-        | ${count}= | Get Worker Capacity |
+        | ${count}= | Get Max Worker Count |
         """
         worker_count = wanted or estimate_max_workers()
         reason = "as was wanted" if wanted else "as the free memory has room for them"

@@ -1,4 +1,4 @@
-"""Reminds the user of a lab that is still up because no suite called `Leave The Lab`."""
+"""Reminds the user of a lab that is still up because no suite called `Tear Down The Lab`."""
 
 from __future__ import annotations
 
@@ -21,5 +21,5 @@ class LabReminder:
         if self._context.has_lab and self._context.owns_lab:
             removal_command = format_down_command(self._context.lab.name)
             logger.console(
-                f"The lab stays up: no suite's teardown ran 'Leave The Lab'. Take it down with: {removal_command}"
+                f"The lab stays up: no suite's teardown ran 'Tear Down The Lab'. Take it down with: {removal_command}"
             )

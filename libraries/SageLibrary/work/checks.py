@@ -115,15 +115,15 @@ def find_duplicate_actors(history: History) -> Iterator[Violation]:
     for lifetime in history.actor_lifetimes:
         lifetimes_by_actor[lifetime.key].append(lifetime)
     for key, lifetimes in lifetimes_by_actor.items():
-        for earlier_lifetime, later_lifetime in pairwise(sorted(lifetimes, key=lambda lifetime: lifetime.first)):
-            if (overlap_seconds := earlier_lifetime.last - later_lifetime.first) > 0:
+        for earlier_actor, later_actor in pairwise(sorted(lifetimes, key=lambda lifetime: lifetime.first)):
+            if (overlap_seconds := earlier_actor.last - later_actor.first) > 0:
                 affected_requests = (
                     request
                     for request in history.requests
-                    if request.key == key and later_lifetime.first <= request.ended <= earlier_lifetime.last + 1
+                    if request.key == key and later_actor.first <= request.ended <= earlier_actor.last + 1
                 )
                 yield Violation(
-                    f"{key} lived twice for {overlap_seconds:.1f} s, on {earlier_lifetime.node} and on {later_lifetime.node}",
+                    f"{key} lived twice for {overlap_seconds:.1f} s, on {earlier_actor.node} and on {later_actor.node}",
                     tuple(affected_requests),
                 )
 

@@ -56,7 +56,7 @@ class OneTimeLogin:
         if self.path == "/" or not secrets.compare_digest(request[: len(expected_prefix)], expected_prefix):
             return b""
         tokens, self._tokens = self._tokens, []
-        set_cookie_headers = "".join(
+        cookies = "".join(
             f"Set-Cookie: {AUTH_COOKIE_NAME}={token}; Path=/; HttpOnly; SameSite=Strict\r\n" for token in tokens
         )
-        return f"HTTP/1.1 302 Found\r\nLocation: /\r\n{set_cookie_headers}Content-Length: 0\r\nConnection: close\r\n\r\n".encode()
+        return f"HTTP/1.1 302 Found\r\nLocation: /\r\n{cookies}Content-Length: 0\r\nConnection: close\r\n\r\n".encode()

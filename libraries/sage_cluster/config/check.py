@@ -173,7 +173,8 @@ def _format_problem(path: Path, document: Document, key: tuple[Any, ...], valida
     if not key:
         return f"{location}: expected {expectation}"
     if validation_error["type"] == "missing":
-        return f"{location}: {format_key_path(key)} is missing in {format_value(validation_error['input'])}, expected {expectation}"
+        section = format_value(validation_error["input"])
+        return f"{location}: {format_key_path(key)} is missing in {section}, expected {expectation}"
     return (
         f"{location}: {format_key_path(key)} is {format_value(validation_error['input'])}, "
         f"expected {expectation}{_get_quoting_hint(validation_error)}"

@@ -64,8 +64,8 @@ def get_resource_warnings(spec: StartSpec) -> list[str]:
         )
     elif usable_cpus < (os.cpu_count() or 1) and advertised_cpus >= usable_cpus + 1:
         warnings.append(
-            f"Ray offers {advertised_cpus} CPUs, but a cgroup or CPU affinity limits it to {usable_cpus:g}, so tasks are "
-            f"throttled; set num_cpus to {max(1, int(usable_cpus))}, or raise the limit"
+            f"Ray offers {advertised_cpus} CPUs, but a cgroup or CPU affinity limits it to {usable_cpus:g}, so "
+            f"tasks are throttled; set num_cpus to {max(1, int(usable_cpus))}, or raise the limit"
         )
     return list(filter(None, warnings))
 

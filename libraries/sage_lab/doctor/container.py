@@ -135,7 +135,8 @@ def check_memory(
     return _make_finding(
         "memory",
         available_bytes >= needed_bytes,
-        f"{available_bytes / GIB:.1f} GiB available, {needed_bytes / GIB:.1f} GiB needed for {workers} workers and spares",
+        f"{available_bytes / GIB:.1f} GiB available, {needed_bytes / GIB:.1f} GiB needed "
+        f"for {workers} workers and spares",
         f"end other programs, or use fewer workers and spares: at most {max_workers} together",
     )
 

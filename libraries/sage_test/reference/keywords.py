@@ -20,7 +20,7 @@ RESOURCE_DIRECTORY = DATA_DIRECTORY / "resources"
 BASIC_KEYWORDS = (
     "Bring The Lab Up With A Running Cluster",
     "Bring The Lab Up Without A Supervisor",
-    "Show The Timeline And Leave The Lab",
+    "Show The Timeline And Tear Down The Lab",
     "The Cluster Is Running",
     "The Cluster Is Stopped",
     "Start The Cluster",

@@ -68,7 +68,7 @@ def render_trial_suite(
         "Resource          SageLibrary/cluster.resource",
         "",
         "Suite Setup       Start The Application",
-        "Suite Teardown    Leave The Lab",
+        "Suite Teardown    Tear Down The Lab",
         "Test Teardown     Heal Every Fault",
         f"Test Template     {template or survival_keyword}",
         "",

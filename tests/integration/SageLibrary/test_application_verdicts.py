@@ -57,7 +57,7 @@ JOBS = {
 HEAD = f"""*** Settings ***
 Resource    {ROOT}/resources/cluster.resource
 Suite Setup    Bring The Lab Up With A Running Cluster
-Suite Teardown    Leave The Lab
+Suite Teardown    Tear Down The Lab
 Test Teardown    Heal Every Fault
 
 *** Test Cases ***

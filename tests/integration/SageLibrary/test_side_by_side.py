@@ -20,7 +20,7 @@ RUN_SECONDS = 240
 SUITE = """*** Settings ***
 Library    SageLibrary
 Suite Setup    Bring The Lab Up    1
-Suite Teardown    Leave The Lab
+Suite Teardown    Tear Down The Lab
 
 *** Test Cases ***
 Node Says Its Name

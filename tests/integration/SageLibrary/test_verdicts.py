@@ -17,7 +17,7 @@ pytestmark = pytest.mark.lab
 SUITE = f"""*** Settings ***
 Resource    {Path(__file__).parents[3]}/resources/cluster.resource
 Suite Setup    Bring The Lab Up
-Suite Teardown    Leave The Lab
+Suite Teardown    Tear Down The Lab
 
 *** Test Cases ***
 Passes

@@ -4,7 +4,7 @@ Documentation     Run by test_static_machines.py on a lab of existing machines.
 Resource          ../../../resources/cluster.resource
 
 Suite Setup       Bring The Lab Up Without A Supervisor
-Suite Teardown    Run Keywords    The Cluster Is Stopped    AND    Leave The Lab
+Suite Teardown    Run Keywords    The Cluster Is Stopped    AND    Tear Down The Lab
 
 
 *** Test Cases ***

@@ -15,7 +15,9 @@ from SageLibrary.keywords.scaling import ScalingKeywords
 SECOND = timedelta(seconds=1)
 CHECKS = {
     "Node Should Be Clean": lambda context: NodeKeywords(context).node_should_be_clean(),
-    "Logs Should Be Kept": lambda context: NodeKeywords(context).logs_should_be_kept("session_1"),
+    "Ray Session Logs Should Be Archived": lambda context: NodeKeywords(context).ray_session_logs_should_be_archived(
+        "session_1"
+    ),
     "Deployed Command Should Print": lambda context: DeploymentKeywords(context).deployed_command_should_print(
         "greet", "Hello"
     ),

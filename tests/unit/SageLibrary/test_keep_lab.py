@@ -71,7 +71,7 @@ def test_a_lab_that_stays_is_named_in_the_command_that_ends_it(monkeypatch: pyte
     lab = SimpleNamespace(name="lab-x-1")
     context = SimpleNamespace(has_lab=True, owns_lab=True, lab=lab, cluster=cluster, failures=[], leave=lambda: None)
     context.cleanups = Cleanups()
-    LabKeywords(cast("Context", context)).leave_the_lab()
+    LabKeywords(cast("Context", context)).tear_down_the_lab()
     assert said[0].endswith("sage-lab down --name lab-x-1")
 
 

@@ -38,7 +38,7 @@ class BrokenChannel:
 @pytest.mark.parametrize("method", ["send", "lines", "close"])
 @pytest.mark.parametrize("error", [EOFError(), paramiko.SSHException("key exchange")])
 def test_what_paramiko_raises_when_a_socket_breaks_is_a_lost_connection(method: str, error: Exception) -> None:
-    """paramiko's write_lab_config_files raises a bare EOFError; one that escaped would hide what became of all other nodes."""
+    """paramiko's write_all raises a bare EOFError; one that escaped would hide what became of all other nodes."""
     channel: Any = BrokenChannel(error)
     transport: Any = SimpleNamespace(listeners={})
     stream = SshStream(SshConnection(Target("here"), transport, 1.0), channel, transport)

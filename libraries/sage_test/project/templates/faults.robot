@@ -5,7 +5,7 @@ Documentation     Each row injects a fault and sets how fast the cluster must de
 Resource          SageLibrary/cluster.resource
 
 Suite Setup       Bring The Lab Up With A Running Cluster
-Suite Teardown    Show The Timeline And Leave The Lab
+Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Teardown     Heal Every Fault
 Test Timeout      5 minutes
 
