@@ -39,7 +39,7 @@ Repair Count Is Reset Once A Worker Is Stable
     When Simulate Failure    worker-1
     Then Worker Should Recover Automatically    worker-1    within=30 s
 
-Repair Backoff Applies Until An Operator Starts The Worker
+Automatic Repairs Back Off Until An Operator Starts The Worker
     [Documentation]    The backoff between repairs is ten minutes here. An operator's start resets it.
     Given Configure    recovery.backoff    600
     And Configure    recovery.backoff_limit    600

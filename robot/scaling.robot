@@ -175,7 +175,7 @@ Worker Joins Despite Stale Session Files
     [Tags]    destructive
     Given Inject Fault    stale session directory    ${SPARE}
     And Create A Symlink In The Old Session Directory On    ${SPARE}
-    And Make The First Ray Start Fail On    ${SPARE}
+    And Fail The First Start Attempt On    ${SPARE}
     And Fill The Disk With Stale Session Files On    ${SPARE}
     When Scale The Cluster    add    ${SPARE}
     Then The Operation Should Succeed
@@ -307,7 +307,7 @@ Adding A Conda Worker Should Be Refused
     Workers Use Conda Environment    sage
     Adding The Spare Worker Should Be Refused    ${fault}    @{texts}
 
-Make The First Ray Start Fail On
+Fail The First Start Attempt On
     [Documentation]    Ray reports that it did not start, as on a busy machine, but leaves its processes running.
     [Arguments]    ${node}
     ${ray}=    Get Setting    remote.ray_command

@@ -104,14 +104,14 @@
   find: "self.attempts, self.num_dashboard_respawns, self.next_repair_time, self.tried = 0, 0, 0.0, []"
   put: "self.attempts, self.num_dashboard_respawns, self.tried = 0, 0, []"
   harm: A worker that was started by hand after some failures, and dies once more, stays dead for minutes.
-  caught_by: recovery / Repair Backoff Applies Until An Operator Starts The Worker
+  caught_by: recovery / Automatic Repairs Back Off Until An Operator Starts The Worker
   subtle: true
 - name: repairs follow each other without a pause
   file: supervision/supervisor.py
   find: " and now >= record.next_repair_time:"
   put: ":"
   harm: A worker that needs a minute until it can start uses up all its repairs within seconds, and is given up.
-  caught_by: recovery / Repair Backoff Applies Until An Operator Starts The Worker
+  caught_by: recovery / Automatic Repairs Back Off Until An Operator Starts The Worker
   subtle: true
 - name: a node that is only busy is fenced as soon as a stopped one
   file: supervision/health.py

@@ -32,7 +32,7 @@ EXTERNAL_LINK_REASON = "a link to what is not in the package, or not a regular f
 PRIVATE_KEY_REASON = "contains a private key"
 ACCESS_TOKEN_REASON = "contains an access token"  # noqa: S105 - a reason, not a token
 UNREADABLE_REASON = "cannot be read"
-RAY_IGNORED_REASON = "excluded by .rayignore or excludes"
+RAYIGNORE_MATCH_REASON = "excluded by .rayignore or excludes"
 CLUSTER_FILE_REASON = "the cluster's configuration or state"
 CLUSTER_TOKEN_REASON = "contains a cluster's token"  # noqa: S105 - a reason, not a token
 HOME_DOTFILE_REASON = "hidden file of the home directory"
@@ -273,7 +273,7 @@ class _TreeScanner:
         if name in self.explicit_paths:
             return ""
         if pattern and not pattern.startswith("!"):
-            return RAY_IGNORED_REASON
+            return RAYIGNORE_MATCH_REASON
         if path in self._secrets.paths:
             return CLUSTER_FILE_REASON
         is_unwanted_data = not (self._options.include_data_files or pattern) and is_data_path(name)

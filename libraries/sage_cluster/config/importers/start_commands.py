@@ -87,11 +87,11 @@ class StartCommandImporter:
                     self._omit_statement(part)
             return
         if call := find_ray_call(statement):
-            self._import_wrapper(call.wrapper)
+            self._convert_wrapper_command(call.wrapper)
             self._import_ray_call(call)
         for wrapper, script in () if call else find_nested_scripts(statement):
             if _count_ray_starts(script):
-                self._import_wrapper(wrapper)
+                self._convert_wrapper_command(wrapper)
                 self._visit(script)
         for redirection in statement.redirections:
             self._draft.record_omission(redirection, "Ray's logs are kept in temp_dir and log_dir")
@@ -105,7 +105,7 @@ class StartCommandImporter:
             self._draft.record_omission(call.program.text, f"set {self._role}.ray_command to its absolute path")
         import_options(self._draft, self._role, call.options, self._variables)
 
-    def _import_wrapper(self, wrapper: Sequence[ShellWord]) -> None:
+    def _convert_wrapper_command(self, wrapper: Sequence[ShellWord]) -> None:
         command_words: list[ShellWord] = []
         for word in wrapper:
             if word.is_assignment and (
