@@ -85,7 +85,7 @@ class ExplorationKeywords(Component):
             else:
                 any_schedule_passed = True
         if not any_schedule_passed:
-            raise InconclusiveError(f"the search got no verdict: {inconclusive_reason}")
+            raise InconclusiveError(f"no run with random faults gave a verdict: {inconclusive_reason}")
 
     def _get_skip_reason(self, schedule: Schedule) -> str:
         """Return why the lab cannot inject one of the scheduled faults, or an empty string if it supports them all."""

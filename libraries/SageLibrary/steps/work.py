@@ -219,7 +219,8 @@ class WorkloadRunner:
         try:
             judgement.raise_unless_passed(*advice)
         except AssertionError as error:
-            raise reclassify_starvation_stalls(error, judgement.broken, self._context.stall_monitor) from None
+            classified_error = reclassify_starvation_stalls(error, judgement.broken, self._context.stall_monitor)
+            raise classified_error from None
 
     def end(self, should: Sequence[Promise]) -> WorkloadEvaluation:
         """Stop the workload, save its request history, and return the result of checking that history.

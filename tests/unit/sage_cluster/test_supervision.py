@@ -181,7 +181,7 @@ supervision.run()
 """
     with subprocess.Popen([sys.executable, "-c", program, str(config_path)]) as child:
         try:
-            wait_for(lambda: child.poll() is not None or "configuration refused" in events(config_path), timeout=60)
+            wait_for(lambda: child.poll() is not None or "configuration refused" in events(config_path), seconds=60)
             assert child.poll() is None
         finally:
             child.kill()
