@@ -78,7 +78,7 @@ class ExplorationKeywords(Component):
             if skip_reason:
                 inconclusive_reason = f"{skip_reason}; use a lab that supports more faults"
             elif baseline_violations:
-                inconclusive_reason = "the workload also failed without faults: this machine is too busy"
+                inconclusive_reason = "the workload also failed without faults; relax the promises or reduce the load"
                 logger.info(inconclusive_reason, also_console=True)
             elif violations:
                 self._shrink_and_report(schedule, should, violations)
