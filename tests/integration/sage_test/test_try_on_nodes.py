@@ -50,7 +50,11 @@ serve.start(http_options=dict(port=8123))
 serve.run(answer.bind())
 serve.shutdown()
 """
-GREEDY = "autoscaling_config=dict(min_replicas=2, max_replicas=50, target_ongoing_requests=0.1, upscale_delay_s=0)"
+# With Serve's default of 5 ongoing requests, one surviving replica would have no capacity beyond try's 10 a second.
+GREEDY = (
+    "max_ongoing_requests=50, "
+    "autoscaling_config=dict(min_replicas=2, max_replicas=50, target_ongoing_requests=0.1, upscale_delay_s=0)"
+)
 OLD_RAY = "import ray\nray.init(runtime_env={'pip': ['ray==2.49.2']})\nassert ray.__version__ == '2.49.2'"
 ACTORS = "import ray\nA = ray.remote(num_cpus=1)(type('A', (), {}))\nmany = [A.remote() for _ in range(4)]\n"
 CASES = {
