@@ -236,7 +236,7 @@ class Fault(DeprecatedFaultMixin):
 
     def _is_cleared_by_power_off(self, node: str) -> bool:
         """Return whether the fault has disappeared because the node is powered off."""
-        if self._injector.survives_power_off:
+        if self._injector.lasts:
             return False
         try:
             self.lab.run(node, ["true"])

@@ -68,7 +68,7 @@ class Injector(Protocol):
         """Return whether the fault and the timer that heals it run on the node, rather than outside the node."""
 
     @property
-    def survives_power_off(self) -> bool:
+    def lasts(self) -> bool:
         """Return whether the fault remains in effect after the node has lost power."""
 
     def prepare(self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:

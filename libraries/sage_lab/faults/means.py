@@ -33,7 +33,7 @@ class OnNodeInjector:
     fixed_parameters: Plan = field(default_factory=dict)
     effective_probe: Probe = lambda _lab, _node, _plan: ""
     recovered_probe: Probe = lambda _lab, _node, _plan: ""
-    survives_power_off: bool = False
+    lasts: bool = False
     """Whether the fault changes the node's disk, and therefore remains after the node loses power."""
     on_node: bool = True
 
@@ -99,7 +99,7 @@ class OffNodeInjector:
     effective_probe: Probe
     recovered_probe: Probe
     before: PrepareHook = lambda _lab, _node, _fault, _targets, _options: {}
-    survives_power_off: bool = True
+    lasts: bool = True
     on_node: bool = False
 
     def prepare(self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:

@@ -33,7 +33,7 @@ class Noting:
     """A fault injector whose probes see what the test says."""
 
     on_node: bool = True
-    survives_power_off: bool = True
+    lasts: bool = True
     sees: str = ""
     still: str = ""
     refuses: str = ""

@@ -91,7 +91,7 @@ KINDS = (
         "disk full",
         Family.DISK,
         "Fills the node's disk.",
-        OnNodeInjector(FullDisk, {"ray": RAY_TEMP_DIRECTORY}, survives_power_off=True),
+        OnNodeInjector(FullDisk, {"ray": RAY_TEMP_DIRECTORY}, lasts=True),
         (
             Option("directory", "/var/tmp", "a directory on the disk to fill"),  # noqa: S108 - on the node
             Option("leave", 0, "the bytes to leave free", least=0, most=2**40),
@@ -107,7 +107,7 @@ KINDS = (
             end=lambda lab, node, plan: lab.node(node).write_protect(plan["directory"], protect=False),
             effective_probe=_check_read_only,
             recovered_probe=_check_writable,
-            survives_power_off=False,
+            lasts=False,
         ),
         (Option("directory", "/tmp", "the directory, with everything in it"),),  # noqa: S108 - on the node
         needs=Capability.WRITE_PROTECTION,
@@ -116,7 +116,7 @@ KINDS = (
         "unwritable temp dir",
         Family.DISK,
         "Denies the cluster's user write access to the temp dir; existing subdirectories stay writable.",
-        OnNodeInjector(UnwritableDirectory, survives_power_off=True),
+        OnNodeInjector(UnwritableDirectory, lasts=True),
         (Option("directory", RAY_TEMP_DIRECTORY, "the temp dir, created temporarily if missing"),),
     ),
 )

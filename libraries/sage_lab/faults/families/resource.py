@@ -75,7 +75,7 @@ KINDS = (
             end=lambda lab, node, _: lab.node(node).limit_processes(None),
             effective_probe=_check_cannot_fork,
             recovered_probe=_check_can_fork,
-            survives_power_off=False,
+            lasts=False,
         ),
         needs=Capability.PROCESS_LIMIT,
     ),

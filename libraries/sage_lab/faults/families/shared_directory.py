@@ -24,16 +24,14 @@ KINDS = (
         "shared directory full",
         Family.DISK,
         "Fills the shared directory, for all nodes.",
-        OnNodeInjector(
-            FullDisk, {"directory": SHARED_DIRECTORY, "ray": RAY_TEMP_DIRECTORY, "leave": 0}, survives_power_off=True
-        ),
+        OnNodeInjector(FullDisk, {"directory": SHARED_DIRECTORY, "ray": RAY_TEMP_DIRECTORY, "leave": 0}, lasts=True),
         besides=_check_lab_owns_directory,
     ),
     Kind(
         "shared directory gone",
         Family.DISK,
         "Hides the shared directory's files from all nodes and refuses new ones; files already open stay usable.",
-        OnNodeInjector(VanishedDirectory, {"directory": SHARED_DIRECTORY}, survives_power_off=True),
+        OnNodeInjector(VanishedDirectory, {"directory": SHARED_DIRECTORY}, lasts=True),
         besides=_check_lab_owns_directory,
     ),
 )

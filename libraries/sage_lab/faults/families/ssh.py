@@ -116,7 +116,7 @@ KINDS = (
             {"path": NODE_AUTHORIZED_KEYS_PATH},
             effective_probe=_make_login_error_check("Permission denied"),
             recovered_probe=_check_login,
-            survives_power_off=True,
+            lasts=True,
         ),
     ),
     _define_ssh_fault(
@@ -126,7 +126,7 @@ KINDS = (
             ChangedHostKey,
             effective_probe=_make_login_error_check("Host key verification failed"),
             recovered_probe=_check_login,
-            survives_power_off=True,
+            lasts=True,
         ),
     ),
     _define_ssh_fault(
@@ -165,7 +165,7 @@ KINDS = (
             SaturatedSshd,
             effective_probe=_check_connection_limit_reached,
             recovered_probe=_check_login,
-            survives_power_off=True,
+            lasts=True,
         ),
     ),
 )
