@@ -84,8 +84,9 @@ def inject_command(
     previous_handler = signal.signal(signal.SIGTERM, signal.default_int_handler)
     click.get_current_context().call_on_close(lambda: signal.signal(signal.SIGTERM, previous_handler))
     with inject(lab, kind, *nodes, duration=duration, **fault_options) as fault:
-        click.echo(f"{fault.kind} ({fault.id}) took effect on {', '.join(fault.targets)}; healing in {duration:g} s")
-        try:
+        targets = ", ".join(fault.targets)
+        try:  # includes the message, because a script may send its signal as soon as it reads it
+            click.echo(f"{fault.kind} ({fault.id}) took effect on {targets}; healing in {duration:g} s")
             wait_while(lambda: fault.active, Deadline(duration), every=0.2)
         except KeyboardInterrupt:
             click.echo("interrupted: healing now", err=True)
