@@ -94,7 +94,7 @@ def start_command(lab: str, workers: int, repeat: int, today: bool, pinned: bool
 @lab_option
 @workers_option
 @repeat_option
-def burst_command(lab: str, workers: int, repeat: int) -> None:
+def simultaneous_starts_command(lab: str, workers: int, repeat: int) -> None:
     """Start all workers at once, and count how often Ray aborts."""
     _print_json(start.measure_simultaneous_starts(lab, workers, repeat))
 
@@ -150,7 +150,7 @@ def lab_command(lab: str, workers: tuple[int, ...], repeat: int) -> None:
 @main.command("machines")
 @lab_option
 @click.option("--machines", type=click.IntRange(min=1), multiple=True, default=MACHINE_COUNTS, show_default=True)
-def machines_command(lab: str, machines: tuple[int, ...]) -> None:
+def machine_boots_command(lab: str, machines: tuple[int, ...]) -> None:
     """Time the boot of increasing numbers of User Mode Linux machines."""
     _print_json({"rows": measure_machine_boots(lab, machines)})
 
@@ -166,7 +166,7 @@ def power_on_command(lab: str, workers: int, repeat: int) -> None:
 
 @main.command("commands")
 @click.option("--repeat", type=click.IntRange(min=1), default=20, show_default=True)
-def commands_command(repeat: int) -> None:
+def cli_startup_command(repeat: int) -> None:
     """Compare each command's start-up time with that of `import click`."""
     _print_json({"rows": measure_cli_startup(repeat)})
 
@@ -223,7 +223,9 @@ def scale_command(workers: tuple[int, ...]) -> None:
 @lab_option
 @click.option("--rounds", type=click.IntRange(min=1), default=5, show_default=True)
 @click.option("--markdown", is_flag=True, help="A table of the longest waits instead of JSON.")
-@click.option("--fault", type=click.Choice([kind.value for kind in survival.FAULT_DURATIONS]), help="Only this one.")
+@click.option(
+    "--fault", type=click.Choice([kind.value for kind in survival.FAULT_SECONDS_BY_KIND]), help="Only this one."
+)
 def survival_command(lab: str, rounds: int, markdown: bool, fault: str | None) -> None:
     """Measure how worker faults affect running workloads, with and without a supervisor."""
     result = survival.measure_survival(lab, rounds, FaultKind(fault) if fault else None)

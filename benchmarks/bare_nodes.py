@@ -63,7 +63,7 @@ def measure_bare_nodes(name: str, workers: int, repeat: int) -> dict[str, Any]:
                     measure(
                         variant,
                         round_index,
-                        starter.wrap_with_task_on_every_node(variants[variant]),
+                        starter.wrap_with_smoke_test(variants[variant]),
                         lab.name,
                         include_children=True,
                     )

@@ -26,9 +26,9 @@ IDLE_TIMEOUT_SECONDS = 90.0
 class CpuUsage:
     """Cumulative CPU seconds of the machine, a lab's nodes, and this process."""
 
-    machine_seconds: float
+    machine_cpu_seconds: float
     lab: float
-    process_seconds: float
+    process_cpu_seconds: float
     timestamp: float
 
     @classmethod
@@ -55,9 +55,9 @@ class CpuUsage:
         mostly rounding noise.
         """
         background_cpu_seconds = (
-            (self.machine_seconds - start_usage.machine_seconds)
+            (self.machine_cpu_seconds - start_usage.machine_cpu_seconds)
             - (self.lab - start_usage.lab)
-            - (self.process_seconds - start_usage.process_seconds)
+            - (self.process_cpu_seconds - start_usage.process_cpu_seconds)
         )
         return max(0.0, background_cpu_seconds / max(self.timestamp - start_usage.timestamp, 0.01))
 

@@ -49,7 +49,7 @@ REQUIREMENTS_BY_SIZE = {
 }
 """The packages to deploy, keyed by their approximate installed size."""
 RSYNC_TIMEOUT_SECONDS = 120.0
-PREPARATION_TIMEOUT_SECONDS = 900.0
+SUBPROCESS_TIMEOUT_SECONDS = 900.0
 PEAK_MEMORY_SCRIPT = """
 import re, sys
 from sage_cluster import ClusterManager, ConfigManager
@@ -77,7 +77,7 @@ def measure_deployment(name: str, workers: int, repeat: int, size: str = "4MB") 
             config.set("deploy.cache", f"{root}/cache")
             config.set("deploy.requirements", requirements)
             # Measure peak memory in a new process with an empty cache. This also fills the cache for the rounds.
-            peak_memory = (
+            peak_memory_bytes = (
                 int(_run_python("-c", PEAK_MEMORY_SCRIPT, str(lab.config_path), str(next(projects[0].glob("*.whl")))))
                 * 1024
             )
@@ -92,7 +92,7 @@ def measure_deployment(name: str, workers: int, repeat: int, size: str = "4MB") 
         "workers": workers,
         "files": len(sizes),
         "bytes": sum(sizes),
-        "memory": peak_memory,
+        "memory": peak_memory_bytes,
         "cases": list(DEPLOYMENT_CASES),
         "samples": [sample.to_dict() for sample in samples],
     }
@@ -123,7 +123,7 @@ def _run_round(lab: Lab, round_index: int, project_dirs: list[Path], site_packag
 
 def _run_python(*arguments: str) -> str:
     argv = [sys.executable, *arguments]
-    result = subprocess.run(argv, capture_output=True, text=True, timeout=PREPARATION_TIMEOUT_SECONDS, check=False)
+    result = subprocess.run(argv, capture_output=True, text=True, timeout=SUBPROCESS_TIMEOUT_SECONDS, check=False)
     if result.returncode:
         raise BenchmarkError(result.stderr[-1000:], where="preparing the deployment", fix="see the message")
     return result.stdout

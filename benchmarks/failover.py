@@ -25,7 +25,7 @@ from sage_lab import Lab, Topology
 
 FAST_KEEPALIVE_VARIANT, RAY_DEFAULT_VARIANT = "new file", "Ray's defaults"
 KEEPALIVE_BY_VARIANT = {FAST_KEEPALIVE_VARIANT: FAST_KEEPALIVE_SECONDS, RAY_DEFAULT_VARIANT: None}
-OUTAGE_DURATIONS = {"never returns": None, "returns after 10 s": 10.0}
+OUTAGE_SECONDS_BY_CASE = {"never returns": None, "returns after 10 s": 10.0}
 THROUGHPUT_METRIC = "tasks per second"
 DRIVER_TIMEOUT_SECONDS = 900.0
 TASK_RETRY_WAIT_SECONDS = 25.0
@@ -61,11 +61,13 @@ print(f"result={count / (time.monotonic() - began)}")
 
 def measure_failover(name: str, repeat: int) -> dict[str, Any]:
     """Measure failover delay and throughput ``repeat`` times with each keepalive setting. Raises BenchmarkError."""
-    topology = Topology.from_mapping({"workers": len(OUTAGE_DURATIONS) * repeat, "memory": "6 GiB"}, where="failover")
+    topology = Topology.from_mapping(
+        {"workers": len(OUTAGE_SECONDS_BY_CASE) * repeat, "memory": "6 GiB"}, where="failover"
+    )
     lab = Lab.up(topology, name=name, report=log)
     values: dict[str, dict[str, list[float]]] = {
         metric: {FAST_KEEPALIVE_VARIANT: [], RAY_DEFAULT_VARIANT: []}
-        for metric in (*OUTAGE_DURATIONS, THROUGHPUT_METRIC)
+        for metric in (*OUTAGE_SECONDS_BY_CASE, THROUGHPUT_METRIC)
     }
     try:
         lab.enter()
@@ -73,11 +75,11 @@ def measure_failover(name: str, repeat: int) -> dict[str, Any]:
         for round_index in range(repeat):
             for variant in order_variants_for_round(list(KEEPALIVE_BY_VARIANT), round_index):
                 with _running_cluster(lab, variant, workers[:1]):
-                    values[THROUGHPUT_METRIC][variant].append(_run_driver(lab, THROUGHPUT_SCRIPT))
+                    values[THROUGHPUT_METRIC][variant].append(_measure_with_driver(lab, THROUGHPUT_SCRIPT))
         for variant in KEEPALIVE_BY_VARIANT:
             with _running_cluster(lab, variant, workers):
-                for outage, seconds in _measure_power_cut_delays(lab, workers):
-                    values[outage][variant].append(seconds)
+                for outage_case, seconds in _measure_power_cut_delays(lab, workers):
+                    values[outage_case][variant].append(seconds)
     finally:
         lab.down()
     return {
@@ -111,23 +113,25 @@ def _measure_power_cut_delays(lab: Lab, workers: list[str]) -> list[tuple[str, f
 
     Each task belongs to a separate job. The jobs start one after another, so that they do not compete for the CPU.
     """
-    outages = [outage for outage in OUTAGE_DURATIONS for _ in range(len(workers) // len(OUTAGE_DURATIONS))]
+    outage_cases = [
+        outage for outage in OUTAGE_SECONDS_BY_CASE for _ in range(len(workers) // len(OUTAGE_SECONDS_BY_CASE))
+    ]
     with ThreadPoolExecutor(len(workers)) as pool:
         jobs = [
-            _cut_power_during_task(lab, pool, worker, OUTAGE_DURATIONS[outage])
-            for worker, outage in zip(workers, outages, strict=True)
+            _cut_power_during_task(lab, pool, worker, OUTAGE_SECONDS_BY_CASE[outage])
+            for worker, outage in zip(workers, outage_cases, strict=True)
         ]
-    for worker, outage in zip(workers, outages, strict=True):
-        if OUTAGE_DURATIONS[outage] is None:
+    for worker, outage in zip(workers, outage_cases, strict=True):
+        if OUTAGE_SECONDS_BY_CASE[outage] is None:
             lab.node(worker).power_on()
-    return [(outage, job.result()) for outage, job in zip(outages, jobs, strict=True)]
+    return [(outage, job.result()) for outage, job in zip(outage_cases, jobs, strict=True)]
 
 
 def _cut_power_during_task(
     lab: Lab, pool: ThreadPoolExecutor, worker: str, outage_seconds: float | None
 ) -> Future[float]:
     marker_path = f"/home/sage/started-{time.monotonic_ns()}"
-    job = pool.submit(_run_driver, lab, TASK_DELAY_SCRIPT, worker, marker_path)
+    job = pool.submit(_measure_with_driver, lab, TASK_DELAY_SCRIPT, worker, marker_path)
     if not wait_until(lambda: lab.run(worker, ["test", "-e", marker_path]).returncode == 0, 60, every=0.2):
         raise BenchmarkError(f"the task did not start: {job.exception()}", where=worker, fix="see Ray's logs")
     lab.node(worker).power_off()
@@ -138,7 +142,7 @@ def _cut_power_during_task(
     return job
 
 
-def _run_driver(lab: Lab, program: str, *arguments: str) -> float:
+def _measure_with_driver(lab: Lab, program: str, *arguments: str) -> float:
     argv = ["env", "RAY_AUTH_MODE=disabled", str(lab.node("head").python), "-", *arguments]
     driver_result = lab.run("head", argv, user="sage", timeout=DRIVER_TIMEOUT_SECONDS, stdin=program)
     if driver_result.returncode or "too_many_pings" in driver_result.stderr:

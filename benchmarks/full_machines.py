@@ -12,7 +12,7 @@ from sage_lab import Lab, Topology
 from sage_lab.topology import MIB
 
 MACHINE_COUNTS = (1, 3, 6, 12)
-IDLE_SECONDS = 5.0
+IDLE_MEASUREMENT_SECONDS = 5.0
 
 
 def measure_machine_boots(name: str, machine_counts: Sequence[int]) -> list[dict[str, Any]]:
@@ -32,7 +32,7 @@ def measure_machine_boots(name: str, machine_counts: Sequence[int]) -> list[dict
         lab = Lab.up(Topology.of(workers=size - 1), name, record_usage, provider="uml")
         try:
             usage_before_idle = CpuUsage.now(name)
-            time.sleep(IDLE_SECONDS)  # the measurement interval
+            time.sleep(IDLE_MEASUREMENT_SECONDS)  # the measurement interval
             usage_after_idle = CpuUsage.now(name)
             memory = sum(node.memory_used for node in lab.status())
         finally:

@@ -8,7 +8,7 @@ from rich.table import Table
 
 from benchmarks.deployment import MANAGER_VARIANT, RSYNC_VARIANT, TUNED_RSYNC_VARIANT
 from benchmarks.ray_up import RAY_UP_VARIANT
-from benchmarks.samples import Sample, format_ratio, format_seconds
+from benchmarks.samples import Sample, format_ratio, format_sample_times
 
 Measurements = dict[str, Any]
 MIB = 1 << 20
@@ -22,7 +22,7 @@ def build_ray_up_table(measurements: Measurements) -> Table:
     samples = [Sample.from_dict(sample) for sample in measurement.get("samples", [])]
     for operation in ("start", "stop") if samples else ():
         variants = f"{MANAGER_VARIANT} {operation}", f"{RAY_UP_VARIANT} {operation}"
-        manager_time_cell, launcher_time_cell = (format_seconds(samples, variant) for variant in variants)
+        manager_time_cell, launcher_time_cell = (format_sample_times(samples, variant) for variant in variants)
         table.add_row(
             str(measurement["workers"]),
             operation,
@@ -43,7 +43,9 @@ def build_deployments_table(measurements: Measurements) -> Table:
         for case in measurement.get("cases", []):
             variant, size = f"{MANAGER_VARIANT} {case}", f"{measurement['bytes'] / 1e6:.0f}"
             ratios = (format_ratio(samples, variant, f"{peer} {case}") for peer in (RSYNC_VARIANT, TUNED_RSYNC_VARIANT))
-            table.add_row(str(measurement["workers"]), size, memory, case, format_seconds(samples, variant), *ratios)
+            table.add_row(
+                str(measurement["workers"]), size, memory, case, format_sample_times(samples, variant), *ratios
+            )
     return table
 
 

@@ -36,13 +36,13 @@ def plot_scale(measurement: dict[str, Any], output: Path) -> None:
             rows = [row for row in measurement["rows"] if row["operation"] == operation]
             worker_counts = [row["workers"] for row in rows]
             axes.loglog(worker_counts, [row[key] * unit_factor for row in rows], marker="o", label=operation)
-        linear_reference_start = min(
+        reference_line_start_y = min(
             row[key] * unit_factor for row in measurement["rows"] if row["workers"] == measurement["sizes"][0]
         )
         sizes = measurement["sizes"]
         axes.loglog(
             sizes,
-            [linear_reference_start * size / sizes[0] for size in sizes],
+            [reference_line_start_y * size / sizes[0] for size in sizes],
             color="grey",
             linestyle=":",
             label="linear",

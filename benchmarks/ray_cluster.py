@@ -16,7 +16,7 @@ POLL_SECONDS = 0.1
 QUERY_TIMEOUT_SECONDS = 5.0
 
 
-def await_alive(lab: Lab, config: Config, timeout: float = ALIVE_TIMEOUT_SECONDS) -> list[dict[str, Any]]:
+def wait_for_all_nodes_alive(lab: Lab, config: Config, timeout: float = ALIVE_TIMEOUT_SECONDS) -> list[dict[str, Any]]:
     """Wait until all of the lab's nodes, and no others, are ALIVE in Ray. Raises BenchmarkError on timeout."""
     expected_names = sorted(node.name for node in lab.nodes)
     head_address = lab.node("head").cluster_address
@@ -24,8 +24,8 @@ def await_alive(lab: Lab, config: Config, timeout: float = ALIVE_TIMEOUT_SECONDS
     while True:
         alive_names_or_error: object
         try:
-            all_rows = query_nodes(head_address, config.head.dashboard_port, seconds=QUERY_TIMEOUT_SECONDS)
-            rows = [row for row in all_rows if row["state"] == ALIVE]
+            all_node_rows = query_nodes(head_address, config.head.dashboard_port, seconds=QUERY_TIMEOUT_SECONDS)
+            rows = [row for row in all_node_rows if row["state"] == ALIVE]
             alive_names_or_error = sorted(row["node_name"] for row in rows)
             if alive_names_or_error == expected_names:
                 return rows

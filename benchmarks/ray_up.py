@@ -16,7 +16,7 @@ import yaml
 from benchmarks.cpu import wait_for_idle_cpu
 from benchmarks.errors import BenchmarkError
 from benchmarks.lab import log, temporary_lab
-from benchmarks.ray_cluster import await_alive, check_no_ray_leftovers
+from benchmarks.ray_cluster import check_no_ray_leftovers, wait_for_all_nodes_alive
 from benchmarks.samples import Sample, measure, order_variants_for_round
 from benchmarks.start import MANAGER_VARIANT, ClusterStarter
 from sage_cluster import ConfigManager
@@ -37,8 +37,8 @@ def measure_ray_up(name: str, workers: int, repeat: int) -> dict[str, Any]:
         starter = ClusterStarter(lab)
         launcher = RayClusterLauncher(lab, Path(directory))
         variants: dict[str, tuple[Callable[[], dict[str, Any]], Callable[[], dict[str, Any]]]] = {
-            MANAGER_VARIANT: (starter.wrap_with_task_on_every_node(starter.variants[MANAGER_VARIANT]), starter.stop),
-            RAY_UP_VARIANT: (starter.wrap_with_task_on_every_node(launcher.start_cluster), launcher.stop_cluster),
+            MANAGER_VARIANT: (starter.wrap_with_smoke_test(starter.variants[MANAGER_VARIANT]), starter.stop),
+            RAY_UP_VARIANT: (starter.wrap_with_smoke_test(launcher.start_cluster), launcher.stop_cluster),
         }
         try:
             starter.warm_up()
@@ -76,7 +76,7 @@ class RayClusterLauncher:
         started_at = time.monotonic()
         self._run_ray("up", "--yes", "--no-config-cache", "--disable-usage-stats")
         command_seconds = time.monotonic() - started_at
-        await_alive(self._lab, self._config, COMMAND_TIMEOUT_SECONDS)
+        wait_for_all_nodes_alive(self._lab, self._config, COMMAND_TIMEOUT_SECONDS)
         return {"returned": command_seconds}
 
     def stop_cluster(self) -> dict[str, Any]:

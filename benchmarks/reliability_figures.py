@@ -10,7 +10,7 @@ from typing import Any
 from sage_results.recording.verdict import Outcome
 from sage_results.report.comparison import compute_wilson_interval
 
-PLAIN_START_METRIC = "plain ray start"
+BASELINE_START_METRIC = "plain ray start"
 RAYLET_DEATH_FAULTS = ("raylet killed", "raylet terminated")
 
 
@@ -87,13 +87,13 @@ def summarise_repair_ratios(runs: Iterable[dict[str, Any]]) -> dict[str, float |
     """
     ratios: list[float | None] = []
     for run in runs:
-        plain_start_times = run["measures"].get(PLAIN_START_METRIC)
+        baseline_start_times = run["measures"].get(BASELINE_START_METRIC)
         for fault in run["faults"]:
-            if not plain_start_times or fault["kind"] not in RAYLET_DEATH_FAULTS or len(fault["targets"]) > 1:
+            if not baseline_start_times or fault["kind"] not in RAYLET_DEATH_FAULTS or len(fault["targets"]) > 1:
                 continue
             was_detected_and_repaired = fault["repaired"] is not None and fault["noticed"] is not None
             ratios.append(
-                (fault["repaired"] - fault["noticed"]) / median(plain_start_times)
+                (fault["repaired"] - fault["noticed"]) / median(baseline_start_times)
                 if was_detected_and_repaired
                 else None
             )

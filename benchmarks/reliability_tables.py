@@ -87,8 +87,8 @@ def format_markdown(results: dict[str, Any]) -> str:
 def _format_statistics(statistics: dict[str, Any], placeholder: str) -> str:
     if not statistics["count"]:
         return placeholder
-    missing_note = f", {statistics['missing']} without" if statistics["missing"] else ""
-    return f"{statistics['median']:.2f} ({statistics['min']:.2f} to {statistics['max']:.2f}{missing_note})"
+    missing_count_text = f", {statistics['missing']} without" if statistics["missing"] else ""
+    return f"{statistics['median']:.2f} ({statistics['min']:.2f} to {statistics['max']:.2f}{missing_count_text})"
 
 
 def print_results(results: dict[str, Any], console: Console) -> None:

@@ -11,7 +11,7 @@ from typing import Any
 from benchmarks.cpu import wait_for_idle_cpu
 from benchmarks.errors import BenchmarkError
 from benchmarks.lab import log, temporary_lab
-from benchmarks.ray_cluster import await_alive
+from benchmarks.ray_cluster import wait_for_all_nodes_alive
 from benchmarks.samples import measure, order_variants_for_round
 from benchmarks.start import BASELINE_VARIANT, MANAGER_VARIANT, ClusterStarter
 from sage_cluster import ClusterManager, ConfigManager
@@ -41,7 +41,7 @@ def measure_repair(name: str, repeat: int) -> dict[str, Any]:
                     manager.workers.stop_workers(names=[worker.name], wait=TIMEOUT_SECONDS)
                     if not (result := manager.start_cluster(wait=TIMEOUT_SECONDS)).success:
                         raise BenchmarkError(result.message, where=variant, fix="see the logs of that node")
-                    old_node_ids = {row["node_id"] for row in await_alive(lab, starter.config)}
+                    old_node_ids = {row["node_id"] for row in wait_for_all_nodes_alive(lab, starter.config)}
                     if variant == BASELINE_VARIANT:
                         manager.workers.stop_workers(names=[worker.name], wait=TIMEOUT_SECONDS)
                     wait_for_idle_cpu(name)

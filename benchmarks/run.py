@@ -30,7 +30,7 @@ BENCHMARK_NAMES = (
     "commands",
     "power-on",
 )
-WORKER_COUNT_BY_START_KIND, QUICK_WORKER_COUNTS = {"start": 2, "start-many": 10}, (1,)
+START_BENCHMARK_WORKER_COUNTS, QUICK_WORKER_COUNTS = {"start": 2, "start-many": 10}, (1,)
 SEQUENTIAL_START_WORKER_COUNTS = (1,)
 SIMULTANEOUS_START_ROUNDS = 10
 LARGE_WORKER_COUNT = 10
@@ -71,7 +71,7 @@ def _plan_benchmarks(
     for size in sorted(
         {
             QUICK_WORKER_COUNTS[0] if is_quick_run else size
-            for kind, size in WORKER_COUNT_BY_START_KIND.items()
+            for kind, size in START_BENCHMARK_WORKER_COUNTS.items()
             if kind in kinds
         }
     ):

@@ -95,14 +95,14 @@ def select_successful_samples(samples: Iterable[Sample], variant: str) -> list[S
     return [sample for sample in samples if sample.way == variant and not sample.error]
 
 
-def select_undisturbed_samples(samples: Iterable[Sample], variant: str) -> list[Sample]:
+def select_valid_samples(samples: Iterable[Sample], variant: str) -> list[Sample]:
     """Return the samples labelled ``variant`` that have no error and were taken on an otherwise idle machine."""
     return [sample for sample in select_successful_samples(samples, variant) if not sample.has_background_load]
 
 
 def compute_median_seconds(samples: Sequence[Sample], variant: str) -> float | None:
     """Return the median wall time of the valid samples labelled ``variant``, or None if there are none."""
-    values = [sample.seconds for sample in select_undisturbed_samples(samples, variant)]
+    values = [sample.seconds for sample in select_valid_samples(samples, variant)]
     return median(values) if values else None
 
 
@@ -111,15 +111,15 @@ def compute_time_ratios(samples: Sequence[Sample], variant: str, baseline: str) 
 
     A round is skipped unless both have a valid sample.
     """
-    baseline_seconds = {sample.round: sample.seconds for sample in select_undisturbed_samples(samples, baseline)}
+    baseline_seconds_by_round = {sample.round: sample.seconds for sample in select_valid_samples(samples, baseline)}
     return [
-        variant_sample.seconds / baseline_seconds[variant_sample.round]
-        for variant_sample in select_undisturbed_samples(samples, variant)
-        if variant_sample.round in baseline_seconds
+        variant_sample.seconds / baseline_seconds_by_round[variant_sample.round]
+        for variant_sample in select_valid_samples(samples, variant)
+        if variant_sample.round in baseline_seconds_by_round
     ]
 
 
-def format_seconds(samples: Sequence[Sample], variant: str) -> str:
+def format_sample_times(samples: Sequence[Sample], variant: str) -> str:
     """Format the median and individual times of the samples labelled ``variant``.
 
     An example is ``1.20 (1.10, 1.30, 2.50*), 1 failed``. An asterisk marks a time that was measured under background

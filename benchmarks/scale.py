@@ -18,7 +18,7 @@ LINEAR_METRICS = ("cpu", "watch_cores", "memory", "threads", "files")
 Wall time is excluded because other programs affect it. ``cpu_next`` (the CPU time of a repeated status call) is
 excluded because it is only 0.02 s for ten nodes, which is less than the noise between runs.
 """
-ALLOWED_SUPERLINEAR_METRIC = ("supervise", "cpu")
+EXEMPT_OPERATION_AND_METRIC = ("supervise", "cpu")
 """The operation and metric that are exempt from the check for linear growth.
 
 During start-up, the supervisor already watches some nodes while it logs in to the rest.
@@ -60,11 +60,14 @@ def find_superlinear_growth(rows: list[dict[str, Any]]) -> list[str]:
     for operation in OPERATIONS:
         operation_rows = [row for row in rows if row["operation"] == operation]
         for smaller_run, larger_run in pairwise(operation_rows):
-            node_ratio = larger_run["workers"] / smaller_run["workers"]
+            worker_count_ratio = larger_run["workers"] / smaller_run["workers"]
             for metric in LINEAR_METRICS:
-                if (operation, metric) == ALLOWED_SUPERLINEAR_METRIC:
+                if (operation, metric) == EXEMPT_OPERATION_AND_METRIC:
                     continue
-                if metric in smaller_run and larger_run[metric] > smaller_run[metric] * node_ratio * GROWTH_TOLERANCE:
+                if (
+                    metric in smaller_run
+                    and larger_run[metric] > smaller_run[metric] * worker_count_ratio * GROWTH_TOLERANCE
+                ):
                     violations.append(
                         f"{operation}, {metric}: {smaller_run[metric]:.4g} with {smaller_run['workers']} workers, "
                         f"{larger_run[metric]:.4g} with {larger_run['workers']}"

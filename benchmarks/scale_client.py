@@ -71,7 +71,7 @@ def record_metrics(metrics: dict[str, Any]) -> Iterator[PeakUsageSampler]:
         metrics["seconds"] = time.monotonic() - started_at
         peak_sampler.stop()
         metrics["cpu"] = time.process_time() - cpu_start - peak_sampler.cpu
-        metrics |= {"memory": _read_peak_memory(), "threads": peak_sampler.threads, "files": peak_sampler.files}
+        metrics |= {"memory": _read_peak_memory_bytes(), "threads": peak_sampler.threads, "files": peak_sampler.files}
 
 
 def run_client(config_path: Path, operation: str) -> dict[str, Any]:
@@ -124,7 +124,7 @@ class _NodeStateTracker:
         self._states: dict[str, str] = {}
         self._state_changed = threading.Condition()
 
-    def publish(self, states: dict[str, SupervisorView]) -> None:
+    def update_states(self, states: dict[str, SupervisorView]) -> None:
         with self._state_changed:
             self._states = {name: state["state"] for name, state in states.items()}
             self._state_changed.notify_all()
@@ -158,9 +158,9 @@ def _measure_supervisor(config: ConfigManager) -> dict[str, Any]:
     """Measure the supervisor's start-up, its steady state, and the repair of one killed raylet."""
     metrics: dict[str, Any] = {}
     state_tracker = _NodeStateTracker()
-    supervisor = Supervisor(ClusterContext.of(config), state_tracker.publish)
+    supervisor = Supervisor(ClusterContext.of(config), state_tracker.update_states)
     thread = threading.Thread(target=supervisor.run, name="supervisor")
-    operator_context = ClusterContext.of(config)
+    fault_injection_context = ClusterContext.of(config)
     workers = worker_nodes(config.load())
     names = [config.load().head.host, *(node.name for node in workers)]
     with record_metrics(metrics) as peak_sampler:
@@ -174,7 +174,7 @@ def _measure_supervisor(config: ConfigManager) -> dict[str, Any]:
             time.monotonic() - steady_state_start_time
         )
         metrics["false_alarms"] = state_tracker.count_nodes_not_in_state("running")
-        nodes, target = operator_context.nodes, workers[-1]
+        nodes, target = fault_injection_context.nodes, workers[-1]
         nodes.probe(target)  # log in now, so that it does not count as detection time
         killed_at = time.monotonic()
         nodes.kill_raylet(target)
@@ -185,11 +185,11 @@ def _measure_supervisor(config: ConfigManager) -> dict[str, Any]:
     metrics |= startup_metrics
     supervisor.stop()
     thread.join()
-    operator_context.close()
+    fault_injection_context.close()
     return metrics
 
 
-def _read_peak_memory() -> int:
+def _read_peak_memory_bytes() -> int:
     for line in Path("/proc/self/status").read_text(encoding="ascii").splitlines():
         if line.startswith("VmHWM:"):
             return int(line.split()[1]) * 1024

@@ -15,7 +15,7 @@ from typing import Any
 from benchmarks.cpu import wait_for_idle_cpu
 from benchmarks.errors import BenchmarkError
 from benchmarks.lab import log, temporary_lab
-from benchmarks.ray_cluster import await_alive, check_no_ray_leftovers, get_last_registration_time
+from benchmarks.ray_cluster import check_no_ray_leftovers, get_last_registration_time, wait_for_all_nodes_alive
 from benchmarks.samples import Sample, count_rounds_without_background_load, measure, order_variants_for_round
 from sage_cli.data import find_data_path
 from sage_cluster import ClusterManager, ConfigManager
@@ -28,8 +28,8 @@ from sage_cluster.on_node.start import build_ray_start_argv
 from sage_lab import Lab
 
 MANAGER_VARIANT, BASELINE_VARIANT, SAGE_SEQUENTIAL_VARIANT = "manager", "floor", "today"
-SAGE_START_DELAY_SECONDS = 10.0
-MAX_ROUNDS_FACTOR = 2
+SEQUENTIAL_START_DELAY_SECONDS = 10.0
+MAX_ROUNDS_MULTIPLIER = 2
 DRIVER_TIMEOUT_SECONDS = 180.0
 
 
@@ -62,18 +62,16 @@ class ClusterStarter:
         """
         wait_for_idle_cpu(self._lab.name)
         started_at = time.time()
-        sample = measure(
-            variant, round_index, self.wrap_with_task_on_every_node(self.variants[variant]), self._lab.name
-        )
+        sample = measure(variant, round_index, self.wrap_with_smoke_test(self.variants[variant]), self._lab.name)
         if not sample.error:
             # Seconds until the last node joined, from Ray's own record, which is comparable across variants.
             sample.details["last_registered"] = (
-                get_last_registration_time(await_alive(self._lab, self.config)) - started_at
+                get_last_registration_time(wait_for_all_nodes_alive(self._lab, self.config)) - started_at
             )
         self.stop()
         return sample
 
-    def wrap_with_task_on_every_node(self, start_cluster: Callable[[], dict[str, Any]]) -> Callable[[], dict[str, Any]]:
+    def wrap_with_smoke_test(self, start_cluster: Callable[[], dict[str, Any]]) -> Callable[[], dict[str, Any]]:
         """Return a function that calls ``start_cluster``, then runs a task on every node from the head."""
         source = find_data_path("resources/jobs", "task_on_every_node.py", ".py").read_text(encoding="utf-8")
         address = f"{self._lab.node('head').cluster_address}:{self.config.head.head_port}"
@@ -86,7 +84,7 @@ class ClusterStarter:
             address,
         ]
 
-        def start_and_run_task() -> dict[str, Any]:
+        def start_and_smoke_test() -> dict[str, Any]:
             started_at = time.monotonic()
             details = start_cluster() | {"started": round(time.monotonic() - started_at, 3)}
             result = self._lab.run("head", argv, user="sage", timeout=DRIVER_TIMEOUT_SECONDS, stdin=source)
@@ -96,7 +94,7 @@ class ClusterStarter:
                 )
             return details
 
-        return start_and_run_task
+        return start_and_smoke_test
 
     def warm_up(self) -> None:
         """Start and stop the head once, so that Ray's files are in the page cache before any run is timed."""
@@ -116,9 +114,9 @@ class ClusterStarter:
         return {}
 
     def _start_with_manager(self) -> dict[str, Any]:
-        phases: list[str] = []
+        progress_messages: list[str] = []
         manager = ClusterManager(
-            ConfigManager(self._lab.config_path), report=lambda node, phase: phases.append(f"{node} {phase}")
+            ConfigManager(self._lab.config_path), report=lambda node, phase: progress_messages.append(f"{node} {phase}")
         )
         result = manager.start_cluster()
         manager.close()
@@ -138,7 +136,7 @@ class ClusterStarter:
                     fix="make the two commands the same again, or the ratio means nothing",
                 )
         return {
-            "retries": sum("again" in line for line in phases),
+            "retries": sum("again" in line for line in progress_messages),
             "nodes": {node.name: round(node.elapsed, 3) for node in result.nodes},
         }
 
@@ -157,9 +155,9 @@ class ClusterStarter:
         times = {self._head.name: self.run_ray_start(self._head)}
         for worker in self._workers:
             times[worker.name] = self.run_ray_start(worker)
-            time.sleep(SAGE_START_DELAY_SECONDS)  # SAGE's fixed delay, which is part of the measurement
-        await_alive(self._lab, self.config)
-        return {"nodes": times, "asleep": SAGE_START_DELAY_SECONDS * len(self._workers)}
+            time.sleep(SEQUENTIAL_START_DELAY_SECONDS)  # SAGE's fixed delay, which is part of the measurement
+        wait_for_all_nodes_alive(self._lab, self.config)
+        return {"nodes": times, "asleep": SEQUENTIAL_START_DELAY_SECONDS * len(self._workers)}
 
     def run_ray_start(self, node: RayNode) -> float:
         """Run `ray start` on a node as the user "sage", without SSH. Return the elapsed seconds."""
@@ -239,7 +237,7 @@ def measure_start(
             starter.warm_up()
             round_index = 0
             while round_index < repeat or (
-                count_rounds_without_background_load(samples) < repeat and round_index < MAX_ROUNDS_FACTOR * repeat
+                count_rounds_without_background_load(samples) < repeat and round_index < MAX_ROUNDS_MULTIPLIER * repeat
             ):
                 for variant in order_variants_for_round(variants, round_index):
                     samples.append(starter.run(variant, round_index))

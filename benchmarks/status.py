@@ -17,7 +17,7 @@ from sage_lab import Lab
 FIRST_CALL_VARIANT = "first call"
 LATER_CALLS_VARIANT = "next calls"
 BARE_PYTHON_VARIANT = "python start"
-TRUE_COMMAND_VARIANT = "true"
+NOOP_COMMAND_VARIANT = "true"
 CALLS_PER_ROUND = 20
 
 
@@ -72,7 +72,7 @@ def _measure_baseline_commands(lab: Lab, round_index: int) -> list[Sample]:
     samples = []
     with SshPool(lambda: config.ssh) as pool:
         for variant, build_argv in (
-            (TRUE_COMMAND_VARIANT, lambda _: ["true"]),
+            (NOOP_COMMAND_VARIANT, lambda _: ["true"]),
             (BARE_PYTHON_VARIANT, lambda python: [python, "-I", "-S", "-c", "pass"]),
         ):
 

@@ -24,7 +24,7 @@ MIXED_WORKLOAD = Workload.parse("tasks, actors, named actor, placement groups")
 TARGET_NODE = "worker-3"
 """The node that receives the faults. It is the last worker, which hosts the workload's named actor."""
 WORKER_COUNT = 3
-FAULT_DURATIONS = {
+FAULT_SECONDS_BY_KIND = {
     FaultKind.WORKER_PROCESS_KILLED: 0.0,
     FaultKind.RAYLET_KILLED: 0.0,
     FaultKind.POWER_CUT: 5.0,
@@ -57,7 +57,9 @@ def measure_survival(name: str, rounds: int, selected_fault: FaultKind | None = 
                 ):
                     _start_cluster(manager, variant)
                     for kind, duration in (
-                        {selected_fault: FAULT_DURATIONS[selected_fault]} if selected_fault else FAULT_DURATIONS
+                        {selected_fault: FAULT_SECONDS_BY_KIND[selected_fault]}
+                        if selected_fault
+                        else FAULT_SECONDS_BY_KIND
                     ).items():
                         evaluation = _run_with_fault(lab, manager, kind, duration)
                         violations[kind.value, variant] += [item.message for item in evaluation.broken]
@@ -75,7 +77,7 @@ def measure_survival(name: str, rounds: int, selected_fault: FaultKind | None = 
     ]
     return {
         "workers": WORKER_COUNT,
-        "lasting": {fault_kind.value: seconds for fault_kind, seconds in FAULT_DURATIONS.items()},
+        "lasting": {fault_kind.value: seconds for fault_kind, seconds in FAULT_SECONDS_BY_KIND.items()},
         "rows": rows,
         "broken": _format_violations(violations),
     }

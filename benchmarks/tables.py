@@ -11,9 +11,9 @@ from rich.table import Table
 
 from benchmarks import peers, power_on
 from benchmarks.fanout import CLIENT_NAMES
-from benchmarks.samples import Sample, format_ratio, format_seconds, select_undisturbed_samples
+from benchmarks.samples import Sample, format_ratio, format_sample_times, select_valid_samples
 from benchmarks.start import BASELINE_VARIANT, MANAGER_VARIANT, SAGE_SEQUENTIAL_VARIANT
-from benchmarks.status import BARE_PYTHON_VARIANT, FIRST_CALL_VARIANT, LATER_CALLS_VARIANT, TRUE_COMMAND_VARIANT
+from benchmarks.status import BARE_PYTHON_VARIANT, FIRST_CALL_VARIANT, LATER_CALLS_VARIANT, NOOP_COMMAND_VARIANT
 from benchmarks.targets import build_targets_table
 
 
@@ -55,14 +55,14 @@ def _build_start_table(measurements: dict[str, Any]) -> Table:
     for measurement in _select_measurements(measurements, "start"):
         samples = _load_samples(measurement)
         cpu_cell = " / ".join(
-            _format_median([sample.lab_cpu for sample in select_undisturbed_samples(samples, variant)], 0)
+            _format_median([sample.lab_cpu for sample in select_valid_samples(samples, variant)], 0)
             for variant in (MANAGER_VARIANT, BASELINE_VARIANT)
         )
         table.add_row(
             str(measurement["workers"]),
-            *(format_seconds(samples, variant) for variant in (MANAGER_VARIANT, BASELINE_VARIANT)),
+            *(format_sample_times(samples, variant) for variant in (MANAGER_VARIANT, BASELINE_VARIANT)),
             format_ratio(samples, MANAGER_VARIANT, BASELINE_VARIANT),
-            format_seconds(samples, SAGE_SEQUENTIAL_VARIANT),
+            format_sample_times(samples, SAGE_SEQUENTIAL_VARIANT),
             format_ratio(samples, SAGE_SEQUENTIAL_VARIANT, MANAGER_VARIANT),
             cpu_cell,
         )
@@ -75,18 +75,15 @@ def _build_status_table(measurements: dict[str, Any]) -> Table:
     for measurement in _select_measurements(measurements, "status"):
         samples = _load_samples(measurement)
         names = {
-            TRUE_COMMAND_VARIANT: "only `true` on each node",
+            NOOP_COMMAND_VARIANT: "only `true` on each node",
             BARE_PYTHON_VARIANT: "only a Python start on each node",
         }
-        for variant in (FIRST_CALL_VARIANT, LATER_CALLS_VARIANT, BARE_PYTHON_VARIANT, TRUE_COMMAND_VARIANT):
-            values = [sample.seconds for sample in select_undisturbed_samples(samples, variant)]
+        for variant in (FIRST_CALL_VARIANT, LATER_CALLS_VARIANT, BARE_PYTHON_VARIANT, NOOP_COMMAND_VARIANT):
+            values = [sample.seconds for sample in select_valid_samples(samples, variant)]
             if values:
                 timing_cells = (f"{value:.3f}" for value in (median(values), min(values), max(values)))
                 cpu_cell = _format_median(
-                    [
-                        undisturbed_sample.client_cpu
-                        for undisturbed_sample in select_undisturbed_samples(samples, variant)
-                    ],
+                    [valid_sample.client_cpu for valid_sample in select_valid_samples(samples, variant)],
                     3,
                 )
                 label = names.get(variant, f"status_cluster, {variant}")
@@ -103,11 +100,9 @@ def _build_fanout_table(measurements: dict[str, Any]) -> Table:
         for case in measurement["cases"]:
             for name in measurement.get("clients", CLIENT_NAMES):
                 variant = f"{name} {case}"
-                cpu_cell = _format_median(
-                    [sample.client_cpu for sample in select_undisturbed_samples(samples, variant)], 2
-                )
+                cpu_cell = _format_median([sample.client_cpu for sample in select_valid_samples(samples, variant)], 2)
                 ratio = "" if name == CLIENT_NAMES[0] else format_ratio(samples, variant, f"{CLIENT_NAMES[0]} {case}")
-                table.add_row(case, name, format_seconds(samples, variant), cpu_cell, ratio)
+                table.add_row(case, name, format_sample_times(samples, variant), cpu_cell, ratio)
     return table
 
 
@@ -116,7 +111,9 @@ def _build_lab_table(measurements: dict[str, Any]) -> Table:
     for measurement in _select_measurements(measurements, "lab"):
         samples = _load_samples(measurement)
         for nodes in measurement["nodes"]:
-            table.add_row(str(nodes), format_seconds(samples, f"up {nodes}"), format_seconds(samples, f"down {nodes}"))
+            table.add_row(
+                str(nodes), format_sample_times(samples, f"up {nodes}"), format_sample_times(samples, f"down {nodes}")
+            )
     return table
 
 
@@ -129,7 +126,7 @@ def _build_power_on_table(measurements: dict[str, Any]) -> Table:
         samples = _load_samples(measurement)
         table.add_row(
             str(measurement["workers"]),
-            *(format_seconds(samples, variant) for variant in variants),
+            *(format_sample_times(samples, variant) for variant in variants),
             format_ratio(samples, *variants),
         )
     return table
@@ -154,5 +151,5 @@ def _load_samples(measurement: dict[str, Any]) -> list[Sample]:
     return [Sample.from_dict(sample) for sample in measurement["samples"]]
 
 
-def _format_median(values: list[float], digits: int) -> str:
-    return f"{median(values):.{digits}f}" if values else "-"
+def _format_median(values: list[float], decimal_places: int) -> str:
+    return f"{median(values):.{decimal_places}f}" if values else "-"

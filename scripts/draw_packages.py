@@ -78,11 +78,11 @@ def _imports_directly(graph: grimp.ImportGraph, root_package: str, importer: str
 
 def draw_diagram() -> str:
     """Return the package diagram as SVG."""
-    layers_by_root = read_layers()
-    max_columns = max(len(layer) for root_package in layers_by_root.values() for layer in root_package)
+    layers_by_root_package = read_layers()
+    max_columns = max(len(layer) for root_package in layers_by_root_package.values() for layer in root_package)
     width = 2 * MARGIN + max_columns * BOX_WIDTH + (max_columns - 1) * BOX_GAP
     parts, y_offset = [], MARGIN
-    for root_package, rows in layers_by_root.items():
+    for root_package, rows in layers_by_root_package.items():
         parts.append(f'<text class="title" x="{MARGIN}" y="{y_offset + 14}">{root_package}</text>')
         y_offset += 30
         positions = {}

@@ -19,7 +19,7 @@ import yaml
 
 REPOSITORY_ROOT = Path(__file__).resolve().parents[1]
 FIXES_PATH = REPOSITORY_ROOT / "docs" / "fixes.yaml"
-PACKAGES = {
+SECTION_TITLES_BY_PACKAGE = {
     "sage_cluster": "sage-cluster",
     "sage_lab": "sage-lab",
     "SageLibrary": "Keywords of the suites",
@@ -55,17 +55,17 @@ This page is made from the source by `make docs`.
 """
 
 
-class Message(NamedTuple):
+class ErrorMessage(NamedTuple):
     """An error message found in the source, with its package, error class, fix and location."""
 
     package: str
     error: str
     text: str
     fix: str
-    place: str
+    location: str
 
 
-def find_error_messages(package: str) -> Iterator[Message]:
+def find_error_messages(package: str) -> Iterator[ErrorMessage]:
     """Yield the error messages in a package's source code. Skip errors that just repeat another error's message."""
     for path in sorted((REPOSITORY_ROOT / "libraries" / package).rglob("*.py")):
         tree = ast.parse(path.read_text(encoding="utf-8"))
@@ -74,7 +74,7 @@ def find_error_messages(package: str) -> Iterator[Message]:
             error_name = call.func.attr if isinstance(call.func, ast.Attribute) else getattr(call.func, "id", "")
             if not error_name.endswith(ERROR_CLASS_SUFFIXES) or not error_name[:1].isupper() or not call.args:
                 continue
-            message, *advice = _resolve_append_advice_args(call.args[0], tree)
+            message, *advice = _split_message_and_advice(call.args[0], tree)
             text = _render_expression(message, constants)
             if _has_literal_text(text):  # otherwise it only forwards another error's message
                 fix = next(
@@ -85,7 +85,7 @@ def find_error_messages(package: str) -> Iterator[Message]:
                     "",
                 )
                 location = f"{path.relative_to(REPOSITORY_ROOT)}:{call.lineno}"
-                yield Message(
+                yield ErrorMessage(
                     package, error_name, " ".join(text.split()), fix if _has_literal_text(fix) else "", location
                 )
 
@@ -96,7 +96,7 @@ def read_error_descriptions(package: str) -> dict[str, str]:
     If several packages define the same name, the class in ``package`` is used.
     """
     descriptions = dict(EXTERNAL_ERROR_DESCRIPTIONS)
-    for defining_package in (*PACKAGES, package):
+    for defining_package in (*SECTION_TITLES_BY_PACKAGE, package):
         descriptions |= _read_error_summaries(defining_package)
     return descriptions
 
@@ -117,7 +117,7 @@ def _read_error_summaries(package: str) -> dict[str, str]:
 def render_page(advice: dict[str, dict[str, str]]) -> str:
     """Return the error reference page as Markdown. ``advice`` is the content of docs/fixes.yaml."""
     parts = [PAGE_HEADER]
-    for package, title in PACKAGES.items():
+    for package, title in SECTION_TITLES_BY_PACKAGE.items():
         parts.append(f"## {title}\n")
         descriptions = read_error_descriptions(package)
         entries = sorted(set(find_error_messages(package)), key=lambda entry: (entry.error, entry.text))
@@ -129,7 +129,7 @@ def render_page(advice: dict[str, dict[str, str]]) -> str:
     return "\n".join(parts)
 
 
-def _format_fixes(entries: list[Message], default_fix: str, advice: dict[str, dict[str, str]]) -> Iterator[str]:
+def _format_fixes(entries: list[ErrorMessage], default_fix: str, advice: dict[str, dict[str, str]]) -> Iterator[str]:
     """Yield Markdown that lists the messages of one error class and how to fix them.
 
     Messages without a fix of their own are listed under ``default_fix``. The others follow in a table.
@@ -158,7 +158,7 @@ def _format_cell(text: str) -> str:
     return text.replace("|", "\\|").replace("<", "&lt;").replace("*", "\\*")
 
 
-def _resolve_append_advice_args(node: ast.expr, tree: ast.Module) -> list[ast.expr]:
+def _split_message_and_advice(node: ast.expr, tree: ast.Module) -> list[ast.expr]:
     """Return the arguments of an `append_advice` call, with variables replaced by their assigned values.
 
     If the AST node is not such a call, return ``[node]``.

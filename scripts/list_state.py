@@ -111,7 +111,7 @@ def find_journal_events(sources: Iterable[str]) -> dict[str, set[str]]:
     return keys_by_event
 
 
-def _build_rows(descriptions: dict[str, str], expected_names: Iterable[str]) -> list[tuple[list[str], str]]:
+def _build_description_rows(descriptions: dict[str, str], expected_names: Iterable[str]) -> list[tuple[list[str], str]]:
     """Convert a mapping such as ``{"a, b": "text"}`` into table rows such as ``(["a", "b"], "text")``.
 
     Raises ValueError unless the keys list exactly the names in ``expected_names``.
@@ -132,7 +132,7 @@ def _format_event_table(descriptions: dict[str, str]) -> str:
     )
     return "\n".join(
         f"| {_format_names(names)} | {_format_names(sorted({key for name in names for key in keys[name]}))} | {text} |"
-        for names, text in _build_rows(descriptions, keys)
+        for names, text in _build_description_rows(descriptions, keys)
     )
 
 
@@ -142,7 +142,7 @@ def _format_controller_table(descriptions: dict[str, str]) -> str:
     paths |= {"rotated_journal": state.rotated_journal, "config_lock": get_lock_path(EXAMPLE_CONFIG_PATH)}
     return "\n".join(
         f"| {_format_names(str(paths[name].relative_to(EXAMPLE_CONFIG_PATH.parent)) for name in names)} | {text} |"
-        for names, text in _build_rows(descriptions, paths)
+        for names, text in _build_description_rows(descriptions, paths)
     )
 
 

@@ -34,9 +34,9 @@ KEYWORD_LIBRARIES = (
     "SageLibrary.chinese.Chinese",
     *sorted((Path(__file__).parents[1] / "resources").rglob("*.resource")),
 )
-COMMAND_INDEX_BY_SHELL_KEYWORD = {"runonnode": 1, "在节点上执行": 1, "executecommand": 0, "startcommand": 0}
+COMMAND_ARG_INDEX_BY_KEYWORD = {"runonnode": 1, "在节点上执行": 1, "executecommand": 0, "startcommand": 0}
 """Maps each keyword that runs a shell command to the index of the first argument that may contain the command."""
-KEYWORD_BY_COMMAND_PATTERN = {
+SUGGESTED_KEYWORD_BY_PATTERN = {
     r"\bray\s+stop\b": "Stop Workers",
     r"\bray\s+start\b": "Start Workers",
     r"\b(pkill|killall|kill)\b": "Inject Fault    raylet killed",
@@ -188,7 +188,7 @@ class SuiteStyleChecker(VisitorChecker):
     """
 
     steps_out_of_order: StepsOutOfOrderRule
-    command_instead_of_a_word: CommandInsteadOfKeywordRule
+    command_instead_of_keyword: CommandInsteadOfKeywordRule
     table_without_column_names: TableWithoutColumnNamesRule
     fault_without_teardown: FaultWithoutTeardownRule
 
@@ -210,13 +210,13 @@ class SuiteStyleChecker(VisitorChecker):
         if self._has_template or any(isinstance(item, Template) for item in node.body):
             self._check_column_names(node)
             return
-        calls = [item for item in node.body if isinstance(item, KeywordCall) and item.keyword]
-        self._check_step_order(calls)
-        for call in calls:
+        keyword_calls = [item for item in node.body if isinstance(item, KeywordCall) and item.keyword]
+        self._check_step_order(keyword_calls)
+        for call in keyword_calls:
             self._check_command(call)
         if not self._has_teardown and not any(isinstance(item, Teardown) and item.name for item in node.body):
             setups = [item for item in node.body if isinstance(item, Setup) and item.name]
-            self._check_teardown(node, [*setups, *calls])
+            self._check_teardown(node, [*setups, *keyword_calls])
 
     def _check_step_order(self, calls: list[KeywordCall]) -> None:
         current_phase = ""
@@ -224,24 +224,26 @@ class SuiteStyleChecker(VisitorChecker):
             prefix, kind, _ = _split_step(call.keyword)
             if not kind:
                 continue
-            invalid_position = ""
+            wrong_position_text = ""
             if kind in {"and", "but"}:
-                invalid_position = "" if current_phase else "first"
+                wrong_position_text = "" if current_phase else "first"
             elif kind == "given" and current_phase in {"when", "then"}:
-                invalid_position = f"after {current_phase.title()}"
+                wrong_position_text = f"after {current_phase.title()}"
             else:
                 current_phase = kind
-            if invalid_position:
-                self.steps_out_of_order.report(word=prefix, where=invalid_position, node=call.get_token(Token.KEYWORD))
+            if wrong_position_text:
+                self.steps_out_of_order.report(
+                    word=prefix, where=wrong_position_text, node=call.get_token(Token.KEYWORD)
+                )
 
     def _check_command(self, call: KeywordCall) -> None:
-        first_command_index = COMMAND_INDEX_BY_SHELL_KEYWORD.get(_split_step(call.keyword)[2])
-        if first_command_index is None:
+        command_arg_index = COMMAND_ARG_INDEX_BY_KEYWORD.get(_split_step(call.keyword)[2])
+        if command_arg_index is None:
             return
-        for token in call.get_tokens(Token.ARGUMENT)[first_command_index:]:
-            for pattern, suggested_keyword in KEYWORD_BY_COMMAND_PATTERN.items():
+        for token in call.get_tokens(Token.ARGUMENT)[command_arg_index:]:
+            for pattern, suggested_keyword in SUGGESTED_KEYWORD_BY_PATTERN.items():
                 if match := re.search(pattern, token.value):
-                    self.command_instead_of_a_word.report(command=match[0], word=suggested_keyword, node=token)
+                    self.command_instead_of_keyword.report(command=match[0], word=suggested_keyword, node=token)
 
     def _check_column_names(self, node: TestCase) -> None:
         rows = [item for item in node.body if isinstance(item, TemplateArguments)]

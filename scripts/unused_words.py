@@ -35,7 +35,7 @@ ALLOWED_UNUSED_TERMS = {
 """The terms that are expected to be unused, each with the reason."""
 
 
-class UsageListener:
+class KeywordUsageListener:
     """A listener that collects the keywords and argument values of a dry run."""
 
     ROBOT_LISTENER_API_VERSION = 3
@@ -66,7 +66,7 @@ class UsageListener:
 
 def find_unused_terms(*suites: Path) -> set[str]:
     """Return the keywords and values that none of the suites uses. This is a dry run, so no machine is contacted."""
-    usage = UsageListener()
+    usage = KeywordUsageListener()
     running.TestSuite.from_file_system(*suites).run(dryrun=True, output=None, console="none", listener=usage)
     unused_terms = {
         entry.word

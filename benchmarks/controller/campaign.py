@@ -14,8 +14,8 @@ from typing import Any
 
 import yaml
 
-from benchmarks.controller.commands import Controller
-from benchmarks.controller.faults import FAULT_INJECTORS, kill_operations
+from benchmarks.controller.commands import ControllerHarness
+from benchmarks.controller.faults import FAULT_INJECTORS, run_and_kill_commands
 from benchmarks.errors import BenchmarkError
 from benchmarks.lab import log
 from benchmarks.simulation.nodes import simulated_nodes
@@ -31,7 +31,7 @@ RECOVERY_SETTINGS = {
     "backoff": 0.1,
     "attempts": 50,
 }
-CONFIG_COMMENT = "# what its operator says of this cluster\n"
+COMMENT_TO_PRESERVE = "# what its operator says of this cluster\n"
 
 
 def run_fault_rounds(rounds: int, kill_count: int, seed: int) -> dict[str, Any]:
@@ -65,7 +65,7 @@ def _run_round(simulation_config: ConfigManager, directory: Path, rng: Random, k
     try:
         # In half of the rounds, the killed operations also start and stop a supervisor.
         controller.config.set("recovery.enabled", rng.random() < 0.5)  # noqa: PLR2004
-        kill_operations(controller, rng, kill_count)
+        run_and_kill_commands(controller, rng, kill_count)
         controller.config.set("recovery.enabled", True)
         for fault in rng.sample(FAULT_INJECTORS, len(FAULT_INJECTORS)):
             controller.run_checked("start")
@@ -82,7 +82,7 @@ def _run_round(simulation_config: ConfigManager, directory: Path, rng: Random, k
         kernel.umount(disk, kernel.MNT_DETACH)
 
 
-def _create_controller(simulation_config: ConfigManager, path: Path, output: Path) -> Controller:
+def _create_controller(simulation_config: ConfigManager, path: Path, output: Path) -> ControllerHarness:
     """Write a configuration file to ``path`` and return a Controller for it.
 
     The last worker is left out of the file, so that scaling commands can add it.
@@ -90,5 +90,5 @@ def _create_controller(simulation_config: ConfigManager, path: Path, output: Pat
     config = simulation_config.load_config()
     *workers, spare = config["workers_ssh_hosts"].split(",")
     config |= {"workers_ssh_hosts": ",".join(workers), "recovery": RECOVERY_SETTINGS}
-    path.write_text(CONFIG_COMMENT + yaml.safe_dump(config), encoding="utf-8")
-    return Controller(path, output, spare)
+    path.write_text(COMMENT_TO_PRESERVE + yaml.safe_dump(config), encoding="utf-8")
+    return ControllerHarness(path, output, spare)

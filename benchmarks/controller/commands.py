@@ -31,7 +31,7 @@ This allows for state files, locks, and the temporary files that one killed comm
 UNREADABLE_SUFFIX = ".unreadable"
 
 
-class Controller:
+class ControllerHarness:
     """Runs `sage-cluster` commands with one configuration file.
 
     Command output is written to the file ``output``. It must be on a different disk from the configuration, because one

@@ -12,7 +12,7 @@ from multiprocessing.context import ForkProcess
 from pathlib import Path
 from random import Random
 
-from benchmarks.controller.commands import Controller
+from benchmarks.controller.commands import ControllerHarness
 from benchmarks.errors import BenchmarkError
 from sage_cluster import ClusterManager
 from sage_lab.machine import kernel
@@ -25,10 +25,10 @@ This is longer than the benchmark's ``recovery.silent_after`` setting, after whi
 DAY_SECONDS = 86400
 FORK_CONTEXT = multiprocessing.get_context("fork")
 EDIT_COUNT = 10
-STATE_FILES = ("operation_lock", "supervisor_lock", "supervisor_states", "wanted", "journal", "journal_lock")
+STATE_PATH_ATTRIBUTES = ("operation_lock", "supervisor_lock", "supervisor_states", "wanted", "journal", "journal_lock")
 
 
-def kill_operations(controller: Controller, rng: Random, kill_count: int) -> None:
+def run_and_kill_commands(controller: ControllerHarness, rng: Random, kill_count: int) -> None:
     """Run sage-cluster commands such as `start` and `stop`, and kill each one after a random delay.
 
     Each command is run ``kill_count`` times. The order is random.
@@ -63,7 +63,7 @@ def kill_operations(controller: Controller, rng: Random, kill_count: int) -> Non
     controller.check_no_data_lost("the next start")
 
 
-def inject_supervisor_kill(controller: Controller, _: Random) -> None:
+def inject_supervisor_kill(controller: ControllerHarness, _: Random) -> None:
     """Kill the supervisor, and check that the next start launches exactly one new one."""
     os.kill(controller.supervision.pid(), signal.SIGKILL)
     controller.run_checked("start")
@@ -73,7 +73,7 @@ def inject_supervisor_kill(controller: Controller, _: Random) -> None:
         )
 
 
-def inject_suspend(controller: Controller, rng: Random) -> None:
+def inject_suspend(controller: ControllerHarness, rng: Random) -> None:
     """Pause a rolling restart and the supervisor, as if the machine were suspended.
 
     The pause must not cause any node to be reported as lost.
@@ -94,7 +94,7 @@ def inject_suspend(controller: Controller, rng: Random) -> None:
     controller.wait_for(lambda: any(event["event"] == "paused" for event in controller.read_events()), "the pause")
 
 
-def inject_clock_jump(controller: Controller, rng: Random) -> None:
+def inject_clock_jump(controller: ControllerHarness, rng: Random) -> None:
     """Simulate a clock jump of up to a day, and check that sage-cluster still recognises its running supervisor.
 
     A real jump shifts the boot time in /proc/stat, and with it the start times that identify processes. This function
@@ -103,9 +103,9 @@ def inject_clock_jump(controller: Controller, rng: Random) -> None:
     lines = Path("/proc/stat").read_text().splitlines()
     seconds = rng.randint(-DAY_SECONDS, DAY_SECONDS)
     shifted_lines = [f"btime {int(line.split()[1]) + seconds}" if line.startswith("btime") else line for line in lines]
-    fake_stat = controller.config.path.with_name("stat")
-    fake_stat.write_text("\n".join(shifted_lines) + "\n")
-    kernel.mount(str(fake_stat), Path("/proc/stat"), flags=kernel.MS_BIND)
+    fake_proc_stat_path = controller.config.path.with_name("stat")
+    fake_proc_stat_path.write_text("\n".join(shifted_lines) + "\n")
+    kernel.mount(str(fake_proc_stat_path), Path("/proc/stat"), flags=kernel.MS_BIND)
     try:
         original_pid = controller.supervision.pid()
         controller.run_checked("start")
@@ -116,10 +116,10 @@ def inject_clock_jump(controller: Controller, rng: Random) -> None:
         controller.run_checked("start")
     finally:
         kernel.umount(Path("/proc/stat"))
-        fake_stat.unlink()
+        fake_proc_stat_path.unlink()
 
 
-def inject_full_disk(controller: Controller, rng: Random) -> None:
+def inject_full_disk(controller: ControllerHarness, rng: Random) -> None:
     """Fill the disk that holds the configuration, and check that repairing and stopping the cluster still work."""
     filler_path = controller.config.path.with_name("filler")
     with filler_path.open("wb", buffering=0) as file:
@@ -142,9 +142,9 @@ def inject_full_disk(controller: Controller, rng: Random) -> None:
     controller.run_checked("start")
 
 
-def inject_state_corruption(controller: Controller, rng: Random) -> None:
+def inject_state_corruption(controller: ControllerHarness, rng: Random) -> None:
     """Truncate or corrupt the state files, as a power cut or a bad disk would."""
-    for name in STATE_FILES:
+    for name in STATE_PATH_ATTRIBUTES:
         file: Path = getattr(controller.paths, name)
         content = file.read_bytes() if file.exists() else b""
         corrupt_contents = [
@@ -165,22 +165,22 @@ def inject_state_corruption(controller: Controller, rng: Random) -> None:
     controller.reset_data_loss_check()
 
 
-def inject_concurrent_edits(controller: Controller, rng: Random) -> None:
+def inject_concurrent_edits(controller: ControllerHarness, rng: Random) -> None:
     """Edit the configuration file while commands also write to it. All edits must be preserved."""
     path = controller.config.path
 
-    def edit() -> None:
+    def edit_config() -> None:
         for number in range(EDIT_COUNT):
             time.sleep(rng.uniform(0.0, 0.1))
             _save_file(path, f"{path.read_text()}# edit {number}\n", in_place=rng.random() < 0.5)  # noqa: PLR2004
 
-    editor = FORK_CONTEXT.Process(target=edit)
-    editor.start()
+    editor_process = FORK_CONTEXT.Process(target=edit_config)
+    editor_process.start()
     for _ in range(EDIT_COUNT):
         controller.run("config", "set", "monitor.refresh_interval", str(rng.randint(1, 99)))
     controller.run_checked("scale", "add", controller.spare)
     controller.run_checked("scale", "remove", controller.spare)
-    _join_and_check(editor)
+    _join_and_check(editor_process)
     controller.required_comments |= {f"# edit {number}" for number in range(EDIT_COUNT)}
 
 
@@ -203,7 +203,7 @@ def _save_file(path: Path, text: str, *, in_place: bool) -> None:
     path.with_name("saved").replace(path)
 
 
-def _fail_worker(controller: Controller, worker: str) -> None:
+def _fail_worker(controller: ControllerHarness, worker: str) -> None:
     """Simulate a worker failure.
 
     The call runs in a child process, so that the parent stays single-threaded and safe to fork.

@@ -39,7 +39,7 @@ class SimulatedCluster:
             return {"problem": f"simulated nodes do not know '{command}'", "kind": "NotSimulated"}
         return commands[command](address, spec)
 
-    def heartbeat(self, address: str, spec: Spec) -> Spec:
+    def build_heartbeat(self, address: str, spec: Spec) -> Spec:
         """Return a simulated node's heartbeat message, in the format of `sage_cluster.on_node.watch`."""
         is_head = spec["role"] == "head"
         node_id, _ = self._raylets.get(address, ("", ""))
@@ -74,9 +74,9 @@ class SimulatedCluster:
 
     def _start_head(self, address: str, spec: Spec) -> Spec:
         self._gcs_address = f"{address}:{spec['head_port']}"
-        start_answer = self._start(address, spec)
+        start_reply = self._start(address, spec)
         return {
-            **start_answer,
+            **start_reply,
             "nodes": self._build_node_table(),
             "dashboard": self._describe_dashboard() if spec["dashboard"] else None,
         }

@@ -80,8 +80,8 @@ async def _handle_command(cluster: SimulatedCluster, process: asyncssh.SSHServer
     """Send a simulated reply to an SSH command, without executing the command."""
     arguments = SHELL_ARGUMENT_PATTERN.findall(process.command or "")
     # Skip the shell's name and the program, which shlex parses slowly.
-    first_argument = arguments.index(shlex.quote(LAUNCHER_SCRIPT)) + 3
-    command, request, nonce = shlex.split(" ".join(arguments[first_argument : first_argument + 3]))
+    first_argument_index = arguments.index(shlex.quote(LAUNCHER_SCRIPT)) + 3
+    command, request, nonce = shlex.split(" ".join(arguments[first_argument_index : first_argument_index + 3]))
     address, spec = str(process.get_extra_info("sockname")[0]), json.loads(request)
 
     if command == "watch":
@@ -115,7 +115,7 @@ async def _send_heartbeats(
     try:
         stdin_reader = asyncio.ensure_future(process.stdin.read())
         while not stdin_reader.done():
-            send({"heartbeat": cluster.heartbeat(address, spec)})
+            send({"heartbeat": cluster.build_heartbeat(address, spec)})
             await asyncio.wait([stdin_reader], timeout=spec["heartbeat_interval"])
         await stdin_reader
     finally:
