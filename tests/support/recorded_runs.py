@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from sage_results.recording.events import Event
-from sage_results.recording.recording import Fault, Limits, Observation, Operation, Recording
+from sage_results.recording.recording import Fault, FaultTimeLimits, Observation, Operation, Recording
 from sage_results.recording.run import RecordedTest, Run
 from sage_results.recording.verdict import Outcome
 from sage_results.recording.work import WorkloadStatistics
@@ -31,7 +31,7 @@ def recording(
     ``limits`` are what its row asked: noticed and repaired within so many seconds. One that is noticed late fails.
     """
     found = 120 + noticed
-    within = Limits(*limits, failed=noticed > limits[0]) if limits else None
+    within = FaultTimeLimits(*limits, failed=noticed > limits[0]) if limits else None
     return Recording(
         100,
         200,

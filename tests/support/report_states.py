@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from sage_results.recording.output import Output
+from sage_results.recording.output import ApplicationOutput
 from sage_results.recording.recording import Recording
 from sage_results.recording.run import RecordedTest, Run
 from sage_results.recording.verdict import Outcome
@@ -56,9 +56,9 @@ def _failed(results: Path, outcome: Outcome, message: str, name: str = "Bad") ->
         tags=("failure", "slow"),
         step="robot/failure.robot:37 Fail",
         log="log.html#s1-t1",
-        outputs=(Output.of("job report.py", TRACEBACK, 150),),
+        outputs=(ApplicationOutput.of("job report.py", TRACEBACK, 150),),
     )
-    failures.write_evidence(node.parent, test.full_name, failed=test, run_page=results / REPORT_FILE_NAME)
+    failures.write_evidence_page(node.parent, test.full_name, failed=test, report_path=results / REPORT_FILE_NAME)
     return test
 
 

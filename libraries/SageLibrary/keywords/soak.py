@@ -145,5 +145,5 @@ class SoakKeywords(Component):
         headers = ("", "first", "last", "least", "most", "rise by the slope", "allowed", "verdict")
         logger.info(f"judged without the warm-up: {render_table(headers, rows)}", html=True)
         for name in samples[0][1]:
-            chart = trend.Chart.of(name, [(f"{elapsed:.0f} s", values[name]) for elapsed, values in samples], "")
+            chart = trend.TrendChart.of(name, [(f"{elapsed:.0f} s", values[name]) for elapsed, values in samples], "")
             logger.info(name + trend.draw(chart), html=True)

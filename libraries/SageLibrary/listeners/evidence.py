@@ -22,7 +22,7 @@ from sage_results.recording.rows import format_row_label
 from sage_results.recording.run import EVIDENCE_HEADING, RecordedTest
 from sage_results.recording.verdict import NOT_RUN_MESSAGE_PATTERN
 from sage_results.report import baseline
-from sage_results.report.failures import RAY_LOGS_FILE_NAME, get_evidence_path, write_evidence
+from sage_results.report.failures import RAY_LOGS_FILE_NAME, get_evidence_path, write_evidence_page
 from sage_results.report.lanes import draw
 from sage_results.report.moments import LogMessage, read_messages
 from sage_results.report.page import REPORT_FILE_NAME as RUN_PAGE
@@ -158,13 +158,13 @@ class EvidenceListener:
             results_directory, result.full_name, _collect_messages(lab, directory, start_time)
         )
         run_page = baseline.get_run_directory(results_directory) / RUN_PAGE
-        write_evidence(
+        write_evidence_page(
             directory,
             result.full_name,
             messages,
             failed=test,
-            began=_monotonic_to_datetime(start_time),
-            run_page=run_page,
+            test_start_time=_monotonic_to_datetime(start_time),
+            report_path=run_page,
         )
         result.message += f"{EVIDENCE_HEADING} {directory}"
 

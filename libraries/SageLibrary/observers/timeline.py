@@ -6,10 +6,10 @@ import time
 from dataclasses import replace
 from pathlib import Path
 
-from sage_results.recording.output import Output
+from sage_results.recording.output import ApplicationOutput
 from sage_results.recording.recording import (
     STOPPED,
-    Limits,
+    FaultTimeLimits,
     Observation,
     RayObservation,
     Recording,
@@ -32,9 +32,9 @@ class Timeline:
         """The node states that Ray reported during the whole run."""
         self.measures: dict[str, list[float]] = {}
         """The durations measured during the whole run, in seconds, by name."""
-        self._limits: dict[str, tuple[float, Limits]] = {}
+        self._limits: dict[str, tuple[float, FaultTimeLimits]] = {}
         self._work: list[WorkloadStatistics] = []
-        self._outputs: list[Output] = []
+        self._outputs: list[ApplicationOutput] = []
         self._in_test = False
         self.test_start_time = time.monotonic()
         """The monotonic time at which the current test began. Times in messages and reports are relative to it.
@@ -85,9 +85,9 @@ class Timeline:
         ``name`` labels the output, for example "job report.py". The text may be of any size, and may contain colours
         and control characters.
         """
-        self._outputs.append(Output.of(name, text, time.monotonic()))
+        self._outputs.append(ApplicationOutput.of(name, text, time.monotonic()))
 
-    def outputs(self, begin: float) -> tuple[Output, ...]:
+    def outputs(self, begin: float) -> tuple[ApplicationOutput, ...]:
         """Return the outputs recorded since the monotonic time ``begin``, oldest first."""
         return tuple(output for output in self._outputs if output.at >= begin)
 
@@ -97,13 +97,13 @@ class Timeline:
         ``noticed`` is the limit for detection, in seconds from the start of the fault. It is None if there is no
         supervisor. ``repaired`` is the limit for the repair, in seconds from the end of the fault.
         """
-        self._limits[fault] = time.monotonic(), Limits(noticed, repaired)
+        self._limits[fault] = time.monotonic(), FaultTimeLimits(noticed, repaired)
 
     def record_row_failure(self, begin: float) -> None:
         """Record that one row of a table-driven test has failed.
 
-        ``begin`` is the monotonic time at which the row started. The ``failed`` flag is set on every `Output` and
-        `Limits` object recorded since then.
+        ``begin`` is the monotonic time at which the row started. The ``failed`` flag is set on every `ApplicationOutput` and
+        `FaultTimeLimits` object recorded since then.
         """
         for index, output in enumerate(self._outputs):
             if output.at >= begin:

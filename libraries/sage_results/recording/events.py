@@ -37,11 +37,11 @@ class Event:
 class EventFile:
     """The parsed content of an event file.
 
-    ``events`` are sorted oldest first. ``unreadable`` is the number of lines that could not be parsed.
+    ``events`` are sorted oldest first. ``unreadable_line_count`` is the number of lines that could not be parsed.
     """
 
     events: tuple[Event, ...] = ()
-    unreadable: int = 0
+    unreadable_line_count: int = 0
 
 
 def read_events(path: Path) -> EventFile:

@@ -75,10 +75,10 @@ class Figures:
     @property
     def repaired(self) -> float | None:
         """Return the seconds from injection until all affected nodes had recovered, or None if any has not."""
-        affected_nodes = [
+        affected_node_timings = [
             timings for timings in self.nodes.values() if self.fault.is_unsupervised or timings.noticed is not None
         ]
-        repair_times = [times.repaired for times in affected_nodes]
+        repair_times = [times.repaired for times in affected_node_timings]
         recorded_times = [repair_time for repair_time in repair_times if repair_time is not None]
         return max(recorded_times) if recorded_times and len(recorded_times) == len(repair_times) else None
 
@@ -99,10 +99,12 @@ class Figures:
 
         The limit is measured from the end of the fault.
         """
-        return self._compare_with_limit(self.repaired_after, self.repaired_limit, self.watched - self._fault_duration)
+        return self._compare_with_limit(
+            self.seconds_from_heal_to_repair, self.repaired_limit, self.watched - self._fault_duration
+        )
 
     @property
-    def repaired_after(self) -> float | None:
+    def seconds_from_heal_to_repair(self) -> float | None:
         """Return the seconds from the end of the fault until all affected nodes had recovered.
 
         A test's recovery limit is measured in the same way. The result is 0 if the nodes recovered before the fault
@@ -121,7 +123,7 @@ class Figures:
         return self.fault.limits.repaired if self.fault.limits else None
 
     @property
-    def row_failed(self) -> bool:
+    def has_test_row_failed(self) -> bool:
         return self.fault.limits is not None and self.fault.limits.failed
 
     def to_dict(self) -> dict[str, Any]:
@@ -163,7 +165,7 @@ class Figures:
     def _compare_with_limit(self, seconds: float | None, limit: float | None, observed_seconds: float) -> BudgetVerdict:
         if limit is None:
             return BudgetVerdict.NO_BUDGET
-        if not self.row_failed:
+        if not self.has_test_row_failed:
             return BudgetVerdict.WITHIN_BUDGET  # the test step passed, so it has already checked this limit
         if seconds is None:
             return BudgetVerdict.OVER_BUDGET if observed_seconds > limit else BudgetVerdict.UNDECIDED
@@ -269,11 +271,11 @@ def measure_ray_detection(
     if fault.ineffective:
         return None
     other_faults = [other_fault for other_fault in faults if other_fault.id != fault.id and not other_fault.ineffective]
-    times = [_measure_ray_detection_on(fault, node, other_faults, observations) for node in fault.targets]
+    times = [_measure_ray_detection_on_node(fault, node, other_faults, observations) for node in fault.targets]
     return min((time for time in times if time is not None), default=None)
 
 
-def _measure_ray_detection_on(
+def _measure_ray_detection_on_node(
     fault: Fault, node: str, other_faults: Iterable[Fault], observations: Sequence[RayObservation]
 ) -> float | None:
     injection_time = fault.get_injection_time(node)

@@ -23,7 +23,7 @@ SEARCH_SUMMARY_PREFIX = "search: "
 DECLARE_WORKER_HINT = " with 'Declare Worker'"
 BASELINE_FINDING_NAME = "Without Faults"
 SETUP_FAILURE_PREFIX = "Parent suite setup failed:"
-MAX_LINES = 16
+MAX_DETAIL_LINES = 16
 _ERROR_PREFIX_PATTERN = re.compile(
     rf"(?:{SETUP_FAILURE_PREFIX}\s*)?(?:{ROW_LABEL_REGEX})?(?:(?:Application|Inconclusive|Infra)Error: )?"
 )
@@ -89,7 +89,7 @@ class Finding:
             name,
             outcome,
             _format_sentence(effect),
-            tuple(details[-MAX_LINES:] if is_setup_failure else details[: effect.endswith(":")]),
+            tuple(details[-MAX_DETAIL_LINES:] if is_setup_failure else details[: effect.endswith(":")]),
             tuple(map(_format_sentence, coverage)),
             tuple(_format_sentence(rewrite_as_cli_options(hint)) for hint in advice),
         )

@@ -19,7 +19,7 @@ REQUIRED_KEYS = {"time", "suite", "tests", "passed", "skipped"}
 log = logging.getLogger(__name__)
 
 
-def append(path: Path, summary: dict[str, Any]) -> None:
+def append_run_summary(path: Path, summary: dict[str, Any]) -> None:
     """Append the summary of a test run to the history file.
 
     The line is written in a single call, so that the lines of parallel runs cannot interleave.
@@ -42,7 +42,7 @@ def read_past_runs(path: Path, suite: str) -> list[dict[str, Any]]:
     return [run for run in _read_records(path) if _is_valid_run(run) and run["suite"] == suite][-MAX_RUNS:]
 
 
-def pass_rate(run: dict[str, Any]) -> float | None:
+def compute_pass_percentage(run: dict[str, Any]) -> float | None:
     """Return the percentage of executed tests that passed, or None if all tests were skipped."""
     executed_count = run["tests"] - run["skipped"]
     return 100.0 * run["passed"] / executed_count if executed_count else None

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from sage_results.recording.figures import BudgetVerdict, Figures, NodeTimings
-from sage_results.recording.recording import Fault, Limits, Observation, Operation, Recording
+from sage_results.recording.recording import Fault, FaultTimeLimits, Observation, Operation, Recording
 
 JsonObject = dict[str, Any]
 
@@ -51,7 +51,9 @@ def _convert_fault(number: int, fault_data: JsonObject, start_time: float) -> Fi
         _add_offset(injection_time, fault_data["healed"]),
         not fault_data["took_effect"],
         {node: injection_time + delay for node, delay in fault_data["struck"].items()},
-        Limits(fault_data["noticed_budget"], fault_data["repaired_budget"], has_exceeded_limit) if has_limits else None,
+        FaultTimeLimits(fault_data["noticed_budget"], fault_data["repaired_budget"], has_exceeded_limit)
+        if has_limits
+        else None,
     )
     # The file has these for the fault as a whole, not for each target.
     times = NodeTimings("running", *(fault_data[key] for key in ("noticed", "decided", "repaired", "quarantined")))

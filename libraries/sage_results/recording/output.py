@@ -12,7 +12,7 @@ MAX_OUTPUT_CHARACTERS = 1_000_000
 
 
 @dataclass(frozen=True)
-class Output:
+class ApplicationOutput:
     """The last ``lines`` of an application's output, as plain text. ``at`` is the monotonic time of recording.
 
     ``omitted`` is the number of earlier lines. ``failed`` is true if the keyword that recorded the output failed.
@@ -25,8 +25,8 @@ class Output:
     failed: bool = False
 
     @classmethod
-    def of(cls, name: str, text: str, at: float) -> Output:
-        """Create an `Output` from the last lines of ``text``. Colour codes and control characters are removed."""
+    def of(cls, name: str, text: str, at: float) -> ApplicationOutput:
+        """Create an `ApplicationOutput` from the last lines of ``text``. Colour codes and control characters are removed."""
         text = text.rstrip()
         if not text:
             return cls(to_single_line(name), at, ())

@@ -62,7 +62,7 @@ class Operation:
 
 
 @dataclass(frozen=True)
-class Limits:
+class FaultTimeLimits:
     """The time limits, in seconds, that a test sets for handling a fault.
 
     ``noticed`` limits the time from injection to detection. It is None if there is no supervisor to detect the fault.
@@ -93,7 +93,7 @@ class Fault:
     healed: float | None = None
     ineffective: bool = False
     injected_at: dict[str, float] = field(default_factory=dict)
-    limits: Limits | None = None
+    limits: FaultTimeLimits | None = None
 
     @property
     def is_unsupervised(self) -> bool:
@@ -143,7 +143,7 @@ def collect(
     marks: Iterable[TimelineMarker] = (),
     journal: Path | None = None,
     faults: Path | None = None,
-    limits: Mapping[str, Limits] = MappingProxyType({}),
+    limits: Mapping[str, FaultTimeLimits] = MappingProxyType({}),
     ray: Iterable[RayObservation] = (),
     work: Iterable[WorkloadStatistics] = (),
 ) -> Recording:
@@ -178,8 +178,8 @@ def collect(
         faults=tuple(active_faults),
         journal=tuple(event for event in events if journal_start_time <= event.at <= end),
         work=tuple(workload for workload in work if workload.begin <= end and workload.end >= begin),
-        unreadable=(journal_file.unreadable if journal_file else 0)
-        + (fault_event_file.unreadable if fault_event_file else 0),
+        unreadable=(journal_file.unreadable_line_count if journal_file else 0)
+        + (fault_event_file.unreadable_line_count if fault_event_file else 0),
     )
 
 

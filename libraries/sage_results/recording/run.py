@@ -14,12 +14,12 @@ from pydantic import TypeAdapter
 from sage_cli.formats import FORMAT_VERSION_ENTRY, UPGRADE_ADVICE, describe_unsupported_format
 from sage_results.recording.figures import Figures, measure, measure_ray_detection
 from sage_results.recording.migration import convert_legacy_test
-from sage_results.recording.output import Output
+from sage_results.recording.output import ApplicationOutput
 from sage_results.recording.recording import RayObservation, Recording
 from sage_results.recording.verdict import Outcome
 
 RECORDINGS_FILE_NAME = "recordings.json"
-RUN_FILE = "run.json"
+RUN_FILE_NAME = "run.json"
 """The name of the file that stores all data for the HTML report.
 
 It allows one report to be rebuilt from several reruns or parallel suites.
@@ -52,7 +52,7 @@ class RecordedTest:
     log: str = ""
     home: str = ""
     attempts: tuple[RecordedTest, ...] = ()
-    outputs: tuple[Output, ...] = ()
+    outputs: tuple[ApplicationOutput, ...] = ()
 
     @classmethod
     def of(cls, name: str, suite: str, outcome: Outcome, message: str, recording: Recording) -> RecordedTest:
@@ -152,15 +152,15 @@ class Run:
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(json.dumps(content, indent=1) + "\n", encoding="utf-8")
         serialized_run = {**FORMAT_VERSION_ENTRY, **TypeAdapter(Run).dump_python(self, mode="json")}
-        path.with_name(RUN_FILE).write_text(json.dumps(serialized_run), encoding="utf-8")
+        path.with_name(RUN_FILE_NAME).write_text(json.dumps(serialized_run), encoding="utf-8")
 
     @staticmethod
     def read(directory: Path) -> Run:
         """Read the run in a directory; raises ValueError if its files are incomplete or from a newer release."""
-        if not (directory / RUN_FILE).exists():
+        if not (directory / RUN_FILE_NAME).exists():
             return _read_legacy_run(directory / RECORDINGS_FILE_NAME)
-        text = (directory / RUN_FILE).read_bytes()
-        _reject_newer_format(directory / RUN_FILE, json.loads(text))
+        text = (directory / RUN_FILE_NAME).read_bytes()
+        _reject_newer_format(directory / RUN_FILE_NAME, json.loads(text))
         return TypeAdapter(Run).validate_json(text)
 
 

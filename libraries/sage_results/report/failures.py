@@ -17,8 +17,8 @@ from sage_results.recording.about import CREDENTIAL_PATTERN
 from sage_results.recording.run import RecordedTest
 from sage_results.recording.text import to_plain_lines
 from sage_results.report import wording
-from sage_results.report.frame import render
-from sage_results.report.levels import ERROR_PATTERN, Level, classify_lines, detect_log_level
+from sage_results.report.frame import render_template
+from sage_results.report.levels import ERROR_PATTERN, LogLevel, classify_lines, detect_log_level
 from sage_results.report.tracebacks import TRACEBACK_HEADER, find_exception_line_indexes
 
 if TYPE_CHECKING:
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 NON_WORD_PATTERN = re.compile(r"\W+")
 EVIDENCE_DIRECTORY = "evidence"
-EVIDENCE_PAGE = "index.html"
+EVIDENCE_PAGE_NAME = "index.html"
 RAY_LOGS_FILE_NAME = "ray_logs.txt"
 LOG_HEADER_PREFIX = "=== "
 """The prefix of the header lines in the collected logs.
@@ -81,11 +81,11 @@ def _find_first_error(log_lines: Iterator[tuple[str, str]]) -> str:
         return ""
     continuation_lines = takewhile(lambda entry: entry[0] == log and not TIMESTAMP_PATTERN.match(entry[1]), log_lines)
     lines = to_plain_lines("\n".join([line, *(text for _, text in continuation_lines)]))
-    exceptions = find_exception_line_indexes(lines)
-    if not exceptions:
+    exception_indexes = find_exception_line_indexes(lines)
+    if not exception_indexes:
         return f"{log}: {lines[0].strip()}"
     truncated_first_line = lines[0].replace(TRACEBACK_HEADER, "")[: MAX_ERROR_CHARACTERS // 2].strip()
-    return " ".join(filter(None, (f"{log}:", truncated_first_line, lines[exceptions[0]].strip())))
+    return " ".join(filter(None, (f"{log}:", truncated_first_line, lines[exception_indexes[0]].strip())))
 
 
 def read_logs_since_test_start(ray_logs_path: Path) -> Iterator[tuple[str, str]]:
@@ -107,56 +107,58 @@ def read_logs_since_test_start(ray_logs_path: Path) -> Iterator[tuple[str, str]]
             yield log_name, line
 
 
-def write_evidence(
+def write_evidence_page(
     directory: Path,
     test: str,
     log_messages: Sequence[LogMessage] = (),
     *,
     failed: RecordedTest | None = None,
-    began: datetime | None = None,
-    run_page: Path | None = None,
+    test_start_time: datetime | None = None,
+    report_path: Path | None = None,
 ) -> None:
     """Write an HTML page with the diagnostics of a failed test into ``directory``.
 
     The page shows the test's failure message and application output, the log messages, and the files in the directory.
 
-    ``failed`` is the record of the test. ``began`` is its start time, from which all displayed times are measured.
-    ``run_page`` is the path of the main report, which the page links to.
+    ``failed`` is the record of the test. ``test_start_time`` is its start time, from which all displayed times are measured.
+    ``report_path`` is the path of the main report, which the page links to.
     """
     files_by_node = _read_evidence_files(directory)
     message_rows = [
         (
             message,
             detect_log_level(message.text),
-            wording.format_elapsed(message.time.timestamp(), began.timestamp()) if began else "",
+            wording.format_elapsed(message.time.timestamp(), test_start_time.timestamp()) if test_start_time else "",
         )
         for message in (message._replace(text="\n".join(to_plain_lines(message.text))) for message in log_messages)
     ]
-    page = render(
+    page = render_template(
         "evidence",
         test=test,
         failed=failed,
         errors=find_first_errors(directory),
-        back=f"{quote(os.path.relpath(run_page, directory))}#{quote(get_evidence_path(test))}" if run_page else "",
+        back=f"{quote(os.path.relpath(report_path, directory))}#{quote(get_evidence_path(test))}"
+        if report_path
+        else "",
         moments=message_rows,
-        is_timed=began is not None,
+        is_timed=test_start_time is not None,
         parts=files_by_node,
         has_polls=any(
-            level is Level.HEALTH_POLL
+            level is LogLevel.HEALTH_POLL
             for texts in files_by_node.values()
             for lines in texts.values()
             for _, level in lines
         ),
     )
-    (directory / EVIDENCE_PAGE).write_text(page, encoding="utf-8")
+    (directory / EVIDENCE_PAGE_NAME).write_text(page, encoding="utf-8")
 
 
-def _read_evidence_files(directory: Path) -> dict[str, dict[str, list[tuple[str, Level]]]]:
+def _read_evidence_files(directory: Path) -> dict[str, dict[str, list[tuple[str, LogLevel]]]]:
     """Read all files in an evidence directory, and pair each line with its log level.
 
     The result is grouped by node, then by file name. Files about the whole cluster come first.
     """
-    files = [file for file in sorted(directory.glob("**/*")) if file.is_file() and file.name != EVIDENCE_PAGE]
+    files = [file for file in sorted(directory.glob("**/*")) if file.is_file() and file.name != EVIDENCE_PAGE_NAME]
     files_by_node: dict[str, dict[str, str]] = {}
     for file in sorted(files, key=lambda file: (file.parent != directory, file)):
         if file.name == RAY_LOGS_FILE_NAME:

@@ -10,34 +10,34 @@ from sage_results.report.colours import COLOUR_BY_KIND, KIND_BY_STATE
 
 OUTCOME_DISPLAY_ORDER = (*OUTCOMES_BY_SEVERITY, Outcome.SKIPPED)
 
-_templates = Environment(
+_jinja_environment = Environment(
     loader=PackageLoader("sage_results.report"),
     autoescape=True,
     undefined=StrictUndefined,
     trim_blocks=True,
     lstrip_blocks=True,
 )
-_templates.globals.update(
+_jinja_environment.globals.update(
     BAD_FIRST=OUTCOME_DISPLAY_ORDER,
     MEANING=OUTCOME_EXPLANATIONS,
     KINDS=COLOUR_BY_KIND,
     KIND_BY_STATE=KIND_BY_STATE,
     PASSED=Outcome.PASSED,
 )
-_templates.filters.update(
+_jinja_environment.filters.update(
     px="{:.1f}".format, seconds=wording.format_seconds, moment=wording.format_timestamp, clock=wording.format_duration
 )
-_templates.filters.update(
+_jinja_environment.filters.update(
     detected=wording.format_detection_time, repaired=wording.format_repair_time, verdict=wording.describe_verdict
 )
-_templates.filters.update(
+_jinja_environment.filters.update(
     since=wording.format_elapsed, message_excerpts=excerpts.split_message, output_excerpts=excerpts.split_output
 )
 
 
-def render(template: str, **values: object) -> str:
+def render_template(template: str, **values: object) -> str:
     """Render the named template with the given variables.
 
     Raises jinja2.UndefinedError if the template uses a variable that was not given.
     """
-    return str(_templates.get_template(f"{template}.html.j2").render(values))
+    return str(_jinja_environment.get_template(f"{template}.html.j2").render(values))

@@ -86,7 +86,7 @@ def describe_differences(run: Run, passing_run: PassingRun) -> list[str]:
     return changes
 
 
-def seconds_saved(run: Run, passing_run: PassingRun) -> float:
+def compute_seconds_saved(run: Run, passing_run: PassingRun) -> float:
     """Return how many seconds faster this run was than the last run in which all tests passed.
 
     Return 0 if the two runs have different tests.

@@ -15,7 +15,7 @@ from sage_results.recording.recording import UNSUPERVISED_STATE, Observation, Re
 from sage_results.recording.work import WorkloadStatistics
 from sage_results.report import wording
 from sage_results.report.colours import classify_state
-from sage_results.report.frame import render
+from sage_results.report.frame import render_template
 
 TICK_INTERVALS_SECONDS = (0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1200, 3600)
 MAX_TICKS = 6
@@ -23,27 +23,27 @@ REMOVED_STATES = ("removed", "drained")
 
 
 @dataclass(frozen=True)
-class Axis:
-    """Maps monotonic times between ``first`` and ``last`` to percentages of a lane's width."""
+class TimeAxis:
+    """Maps monotonic times between ``start_time`` and ``end_time`` to percentages of a lane's width."""
 
-    first: float
-    last: float
+    start_time: float
+    end_time: float
 
     def at(self, timestamp: float) -> float:
         """Return the position of a time on the axis, clamped to the visible range."""
-        return 100 * min(max((timestamp - self.first) / max(self.last - self.first, 0.001), 0.0), 1.0)
+        return 100 * min(max((timestamp - self.start_time) / max(self.end_time - self.start_time, 0.001), 0.0), 1.0)
 
     def text(self, timestamp: float) -> str:
         """Format a monotonic time as the number of seconds since the start of the axis."""
-        return wording.format_elapsed(timestamp, self.first)
+        return wording.format_elapsed(timestamp, self.start_time)
 
     @property
     def ticks(self) -> list[tuple[float, str]]:
         """Return the (position, label) of each tick on the time axis. Ticks are placed at round times."""
-        span = self.last - self.first
+        span = self.end_time - self.start_time
         step = next((step for step in TICK_INTERVALS_SECONDS if span / step <= MAX_TICKS), span / MAX_TICKS)
         times = [number * step for number in range(int(span / step + 1e-9) + 1)]
-        return [(self.at(self.first + time), f"{time:g} s") for time in times]
+        return [(self.at(self.start_time + time), f"{time:g} s") for time in times]
 
 
 @dataclass(frozen=True)
@@ -91,7 +91,7 @@ class TimelineLayout:
     """The layout of a complete timeline chart. ``marks`` are cluster-wide events, and ``states`` is the legend."""
 
     title: str
-    axis: Axis
+    axis: TimeAxis
     operations: list[Bar]
     lanes: list[Lane]
     marks: list[tuple[float, str]]
@@ -107,7 +107,7 @@ class TimelineLayout:
 def draw(recording: Recording, title: str = "States of the nodes over time") -> str:
     """Render a timeline chart as HTML and CSS for Robot's log. Return an empty string if there is nothing to draw."""
     layout = compute_layout(recording, title)
-    return render("timeline_in_log", picture=layout) if layout else ""
+    return render_template("timeline_in_log", picture=layout) if layout else ""
 
 
 def compute_layout(
@@ -117,7 +117,7 @@ def compute_layout(
 
     If ``fault_timings`` is not given, the timings are computed from the recording.
     """
-    axis = Axis(recording.begin, recording.end)
+    axis = TimeAxis(recording.begin, recording.end)
     fault_timings = measure(recording) if fault_timings is None else fault_timings
     all_lanes = (_build_lane(node, recording, fault_timings, axis) for node in recording.nodes)
     lanes = [lane for lane in all_lanes if lane.steps or lane.faults or not _is_node_absent(lane)]
@@ -147,7 +147,7 @@ def compute_layout(
     )
 
 
-def _build_lane(node: str, recording: Recording, fault_timings: Sequence[Figures], axis: Axis) -> Lane:
+def _build_lane(node: str, recording: Recording, fault_timings: Sequence[Figures], axis: TimeAxis) -> Lane:
     node_fault_timings = [timings for timings in fault_timings if node in timings.nodes]
     changes = _merge_node_observations(node, recording)
     end_times = [*(observation.at for observation, _ in changes), recording.end][1:]
@@ -174,7 +174,7 @@ def _is_node_absent(lane: Lane) -> bool:
     return all(bar.label in REMOVED_STATES for bar in lane.states)
 
 
-def _build_step_bars(node: str, recording: Recording, axis: Axis) -> list[Bar]:
+def _build_step_bars(node: str, recording: Recording, axis: TimeAxis) -> list[Bar]:
     """Build a timeline bar for each operation step on a node.
 
     A bar ends at the next message about the node or at the end of the operation, whichever comes first.
@@ -203,7 +203,7 @@ def _find_operation_end(timestamp: float, recording: Recording) -> float | None:
     return next((end_time for start_time, end_time in spans if start_time <= timestamp <= end_time), None)
 
 
-def _build_throughput_charts(workloads: Sequence[WorkloadStatistics], axis: Axis) -> list[ThroughputChart]:
+def _build_throughput_charts(workloads: Sequence[WorkloadStatistics], axis: TimeAxis) -> list[ThroughputChart]:
     curves = []
     for name in dict.fromkeys(work.name for work in workloads):
         runs = [work for work in workloads if work.name == name]
@@ -217,20 +217,23 @@ def _build_throughput_charts(workloads: Sequence[WorkloadStatistics], axis: Axis
     return curves
 
 
-def _build_stall_bar(work: WorkloadStatistics, axis: Axis) -> Bar:
+def _build_stall_bar(work: WorkloadStatistics, axis: TimeAxis) -> Bar:
     length = wording.format_seconds(work.stall)
     return _build_bar(axis, work.stalled, work.stalled + work.stall, length, f"{work.name}: longest wait {length}")
 
 
-def _compute_area_corners(work: WorkloadStatistics, max_rate: int, axis: Axis) -> list[tuple[float, float]]:
+def _compute_area_corners(work: WorkloadStatistics, max_rate: int, axis: TimeAxis) -> list[tuple[float, float]]:
     """Return the corners of the polygon that plots a workload's answers per second.
 
     The outline is a step curve, because each rate covers a whole second.
     """
     corners = [(axis.at(work.begin), 100.0)]
-    for second, rate in enumerate(work.rates):
+    for elapsed_seconds, rate in enumerate(work.rates):
         y_percent = 100 - 100 * rate / max_rate
-        corners += [(axis.at(work.begin + second), y_percent), (axis.at(work.begin + second + 1), y_percent)]
+        corners += [
+            (axis.at(work.begin + elapsed_seconds), y_percent),
+            (axis.at(work.begin + elapsed_seconds + 1), y_percent),
+        ]
     return [*corners, (corners[-1][0], 100.0)]
 
 
@@ -245,10 +248,10 @@ def _merge_node_observations(node: str, recording: Recording) -> list[tuple[Obse
         for observation in recording.observations
         if not is_progress_message(observation.state)
     ]
-    for observer, views in (("the supervisor", recording.supervisor_view), ("Ray", recording.ray)):
+    for observer, observations in (("the supervisor", recording.supervisor_view), ("Ray", recording.ray)):
         labelled_observations += [
             (view, f"{observer} says {wording.format_state(view.state)}")
-            for view in views
+            for view in observations
             if view.state != UNSUPERVISED_STATE
         ]
     changes = [(Observation(node, UNSUPERVISED_STATE, recording.begin), "not observed")]
@@ -266,7 +269,7 @@ def _get_state_category(state: str) -> str:
     return "none" if state == UNSUPERVISED_STATE else classify_state(state)
 
 
-def _build_bar(axis: Axis, start_time: float, end_time: float, label: str, hint: str, kind: str = "") -> Bar:
+def _build_bar(axis: TimeAxis, start_time: float, end_time: float, label: str, hint: str, kind: str = "") -> Bar:
     left_percent = axis.at(start_time)
     return Bar(
         left_percent,
@@ -277,15 +280,15 @@ def _build_bar(axis: Axis, start_time: float, end_time: float, label: str, hint:
     )
 
 
-def _build_fault_bar(timings: Figures, axis: Axis) -> Bar:
+def _build_fault_bar(timings: Figures, axis: TimeAxis) -> Bar:
     fault = timings.fault
     hint = f"{fault.kind} on {', '.join(fault.targets)}{' (no effect)' * fault.ineffective}"
     return _build_bar(
-        axis, fault.injected, axis.last if fault.healed is None else fault.healed, str(timings.number), hint
+        axis, fault.injected, axis.end_time if fault.healed is None else fault.healed, str(timings.number), hint
     )
 
 
-def _build_event_markers(timings: Figures, node: str, axis: Axis) -> list[tuple[str, float, str]]:
+def _build_event_markers(timings: Figures, node: str, axis: TimeAxis) -> list[tuple[str, float, str]]:
     injection_time, times = timings.fault.get_injection_time(node), timings.nodes[node]
     events = (
         ("detected", times.noticed),
@@ -296,5 +299,5 @@ def _build_event_markers(timings: Figures, node: str, axis: Axis) -> list[tuple[
     return [
         (kind, axis.at(injection_time + delay), f"fault {timings.number} {kind} after {wording.format_seconds(delay)}")
         for kind, delay in events
-        if delay is not None and injection_time + delay >= axis.first
+        if delay is not None and injection_time + delay >= axis.start_time
     ]

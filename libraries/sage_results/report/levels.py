@@ -21,27 +21,27 @@ string. The pattern must work in both Python and awk.
 """
 
 
-class Level(StrEnum):
+class LogLevel(StrEnum):
     ERROR = "error"
     WARNING = "warning"
     INFO = "info"
     HEALTH_POLL = "poll"
 
 
-def detect_log_level(message: str) -> Level:
+def detect_log_level(message: str) -> LogLevel:
     """Return the level of a message, which may have several lines. The default is INFO."""
     if ERROR_PATTERN.search(message) or FAILED_EVENT_PATTERN.search(message):
-        return Level.ERROR
+        return LogLevel.ERROR
     if WARNING_PATTERN.search(message):
-        return Level.WARNING
-    return Level.HEALTH_POLL if re.search(HEALTH_POLL_PATTERN, message) else Level.INFO
+        return LogLevel.WARNING
+    return LogLevel.HEALTH_POLL if re.search(HEALTH_POLL_PATTERN, message) else LogLevel.INFO
 
 
-def classify_lines(lines: Iterable[str]) -> list[tuple[str, Level]]:
+def classify_lines(lines: Iterable[str]) -> list[tuple[str, LogLevel]]:
     """Pair each log line with its level. All lines of a traceback, including the exception, are errors."""
     classified_lines = []
     in_traceback = False
     for line in lines:
-        classified_lines.append((line, Level.ERROR if in_traceback else detect_log_level(line)))
+        classified_lines.append((line, LogLevel.ERROR if in_traceback else detect_log_level(line)))
         in_traceback = line.startswith("Traceback ") or (in_traceback and line.startswith(" "))
     return classified_lines

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 
 from sage_results.recording.work import WorkloadStatistics
-from sage_results.report.frame import render
+from sage_results.report.frame import render_template
 
 Row = tuple[object, ...]
 
 
 def render_table(headings: Sequence[str], rows: Iterable[Row]) -> str:
-    return render("table", heads=headings, rows=rows)
+    return render_template("table", heads=headings, rows=rows)
 
 
 def render_workload_table(workloads: Iterable[WorkloadStatistics], test_start_time: float | None = None) -> str:
@@ -19,9 +19,9 @@ def render_workload_table(workloads: Iterable[WorkloadStatistics], test_start_ti
 
     If ``test_start_time`` (a monotonic time) is given, the table also shows when each workload's longest wait began.
     """
-    return render("work_in_log", works=list(workloads), zero=test_start_time)
+    return render_template("work_in_log", works=list(workloads), zero=test_start_time)
 
 
 def render_links(text: str, files: Mapping[str, str]) -> str:
     """Render the text as HTML with links. ``files`` maps link names to paths relative to the log's directory."""
-    return render("links", text=text, files=files)
+    return render_template("links", text=text, files=files)

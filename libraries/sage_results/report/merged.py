@@ -13,7 +13,7 @@ from robot.api import ExecutionResult
 from sage_results.recording.about import collect_run_metadata
 from sage_results.recording.findings import APPLICATION_METADATA_KEY
 from sage_results.recording.recording import Recording
-from sage_results.recording.run import RECORDINGS_FILE_NAME, RUN_FILE, RecordedTest, Run
+from sage_results.recording.run import RECORDINGS_FILE_NAME, RUN_FILE_NAME, RecordedTest, Run
 from sage_results.report.page import write, write_report_html
 from sage_results.report.summary import FinishedTest
 
@@ -72,15 +72,15 @@ def _merge_runs(output: Path, attempts: Iterable[tuple[Path, list[Run]]]) -> Run
         key: dict.fromkeys(run.about[key] for run in partial_runs if key in run.about)
         for key in ("Lab", APPLICATION_METADATA_KEY)
     }
-    measures: dict[str, list[float]] = {}
+    durations_by_label: dict[str, list[float]] = {}
     for run in partial_runs:
         for name, seconds in run.measures.items():
-            measures.setdefault(name, []).extend(seconds)
+            durations_by_label.setdefault(name, []).extend(seconds)
     return Run(
         suite.name,
         min((run.time for run in partial_runs if run.time), default=""),
         tests,
-        measures=measures,
+        measures=durations_by_label,
         about=collect_run_metadata() | {key: "; ".join(values) for key, values in metadata_values.items() if values},
         lasted=_compute_wall_seconds(partial_runs),
     )
@@ -100,7 +100,7 @@ def _read_run(directory: Path, results_directory: Path) -> Run:
 
     The file paths of the tests are made relative to ``results_directory``.
     """
-    if not any((directory / name).exists() for name in (RUN_FILE, RECORDINGS_FILE_NAME)):
+    if not any((directory / name).exists() for name in (RUN_FILE_NAME, RECORDINGS_FILE_NAME)):
         return Run("", "")
     run = Run.read(directory)
     relative_directory = Path(os.path.relpath(directory, results_directory))

@@ -22,7 +22,7 @@ from sage_results.recording.verdict import (
 )
 from sage_results.report import green, trend, wording
 from sage_results.report.failures import build_rerun_command, find_first_errors, get_evidence_path
-from sage_results.report.frame import render
+from sage_results.report.frame import render_template
 from sage_results.report.lanes import TimelineLayout, compute_layout
 
 REPORT_FILE_NAME = "run.html"
@@ -82,7 +82,7 @@ def write(run: Run, directory: Path) -> Path:
     The run is also appended to the history file in that directory.
     """
     run.write(directory / RECORDINGS)
-    history.append(directory / history.HISTORY_FILE_NAME, run.summary())
+    history.append_run_summary(directory / history.HISTORY_FILE_NAME, run.summary())
     report_path = write_report_html(run, directory)
     green.save_if_passed(run, directory)
     return report_path
@@ -120,7 +120,7 @@ def render_report(
     application = run.about.get(APPLICATION_METADATA_KEY, "")
     findings = build_findings((test.name, test.outcome, test.message) for test in run.tests) if application else []
     has_baseline_failed = bool(findings) and findings[0].name == BASELINE_FINDING_NAME
-    return render(
+    return render_template(
         "run",
         run=run,
         verdict=(verdict := compute_overall_verdict(test.outcome for test in run.tests)),
@@ -154,7 +154,7 @@ def format_headline(run: Run, last_passing_run: green.PassingRun | None = None) 
     if set(outcomes) <= {Outcome.SKIPPED}:
         return "no test was run"
     counts = ", ".join(f"{run.count(outcome)} {outcome.value}" for outcome in outcomes)
-    seconds_saved = green.seconds_saved(run, last_passing_run) if last_passing_run else 0.0
+    seconds_saved = green.compute_seconds_saved(run, last_passing_run) if last_passing_run else 0.0
     comparison = (
         f", {wording.format_duration(abs(seconds_saved))} "
         f"{'faster' if seconds_saved > 0 else 'slower'} than the last green run"
@@ -169,7 +169,8 @@ def summarise_fault_timings(run: Run) -> list[TimingSummary]:
         (timings.noticed, timings.noticed_limit, timings.noticed_kept) for timings in timings_with_limits
     ]
     repair_results = [
-        (timings.repaired_after, timings.repaired_limit, timings.repaired_kept) for timings in timings_with_limits
+        (timings.seconds_from_heal_to_repair, timings.repaired_limit, timings.repaired_kept)
+        for timings in timings_with_limits
     ]
     return [*_summarise_times("Detected", detection_results), *_summarise_times("Repaired", repair_results)]
 
@@ -191,8 +192,8 @@ def _build_anchors(entries: Sequence[ReportEntry]) -> dict[int, str]:
     Anchors are based on test names, because the numbers change when runs are merged.
     """
     entries_with_evidence = [entry for entry in entries if any(attempt.evidence for attempt in entry.attempts)]
-    numbers = {get_evidence_path(entry.test.full_name): entry.number for entry in entries_with_evidence}
-    return {number: name for name, number in numbers.items()}
+    test_number_by_anchor = {get_evidence_path(entry.test.full_name): entry.number for entry in entries_with_evidence}
+    return {number: name for name, number in test_number_by_anchor.items()}
 
 
 def _group_problem_tests(entries: Sequence[ReportEntry]) -> list[list[ReportEntry]]:

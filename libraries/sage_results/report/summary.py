@@ -145,11 +145,11 @@ def format_github_annotations(tests: Sequence[FinishedTest]) -> Iterator[str]:
             row_location = FILE_AND_LINE_PATTERN.match(row[0]) if row else None
             file, line = row_location.groups() if row_location else test.place.rpartition(":")[::2]
             properties = {"file": file, "line": line, "title": test.name}
-            parameters = ",".join(
+            formatted_properties = ",".join(
                 f"{name}={_escape_annotation_property(value)}" for name, value in properties.items() if value
             )
             message = "\n".join(to_plain_lines(failure[row.end() :] if row else failure))
-            yield f"::error {parameters}::{_escape_annotation_message(message)}"
+            yield f"::error {formatted_properties}::{_escape_annotation_message(message)}"
 
 
 def _escape_annotation_message(text: str) -> str:

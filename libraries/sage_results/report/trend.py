@@ -6,15 +6,15 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
-from sage_results.recording.history import pass_rate
-from sage_results.report.frame import render
+from sage_results.recording.history import compute_pass_percentage
+from sage_results.report.frame import render_template
 
 CHART_WIDTH, CHART_HEIGHT = 320, 96
 LEFT_MARGIN, RIGHT_MARGIN, TOP_MARGIN, BOTTOM_MARGIN = 46, 74, 12, 10
 
 
 @dataclass(frozen=True)
-class Chart:
+class TrendChart:
     """A line chart whose vertical axis runs from 0 to ``top``.
 
     ``dots`` holds the data points as (x, y, tooltip), with coordinates in pixels.
@@ -33,7 +33,9 @@ class Chart:
     base: ClassVar = CHART_HEIGHT - BOTTOM_MARGIN
 
     @classmethod
-    def of(cls, title: str, points: list[tuple[str, float]], unit: str, fixed_axis_max: float | None = None) -> Chart:
+    def of(
+        cls, title: str, points: list[tuple[str, float]], unit: str, fixed_axis_max: float | None = None
+    ) -> TrendChart:
         """Build a chart from (label, value) points, oldest first.
 
         ``fixed_axis_max`` is the upper end of the vertical axis. It defaults to the largest value.
@@ -51,10 +53,10 @@ class Chart:
         return cls(title, f"{axis_max:.3g}{unit}", f"0{unit}", dots, f"{points[-1][1]:.3g}{unit}")
 
 
-def build_charts(runs: list[dict[str, Any]]) -> list[Chart]:
+def build_charts(runs: list[dict[str, Any]]) -> list[TrendChart]:
     """Build a trend chart for each metric that was recorded in at least two runs. The oldest run is on the left."""
     metrics: list[tuple[str, Callable[[dict[str, Any]], float | None], str, float | None]] = [
-        ("Tests passed", pass_rate, "%", 100.0),
+        ("Tests passed", compute_pass_percentage, "%", 100.0),
         ("Noticed, median of all faults", lambda run: run.get("noticed"), " s", None),
         ("Repaired, median of all faults", lambda run: run.get("repaired"), " s", None),
     ]
@@ -62,9 +64,9 @@ def build_charts(runs: list[dict[str, Any]]) -> list[Chart]:
     for title, get_value, unit, axis_limit in metrics:
         points = [(str(run["time"]), number) for run in runs if (number := get_value(run)) is not None]
         if len(points) > 1:
-            trend_charts.append(Chart.of(title, points, unit, axis_limit))
+            trend_charts.append(TrendChart.of(title, points, unit, axis_limit))
     return trend_charts
 
 
-def draw(chart: Chart) -> str:
-    return render("chart", chart=chart)
+def draw(chart: TrendChart) -> str:
+    return render_template("chart", chart=chart)

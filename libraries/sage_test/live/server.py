@@ -16,7 +16,7 @@ import click
 from sage_cluster import ConfigManager
 from sage_cluster.errors import ConfigError
 from sage_lab import Lab, LabError
-from sage_results.report.frame import render
+from sage_results.report.frame import render_template
 from sage_test.live.forward import CONNECT_TIMEOUT_SECONDS, PortForwarder
 from sage_test.live.snapshot import LabStatusCollector
 from SageLibrary.observers.dashboard import connect_to_dashboard
@@ -29,7 +29,7 @@ DASHBOARD_PORT = 8265
 """Ray's default dashboard port. If this port is in use locally, the dashboard is forwarded from any free port."""
 
 
-class WatchServer(ThreadingHTTPServer):
+class StatusPageServer(ThreadingHTTPServer):
     """An HTTP server for the live status page (``/``) and its data (``/state.json``).
 
     If ``port`` is 0, a free port is chosen. The property `url` returns the resulting address.
@@ -41,7 +41,7 @@ class WatchServer(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", port), _Handler)
         self.snapshot = snapshot
         self.dashboard = dashboard
-        self.page = render("live").encode()
+        self.page = render_template("live").encode()
 
     @property
     def url(self) -> str:
@@ -56,7 +56,7 @@ class WatchServer(ThreadingHTTPServer):
 
 
 class _Handler(BaseHTTPRequestHandler):
-    server: WatchServer
+    server: StatusPageServer
 
     def do_GET(self) -> None:
         if not self.server.is_valid_host_header(self.headers.get("Host", "")):
@@ -87,16 +87,16 @@ def serve(lab: Lab, port: int) -> None:
 
     Raises LabError if the port is in use.
     """
-    watcher = LabStatusCollector(lab)
+    status_collector = LabStatusCollector(lab)
     with _create_dashboard_proxy(lab) as dashboard_proxy:
         try:
-            server = WatchServer(port, watcher.snapshot, f"http://127.0.0.1:{dashboard_proxy.port}/")
+            server = StatusPageServer(port, status_collector.snapshot, f"http://127.0.0.1:{dashboard_proxy.port}/")
         except OSError as error:
             raise LabError(
                 f"port {port} cannot be used: {error.strerror}", where="127.0.0.1", fix="choose another --port"
             ) from error
         with server:
-            watcher.start()
+            status_collector.start()
             dashboard_proxy.start()
             for signal_number in (signal.SIGINT, signal.SIGTERM):
                 signal.signal(signal_number, lambda *_: threading.Thread(target=server.shutdown).start())
@@ -104,7 +104,7 @@ def serve(lab: Lab, port: int) -> None:
             click.echo(f"Ray's dashboard: {server.dashboard}")
             server.serve_forever()
         dashboard_proxy.shutdown()
-        watcher.stop()
+        status_collector.stop()
     lab.disconnect()
 
 

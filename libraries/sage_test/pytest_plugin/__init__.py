@@ -16,7 +16,7 @@ import pytest
 if TYPE_CHECKING:
     from sage_cluster import ClusterManager, ConfigManager, HeadManager, WorkerManager
     from sage_lab import Lab, Topology
-    from sage_test.pytest_plugin.faults import Faults
+    from sage_test.pytest_plugin.faults import FaultInjector
 
 _LAB_STASH_KEY: pytest.StashKey[Lab] = pytest.StashKey()
 _START_TIME_STASH_KEY: pytest.StashKey[float] = pytest.StashKey()
@@ -96,27 +96,27 @@ def worker_manager(cluster_manager: ClusterManager) -> WorkerManager:
 @pytest.fixture
 def running_cluster(lab: Lab, cluster_manager: ClusterManager) -> ClusterManager:
     """Start Ray on every node, and return the cluster manager."""
-    from sage_test.pytest_plugin.managers import REPAIR_WAIT_SECONDS, assert_success
+    from sage_test.pytest_plugin.managers import REPAIR_TIMEOUT_SECONDS, assert_success
 
-    assert_success(cluster_manager.start_cluster(wait=REPAIR_WAIT_SECONDS * lab.slowdown))
+    assert_success(cluster_manager.start_cluster(wait=REPAIR_TIMEOUT_SECONDS * lab.slowdown))
     return cluster_manager
 
 
 @pytest.fixture
 def stopped_cluster(lab: Lab, cluster_manager: ClusterManager) -> ClusterManager:
     """Stop Ray on every node, and return the cluster manager."""
-    from sage_test.pytest_plugin.managers import REPAIR_WAIT_SECONDS, assert_success
+    from sage_test.pytest_plugin.managers import REPAIR_TIMEOUT_SECONDS, assert_success
 
-    assert_success(cluster_manager.stop_cluster(wait=REPAIR_WAIT_SECONDS * lab.slowdown))
+    assert_success(cluster_manager.stop_cluster(wait=REPAIR_TIMEOUT_SECONDS * lab.slowdown))
     return cluster_manager
 
 
 @pytest.fixture
-def faults(lab: Lab) -> Faults:
+def faults(lab: Lab) -> FaultInjector:
     """Return an object that injects faults, for example with ``faults.inject("power cut", "worker-1")``."""
-    from sage_test.pytest_plugin.faults import Faults
+    from sage_test.pytest_plugin.faults import FaultInjector
 
-    return Faults(lab)
+    return FaultInjector(lab)
 
 
 def pytest_runtest_call(item: pytest.Item) -> None:

@@ -6,7 +6,7 @@ import shutil
 from pathlib import Path
 
 from sage_lab import Lab
-from sage_results.report.failures import EVIDENCE_PAGE, get_evidence_path, write_evidence
+from sage_results.report.failures import EVIDENCE_PAGE_NAME, get_evidence_path, write_evidence_page
 from SageLibrary.observers.evidence import collect, copy_configuration_and_log, copy_event_logs
 
 
@@ -22,7 +22,7 @@ def save_evidence(lab: Lab, results_directory: Path, test: str, start_time: floa
         collect(lab, directory, start_time)
         copy_configuration_and_log(lab, directory)
         copy_event_logs(lab, directory)
-        write_evidence(directory, test)
+        write_evidence_page(directory, test)
     except OSError as error:  # an exception from a hook would end the whole pytest session
         return f"The evidence could not be written: {error}"
-    return f"Evidence of every node: {directory / EVIDENCE_PAGE}"
+    return f"Evidence of every node: {directory / EVIDENCE_PAGE_NAME}"

@@ -8,7 +8,7 @@ from sage_lab import Lab
 from sage_lab.faults import Fault, heal_all, inject, kind_of
 
 
-class Faults:
+class FaultInjector:
     """Injects faults into the nodes of a lab. Remaining faults are healed when the test ends."""
 
     def __init__(self, lab: Lab) -> None:

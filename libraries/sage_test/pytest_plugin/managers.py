@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from sage_cluster import ClusterManager, ConfigManager, OperationResult
 from sage_lab import Lab
 
-REPAIR_WAIT_SECONDS = 120.0
+REPAIR_TIMEOUT_SECONDS = 120.0
 """The number of seconds for which a fixture waits for a running repair of the cluster to finish."""
 
 
@@ -26,7 +26,7 @@ def open_cluster_manager(lab: Lab, config: ConfigManager) -> Iterator[ClusterMan
     for manager in (cluster, cluster.head, cluster.workers, cluster.deployment, cluster.supervision):
         for name, _ in inspect.getmembers(type(manager), inspect.isfunction):
             if not name.startswith("_"):
-                setattr(manager, name, _wrap_in_lab_network(lab, getattr(manager, name)))
+                setattr(manager, name, _wrap_to_run_in_lab_network(lab, getattr(manager, name)))
     try:
         yield cluster
     finally:
@@ -49,7 +49,7 @@ def preserve_configuration(lab: Lab) -> Iterator[ConfigManager]:
         if added_workers:
             with open_cluster_manager(lab, config) as cluster:
                 assert_success(
-                    cluster.workers.stop_workers(names=added_workers, wait=REPAIR_WAIT_SECONDS * lab.slowdown)
+                    cluster.workers.stop_workers(names=added_workers, wait=REPAIR_TIMEOUT_SECONDS * lab.slowdown)
                 )
     finally:
         lab.config_path.write_bytes(original_content)
@@ -61,7 +61,7 @@ def assert_success(result: OperationResult) -> None:
         raise AssertionError(f"'{result.operation}' failed:\n{result.message}")
 
 
-def _wrap_in_lab_network(lab: Lab, method: Callable[..., object]) -> Callable[..., object]:
+def _wrap_to_run_in_lab_network(lab: Lab, method: Callable[..., object]) -> Callable[..., object]:
     def call(*args: object, **kwargs: object) -> object:
         return lab.inside(lambda: method(*args, **kwargs), resolve_names=True)
 

@@ -8,10 +8,10 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from sage_test.reference.keywords import write_page
+from sage_test.reference.keywords import write_html_reference
 from sage_test.reference.markdown import render_markdown_page
 
 if __name__ == "__main__":
     markdown_path, html_path = (Path(argument) for argument in sys.argv[1:])
     markdown_path.write_text(render_markdown_page(), encoding="utf-8")
-    write_page(html_path)
+    write_html_reference(html_path)

@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from sage_test.reference.values import ReferenceEntry
 
 PIPED_OUTPUT_WIDTH = 240
-MIN_SIMILARITY = 0.75
-NAME_WEIGHT, TEXT_WEIGHT = 1.0, 0.4  # the weight of a match in the name, and of one only in the text
+FUZZY_MATCH_CUTOFF = 0.75
+NAME_MATCH_WEIGHT, TEXT_MATCH_WEIGHT = 1.0, 0.4  # the weight of a match in the name, and of one only in the text
 
 
 @click.command("vocabulary")
@@ -82,7 +82,7 @@ def search(query: str, entries: Iterable[ReferenceEntry]) -> list[ReferenceEntry
 
 def _score_entry(search_terms: list[str], name: str, text: str) -> float:
     scores = [
-        max(NAME_WEIGHT * _score_term(term, name.lower()), TEXT_WEIGHT * _score_term(term, text.lower()))
+        max(NAME_MATCH_WEIGHT * _score_term(term, name.lower()), TEXT_MATCH_WEIGHT * _score_term(term, text.lower()))
         for term in search_terms
     ]
     return sum(scores) if all(scores) else 0.0
@@ -102,7 +102,7 @@ def _score_term(term: str, text: str) -> float:
         return 0.9
     if term in text:
         return 0.7
-    return 0.35 if difflib.get_close_matches(term, tokens, n=1, cutoff=MIN_SIMILARITY) else 0.0
+    return 0.35 if difflib.get_close_matches(term, tokens, n=1, cutoff=FUZZY_MATCH_CUTOFF) else 0.0
 
 
 def _print_entries(entries: list[ReferenceEntry], *, chinese: bool) -> None:

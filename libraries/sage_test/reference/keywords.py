@@ -107,7 +107,7 @@ def map_keywords_to_groups() -> dict[str, str]:
     return {name: title for name, (title, _) in _read_group_docs().items()}
 
 
-def load_introductions() -> dict[str, str]:
+def load_group_introductions() -> dict[str, str]:
     """Map each keyword group and resource file to its introduction.
 
     An introduction is written in Robot's markup, and may be empty.
@@ -130,16 +130,16 @@ def _read_group_docs() -> dict[str, tuple[str, str]]:
     return group_docs_by_keyword
 
 
-def write_page(path: Path) -> None:
+def write_html_reference(path: Path) -> None:
     """Write one searchable libdoc HTML page for all keywords of SageLibrary and the resource files.
 
     Each keyword is tagged with its group.
     """
-    page = LibraryDocumentation("SageLibrary")
+    library_doc = LibraryDocumentation("SageLibrary")
     group_by_keyword = map_keywords_to_groups()
-    for keyword in page.keywords:
+    for keyword in library_doc.keywords:
         keyword.tags.add([group_by_keyword[keyword.name]])
-    entries = [keyword for keyword in page.keywords if not keyword.deprecated]
+    entries = [keyword for keyword in library_doc.keywords if not keyword.deprecated]
     for resource in list_resource_files():
         resource_keywords = _load_keyword_docs(resource)
         for keyword in resource_keywords:
@@ -147,10 +147,10 @@ def write_page(path: Path) -> None:
         entries += resource_keywords
     for keyword in entries:
         keyword.source = None
-    page.keywords = sorted(entries, key=lambda keyword: str(keyword.name))
-    page.source = None
+    library_doc.keywords = sorted(entries, key=lambda keyword: str(keyword.name))
+    library_doc.source = None
     path.parent.mkdir(parents=True, exist_ok=True)
-    page.save(str(path), "HTML")
+    library_doc.save(str(path), "HTML")
 
 
 def _load_keyword_docs(source: str | Path) -> list[Any]:

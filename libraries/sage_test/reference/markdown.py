@@ -9,7 +9,13 @@ import re
 from collections.abc import Collection, Sequence
 from itertools import groupby
 
-from sage_test.reference.keywords import BASIC_KEYWORDS, SELF_TEST_GROUPS, Keyword, load_introductions, load_keywords
+from sage_test.reference.keywords import (
+    BASIC_KEYWORDS,
+    SELF_TEST_GROUPS,
+    Keyword,
+    load_group_introductions,
+    load_keywords,
+)
 from sage_test.reference.values import ReferenceEntry, list_value_entries
 
 PAGE_HEADER = """# Keyword reference
@@ -35,8 +41,8 @@ SELF_TESTS_INTRODUCTION = """## Testing sage-cluster itself
 
 The remaining groups test only `sage-cluster`. Tests of Ray or of your application do not need them.
 """
-FAULTS_TITLE = "Faults"
-TITLES_BY_KIND = {
+FAULTS_SECTION_TITLE = "Faults"
+SECTION_TITLES_BY_KIND = {
     "target": "Targets",
     "workload": "Workloads",
     "promise": "Promises",
@@ -55,61 +61,72 @@ def render_markdown_page() -> str:
     groups = {
         group: list(entries) for group, entries in groupby(keywords_by_name.values(), key=lambda entry: entry.group)
     }
-    values_by_title = {title: list(entries) for title, entries in groupby(list_value_entries(), key=_get_section_title)}
-    basic_rows = [
-        [_render_link(name, keywords_by_name), _convert_markup(keywords_by_name[name].meaning, keywords_by_name)]
+    value_entries_by_section = {
+        title: list(entries) for title, entries in groupby(list_value_entries(), key=_get_section_title)
+    }
+    basic_keyword_rows = [
+        [
+            _render_link(name, keywords_by_name),
+            _convert_doc_to_markdown(keywords_by_name[name].meaning, keywords_by_name),
+        ]
         for name in BASIC_KEYWORDS
     ]
     parts = [
         PAGE_HEADER,
         "## Start with these",
-        _render_table(["keyword", "what it does"], basic_rows),
+        _render_table(["keyword", "what it does"], basic_keyword_rows),
         CONVENTIONS_SECTION,
         "## Contents",
     ]
     general_groups = [group for group in groups if group not in SELF_TEST_GROUPS]
     for label, titles in (
         ("Keywords", general_groups),
-        ("Values", values_by_title),
+        ("Values", value_entries_by_section),
         ("Testing sage-cluster itself", SELF_TEST_GROUPS),
     ):
         parts.append(f"{label}: {' · '.join(_render_link(title, titles) for title in titles)}")
-    introductions_by_group = load_introductions()
+    introductions_by_group = load_group_introductions()
 
     def render_section(group: str) -> list[str]:
         return [
             f"## {group}",
-            _convert_markup(introductions_by_group[group], keywords_by_name),
+            _convert_doc_to_markdown(introductions_by_group[group], keywords_by_name),
             *(_render_keyword(entry, keywords_by_name) for entry in groups[group]),
         ]
 
     parts += [part for group in general_groups for part in render_section(group)]
-    parts += [_render_values(title, entries) for title, entries in values_by_title.items()]
+    parts += [_render_value_section(title, entries) for title, entries in value_entries_by_section.items()]
     parts += [SELF_TESTS_INTRODUCTION, *(part for group in SELF_TEST_GROUPS for part in render_section(group))]
     return "\n\n".join(part.strip("\n") for part in parts if part) + "\n"
 
 
 def _render_keyword(keyword: Keyword, names: Collection[str]) -> str:
-    signature = [", ".join(f"`{argument}`" for argument in keyword.arguments), keyword.chinese]
+    signature_parts = [", ".join(f"`{argument}`" for argument in keyword.arguments), keyword.chinese]
     prose = "\n".join(line for line in keyword.doc.splitlines() if not line.startswith("| "))
-    text = _convert_markup(prose.strip().replace("\n\n", " ", 1), names)  # the summary opens the first paragraph
-    example = ["```robotframework", *("    ".join(cells) for cells in keyword.examples), "```"]
-    return "\n".join([f"### {keyword.name}", *filter(None, [" · ".join(filter(None, signature))]), "", text, *example])
+    text = _convert_doc_to_markdown(
+        prose.strip().replace("\n\n", " ", 1), names
+    )  # the summary opens the first paragraph
+    example_lines = ["```robotframework", *("    ".join(cells) for cells in keyword.examples), "```"]
+    return "\n".join(
+        [f"### {keyword.name}", *filter(None, [" · ".join(filter(None, signature_parts))]), "", text, *example_lines]
+    )
 
 
 def _get_section_title(value: ReferenceEntry) -> str:
-    return TITLES_BY_KIND.get(value.kind, FAULTS_TITLE)
+    return SECTION_TITLES_BY_KIND.get(value.kind, FAULTS_SECTION_TITLE)
 
 
-def _render_values(title: str, entries: list[ReferenceEntry]) -> str:
+def _render_value_section(title: str, entries: list[ReferenceEntry]) -> str:
     columns = {
         "name": [entry.word for entry in entries],
         "Chinese": [entry.chinese for entry in entries],
-        "kind": [entry.kind if title == FAULTS_TITLE else "" for entry in entries],
+        "kind": [entry.kind if title == FAULTS_SECTION_TITLE else "" for entry in entries],
         "meaning": [entry.meaning for entry in entries],
     }
-    used_columns = {header: cells for header, cells in columns.items() if any(cells)}
-    return f"## {title}\n\n{_render_table(list(used_columns), list(zip(*used_columns.values(), strict=True)))}"
+    non_empty_columns = {header: cells for header, cells in columns.items() if any(cells)}
+    return (
+        f"## {title}\n\n{_render_table(list(non_empty_columns), list(zip(*non_empty_columns.values(), strict=True)))}"
+    )
 
 
 def _render_table(headers: list[str], rows: Sequence[Sequence[str]]) -> str:
@@ -117,7 +134,7 @@ def _render_table(headers: list[str], rows: Sequence[Sequence[str]]) -> str:
     return "\n".join(f"| {' | '.join(row)} |" for row in escaped_rows)
 
 
-def _convert_markup(doc: str, names: Collection[str]) -> str:
+def _convert_doc_to_markdown(doc: str, names: Collection[str]) -> str:
     """Convert Robot's documentation markup to Markdown.
 
     Each paragraph or list item becomes one line, and keyword names become links.

@@ -110,24 +110,29 @@ class ReferenceEntry:
 
 
 def list_value_entries() -> list[ReferenceEntry]:
-    chinese_names = load_translations()
+    chinese_translations = load_translations()
     entries = []
     for kind in catalogue():
         options = "".join(_describe_option(kind, option) for option in kind.options)
-        term = chinese_names.faults.get(normalise_name(kind.name), "")
+        term = chinese_translations.faults.get(normalise_name(kind.name), "")
         entries.append(ReferenceEntry(f"{kind.family.value} fault", kind.name, kind.does + options, term))
     restart_description = "Drains and restarts the target workers one at a time. Only for workloads, jobs and services."
     entries.append(
         ReferenceEntry(
-            "operation as a fault", ROLLING_RESTART, restart_description, chinese_names.operations[ROLLING_RESTART]
+            "operation as a fault",
+            ROLLING_RESTART,
+            restart_description,
+            chinese_translations.operations[ROLLING_RESTART],
         )
     )
     baseline_description = "Injects nothing, for a baseline or an upgrade. Only for workloads, jobs and services."
     entries.append(
-        ReferenceEntry("operation as a fault", NO_FAULT, baseline_description, chinese_names.operations[NO_FAULT])
+        ReferenceEntry(
+            "operation as a fault", NO_FAULT, baseline_description, chinese_translations.operations[NO_FAULT]
+        )
     )
     entries += [
-        ReferenceEntry("target", term, explanation, chinese_names.targets.get(term, ""))
+        ReferenceEntry("target", term, explanation, chinese_translations.targets.get(term, ""))
         for term, explanation in TARGET_DESCRIPTIONS.items()
     ]
     entries += [ReferenceEntry("node", term, explanation) for term, explanation in NODE_DESCRIPTIONS.items()]
@@ -135,20 +140,20 @@ def list_value_entries() -> list[ReferenceEntry]:
         docstring = ast.get_docstring(ast.parse(path.read_text(encoding="utf-8"))) or ""
         term = path.stem.replace("_", " ")
         entries.append(
-            ReferenceEntry("workload", term, docstring.partition("\n")[0], chinese_names.workloads.get(term, ""))
+            ReferenceEntry("workload", term, docstring.partition("\n")[0], chinese_translations.workloads.get(term, ""))
         )
     entries += [
-        ReferenceEntry("promise", term, explanation, chinese_names.promises.get(term, ""))
+        ReferenceEntry("promise", term, explanation, chinese_translations.promises.get(term, ""))
         for term, explanation in PROMISE_DESCRIPTIONS.items()
     ]
     entries += [
-        ReferenceEntry("moment", term, explanation, chinese_names.moments.get(term, ""))
+        ReferenceEntry("moment", term, explanation, chinese_translations.moments.get(term, ""))
         for term, explanation in FAULT_TRIGGER_DESCRIPTIONS.items()
     ]
     for name, members, translations in (
-        ("state", NODE_STATE_DESCRIPTIONS, chinese_names.states),
-        ("supervised state", HEALTH_DESCRIPTIONS, chinese_names.supervised_states),
-        ("problem of SSH", SSH_PROBLEM_DESCRIPTIONS, chinese_names.problems),
+        ("state", NODE_STATE_DESCRIPTIONS, chinese_translations.states),
+        ("supervised state", HEALTH_DESCRIPTIONS, chinese_translations.supervised_states),
+        ("problem of SSH", SSH_PROBLEM_DESCRIPTIONS, chinese_translations.problems),
     ):
         for member, explanation in members.items():
             entries.append(
@@ -157,7 +162,7 @@ def list_value_entries() -> list[ReferenceEntry]:
                 )
             )
     entries += [
-        ReferenceEntry("argument", name, description, chinese_names.arguments.get(name, ""))
+        ReferenceEntry("argument", name, description, chinese_translations.arguments.get(name, ""))
         for name, description in ARGUMENT_DESCRIPTIONS.items()
     ]
     entries += [

@@ -18,7 +18,7 @@ from robot.api import ExecutionResult, ResultVisitor
 from robot.model import TestCase  # type: ignore[import-untyped]  # it has no type hints
 from robot.rebot import rebot  # type: ignore[import-untyped]  # it has no type hints
 
-from sage_results.recording.run import RUN_FILE
+from sage_results.recording.run import RUN_FILE_NAME
 from sage_results.recording.verdict import (
     FLAKY_TAG,
     NOT_RUN_MESSAGE_PATTERN,
@@ -28,14 +28,14 @@ from sage_results.recording.verdict import (
 )
 from sage_results.report.merged import write_report_with_reruns
 from sage_results.report.page import REPORT_FILE_NAME as PAGE
-from sage_test.running.robot_process import CONSOLE_OPTIONS, USAGE_ERROR_STATUS, run_robot
-from sage_test.running.rows import make_modifier_options
+from sage_test.running.robot_process import CONSOLE_OPTIONS, USAGE_ERROR_EXIT_CODE, run_robot
+from sage_test.running.rows import make_prerun_modifier_options
 
 OUTPUT_FILE_NAME, LOG_FILE_NAME, REPORT_FILE_NAME = "output.xml", "log.html", "report.html"
 PABOT_RESULTS_DIRECTORY = "pabot_results"
 """The directory for the results of parallel suites."""
 BACKUP_DIRECTORY_NAME = ".earlier"
-RESULT_FILE_NAMES = (OUTPUT_FILE_NAME, PAGE, RUN_FILE, PABOT_RESULTS_DIRECTORY)
+RESULT_FILE_NAMES = (OUTPUT_FILE_NAME, PAGE, RUN_FILE_NAME, PABOT_RESULTS_DIRECTORY)
 ATTEMPT_DIRECTORY_PATTERN = re.compile(r"attempt-(\d+)")
 
 
@@ -71,24 +71,24 @@ def set_aside_old_results(directory: Path) -> Iterator[Callable[[], None]]:
     The files are moved to a backup directory on entry, and deleted on exit. The ``with`` statement receives a function
     that restores them. Call that function if no tests were run.
     """
-    backup = directory / BACKUP_DIRECTORY_NAME
-    _remove_path(backup)
+    backup_directory = directory / BACKUP_DIRECTORY_NAME
+    _remove_path(backup_directory)
     old_paths = [
         path
         for path in directory.glob("*")
         if path.name in RESULT_FILE_NAMES or ATTEMPT_DIRECTORY_PATTERN.fullmatch(path.name)
     ]
     for path in old_paths:
-        backup.mkdir(exist_ok=True)
-        path.replace(backup / path.name)
+        backup_directory.mkdir(exist_ok=True)
+        path.replace(backup_directory / path.name)
 
     def restore_results() -> None:
         for path in old_paths:
             _remove_path(path)
-            (backup / path.name).replace(path)
+            (backup_directory / path.name).replace(path)
 
     yield restore_results
-    _remove_path(backup)
+    _remove_path(backup_directory)
 
 
 def _remove_path(path: Path) -> None:
@@ -123,24 +123,24 @@ def rerun_failed_tests(directory: Path, options: Sequence[str], suites: Sequence
                 str(attempt_directory),
                 *CONSOLE_OPTIONS,
                 *options,
-                *make_modifier_options(failed_test_names),
+                *make_prerun_modifier_options(failed_test_names),
                 *rerun_options,
                 *suites,
             ]
         )
         if (
-            not 0 <= status < USAGE_ERROR_STATUS or not (attempt_directory / OUTPUT_FILE_NAME).exists()
+            not 0 <= status < USAGE_ERROR_EXIT_CODE or not (attempt_directory / OUTPUT_FILE_NAME).exists()
         ):  # negative if killed
             return status
         if number == 1:
-            _archive_attempt(directory)
+            _archive_first_attempt(directory)
         outputs = _find_attempt_outputs(directory)
-        merge(outputs, directory)
+        merge_output_files(outputs, directory)
         write_report_with_reruns(directory / OUTPUT_FILE_NAME, outputs)
     return status
 
 
-def merge(outputs: Sequence[Path], directory: Path) -> None:
+def merge_output_files(outputs: Sequence[Path], directory: Path) -> None:
     """Merge several Robot output files into one output.xml, log and report. ``outputs`` must be oldest first."""
     rebot(*outputs, merge=True, output=OUTPUT_FILE_NAME, log=None, report=None, outputdir=directory, stdout=None)
     merged_result = ExecutionResult(directory / OUTPUT_FILE_NAME)
@@ -159,7 +159,7 @@ def _find_attempt_outputs(directory: Path) -> list[Path]:
     return [path / OUTPUT_FILE_NAME for _, path in sorted(directories.items()) if (path / OUTPUT_FILE_NAME).exists()]
 
 
-def _archive_attempt(directory: Path) -> None:
+def _archive_first_attempt(directory: Path) -> None:
     archive = directory / "attempt-1"
     archive.mkdir(exist_ok=True)
     for name in (LOG_FILE_NAME, REPORT_FILE_NAME, OUTPUT_FILE_NAME):
@@ -203,8 +203,8 @@ class _AttemptSummarizer(ResultVisitor):  # type: ignore[misc]  # it has no type
         test.status = test.FAIL  # a final skip does not prove that the failure is gone
         outcome = compute_overall_verdict(attempt.outcome for attempt in attempts)
         worst_attempt = next(attempt for attempt in reversed(attempts) if attempt.outcome is outcome)
-        other_reports = [attempt.report for attempt in attempts if attempt is not worst_attempt]
+        other_attempt_reports = [attempt.report for attempt in attempts if attempt is not worst_attempt]
         test.tags.remove([f"verdict-{item.value}" for item in Outcome])
         if outcome is not Outcome.FAILED:
             test.tags.add(f"verdict-{outcome.value}")
-        test.message = "\n\n".join([worst_attempt.message, summary, *other_reports])
+        test.message = "\n\n".join([worst_attempt.message, summary, *other_attempt_reports])

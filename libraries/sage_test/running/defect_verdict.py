@@ -64,24 +64,24 @@ def _classify_test(test: TestCase) -> DefectVerdict:
         return DefectVerdict.NOT_RUN
     if outcome in {Outcome.INFRA, Outcome.INCONCLUSIVE}:
         return DefectVerdict.REPORTED_AS_LAB_ERROR
-    return _judge_failure(test) if outcome is Outcome.FAILED else DefectVerdict.SURVIVED
+    return _classify_failure(test) if outcome is Outcome.FAILED else DefectVerdict.SURVIVED
 
 
-def _judge_failure(test: TestCase) -> DefectVerdict:
+def _classify_failure(test: TestCase) -> DefectVerdict:
     test_and_parent_suites: list[TestCase | TestSuite] = [test]
     while parent := test_and_parent_suites[-1].parent:
         test_and_parent_suites.append(parent)
     steps = _list_steps(test)
     setup_step_count = _count_setup_steps(steps)
-    if any(scope.setup.failed for scope in test_and_parent_suites if scope.has_setup) or any(
+    if any(test_or_suite.setup.failed for test_or_suite in test_and_parent_suites if test_or_suite.has_setup) or any(
         step.failed for step in steps[:setup_step_count]
     ):
         return DefectVerdict.SETUP_FAILED
     if any(map(_failed_outside_teardown, steps)):
         return DefectVerdict.CAUGHT
-    if any(scope.teardown.failed for scope in test_and_parent_suites if scope.has_teardown) or any(
-        step.failed for step in steps
-    ):
+    if any(
+        test_or_suite.teardown.failed for test_or_suite in test_and_parent_suites if test_or_suite.has_teardown
+    ) or any(step.failed for step in steps):
         return DefectVerdict.TEARDOWN_FAILED
     return DefectVerdict.CAUGHT  # by the checks that the library runs after every operation and every test
 

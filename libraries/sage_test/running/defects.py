@@ -51,7 +51,7 @@ class Defect:
     caught_by: str
     subtle: bool = False
 
-    def shard(self, shard_count: int) -> int:
+    def compute_shard_number(self, shard_count: int) -> int:
         """Return the number of the shard to which this defect belongs, starting at 1.
 
         The number depends only on the defect's name, so it does not change when other defects are added or removed.
@@ -115,12 +115,21 @@ def run(defect: Defect, lab: str, results_directory: Path, *, whole_suite: bool 
     If ``whole_suite`` is true, all tests in that test's suite are run.
     """
     suite, _, test = defect.caught_by.partition(" / ")
-    selection = [] if whole_suite else ["--test", test]
+    test_filter_options = [] if whole_suite else ["--test", test]
     start_time = time.monotonic()
     with environment_with_defect(defect) as environ:
         environ |= {"SAGE_LAB": lab}
         environ.pop("ROBOT_OPTIONS", None)
-        argv = [sys.executable, "-m", "robot", "--outputdir", str(results_directory), "--console", "none", *selection]
+        argv = [
+            sys.executable,
+            "-m",
+            "robot",
+            "--outputdir",
+            str(results_directory),
+            "--console",
+            "none",
+            *test_filter_options,
+        ]
         results_directory.mkdir(parents=True, exist_ok=True)
         (results_directory / "output.xml").unlink(missing_ok=True)  # of an earlier run
         try:
@@ -144,7 +153,7 @@ def run(defect: Defect, lab: str, results_directory: Path, *, whole_suite: bool 
     return DefectResult(defect.name, verdict, round(time.monotonic() - start_time, 1), message)
 
 
-def run_all_defects(defects: dict[int, Defect], max_parallel_runs: int, directory: Path) -> list[DefectResult]:
+def run_mutation_tests(defects: dict[int, Defect], max_parallel_runs: int, directory: Path) -> list[DefectResult]:
     """Apply each defect separately, and run the test that should detect it. Return the results.
 
     If the test does not detect the defect, its whole suite is run as well. Tests that fail are run once without any
@@ -154,35 +163,35 @@ def run_all_defects(defects: dict[int, Defect], max_parallel_runs: int, director
     an interrupt.
     """
     results_by_number: dict[int, DefectResult] = {}
-    control_runs: dict[str, DefectResult] = {}
+    control_results: dict[str, DefectResult] = {}
 
-    def run_trial(number: int, whole_suite: bool) -> None:
+    def run_mutation_test(number: int, whole_suite: bool) -> None:
         results_directory = directory.absolute() / f"{number:03}{'-whole-suite' if whole_suite else ''}"
         defect, lab = defects[number], f"defect-{os.getpid()}-{number}"
-        trial = run(defect, lab, results_directory, whole_suite=whole_suite)
-        if trial.verdict is DefectVerdict.CAUGHT:
+        defect_result = run(defect, lab, results_directory, whole_suite=whole_suite)
+        if defect_result.verdict is DefectVerdict.CAUGHT:
             selection = defect.caught_by.partition(" / ")[0] if whole_suite else defect.caught_by
-            if selection not in control_runs:
+            if selection not in control_results:
                 no_op_defect = replace(defect, put=defect.find)
-                control_runs[selection] = run(
+                control_results[selection] = run(
                     no_op_defect, lab, Path(f"{results_directory}-control"), whole_suite=whole_suite
                 )
-            if control_runs[selection].verdict is not DefectVerdict.SURVIVED:
-                trial = replace(
-                    trial, verdict=DefectVerdict.CONTROL_RUN_FAILED, message=control_runs[selection].message
+            if control_results[selection].verdict is not DefectVerdict.SURVIVED:
+                defect_result = replace(
+                    defect_result, verdict=DefectVerdict.CONTROL_RUN_FAILED, message=control_results[selection].message
                 )
-        results_by_number[number] = trial
-        click.echo(f"{number:4}  {trial.verdict:17}  {trial.seconds:6.1f} s  {trial.defect}")
+        results_by_number[number] = defect_result
+        click.echo(f"{number:4}  {defect_result.verdict:17}  {defect_result.seconds:6.1f} s  {defect_result.defect}")
 
     try:
         for whole_suite in (False, True):
-            numbers = [
+            pending_defect_numbers = [
                 defect_number
                 for defect_number in defects
                 if not whole_suite or results_by_number[defect_number].verdict is DefectVerdict.SURVIVED
             ]
             with ThreadPoolExecutor(max_workers=max_parallel_runs) as pool:
-                list(pool.map(run_trial, numbers, repeat(whole_suite)))
+                list(pool.map(run_mutation_test, pending_defect_numbers, repeat(whole_suite)))
     finally:
         ordered_results = [results_by_number[number] for number in defects if number in results_by_number]
         text = json.dumps([asdict(trial) for trial in ordered_results], indent=2, ensure_ascii=False)

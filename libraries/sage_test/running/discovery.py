@@ -55,8 +55,8 @@ def discover_application(
     argv = list(argv[2:] if list(argv[:2]) == ["serve", "run"] and argv[2:] else argv)
     if len(argv) == 1 and is_config_or_import_path(argv[0]):
         name, is_service = argv[0], True
-        is_config = name.lower().endswith(CONFIG_SUFFIXES)
-        working_dir = working_dir or ("." if not is_config and module_path(Path(), name).is_file() else "")
+        is_serve_config = name.lower().endswith(CONFIG_SUFFIXES)
+        working_dir = working_dir or ("." if not is_serve_config and module_path(Path(), name).is_file() else "")
         # The placeholder requirement allows modules from outside the project. The dry run checks them later, when the
         # real requirements are known.
         service = Service.of(name, working_dir=working_dir, requirements="ray")
@@ -68,17 +68,21 @@ def discover_application(
         entry_points = [entry]
         script = Script(entry)
         may_be_service = is_service or (is_service is None and index == 0)
-        app_variable = "" if script.calls_serve_run or not may_be_service else script.bound_application_name
+        app_variable_name = "" if script.calls_serve_run or not may_be_service else script.bound_application_name
         is_service = bool(
             may_be_service
-            and (app_variable or any(item.calls_serve_run for item in _collect_scripts(root, entry_points)))
+            and (app_variable_name or any(item.calls_serve_run for item in _collect_scripts(root, entry_points)))
         )
-        if not working_dir and (app_variable or _needs_other_files(root, entry, argv[index + 1 :])):
+        if not working_dir and (app_variable_name or _needs_other_files(root, entry, argv[index + 1 :])):
             working_dir, argv[index] = os.path.relpath(root), os.path.relpath(entry, root)
         module = ".".join(Path(argv[index]).with_suffix("").parts)
-        name = f"{module}:{app_variable}" if app_variable else _join_command(argv[index:] if is_service else argv)
+        name = (
+            f"{module}:{app_variable_name}"
+            if app_variable_name
+            else _build_shell_command(argv[index:] if is_service else argv)
+        )
     else:
-        name, is_service, working_dir = _join_command(argv), False, working_dir or "."
+        name, is_service, working_dir = _build_shell_command(argv), False, working_dir or "."
         root = find_directory(working_dir)
         modules = argv[2:3] if argv[1:2] == ["-m"] else []
         entry_points = [module_path(root, f"{module}{suffix}:_") for module in modules for suffix in ("", ".__main__")]
@@ -113,7 +117,7 @@ def _choose_working_directory(script: Path, arguments: Sequence[str]) -> Path:
     project_folders = [
         folder
         for folder in parents_within_cwd
-        if any(_belongs_to_application(folder / name) for name in DEPENDENCY_FILES)
+        if any(_is_app_dependency_file(folder / name) for name in DEPENDENCY_FILES)
     ]
     if parents_within_cwd and _contains_script_input(cwd, script, arguments):
         return cwd
@@ -122,8 +126,8 @@ def _choose_working_directory(script: Path, arguments: Sequence[str]) -> Path:
 
 
 def _needs_other_files(root: Path, script: Path, arguments: Sequence[str]) -> bool:
-    has_inputs = any(_contains_script_input(folder, script, arguments) for folder in (root, script.parent))
-    return has_inputs or len(_collect_scripts(root, [script])) > 1
+    has_input_files = any(_contains_script_input(folder, script, arguments) for folder in (root, script.parent))
+    return has_input_files or len(_collect_scripts(root, [script])) > 1
 
 
 def _contains_script_input(directory: Path, script: Path, arguments: Sequence[str]) -> bool:
@@ -163,12 +167,12 @@ def _find_dependency_file(root: Path, entry_points: Sequence[Path]) -> list[str]
         root
     ]
     for path in (folder / name for folder in folders for name in DEPENDENCY_FILES):
-        if _belongs_to_application(path) and read_requirements(resolve_requirements([str(path)])).specifiers:
+        if _is_app_dependency_file(path) and read_requirements(resolve_requirements([str(path)])).specifiers:
             return [os.path.relpath(path)]
     return []
 
 
-def _belongs_to_application(path: Path) -> bool:
+def _is_app_dependency_file(path: Path) -> bool:
     """Return whether a dependency file exists and lists the dependencies of the application under test.
 
     The file is rejected if it belongs to sage-cluster-lab itself, or to a project that contains only test suites.
@@ -178,7 +182,7 @@ def _belongs_to_application(path: Path) -> bool:
     )
 
 
-def _join_command(argv: Sequence[str]) -> str:
+def _build_shell_command(argv: Sequence[str]) -> str:
     """Join arguments into a shell command for the head node. Everything except $SHARED_DIR is quoted."""
 
     def quote_argument(argument: str) -> str:

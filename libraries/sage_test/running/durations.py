@@ -40,7 +40,7 @@ class DurationEstimate:
     measured: bool = True
 
 
-def find_recordings(directory: Path) -> list[Path]:
+def find_recording_files(directory: Path) -> list[Path]:
     """Find the recordings of earlier runs in a directory, its subdirectories and its sibling directories."""
     return [*directory.rglob(RECORDINGS_FILE_NAME), *directory.resolve().parent.glob(f"*/{RECORDINGS_FILE_NAME}")]
 

@@ -19,16 +19,16 @@ import click
 from sage_results.recording.verdict import Outcome
 from sage_results.report.green import PassingRun
 from sage_results.report.summary import FinishedTest
-from sage_test.running.robot_process import USAGE_ERROR_STATUS, run_robot
+from sage_test.running.robot_process import USAGE_ERROR_EXIT_CODE, run_robot
 from sage_test.running.run import read_finished_tests
-from sage_test.running.side_by_side import RAY_RELEASE_VARIABLE, make_repeat_options
+from sage_test.running.side_by_side import RAY_RELEASE_ENV_VAR, make_repeat_options
 
 BASELINE_VARIANT_NAME = "as it is"
 CLUSTER_PACKAGE_PATH = "libraries/sage_cluster"
 
 
 @dataclass(frozen=True)
-class Variant:
+class RerunVariant:
     """A setup in which to rerun a failed test, such as one with an older Ray release.
 
     ``root`` is the directory that contains the suites, and ``environ`` holds additional environment variables.
@@ -50,7 +50,7 @@ class RunCounts:
         return f"failed {self.failure_count} of {self.run_count} times" if self.run_count else "could not be tried"
 
 
-def investigate(
+def investigate_failure(
     test: FinishedTest, last_passing_run: PassingRun, repetitions: int, root: Path, results_directory: Path
 ) -> dict[str, RunCounts]:
     """Rerun a failed test in several setups to find out which change broke it. Print and return the failure counts.
@@ -81,8 +81,8 @@ def describe_likely_cause(counts_by_variant: Mapping[str, RunCounts]) -> str:
     return "the suites, managers and Ray of the last green run do not fix it: suspect this machine or its software"
 
 
-def _generate_variants(last_passing_run: PassingRun, root: Path, directory: Path) -> Iterator[Variant]:
-    yield Variant(BASELINE_VARIANT_NAME, root)
+def _generate_variants(last_passing_run: PassingRun, root: Path, directory: Path) -> Iterator[RerunVariant]:
+    yield RerunVariant(BASELINE_VARIANT_NAME, root)
     commit = last_passing_run.get("commit", "").removesuffix("-dirty")
     if commit:
         old_checkout = directory / "project"
@@ -91,15 +91,15 @@ def _generate_variants(last_passing_run: PassingRun, root: Path, directory: Path
             raise click.ClickException(f"git does not have commit {commit}: {archive.stderr.decode().strip()}")
         old_checkout.mkdir()
         subprocess.run(["tar", "--extract", "--directory", str(old_checkout)], input=archive.stdout, check=True)
-        yield Variant(f"the suites of {commit}", old_checkout)
+        yield RerunVariant(f"the suites of {commit}", old_checkout)
         (directory / "managers").mkdir()
         (directory / "managers/sage_cluster").symlink_to(old_checkout / CLUSTER_PACKAGE_PATH)
-        yield Variant(f"the managers of {commit}", root, {"PYTHONPATH": str(directory / "managers")})
+        yield RerunVariant(f"the managers of {commit}", root, {"PYTHONPATH": str(directory / "managers")})
     if last_passing_run.get("ray") not in {None, "", version("ray")}:
-        yield Variant(f"Ray {last_passing_run['ray']}", root, {RAY_RELEASE_VARIABLE: last_passing_run["ray"]})
+        yield RerunVariant(f"Ray {last_passing_run['ray']}", root, {RAY_RELEASE_ENV_VAR: last_passing_run["ray"]})
 
 
-def _run_variant(test: FinishedTest, variant: Variant, repetitions: int, results_directory: Path) -> RunCounts:
+def _run_variant(test: FinishedTest, variant: RerunVariant, repetitions: int, results_directory: Path) -> RunCounts:
     suite, name = variant.root / test.place.rpartition(":")[0], test.name.rpartition(".")[2]
     if not suite.exists():
         return RunCounts(0, 0)
@@ -111,7 +111,7 @@ def _run_variant(test: FinishedTest, variant: Variant, repetitions: int, results
         *make_repeat_options(name, repetitions),
         str(suite),
     ]
-    if run_robot(argv, {**os.environ, **variant.environ}) >= USAGE_ERROR_STATUS:
+    if run_robot(argv, {**os.environ, **variant.environ}) >= USAGE_ERROR_EXIT_CODE:
         return RunCounts(0, 0)
     runs = [run for run in read_finished_tests(results_directory) if run.outcome in {Outcome.PASSED, Outcome.FAILED}]
     return RunCounts(sum(run.outcome is Outcome.FAILED for run in runs), len(runs))

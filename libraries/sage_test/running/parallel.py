@@ -15,12 +15,12 @@ from sage_test.running.attempts import OUTPUT_FILE_NAME, PABOT_RESULTS_DIRECTORY
 from sage_test.running.robot_process import run_robot
 from SageLibrary import keep_lab
 
-LAB_PREFIX_VARIABLE = "SAGE_PARALLEL_LABS"
+LAB_PREFIX_ENV_VAR = "SAGE_PARALLEL_LABS"
 PABOT_CACHE_FILE = Path(".pabotsuitenames")
 POOL_ID_PATTERN = re.compile(r"PABOTEXECUTIONPOOLID:(\d+)")
 
 
-def run_parallel(directory: Path, options: Sequence[str], suites: Sequence[str], processes: int) -> int:
+def run_suites_in_parallel(directory: Path, options: Sequence[str], suites: Sequence[str], processes: int) -> int:
     """Run suites in parallel processes, each with its own lab, and merge the results in ``directory``.
 
     Returns robot's exit status. Unless KEEP_LAB is set, the labs are removed afterwards, even if the run fails.
@@ -33,7 +33,7 @@ def run_parallel(directory: Path, options: Sequence[str], suites: Sequence[str],
         *("--outputdir", str(directory), *options, *suites),
     ]
     try:
-        status = run_robot(argv, {**os.environ, LAB_PREFIX_VARIABLE: prefix}, program="pabot.pabot")
+        status = run_robot(argv, {**os.environ, LAB_PREFIX_ENV_VAR: prefix}, program="pabot.pabot")
         if (directory / OUTPUT_FILE_NAME).exists():
             write_parallel_run_report(directory / OUTPUT_FILE_NAME, (directory / PABOT_RESULTS_DIRECTORY).glob("*/"))
         return status
@@ -54,7 +54,7 @@ def main() -> NoReturn:
     )
     if match is None:
         sys.exit(f"{__name__} is what pabot runs: it needs its file of arguments, with PABOTEXECUTIONPOOLID")
-    os.environ["SAGE_LAB"] = f"{os.environ[LAB_PREFIX_VARIABLE]}-{match[1]}"
+    os.environ["SAGE_LAB"] = f"{os.environ[LAB_PREFIX_ENV_VAR]}-{match[1]}"
     os.execv(sys.executable, [sys.executable, "-m", "robot", *sys.argv[1:]])  # noqa: S606 - no shell is the point
 
 

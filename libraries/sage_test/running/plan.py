@@ -21,7 +21,7 @@ from sage_test.running.durations import (
     format_duration,
     format_test_count,
 )
-from sage_test.running.rows import RowSelector
+from sage_test.running.rows import TemplateRowSelector
 from SageLibrary.arguments.faults import ROLLING_RESTART
 from SageLibrary.arguments.node_name import is_valid_node_name
 from SageLibrary.arguments.target import AND, WORDS
@@ -66,7 +66,7 @@ def plan(
     No machine is contacted. Raises robot.errors.DataError if a path contains no suite or no test matches.
     """
     suite = running.TestSuite.from_file_system(*paths)
-    suite.visit(RowSelector(*tests))
+    suite.visit(TemplateRowSelector(*tests))
     suite.configure(include_tags=include or None, exclude_tags=exclude or None, include_tests=tests or None)
     listener = _ArgumentCollector()
     dry_run = suite.run(dryrun=True, output=None, console="none", listener=listener, variable=variables)
@@ -122,14 +122,21 @@ class _ArgumentCollector:
             for workload in map(normalise_name, text.split(","))
             if workload in self._workload_names
         ]
-        faults = [fault for cell in values for fault in map(_normalize, cell.split(AND)) if fault in FAULT_NAMES]
+        faults = [
+            fault
+            for cell in values
+            for fault in map(_normalize_case_and_spaces, cell.split(AND))
+            if fault in FAULT_NAMES
+        ]
         self.fault_workload_pairs[self._current_test] += [
             (fault, workload) for fault in faults for workload in workload_names
         ]
 
 
 def _make_planned_test(test: result.TestCase, listener: _ArgumentCollector, durations: Durations) -> PlannedTest:
-    values = dict.fromkeys(_normalize(part) for cell in listener.arguments[test.full_name] for part in cell.split(AND))
+    values = dict.fromkeys(
+        _normalize_case_and_spaces(part) for cell in listener.arguments[test.full_name] for part in cell.split(AND)
+    )
     suite = test.parent.full_name if test.parent else ""
     return PlannedTest(
         suite,
@@ -147,7 +154,7 @@ def _make_planned_test(test: result.TestCase, listener: _ArgumentCollector, dura
     )
 
 
-def _normalize(text: str) -> str:
+def _normalize_case_and_spaces(text: str) -> str:
     """Normalise case and spaces, but keep hyphens, which fault and target names may contain."""
     return " ".join(text.lower().split())
 
@@ -165,7 +172,7 @@ def format_plan_as_text(planned_tests: Sequence[PlannedTest]) -> str:
             lines += ["", suite] if lines else [suite]
         destructive_note = "  (destructive)" if "destructive" in test.tags else ""
         lines.append(
-            f"  {_format_time(test.expected.seconds, is_measured_locally=test.expected.known):>7}  "
+            f"  {_format_duration_estimate(test.expected.seconds, is_measured_locally=test.expected.known):>7}  "
             f"{test.name}{destructive_note}"
         )
         for label, names in (("nodes", test.nodes), ("faults", test.faults)):
@@ -175,7 +182,7 @@ def format_plan_as_text(planned_tests: Sequence[PlannedTest]) -> str:
             lines += textwrap.indent(f"CANNOT RUN: {test.problem}", " " * 11).splitlines()
     seconds = sum(test.expected.seconds for test in planned_tests)
     unmeasured_count = sum(1 for test in planned_tests if not test.expected.known)
-    guess_note = f"; {unmeasured_count} never ran here, their times (~) are a guess" if unmeasured_count else ""
+    unmeasured_note = f"; {unmeasured_count} never ran here, their times (~) are a guess" if unmeasured_count else ""
     lines += _format_coverage_table(planned_tests)
     return "\n".join(
         [
@@ -183,7 +190,7 @@ def format_plan_as_text(planned_tests: Sequence[PlannedTest]) -> str:
             "",
             (
                 f"{format_test_count(len(planned_tests))}, "
-                f"{_format_time(seconds, is_measured_locally=not unmeasured_count)} minutes{guess_note}"
+                f"{_format_duration_estimate(seconds, is_measured_locally=not unmeasured_count)} minutes{unmeasured_note}"
             ),
         ]
     )
@@ -194,18 +201,18 @@ def _format_coverage_table(planned_tests: Sequence[PlannedTest]) -> list[str]:
 
     Tested combinations are marked with ``x``. The list is empty if no test combines a fault with a workload.
     """
-    tested_pairs = {pair for test in planned_tests for pair in test.met}
-    if not tested_pairs:
+    fault_workload_pairs = {pair for test in planned_tests for pair in test.met}
+    if not fault_workload_pairs:
         return []
     workload_names = list_workload_names()
-    faults = sorted({fault for fault, _ in tested_pairs})
+    faults = sorted({fault for fault, _ in fault_workload_pairs})
     width = max(map(len, faults))
     rows = [
         "  ".join(
             [
                 f"  {fault:{width}}",
                 *(
-                    ("x" if (fault, workload) in tested_pairs else ".").center(len(workload))
+                    ("x" if (fault, workload) in fault_workload_pairs else ".").center(len(workload))
                     for workload in workload_names
                 ),
             ]
@@ -229,5 +236,5 @@ def format_plan_as_json(planned_tests: Sequence[PlannedTest]) -> str:
     return json.dumps({"seconds": seconds, "tests": [asdict(test) for test in planned_tests]}, indent=1)
 
 
-def _format_time(seconds: float, *, is_measured_locally: bool) -> str:
+def _format_duration_estimate(seconds: float, *, is_measured_locally: bool) -> str:
     return f"{'' if is_measured_locally else '~'}{format_duration(seconds)}"

@@ -23,7 +23,7 @@ from robot.output.console import BaseConsole  # type: ignore[import-untyped]  # 
 from sage_results.report.colours import get_state_colour
 from sage_test.running.durations import (
     estimate_duration,
-    find_recordings,
+    find_recording_files,
     format_duration,
     format_test_count,
     read_recorded_durations,
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 
 REFRESHES_PER_SECOND = 2
 MAX_MESSAGE_LINES = 12
-LARGE_RUN_TEST_COUNT, SLOWEST_TESTS_SHOWN = 10, 5
+LARGE_RUN_THRESHOLD, MAX_SLOW_TESTS_SHOWN = 10, 5
 """If a run has more than LARGE_RUN_TEST_COUNT tests, its slowest tests are listed at the end."""
 STYLES_BY_STATUS = {"PASS": "green", "FAIL": "bold red", "SKIP": "yellow"}
 
@@ -48,7 +48,7 @@ class ProgressTracker:
     """
 
     def __init__(self, tests: Iterable[running.TestCase], results: Path | None, elapsed: float = 0.0) -> None:
-        durations = read_recorded_durations(find_recordings(results) if results else [])
+        durations = read_recorded_durations(find_recording_files(results) if results else [])
         estimates = {test.full_name: estimate_duration(durations, test) for test in tests}
         self._pending_durations = {name: estimate.seconds for name, estimate in estimates.items()}
         """The estimated duration of each test that has not started yet."""
@@ -116,9 +116,9 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
         """Print a heading if the suite directly contains tests. For the root suite, also start tracking progress."""
         if result.parent is None:
             results = str(BuiltIn().get_variable_value("${OUTPUT DIR}", "results"))
-            import_seconds = time.time() - result.start_time.timestamp() if result.start_time else 0.0
+            startup_seconds = time.time() - result.start_time.timestamp() if result.start_time else 0.0
             self._tracker = ProgressTracker(
-                data.all_tests, Path(results) if self.shows_time_estimate else None, import_seconds
+                data.all_tests, Path(results) if self.shows_time_estimate else None, startup_seconds
             )
             if self.shows_time_estimate:
                 self._print(Text(self._tracker.time_estimate_text, style="dim"))
@@ -187,10 +187,10 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
             counts = result.statistics
             totals_text = f"{counts.passed} passed, {counts.failed} failed, {counts.skipped} skipped"
             self._print(Text(f"\n{totals_text}, in {self._tracker.elapsed}"))
-            if len(self._durations) > LARGE_RUN_TEST_COUNT:
+            if len(self._durations) > LARGE_RUN_THRESHOLD:
                 slowest_tests = (
                     f"{seconds:.0f} s {name}"
-                    for seconds, name in sorted(self._durations, reverse=True)[:SLOWEST_TESTS_SHOWN]
+                    for seconds, name in sorted(self._durations, reverse=True)[:MAX_SLOW_TESTS_SHOWN]
                 )
                 self._print(Text(f"slowest: {'; '.join(slowest_tests)}", style="dim"))
 

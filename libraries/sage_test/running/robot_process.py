@@ -18,9 +18,9 @@ from typing import IO
 
 CONSOLE_OPTIONS = ("--console", "sage_test.running.progress.Progress")
 FORWARDED_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
-USAGE_ERROR_STATUS = 252
+USAGE_ERROR_EXIT_CODE = 252
 """Robot's exit status for invalid options or suites. The statuses 254 and 255 are crashes."""
-INTERRUPTED_STATUS = 253
+INTERRUPTED_EXIT_CODE = 253
 SIGNAL_DEBOUNCE_SECONDS = 1.0
 """Signals that arrive within this many seconds count as one.
 
@@ -63,7 +63,7 @@ def run_robot(
         }
         try:
             status = process.wait()
-            return INTERRUPTED_STATUS if signal_times else status
+            return INTERRUPTED_EXIT_CODE if signal_times else status
         finally:
             for signal_number, handler in old_handlers.items():
                 signal.signal(signal_number, handler)

@@ -16,7 +16,7 @@ REPETITION_SEPARATOR = " #"
 """The separator between a test's name and its repetition number."""
 
 
-class RowSelector(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
+class TemplateRowSelector(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
     """Creates separate tests from selected rows of templated tests.
 
     Each constructor argument selects some rows. For example, "Processes: raylet killed" copies the test "Processes",
@@ -56,16 +56,16 @@ class RepeatModifier(SuiteVisitor):  # type: ignore[misc]  # it has no type hint
         ]
 
 
-def make_modifier_options(names: Sequence[str], times: int = 1) -> list[str]:
+def make_prerun_modifier_options(names: Sequence[str], times: int = 1) -> list[str]:
     """Return the robot options that generate tests for single table rows and for repetitions."""
     modifiers = []
     if rows := dict.fromkeys(name.partition(REPETITION_SEPARATOR)[0] for name in names if ": " in name):
-        modifiers.append(";".join([f"{__name__}.{RowSelector.__name__}", *rows]))
-    repetitions = max(
+        modifiers.append(";".join([f"{__name__}.{TemplateRowSelector.__name__}", *rows]))
+    repeat_count = max(
         [times, *(int(match[1]) for name in names if (match := re.search(rf"{REPETITION_SEPARATOR}(\d+)$", name)))]
     )
-    if repetitions > 1:
-        modifiers.append(f"{__name__}.{RepeatModifier.__name__}:{repetitions}")
+    if repeat_count > 1:
+        modifiers.append(f"{__name__}.{RepeatModifier.__name__}:{repeat_count}")
     return [argument for modifier in modifiers for argument in ("--prerunmodifier", modifier)]
 
 

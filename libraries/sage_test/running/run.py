@@ -13,8 +13,8 @@ from robot.running import TestSuite  # type: ignore[import-untyped]  # it has no
 
 from sage_results.report.summary import FinishedTest, read_robot_output
 from sage_test.running.attempts import OUTPUT_FILE_NAME, set_aside_old_results
-from sage_test.running.parallel import run_parallel
-from sage_test.running.robot_process import CONSOLE_OPTIONS, USAGE_ERROR_STATUS, run_robot
+from sage_test.running.parallel import run_suites_in_parallel
+from sage_test.running.robot_process import CONSOLE_OPTIONS, USAGE_ERROR_EXIT_CODE, run_robot
 from SageLibrary.keep_lab import PAUSE_ON_FAIL_VARIABLE
 
 
@@ -26,11 +26,11 @@ def run(directory: Path, options: Sequence[str], suites: Sequence[str], processe
     options = [*CONSOLE_OPTIONS, *_make_name_option(suites), *options]
     with set_aside_old_results(directory) as restore_results:
         if processes > 1:
-            status = run_parallel(directory, options, suites, processes)
+            status = run_suites_in_parallel(directory, options, suites, processes)
         else:
             is_interactive = bool(os.environ.get(PAUSE_ON_FAIL_VARIABLE))
             status = run_robot(["--outputdir", str(directory), *options, *suites], forward_stdin=is_interactive)
-        if status == USAGE_ERROR_STATUS:
+        if status == USAGE_ERROR_EXIT_CODE:
             restore_results()
     exit_if_no_results(status, directory)
     return status
@@ -43,13 +43,13 @@ def _make_name_option(suites: Sequence[str]) -> list[str]:
     merged. Returns an empty list if there is only one suite, or if ROBOT_OPTIONS already sets a name.
     """
     names = [TestSuite.name_from_source(Path(suite).absolute()) for suite in suites]
-    name_option = re.search(r"(^|\s)(--name|-N)", os.environ.get("ROBOT_OPTIONS", ""))
-    return ["--name", " & ".join(names)] if len(names) > 1 and not name_option else []
+    name_option_match = re.search(r"(^|\s)(--name|-N)", os.environ.get("ROBOT_OPTIONS", ""))
+    return ["--name", " & ".join(names)] if len(names) > 1 and not name_option_match else []
 
 
 def exit_if_no_results(status: int, directory: Path) -> None:
     """Exit the program if robot produced no complete results, because of invalid options or an early exit."""
-    if status == USAGE_ERROR_STATUS:
+    if status == USAGE_ERROR_EXIT_CODE:
         sys.exit(2)
     output = directory / OUTPUT_FILE_NAME
     # Robot writes the file while suites run, so a killed run leaves it incomplete.

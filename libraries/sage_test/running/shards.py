@@ -12,15 +12,15 @@ from robot.api import SuiteVisitor
 from robot.running import TestSuite  # type: ignore[import-untyped]  # it has no type hints
 
 from sage_results.report.merged import write_parallel_run_report
-from sage_test.running.attempts import OUTPUT_FILE_NAME, merge, set_aside_old_results
+from sage_test.running.attempts import OUTPUT_FILE_NAME, merge_output_files, set_aside_old_results
 from sage_test.running.durations import estimate_duration
 from sage_test.running.run import find_output_file
 
-FILTER_ARGUMENT_NAMES = {"include": "include_tags", "exclude": "exclude_tags", "test": "include_tests"}
+FILTER_KWARG_BY_OPTION = {"include": "include_tags", "exclude": "exclude_tags", "test": "include_tests"}
 """Maps robot's test selection options to the arguments of `TestSuite.configure`."""
 
 
-class Shard(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
+class ShardSelector(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
     """A Robot pre-run modifier that removes all tests except those of one shard.
 
     Apply it after any modifiers that generate tests. Shards are balanced using the test durations bundled with the
@@ -33,15 +33,15 @@ class Shard(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
         self._filters: dict[str, list[str]] = {}
         for setting in filters:
             option, _, value = setting.partition("=")
-            self._filters.setdefault(FILTER_ARGUMENT_NAMES[option], []).append(value)
+            self._filters.setdefault(FILTER_KWARG_BY_OPTION[option], []).append(value)
 
     def visit_suite(self, suite: TestSuite) -> None:
         suite.configure(**self._filters)
         tests = list(suite.all_tests)
         seconds = [max(1.0, estimate_duration({}, test).seconds) for test in tests]
-        end_times = list(accumulate(seconds))
-        for test, duration, end_time in zip(tests, seconds, end_times, strict=True):
-            if int((end_time - duration / 2) / end_times[-1] * self._shard_count) != self._shard_number - 1:
+        cumulative_seconds = list(accumulate(seconds))
+        for test, duration, end_time in zip(tests, seconds, cumulative_seconds, strict=True):
+            if int((end_time - duration / 2) / cumulative_seconds[-1] * self._shard_count) != self._shard_number - 1:
                 test.parent.tests.remove(test)
         suite.remove_empty_suites()
 
@@ -54,9 +54,9 @@ def make_shard_options(shard_spec: str | None, filters: Mapping[str, Sequence[st
     """
     if not shard_spec:
         return []
-    numbers = map(str, parse_shard(shard_spec))
+    shard_arguments = map(str, parse_shard(shard_spec))
     options = [f"{option}={value}" for option, values in filters.items() for value in values]
-    return ["--prerunmodifier", ";".join([f"{__name__}.{Shard.__name__}", *numbers, *options])]
+    return ["--prerunmodifier", ";".join([f"{__name__}.{ShardSelector.__name__}", *shard_arguments, *options])]
 
 
 def parse_shard(text: str) -> tuple[int, int]:
@@ -77,5 +77,5 @@ def merge_shards(shard_directories: Sequence[Path], directory: Path) -> None:
         raise click.UsageError(f"{directory} is one of the shards; choose another --outputdir")
     with set_aside_old_results(directory):
         directory.mkdir(parents=True, exist_ok=True)
-        merge(outputs, directory)
+        merge_output_files(outputs, directory)
     write_parallel_run_report(directory / OUTPUT_FILE_NAME, shard_directories)

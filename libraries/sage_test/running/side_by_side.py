@@ -15,19 +15,19 @@ from packaging.version import Version
 
 from sage_results.recording.verdict import Outcome
 from sage_results.report.summary import FinishedTest
-from sage_test.running.robot_process import INTERRUPTED_STATUS
-from sage_test.running.rows import REPETITION_SEPARATOR, make_modifier_options
+from sage_test.running.robot_process import INTERRUPTED_EXIT_CODE
+from sage_test.running.rows import REPETITION_SEPARATOR, make_prerun_modifier_options
 from sage_test.running.run import make_robot_options, read_finished_tests, run
 
 RAY_ENVIRONMENT_ROBOT_VARIABLE = "RAY_ENVIRONMENT"
 """The name of the Robot variable through which `Bring The Lab Up` sets an environment variable for Ray."""
-RAY_RELEASE_VARIABLE = "SAGE_LAB_RAY"
+RAY_RELEASE_ENV_VAR = "SAGE_LAB_RAY"
 """The environment variable that selects the nodes' Ray release."""
 
 
 def run_with_ray_release(release: str, outputdir: Path, suites: Sequence[str], options: Sequence[str] = ()) -> Path:
     """Run suites on nodes with this Ray release, and return the run's output directory."""
-    os.environ[RAY_RELEASE_VARIABLE] = release
+    os.environ[RAY_RELEASE_ENV_VAR] = release
     return _run_suites(outputdir / release, options, suites)
 
 
@@ -54,11 +54,14 @@ def run_with_env_variable(setting: str, test: str, suite: str, times: int, outpu
 
 def make_repeat_options(test: str, times: int) -> list[str]:
     """Return the robot options that run one test or table row the given number of times."""
-    return [*make_modifier_options([test], times), *make_robot_options(test=[test, f"{test}{REPETITION_SEPARATOR}*"])]
+    return [
+        *make_prerun_modifier_options([test], times),
+        *make_robot_options(test=[test, f"{test}{REPETITION_SEPARATOR}*"]),
+    ]
 
 
 def _run_suites(directory: Path, options: Sequence[str], suites: Sequence[str]) -> Path:
-    if run(directory, options, suites) == INTERRUPTED_STATUS:
+    if run(directory, options, suites) == INTERRUPTED_EXIT_CODE:
         raise KeyboardInterrupt
     return directory
 

@@ -13,7 +13,7 @@ from sage_results.recording.progress import STEP_PREFIX
 from sage_results.recording.verdict import NOT_RUN_MESSAGE_PATTERN, determine_test_outcome
 from sage_test.running.progress import STYLES_BY_STATUS, Progress
 
-HEARTBEAT_SECONDS = 10.0
+HEARTBEAT_INTERVAL_SECONDS = 10.0
 
 
 class TrialProgress(Progress):
@@ -61,13 +61,13 @@ class TrialProgress(Progress):
         self._print(Text(f"\nfinished in {self._tracker.elapsed}"))
 
     def _print_heartbeats(self) -> None:
-        while not self._suite_ended.wait(HEARTBEAT_SECONDS):
+        while not self._suite_ended.wait(HEARTBEAT_INTERVAL_SECONDS):
             self._print(
                 Text(f"  [{self._tracker.elapsed}] {': '.join(filter(None, (self._current_test, self._current_step)))}")
             )
 
 
-def format_summary(findings: Sequence[Finding]) -> Iterator[str]:
+def format_findings(findings: Sequence[Finding]) -> Iterator[str]:
     """Yield the lines of the final summary, which give each fault's outcome, effect and targets, and any advice."""
     for finding in findings:
         yield f"  {finding.name}: {finding.outcome.value}. {finding.effect}"

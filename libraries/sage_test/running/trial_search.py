@@ -28,7 +28,7 @@ class RandomFaultSearch:
     written to that path.
     """
 
-    minutes: float
+    duration_minutes: float
     seed: int | None
     directory: Path
     save_path: Path | None
@@ -44,13 +44,13 @@ class RandomFaultSearch:
         }
         return {
             "Random Faults": [
-                f"{self.minutes:g} minutes",
+                f"{self.duration_minutes:g} minutes",
                 *map(escape_cell, promises),
                 *format_named_arguments(named_arguments),
             ]
         }
 
-    def clear(self) -> None:
+    def delete_old_results(self) -> None:
         """Delete the result files of an earlier search, so that they are not mistaken for new results."""
         for name in (SEARCH_RESULT_FILE_NAME, REPRODUCER_FILE_NAME):
             (self.directory / name).unlink(missing_ok=True)

@@ -49,7 +49,7 @@ def render_trial_suite(
     ``arguments`` are passed by name to the keyword that starts the application. ``tests`` maps the name of each test to
     the cells of its table row.
     """
-    start_keyword, survival_keyword = (
+    start_keyword, template_keyword = (
         ("Serve Application", "Service Should Survive") if is_service else ("Submit Job", "Job Should Survive")
     )
     steps = [
@@ -70,7 +70,7 @@ def render_trial_suite(
         "Suite Setup       Start The Application",
         "Suite Teardown    Tear Down The Lab",
         "Test Teardown     Heal Every Fault",
-        f"Test Template     {template or survival_keyword}",
+        f"Test Template     {template or template_keyword}",
         "",
         "Test Tags         destructive",
         "\n",

@@ -14,10 +14,10 @@ import pytest
 
 from sage_cluster.on_node.http_get import USER_AGENT
 from sage_lab import Lab
-from sage_results.recording.output import Output
+from sage_results.recording.output import ApplicationOutput
 from sage_results.recording.verdict import Outcome
 from sage_results.report import baseline, failures, page
-from sage_results.report.levels import Level, classify_lines, detect_log_level
+from sage_results.report.levels import LogLevel, classify_lines, detect_log_level
 from sage_results.report.moments import read_messages
 from SageLibrary.observers.evidence import collect
 from SageLibrary.observers.ray_watch import NODES_API_PATH
@@ -42,7 +42,7 @@ FAILED = replace(
     a_test(Outcome.FAILED, "商店 #1"),
     message="the shop stalled",
     step="shop.robot:7 Service Should Survive",
-    outputs=(Output.of("job report.py", "<b>last</b> words", 150),),
+    outputs=(ApplicationOutput.of("job report.py", "<b>last</b> words", 150),),
 )
 
 
@@ -56,9 +56,11 @@ def evidence(tmp_path: Path) -> Path:
     (directory / "faults.jsonl").write_text('{"time": "2026-11-22T23:42:55+00:00", "event": "inject"}\n')
     run_page = baseline.get_run_directory(results) / page.REPORT_FILE_NAME
     messages = read_messages(directory, BEGAN, {})
-    failures.write_evidence(directory, FAILED.full_name, messages, failed=FAILED, began=BEGAN, run_page=run_page)
+    failures.write_evidence_page(
+        directory, FAILED.full_name, messages, failed=FAILED, test_start_time=BEGAN, report_path=run_page
+    )
     page.write(run_of(a_test(), replace(FAILED, home=results.name)), tmp_path)
-    return directory / failures.EVIDENCE_PAGE
+    return directory / failures.EVIDENCE_PAGE_NAME
 
 
 def test_the_page_starts_with_the_failure_and_counts_from_the_start_of_the_test(evidence: Path) -> None:
@@ -95,23 +97,23 @@ def test_a_reader_filters_by_level_shows_the_polls_and_goes_back_to_the_card(evi
 @pytest.mark.parametrize(
     ("message", "level"),
     [
-        (OBSERVER, Level.HEALTH_POLL),
-        (MANAGER, Level.HEALTH_POLL),
-        (MANAGER.replace(" 200 ", " 503 "), Level.INFO),
-        (OBSERVER.replace(NODES_API_PATH, "/api/jobs/"), Level.INFO),
-        ("WARNING agent.py:1 -- slow", Level.WARNING),
-        (f"INFO agent.py:1 -- it ended\n{TRACEBACK}", Level.ERROR),
-        ("result  operation: start cluster  success: False", Level.ERROR),
+        (OBSERVER, LogLevel.HEALTH_POLL),
+        (MANAGER, LogLevel.HEALTH_POLL),
+        (MANAGER.replace(" 200 ", " 503 "), LogLevel.INFO),
+        (OBSERVER.replace(NODES_API_PATH, "/api/jobs/"), LogLevel.INFO),
+        ("WARNING agent.py:1 -- slow", LogLevel.WARNING),
+        (f"INFO agent.py:1 -- it ended\n{TRACEBACK}", LogLevel.ERROR),
+        ("result  operation: start cluster  success: False", LogLevel.ERROR),
     ],
 )
-def test_the_level_of_a_message(message: str, level: Level) -> None:
+def test_the_level_of_a_message(message: str, level: LogLevel) -> None:
     """A poll that failed, and a request of the application's, are not hidden."""
     assert detect_log_level(message) is level
 
 
 def test_a_traceback_is_an_error_down_to_its_exception() -> None:
     *traceback, after = (level for _, level in classify_lines([*TRACEBACK.splitlines(), "going on"]))
-    assert (set(traceback), after) == ({Level.ERROR}, Level.INFO)
+    assert (set(traceback), after) == ({LogLevel.ERROR}, LogLevel.INFO)
 
 
 def test_a_line_without_a_time_does_not_join_a_message_of_another_log(tmp_path: Path) -> None:

@@ -86,7 +86,7 @@ def test_the_evidence_is_one_page_of_what_was_said_since_the_test_began(tmp_path
 [2026-11-22 23:42:52,000 E 875 875] of <this> test
 """)
     (tmp_path / "status.json").write_text("{}")
-    failures.write_evidence(tmp_path, "It's Bad")
+    failures.write_evidence_page(tmp_path, "It's Bad")
     text = Page((tmp_path / "index.html").read_text()).text
     assert "of <this> test" in text
     assert "raylet.out 1 line, 1 with errors" in text
@@ -267,7 +267,7 @@ def test_what_was_said_anywhere_stands_in_one_order_by_the_controllers_clock(tmp
         ("faults", "inject  kind: gcs killed"),
         ("head a.out", "E 9 9] no answer from worker-1"),
     ]
-    failures.write_evidence(tmp_path, "It's Bad", shown)
+    failures.write_evidence_page(tmp_path, "It's Bad", shown)
     text = Page((tmp_path / "index.html").read_text()).text
     assert text.index("23:42:52.250  worker-1 a.out") < text.index("23:42:53.000  faults") < text.index("Traceback")
 
@@ -282,7 +282,7 @@ def test_lines_that_were_not_there_when_the_test_last_passed_are_marked(tmp_path
     baseline.save_baseline(tmp_path / "attempt-2", "It's Bad", green_run)
     compared = baseline.mark_new_messages(tmp_path / "pabot_results" / "0", "It's Bad", now)
     assert [one.new for one in compared] == [False, True]
-    failures.write_evidence(tmp_path, "It's Bad", compared)
+    failures.write_evidence_page(tmp_path, "It's Bad", compared)
     said = Page((tmp_path / "index.html").read_text()).text
     assert "+ 00:00:00.000  worker-1 raylet.out  no room" in said
     assert said.count("worker-1 raylet.out") - said.count("+ 00:00:00.000") == 1

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from robot import run as robot
 
-from sage_results.recording.output import MAX_LINES, Output
+from sage_results.recording.output import MAX_LINES, ApplicationOutput
 from sage_results.recording.run import Run
 from sage_results.recording.verdict import Outcome
 from sage_results.report import failures
@@ -58,7 +58,7 @@ def unfolded(html: str) -> str:
     return Page(re.sub(r'<details class="folded">.*?</details>', "", html, flags=re.DOTALL)).text
 
 
-def card(message: str = "no", *outputs: Output) -> str:
+def card(message: str = "no", *outputs: ApplicationOutput) -> str:
     return render_report(run_of(replace(a_test(Outcome.FAILED), message=message, outputs=outputs)), [], NOWHERE)
 
 
@@ -98,7 +98,7 @@ def test_megabytes_from_a_terminal_become_a_few_plain_lines(tmp_path: Path) -> N
 
 
 def test_an_empty_output_is_called_empty() -> None:
-    assert "Output of job at 5.0 s, empty" in unfolded(card("no", Output.of("job", "\n", 105)))
+    assert "Output of job at 5.0 s, empty" in unfolded(card("no", ApplicationOutput.of("job", "\n", 105)))
 
 
 def test_of_many_outputs_those_of_failed_keywords_and_the_last_are_open() -> None:
@@ -111,7 +111,7 @@ def test_of_many_outputs_those_of_failed_keywords_and_the_last_are_open() -> Non
 
 
 def test_the_exception_is_shown_when_much_output_follows_it() -> None:
-    shown = unfolded(card("no", Output.of("job", TRACEBACK + "\nshutting down" * 50, 105)))
+    shown = unfolded(card("no", ApplicationOutput.of("job", TRACEBACK + "\nshutting down" * 50, 105)))
     assert EXCEPTION in shown
     assert "in step_0\n" not in shown
 

@@ -95,7 +95,7 @@ def summary(suite: str, passed: int) -> dict[str, object]:
 def test_the_history_keeps_runs_of_each_suite_apart(tmp_path: Path) -> None:
     path = tmp_path / "deep" / "history.jsonl"
     for suite, passed in [("A", 1), ("B", 2), ("A", 3)]:
-        history.append(path, summary(suite, passed))
+        history.append_run_summary(path, summary(suite, passed))
     assert [run["passed"] for run in history.read_past_runs(path, "A")] == [1, 3]
     assert history.read_past_runs(tmp_path / "none.jsonl", "A") == []
 
@@ -103,13 +103,13 @@ def test_the_history_keeps_runs_of_each_suite_apart(tmp_path: Path) -> None:
 def test_a_cut_line_of_the_history_spoils_no_other(tmp_path: Path) -> None:
     path = tmp_path / "history.jsonl"
     path.write_text('{"time": "t", "sui')
-    history.append(path, summary("A", 4))
+    history.append_run_summary(path, summary("A", 4))
     assert [run["passed"] for run in history.read_past_runs(path, "A")] == [4]
 
 
 def test_the_pass_rate_leaves_out_what_was_skipped() -> None:
-    assert history.pass_rate({"tests": 5, "passed": 3, "skipped": 1}) == 75.0
-    assert history.pass_rate({"tests": 2, "passed": 0, "skipped": 2}) is None
+    assert history.compute_pass_percentage({"tests": 5, "passed": 3, "skipped": 1}) == 75.0
+    assert history.compute_pass_percentage({"tests": 2, "passed": 0, "skipped": 2}) is None
 
 
 def test_a_recorder_leaves_a_page_the_recordings_and_a_line_of_history(tmp_path: Path) -> None:

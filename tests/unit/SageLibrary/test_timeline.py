@@ -13,7 +13,7 @@ import pytest
 from sage_cluster import NodeState
 from sage_lab import Lab
 from sage_lab.faults import events
-from sage_results.recording.recording import Limits
+from sage_results.recording.recording import FaultTimeLimits
 from sage_results.report.colours import classify_state
 from SageLibrary import SageLibrary
 from SageLibrary.listeners.recorder import Recorder
@@ -145,7 +145,7 @@ def test_a_fault_has_the_limits_of_its_row_and_whether_it_failed(
         library.run_keyword("bring_the_lab_up", [2])
     recording = timeline.recording(begin=0, faults=tmp_path / "faults.jsonl")
     assert {fault.id: fault.limits for fault in recording.faults} == {
-        "in time": Limits(1, 2),
-        "late": Limits(3, 4, failed=True),
+        "in time": FaultTimeLimits(1, 2),
+        "late": FaultTimeLimits(3, 4, failed=True),
         "unasked": None,
     }

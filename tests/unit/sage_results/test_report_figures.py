@@ -13,7 +13,7 @@ from benchmarks.reliability_tables import TIME_BUDGET_BY_FAULT
 from sage_lab.faults import catalogue
 from sage_results.recording.events import read_events
 from sage_results.recording.figures import BudgetVerdict, Figures, NodeTimings, measure
-from sage_results.recording.recording import Fault, Limits, Observation, Recording, collect
+from sage_results.recording.recording import Fault, FaultTimeLimits, Observation, Recording, collect
 from sage_results.report import wording
 
 
@@ -39,7 +39,7 @@ RUNNING = [observed(50, "w1", "running"), observed(50, "w2", "running")]
 
 
 def recorded(
-    tmp_path: Path, journal: list[dict[str, Any]], faults: list[dict[str, Any]], limits: Limits | None = None
+    tmp_path: Path, journal: list[dict[str, Any]], faults: list[dict[str, Any]], limits: FaultTimeLimits | None = None
 ) -> Recording:
     return collect(
         90,
@@ -64,7 +64,7 @@ def test_the_three_times_count_from_the_injection(tmp_path: Path) -> None:
         event(104.5, "repaired", node="w1", action="start", seconds=4.2),
         observed(104.75, "w1", "running"),
     ]
-    figures = only(recorded(tmp_path, journal, fault(100, "raylet killed", "w1"), Limits(0.2, 30)))
+    figures = only(recorded(tmp_path, journal, fault(100, "raylet killed", "w1"), FaultTimeLimits(0.2, 30)))
     assert (figures.noticed, figures.decided, figures.repaired) == (0.15, 0.25, 4.5)
     assert (figures.noticed_kept, figures.repaired_kept) == (BudgetVerdict.WITHIN_BUDGET, BudgetVerdict.WITHIN_BUDGET)
     assert figures.watched == 100
@@ -98,14 +98,16 @@ def test_of_two_targets_the_first_is_noticed_and_the_last_is_repaired(tmp_path: 
 
 def test_a_target_that_stays_lost_is_not_repaired(tmp_path: Path) -> None:
     journal = [*RUNNING, observed(101, "w1", "lost"), observed(101, "w2", "lost"), event(105, "repaired", node="w1")]
-    figures = only(recorded(tmp_path, journal, fault(100, "raylet killed", "w1", "w2"), Limits(0.2, 30, failed=True)))
+    figures = only(
+        recorded(tmp_path, journal, fault(100, "raylet killed", "w1", "w2"), FaultTimeLimits(0.2, 30, failed=True))
+    )
     assert figures.repaired is None
     assert (figures.noticed_kept, figures.repaired_kept) == (BudgetVerdict.OVER_BUDGET, BudgetVerdict.OVER_BUDGET)
 
 
 def test_what_was_seen_before_the_fault_or_on_other_nodes_does_not_count(tmp_path: Path) -> None:
     journal = [*RUNNING, observed(98, "w1", "lost"), observed(99, "w1", "running"), observed(101, "w2", "lost")]
-    figures = only(recorded(tmp_path, journal, fault(100, "isolated", "w1"), Limits(5, 30, failed=True)))
+    figures = only(recorded(tmp_path, journal, fault(100, "isolated", "w1"), FaultTimeLimits(5, 30, failed=True)))
     assert figures.noticed is None
     assert figures.noticed_kept is BudgetVerdict.OVER_BUDGET
 
@@ -126,7 +128,9 @@ def test_a_fault_whose_row_has_no_limit_is_never_late(tmp_path: Path) -> None:
 
 def test_the_limits_are_those_of_the_row(tmp_path: Path) -> None:
     journal = [*RUNNING, observed(100.1, "w1", "lost"), event(104, "repaired", node="w1")]
-    figures = only(recorded(tmp_path, journal, fault(100, "raylet killed", "w1"), Limits(0.001, 45, failed=True)))
+    figures = only(
+        recorded(tmp_path, journal, fault(100, "raylet killed", "w1"), FaultTimeLimits(0.001, 45, failed=True))
+    )
     assert (figures.to_dict()["noticed_budget"], figures.to_dict()["repaired_budget"]) == (0.001, 45)
     assert (figures.noticed_kept, figures.repaired_kept) == (BudgetVerdict.OVER_BUDGET, BudgetVerdict.WITHIN_BUDGET)
     assert wording.describe_verdict(figures) == ("too late", False)
@@ -137,19 +141,22 @@ def test_repaired_counts_from_the_end_of_the_fault(tmp_path: Path) -> None:
     journal = [*RUNNING, observed(101, "w1", "lost"), event(160, "repaired", node="w1")]
     faults = [*fault(100, "power cut", "w1"), event(140, "healed", fault="f")]
     kept = [
-        only(recorded(tmp_path, journal, faults, Limits(5, limit, failed=True))).repaired_kept for limit in (19.9, 20)
+        only(recorded(tmp_path, journal, faults, FaultTimeLimits(5, limit, failed=True))).repaired_kept
+        for limit in (19.9, 20)
     ]
     assert kept == [BudgetVerdict.OVER_BUDGET, BudgetVerdict.WITHIN_BUDGET]
 
 
 def test_a_row_that_failed_though_it_kept_its_times_has_failed(tmp_path: Path) -> None:
     journal = [*RUNNING, observed(101, "w1", "lost"), observed(104, "w1", "running")]
-    failed = only(recorded(tmp_path, journal, fault(100, "raylet killed", "w1"), Limits(5, 30, failed=True)))
+    failed = only(recorded(tmp_path, journal, fault(100, "raylet killed", "w1"), FaultTimeLimits(5, 30, failed=True)))
     assert wording.describe_verdict(failed) == ("failed", False)
 
 
 def test_a_supervisor_that_died_silently_is_late(tmp_path: Path) -> None:
-    figures = only(recorded(tmp_path, RUNNING, fault(100, "raylet killed", "w1"), Limits(0.2, 30, failed=True)))
+    figures = only(
+        recorded(tmp_path, RUNNING, fault(100, "raylet killed", "w1"), FaultTimeLimits(0.2, 30, failed=True))
+    )
     assert figures.noticed_kept is BudgetVerdict.OVER_BUDGET
 
 
@@ -199,7 +206,7 @@ def test_a_fault_without_effect_has_no_verdict(tmp_path: Path) -> None:
 def test_budgets_of_a_row_that_failed(
     seconds: float | None, budget: float, watched: float, kept: BudgetVerdict
 ) -> None:
-    fault = Fault("f", "frozen", ("w1",), 0.0, limits=Limits(budget, budget, failed=True))
+    fault = Fault("f", "frozen", ("w1",), 0.0, limits=FaultTimeLimits(budget, budget, failed=True))
     assert Figures(1, fault, watched, {"w1": NodeTimings(noticed=seconds)}).noticed_kept is kept
     unasked = replace(fault, limits=None)
     assert Figures(1, unasked, watched, {"w1": NodeTimings(noticed=seconds)}).noticed_kept is BudgetVerdict.NO_BUDGET
@@ -249,7 +256,7 @@ def test_torn_lines_are_counted_and_the_rotated_file_is_read_first(tmp_path: Pat
     path.write_text('{"monotonic": 2, "event": "end", "operation": "x"}\n{"monoto\n[]\n{"event": "no time"}\n')
     read = read_events(path)
     assert [(e.at, e.name) for e in read.events] == [(1, "begin"), (2, "end")]
-    assert read.unreadable == 3
+    assert read.unreadable_line_count == 3
     assert collect(0, 9, journal=path).unreadable == 3
 
 
@@ -260,17 +267,17 @@ def test_missing_files_are_no_events(tmp_path: Path) -> None:
 
 def test_without_a_supervisor_the_time_is_that_at_which_the_test_found_the_node_running() -> None:
     def figures(*seen: Observation, failed: bool = False) -> Figures:
-        killed = Fault("f", "raylet killed", ("w1",), 100, 100.5, 101, limits=Limits(None, 30, failed))
+        killed = Fault("f", "raylet killed", ("w1",), 100, 100.5, 101, limits=FaultTimeLimits(None, 30, failed))
         return only(Recording(90, 140, observations=(Observation("w1", "running", 90), *seen), faults=(killed,)))
 
     back = figures(Observation("w1", "stopped", 102), Observation("w1", "running", 111))
-    assert (back.noticed, back.repaired_after, wording.describe_verdict(back)) == (
+    assert (back.noticed, back.seconds_from_heal_to_repair, wording.describe_verdict(back)) == (
         None,
         10,
         ("in time", True),
     )
     unharmed = figures()
-    assert unharmed.repaired_after == 0
+    assert unharmed.seconds_from_heal_to_repair == 0
     left = figures(Observation("w1", "stopped", 102), failed=True)
     assert (wording.format_detection_time(left), wording.format_repair_time(left)) == (
         "no supervisor ran",

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from sage_results.report.frame import render
+from sage_results.report.frame import render_template
 from tests.support.browser import chromium, inaccessible, invalid, opened, parse_errors, too_wide
 from tests.support.report_states import pages
 
@@ -26,7 +26,7 @@ def files(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
     made = {name: directory / f"{name.replace(' ', '-')}.html" for name in STATES}
     for name, html in pages(directory).items():
         made[name].write_text(html, encoding="utf-8")
-    (directory / "live.html").write_text(render("live"), encoding="utf-8")
+    (directory / "live.html").write_text(render_template("live"), encoding="utf-8")
     return {**made, "live": directory / "live.html", "evidence": next(directory.rglob("index.html"))}
 
 

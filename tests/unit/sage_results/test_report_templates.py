@@ -12,7 +12,7 @@ from jinja2 import UndefinedError
 import SageLibrary
 from sage_results import report
 from sage_results.report import trend
-from sage_results.report.frame import render
+from sage_results.report.frame import render_template
 from sage_results.report.log import render_links, render_table
 from tests.support.pages import Page
 
@@ -32,7 +32,7 @@ def test_no_tag_stands_in_a_python_string(file: Path) -> None:
 
 
 def test_tables_links_and_charts_in_the_log_are_escaped() -> None:
-    chart = trend.draw(trend.Chart.of(NASTY, [(NASTY, 1.0)], NASTY))
+    chart = trend.draw(trend.TrendChart.of(NASTY, [(NASTY, 1.0)], NASTY))
     for html in (render_table((NASTY,), [(NASTY, 1)]), render_links(NASTY, {NASTY: NASTY}), chart):
         read = Page(html)
         assert read.open == []
@@ -48,4 +48,4 @@ def test_a_link_leads_to_its_file() -> None:
 
 def test_a_value_that_a_template_lacks_is_an_error() -> None:
     with pytest.raises(UndefinedError, match="rows"):
-        render("table", heads=[])
+        render_template("table", heads=[])

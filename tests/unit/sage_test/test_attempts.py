@@ -11,7 +11,7 @@ from robot.api import ExecutionResult
 from robot.result import TestCase as Test
 
 from sage_results.recording.verdict import Outcome, determine_test_outcome
-from sage_test.running.attempts import merge, rerun_failed_tests
+from sage_test.running.attempts import merge_output_files, rerun_failed_tests
 
 
 def attempts(tmp_path: Path, steps: Sequence[str]) -> list[Path]:
@@ -27,7 +27,7 @@ def attempts(tmp_path: Path, steps: Sequence[str]) -> list[Path]:
 
 
 def merged(tmp_path: Path, steps: Sequence[str]) -> Test:
-    merge(attempts(tmp_path, steps), tmp_path / "out")
+    merge_output_files(attempts(tmp_path, steps), tmp_path / "out")
     return next(iter(ExecutionResult(tmp_path / "out" / "output.xml").suite.all_tests))
 
 

@@ -22,7 +22,7 @@ from sage_test.running.defects import (
     DefectsError,
     environment_with_defect,
     read_defects,
-    run_all_defects,
+    run_mutation_tests,
 )
 from sage_test.running.negative_control import DISABLED_OPERATIONS_DEFECT
 from tests.support.robot_runs import run_module
@@ -96,7 +96,7 @@ def test_a_defect_that_hangs_its_suite_does_not_lose_the_others(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(defects, "RUN_TIMEOUT_SECONDS", 0.01)
-    trials = run_all_defects({1: DEFECTS[0], 2: DEFECTS[1]}, 1, tmp_path)
+    trials = run_mutation_tests({1: DEFECTS[0], 2: DEFECTS[1]}, 1, tmp_path)
     assert [trial.verdict for trial in trials] == ["timed out"] * 2
     assert (tmp_path / "trials.json").exists()
 
@@ -104,9 +104,9 @@ def test_a_defect_that_hangs_its_suite_does_not_lose_the_others(
 @pytest.mark.slow
 def test_the_results_of_an_earlier_run_do_not_count(tmp_path: Path) -> None:
     defect = next(one for one in DEFECTS if one.name == "port 0 is a port")
-    assert run_all_defects({1: defect}, 1, tmp_path)[0].verdict == "caught"
+    assert run_mutation_tests({1: defect}, 1, tmp_path)[0].verdict == "caught"
     assert (
-        run_all_defects({1: replace(defect, caught_by="configuration / No Such Test")}, 1, tmp_path)[0].verdict
+        run_mutation_tests({1: replace(defect, caught_by="configuration / No Such Test")}, 1, tmp_path)[0].verdict
         == "not run"
     )
 
@@ -117,7 +117,7 @@ def test_a_test_that_fails_without_the_defect_catches_nothing(tmp_path: Path, mo
     (tmp_path / "robot/broken.robot").write_text("*** Test Cases ***\nAlways\n    Then Fail    in any case\n")
     monkeypatch.setattr(defects, "PROJECT_ROOT", tmp_path)
     chosen = {number: replace(DEFECTS[number], caught_by="broken / Always") for number in (1, 2)}
-    trials = run_all_defects(chosen, 1, tmp_path)
+    trials = run_mutation_tests(chosen, 1, tmp_path)
     assert [(trial.verdict, trial.message) for trial in trials] == [("control failed", "in any case")] * 2
     assert [path.name for path in tmp_path.glob("*-control")] == ["001-control"]
 

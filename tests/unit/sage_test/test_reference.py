@@ -19,9 +19,9 @@ from sage_test.reference.keywords import (
     BASIC_KEYWORDS,
     SELF_TEST_GROUPS,
     Keyword,
-    load_introductions,
+    load_group_introductions,
     load_keywords,
-    write_page,
+    write_html_reference,
 )
 from sage_test.reference.markdown import render_markdown_page
 from sage_test.reference.values import ReferenceEntry, list_value_entries
@@ -84,7 +84,7 @@ def test_the_first_keywords_cover_the_suite_of_a_new_project() -> None:
 
 @pytest.mark.slow
 def test_every_keyword_that_a_text_refers_to_exists() -> None:
-    texts = [*(one.doc for one in load_keywords()), *load_introductions().values()]
+    texts = [*(one.doc for one in load_keywords()), *load_group_introductions().values()]
     named = {name for text in texts for name in re.findall(r"`([^`]+)`", re.sub("``.+?``", "", text))}
     assert named <= {one.name for one in load_keywords()}
 
@@ -124,7 +124,7 @@ def test_every_argument_has_a_meaning_and_no_other_has() -> None:
 
 @pytest.mark.slow
 def test_libdocs_own_page_has_all_keywords_and_no_path(tmp_path: Path) -> None:
-    write_page(tmp_path / "keywords.html")
+    write_html_reference(tmp_path / "keywords.html")
     html = (tmp_path / "keywords.html").read_text(encoding="utf-8")
     assert all(f'"{one.name}"' in html for one in load_keywords())
     assert str(ROOT) not in html

@@ -22,7 +22,7 @@ from sage_results.report.summary import FinishedTest, format_github_annotations
 from sage_test.running import shards
 from sage_test.running.cli import main
 from sage_test.running.durations import DurationEstimate
-from sage_test.running.shards import Shard
+from sage_test.running.shards import ShardSelector
 
 ROOT = Path(__file__).parents[3]
 
@@ -39,7 +39,7 @@ def test_the_parts_have_each_chosen_test_once(of: int) -> None:
     parts = []
     for number in range(1, of + 1):
         suite = running.TestSuite.from_file_system(ROOT / "robot")
-        suite.visit(Shard(str(number), str(of), "exclude=slow"))
+        suite.visit(ShardSelector(str(number), str(of), "exclude=slow"))
         parts.append([test.full_name for test in suite.all_tests])
     assert [name for part in parts for name in part] == [test.full_name for test in chosen().all_tests]
     assert all(parts)
@@ -117,7 +117,7 @@ def test_tests_that_take_no_time_are_in_a_part_too(tmp_path: Path, monkeypatch: 
     found = []
     for number in ("1", "2"):
         suite = running.TestSuite.from_file_system(tmp_path / "s.robot")
-        suite.visit(Shard(number, "2"))
+        suite.visit(ShardSelector(number, "2"))
         found.append([test.name for test in suite.all_tests])
     assert found == [["A"], ["B"]]
 

@@ -10,7 +10,7 @@ from click.testing import CliRunner
 
 from sage_test.running import side_by_side
 from sage_test.running.cli import main
-from sage_test.running.side_by_side import RAY_RELEASE_VARIABLE, find_first_failing_release, select_release_range
+from sage_test.running.side_by_side import RAY_RELEASE_ENV_VAR, find_first_failing_release, select_release_range
 
 RELEASES = ["2.50.0", "2.9.0", "2.49.2", "2.44.1", "2.60.1", "2.55.1"]
 SUITE = """*** Test Cases ***
@@ -24,7 +24,7 @@ ${RELEASE}    %{SAGE_LAB_RAY}
 
 @pytest.fixture
 def suite(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
-    monkeypatch.setenv(RAY_RELEASE_VARIABLE, "")
+    monkeypatch.setenv(RAY_RELEASE_ENV_VAR, "")
     monkeypatch.setattr(side_by_side, "_list_ray_releases", lambda: RELEASES)
     (tmp_path / "suite.robot").write_text(SUITE)
     return str(tmp_path / "suite.robot")

@@ -23,7 +23,7 @@ from sage_lab.faults.events import EVENT_LOG_FILE_NAME
 from sage_lab.lab import Lab
 from sage_lab.model import LabNode, NodeHealth
 from sage_test.live.forward import PortForwarder
-from sage_test.live.server import WatchServer
+from sage_test.live.server import StatusPageServer
 from sage_test.live.snapshot import PROGRESS_FILE_NAME, LabStatusCollector
 from tests.support.browser import chromium, inaccessible, opened, too_wide
 
@@ -71,8 +71,8 @@ def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
 
 
 @pytest.fixture
-def server(state: dict[str, Any]) -> Iterator[WatchServer]:
-    with WatchServer(0, lambda: state, "http://127.0.0.1:8265/") as served:
+def server(state: dict[str, Any]) -> Iterator[StatusPageServer]:
+    with StatusPageServer(0, lambda: state, "http://127.0.0.1:8265/") as served:
         thread = threading.Thread(target=served.serve_forever)
         thread.start()
         yield served
@@ -80,7 +80,7 @@ def server(state: dict[str, Any]) -> Iterator[WatchServer]:
         thread.join()
 
 
-def get(server: WatchServer, path: str, host: str = "") -> tuple[int, str]:
+def get(server: StatusPageServer, path: str, host: str = "") -> tuple[int, str]:
     port = int(server.server_address[1])
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=10)
     connection.request("GET", path, headers={"Host": host or f"127.0.0.1:{port}"})
@@ -136,7 +136,7 @@ def test_of_a_lab_that_was_taken_down_the_last_is_kept(tmp_path: Path) -> None:
     assert (state["run"]["suite"], state["run"]["ended"], state["faults"]) == ("Failure", True, [])
 
 
-def test_the_page_and_the_state_are_served_and_nothing_else(server: WatchServer) -> None:
+def test_the_page_and_the_state_are_served_and_nothing_else(server: StatusPageServer) -> None:
     assert get(server, "/")[0] == 200
     status, body = get(server, "/state.json")
     assert (status, json.loads(body)["dashboard"]) == (200, "http://127.0.0.1:8265/")
@@ -144,7 +144,7 @@ def test_the_page_and_the_state_are_served_and_nothing_else(server: WatchServer)
         assert get(server, path)[0] == 404
 
 
-def test_a_page_of_another_name_gets_nothing(server: WatchServer) -> None:
+def test_a_page_of_another_name_gets_nothing(server: StatusPageServer) -> None:
     assert get(server, "/state.json", host="evil.example")[0] == 403
     assert server.server_address[0] == "127.0.0.1"
 
@@ -181,7 +181,7 @@ def test_a_node_that_does_not_answer_ends_the_connection() -> None:
 
 @pytest.mark.slow
 def test_a_browser_shows_nodes_fault_test_and_events_and_what_changes(
-    server: WatchServer, state: dict[str, Any]
+    server: StatusPageServer, state: dict[str, Any]
 ) -> None:
     with chromium() as browser, opened(browser, server.url, "wide", dark=False) as (page, asked):
         page.get_by_text("Failure: test 2 of 9; 1 passed, 0 failed").wait_for()
@@ -205,7 +205,7 @@ def test_a_browser_shows_nodes_fault_test_and_events_and_what_changes(
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("screen", "dark"), [("wide", True), ("phone", False)])
-def test_the_page_is_accessible_and_fits(server: WatchServer, screen: str, dark: bool) -> None:
+def test_the_page_is_accessible_and_fits(server: StatusPageServer, screen: str, dark: bool) -> None:
     with chromium() as browser, opened(browser, server.url, screen, dark=dark) as (page, _):
         page.get_by_text("Failure: test 2 of 9").wait_for()
         assert inaccessible(page) == []

@@ -7,7 +7,7 @@ import click
 import sage_cli.linux_only  # noqa: F401 - exits off Linux
 from sage_cli import CommandLine
 from sage_results.report.__main__ import main as verdict
-from sage_test.running.cli.compare import bisect, compare, defects, investigate, negative_control, vary
+from sage_test.running.cli.compare import bisect, compare, defects, investigate_failure, negative_control, vary
 from sage_test.running.cli.init import init
 from sage_test.running.cli.plan import check, plan
 from sage_test.running.cli.run import explore, merge, rerun, run
@@ -43,7 +43,7 @@ for command in (
     compare,
     bisect,
     vary,
-    investigate,
+    investigate_failure,
     defects,
     negative_control,
 ):

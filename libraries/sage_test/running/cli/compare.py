@@ -106,7 +106,7 @@ def vary(suite: str, setting: str, test: str, times: int, outputdir: Path) -> No
 @click.command("investigate")
 @run_directory_argument
 @integer_option("--times", 5, "Runs per variant.")
-def investigate(directory: Path, times: int) -> None:
+def investigate_failure(directory: Path, times: int) -> None:
     """Find what caused a failure: a change in the suites, the managers or Ray.
 
     Each test that failed in DIRECTORY (default: results) is first rerun unchanged. Then the suites, the managers and
@@ -118,7 +118,7 @@ def investigate(directory: Path, times: int) -> None:
     """
     from sage_results.recording.verdict import Outcome
     from sage_results.report.green import load_last_passing_run
-    from sage_test.running.investigation import describe_likely_cause, investigate
+    from sage_test.running.investigation import describe_likely_cause, investigate_failure
     from sage_test.running.run import read_finished_tests
 
     failed_tests = [test for test in read_finished_tests(directory) if test.outcome is Outcome.FAILED]
@@ -129,7 +129,7 @@ def investigate(directory: Path, times: int) -> None:
         raise click.ClickException(f"{directory} has no green run of this suite to compare with")
     for test in failed_tests:
         click.echo(f"{test.name}: {test.reason}")
-        results = investigate(test, last_passing_run or {}, times, Path.cwd(), directory / "investigation")
+        results = investigate_failure(test, last_passing_run or {}, times, Path.cwd(), directory / "investigation")
         click.echo(f"  {describe_likely_cause(results)}")
 
 
@@ -157,7 +157,7 @@ def defects(
       sage-test defects 17 "the dashboard listens on every address" --lanes 2
       sage-test defects --shard 3/30
     """
-    from sage_test.running.defects import read_defects, run_all_defects
+    from sage_test.running.defects import read_defects, run_mutation_tests
     from sage_test.running.shards import parse_shard
 
     shard_number, shard_count = parse_shard(shard or "1/1")
@@ -166,7 +166,7 @@ def defects(
         for number, defect in enumerate(read_defects(), 1)
         if (not wanted or {str(number), defect.name} & {*wanted})
         and (not suite or defect.caught_by.startswith(f"{suite} / "))
-        and defect.shard(shard_count) == shard_number
+        and defect.compute_shard_number(shard_count) == shard_number
     }
     if not selected_defects or {*wanted} - {
         *map(str, selected_defects),
@@ -177,7 +177,9 @@ def defects(
         for number, defect in selected_defects.items():
             click.echo(f"{number:4}  {defect.name}: {defect.harm}  [{defect.caught_by}]")
         return
-    caught_count = sum(trial.verdict == "caught" for trial in run_all_defects(selected_defects, lanes, outputdir))
+    caught_count = sum(
+        defect_result.verdict == "caught" for defect_result in run_mutation_tests(selected_defects, lanes, outputdir)
+    )
     click.echo(f"{caught_count} of {len(selected_defects)} defects were caught")
     sys.exit(0 if caught_count == len(selected_defects) else 1)
 

@@ -22,9 +22,9 @@ def init(directory: Path) -> None:
     """
     from sage_test.project import write_project
 
-    was_written_by_name = write_project(directory)
-    for name, is_new in was_written_by_name.items():
+    is_new_by_file_name = write_project(directory)
+    for name, is_new in is_new_by_file_name.items():
         click.echo(f"{'wrote' if is_new else 'kept '}  {directory / name}")
-    if not was_written_by_name[".gitignore"]:
+    if not is_new_by_file_name[".gitignore"]:
         click.echo("make sure that your .gitignore lists results/ and .vagrant/")
     click.echo(f"next, in {directory.resolve()}: sage-lab doctor, then sage-test run robot/lifecycle.robot")

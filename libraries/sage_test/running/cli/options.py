@@ -10,13 +10,13 @@ import click
 
 from sage_cli.named_file import PathOrDataFileName
 
-Command = Callable[..., Any]
+CommandFunction = Callable[..., Any]
 
 
 SUITE_PATH_TYPE = PathOrDataFileName("robot", ".robot", dir_okay=True)
 
 
-def add_selection_options(command: Command) -> Command:
+def add_selection_options(command: CommandFunction) -> CommandFunction:
     """Add the suites argument and Robot's test selection options to a command."""
     for option in (
         click.option("--include", "-i", multiple=True, metavar="TAG", help="Select tests with this tag."),
@@ -39,7 +39,7 @@ run_directory_argument = click.argument(
 )
 
 
-def outputdir_option(default: str) -> Callable[[Command], Command]:
+def outputdir_option(default: str) -> Callable[[CommandFunction], CommandFunction]:
     path_type = click.Path(path_type=Path)
     return click.option(
         "--outputdir", "-d", type=path_type, default=Path(default), show_default=True, help="Directory for the results."
@@ -48,7 +48,7 @@ def outputdir_option(default: str) -> Callable[[Command], Command]:
 
 def integer_option(
     name: str, default: int, help: str, minimum: int = 1, envvar: str = ""
-) -> Callable[[Command], Command]:
+) -> Callable[[CommandFunction], CommandFunction]:
     """Return a decorator that adds an integer option to a command.
 
     If ``envvar`` is given, the option can also be set through that environment variable.

@@ -72,10 +72,10 @@ def plan(suites: tuple[str, ...], results: Path, **robot_options: tuple[str, ...
       sage-test plan --exclude slow robot
       sage-test plan --include destructive --json robot
     """
-    from sage_test.running.durations import find_recordings, read_recorded_durations
+    from sage_test.running.durations import find_recording_files, read_recorded_durations
     from sage_test.running.plan import format_plan_as_json, format_plan_as_text
 
-    tests = _plan_tests(suites, read_recorded_durations(find_recordings(results)), **robot_options)
+    tests = _plan_tests(suites, read_recorded_durations(find_recording_files(results)), **robot_options)
     click.echo(format_plan_as_json(tests) if wants_json() else format_plan_as_text(tests))
     sys.exit(1 if any(test.problem for test in tests) else 0)
 

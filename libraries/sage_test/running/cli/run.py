@@ -70,14 +70,14 @@ def run(
       KEEP_LAB=on-fail sage-test run -X --test "Dashboard Answers" robot/lifecycle.robot
     """
     from sage_test.running.attempts import rerun_failed_tests
-    from sage_test.running.robot_process import USAGE_ERROR_STATUS
-    from sage_test.running.rows import REPETITION_SEPARATOR, make_modifier_options
+    from sage_test.running.robot_process import USAGE_ERROR_EXIT_CODE
+    from sage_test.running.rows import REPETITION_SEPARATOR, make_prerun_modifier_options
     from sage_test.running.run import exit_if_no_results, make_robot_options, run
     from sage_test.running.shards import make_shard_options
     from SageLibrary.keep_lab import PAUSE_ON_FAIL_VARIABLE
 
-    repeat_patterns = [f"{name}{REPETITION_SEPARATOR}*" for name in tests] if repeat > 1 else []
-    filters = {"include": include, "exclude": exclude, "test": (*tests, *repeat_patterns)}
+    repeated_test_patterns = [f"{name}{REPETITION_SEPARATOR}*" for name in tests] if repeat > 1 else []
+    filters = {"include": include, "exclude": exclude, "test": (*tests, *repeated_test_patterns)}
     options = [*(["--exitonfailure"] if exitonfailure else []), *make_robot_options(variable=variables)]
     if pause_on_fail:
         if processes > 1 or not sys.stdin.isatty():
@@ -85,9 +85,9 @@ def run(
         os.environ[PAUSE_ON_FAIL_VARIABLE] = "1"
     if processes > 1 and importlib.util.find_spec("pabot") is None:
         raise click.UsageError("--processes needs pabot; install robotframework-pabot into this Python environment")
-    modifiers = [*make_modifier_options(tests, repeat), *make_shard_options(shard, filters)]
-    status = run(outputdir, [*options, *modifiers, *make_robot_options(**filters)], suites, processes)
-    if rerun and status < USAGE_ERROR_STATUS:
+    prerun_modifier_options = [*make_prerun_modifier_options(tests, repeat), *make_shard_options(shard, filters)]
+    status = run(outputdir, [*options, *prerun_modifier_options, *make_robot_options(**filters)], suites, processes)
+    if rerun and status < USAGE_ERROR_EXIT_CODE:
         # The failed tests are selected by name, so tag filters are left out: they could only drop some of them.
         exit_if_no_results(rerun_failed_tests(outputdir, options, suites, rerun), outputdir)
     _print_verdict(outputdir)
@@ -154,7 +154,7 @@ def explore(
     minutes: float,
     seed: int | None,
     outputdir: Path,
-    **trial: Any,  # noqa: ANN401 - the options of `try`
+    **try_options: Any,  # noqa: ANN401 - the options of `try`
 ) -> None:
     """Search for a fault that your application does not survive.
 
@@ -169,16 +169,16 @@ def explore(
       sage-test explore --minutes 60
     """
     context = click.get_current_context()
-    if trial["job"]:
+    if try_options["job"]:
         from sage_test.running.trial_search import RandomFaultSearch
 
-        if (save_path := trial.pop("save")) and save_path.exists():
+        if (save_path := try_options.pop("save")) and save_path.exists():
             raise click.UsageError(f"{save_path} exists already; name a new file for --save")
         search = RandomFaultSearch(minutes, seed, outputdir, save_path)
-        context.invoke(try_job, **trial, target="", lasting="", save=None, outputdir=outputdir, search=search)
+        context.invoke(try_job, **try_options, target="", lasting="", save=None, outputdir=outputdir, search=search)
         return
     for option in context.command.params:
-        if option.name in trial and context.get_parameter_source(option.name) is ParameterSource.COMMANDLINE:
+        if option.name in try_options and context.get_parameter_source(option.name) is ParameterSource.COMMANDLINE:
             raise click.UsageError(f"{option.opts[0]} needs an APPLICATION; name your script or Serve config")
     _run_built_in_suite("explore", outputdir, f"MINUTES:{minutes}", f"SEED:{'' if seed is None else seed}")
     _print_verdict(outputdir)
@@ -194,6 +194,9 @@ def _print_verdict(directory: Path) -> None:
     from sage_results.report.page import REPORT_FILE_NAME as PAGE
     from sage_test.running.attempts import OUTPUT_FILE_NAME, REPORT_FILE_NAME
 
-    page = next((page for page in (directory / PAGE, directory / REPORT_FILE_NAME) if page.exists()), directory)
-    click.echo(f"\nopen: {page.resolve()}")
+    report_path = next(
+        (report_path for report_path in (directory / PAGE, directory / REPORT_FILE_NAME) if report_path.exists()),
+        directory,
+    )
+    click.echo(f"\nopen: {report_path.resolve()}")
     click.get_current_context().invoke(verdict, output=directory / OUTPUT_FILE_NAME)

@@ -21,8 +21,8 @@ if TYPE_CHECKING:
 
 CONSOLE_OPTIONS = ("--console", "sage_test.running.trial_console.TrialProgress")
 SUITE_FILE_NAME = "try.robot"
-JOB_OPTIONS = ("results",)
-SERVICE_OPTIONS = (
+JOB_ONLY_OPTIONS = ("results",)
+SERVICE_ONLY_OPTIONS = (
     *("ask", "body", "body_file", "headers", "data", "field", "rate"),
     *("requests", "read_back", "upgrade", "expect_upgraded"),
 )
@@ -142,7 +142,7 @@ def try_job(
         raise click.UsageError(f"{save} exists already; name a new file for --save")
     arguments = {name: "" if value is None else str(value) for name, value in options.items()}
     arguments["headers"] = "; ".join(header)
-    options_imply_service = True if any(map(arguments.get, SERVICE_OPTIONS)) else False if results else None
+    is_service_hint = True if any(map(arguments.get, SERVICE_ONLY_OPTIONS)) else False if results else None
     try:
         servers = [shlex.split(server) for server in dependency if server.strip()]
         rows = make_fault_rows(
@@ -152,19 +152,19 @@ def try_job(
             duration=arguments.pop("lasting"),
             upgrade=arguments["upgrade"],
         )
-        app = discover_application(job, working_dir, requirements, is_service=options_imply_service)
+        app = discover_application(job, working_dir, requirements, is_service=is_service_hint)
         arguments |= {"working_dir": app.working_dir, "requirements": ", ".join(app.requirements)}
         arguments |= {"environment": shlex.join(env), "results": ", ".join(results)}
         resources = {"head.num_cpus": head_cpus, "worker.num_cpus": cpus or (2 if app.is_service else None)}
         resources |= {"worker.num_gpus": gpus, "worker.memory": parse_size(memory) if memory else None}
         all_requirements = _collect_requirements(app, arguments)
         promises = _choose_guarantees(app, arguments, should)
-        _choose_ray_release(all_requirements)
+        _set_compatible_ray_release(all_requirements)
     except ValueError as error:
         raise _make_usage_error(str(error)) from error
     kind = "service" if app.is_service else "job"
     if inapplicable_options := [
-        name for name in (JOB_OPTIONS if app.is_service else SERVICE_OPTIONS) if arguments[name]
+        name for name in (JOB_ONLY_OPTIONS if app.is_service else SERVICE_ONLY_OPTIONS) if arguments[name]
     ]:
         option = "header" if inapplicable_options[0] == "headers" else inapplicable_options[0].replace("_", "-")
         raise click.UsageError(f"--{option} does not apply to a {kind}")
@@ -187,7 +187,7 @@ def try_job(
     _validate_suite(text)
     if search:
         text = render_suite(search.tests(faults, promises, {**checks, "upgrade": upgrade}), template=search.keyword)
-        search.clear()
+        search.delete_old_results()
     _write_suite(text, outputdir / SUITE_FILE_NAME, save)
     _print_application_summary(kind, app, all_requirements)
     worker_cpus = resources["worker.num_cpus"] or (1 if uses_default_lab else None)
@@ -273,7 +273,7 @@ def _choose_guarantees(
     )
 
 
-def _choose_ray_release(requirements: tuple[str, ...]) -> None:
+def _set_compatible_ray_release(requirements: tuple[str, ...]) -> None:
     """Select a Ray release for the lab that meets the application's requirements. Raises ValueError on failure."""
     from importlib.metadata import version
 
@@ -326,12 +326,12 @@ def _report_results(application: str, directory: Path) -> None:
     from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, compute_overall_verdict
     from sage_results.report.page import REPORT_FILE_NAME as PAGE
     from sage_test.running.run import read_finished_tests
-    from sage_test.running.trial_console import format_summary
+    from sage_test.running.trial_console import format_findings
 
     tests = read_finished_tests(directory)
     click.echo(f"\n{application}, fault by fault:")
     findings = build_findings((test.name.rpartition(".")[2], test.outcome, test.message) for test in tests)
-    click.echo("\n".join(format_summary(findings)))
+    click.echo("\n".join(format_findings(findings)))
     if (directory / "jobs").is_dir():
         click.echo(f"the output of each run: {(directory / 'jobs').resolve()}")
     click.echo(f"open: {(directory / PAGE).resolve()}")
