@@ -29,21 +29,21 @@ SHARED_DIRECTORY = "/mnt/shared"
 """A directory that all container nodes can read and write. Its content survives the loss of a node."""
 CONNECT_TIMEOUT = 10
 """OpenSSH's connect timeout in seconds. It is increased for labs with slow nodes."""
-TIMEOUT_ENTRY_POINT_GROUP = "sage_lab.slow_nodes"
+SLOWDOWN_ENTRY_POINT_GROUP = "sage_lab.slow_nodes"
 """The entry point group through which other packages increase their timeouts for a slow lab.
 
 Each entry point is called with the path of the SAGE configuration and the factor to multiply timeouts by.
 """
 
 
-def make_controller_addresses(control: str, cluster: str) -> dict[str, str]:
+def make_controller_addresses(control_prefix: str, cluster_prefix: str) -> dict[str, str]:
     """Return the IP addresses that this machine has in the lab's networks, keyed by host name.
 
-    ``control`` and ``cluster`` are network prefixes of three octets, such as ``198.18.0``.
+    ``control_prefix`` and ``cluster_prefix`` are network prefixes of three octets, such as ``198.18.0``.
     """
     return {
-        "controller": f"{cluster}.{CONTROLLER_LAST_OCTET}",
-        "controller-control": f"{control}.{CONTROLLER_LAST_OCTET}",
+        "controller": f"{cluster_prefix}.{CONTROLLER_LAST_OCTET}",
+        "controller-control": f"{control_prefix}.{CONTROLLER_LAST_OCTET}",
     }
 
 
@@ -62,21 +62,21 @@ def write_lab_config_files(
     nodes: Sequence[LabNode],
     host_keys: Sequence[str],
     *,
-    controller: Mapping[str, str] = CONTROLLER_ADDRESSES,
+    controller_addresses: Mapping[str, str] = CONTROLLER_ADDRESSES,
     python_prefix: str = sys.prefix,
     dashboard: bool = True,
 ) -> None:
     """Write the hosts files, known_hosts, and the SSH and SAGE configurations into the lab's directory.
 
-    ``host_keys`` has the public host key of each node in ``nodes``. ``controller`` maps this machine's host names to
+    ``host_keys`` has the public host key of each node in ``nodes``. ``controller_addresses`` maps this machine's host names to
     its addresses. ``python_prefix`` is the Python environment in which Ray is installed on the nodes. If
     ``dashboard`` is false, Ray starts only its essential processes.
     """
     public_keys = {node.name: key for node, key in zip(nodes, host_keys, strict=True)}
     key, known_hosts_path = directory / "keys" / CLUSTER_USER, directory / "known_hosts"
     for name, text in {
-        "hosts": render_hosts_file(nodes, controller),
-        CONTROLLER_HOSTS_FILE_NAME: render_controller_hosts_file(nodes, controller),
+        "hosts": render_hosts_file(nodes, controller_addresses),
+        CONTROLLER_HOSTS_FILE_NAME: render_controller_hosts_file(nodes, controller_addresses),
         "known_hosts": render_known_hosts(nodes, public_keys),
         "ssh_config": render_ssh_config(nodes, key, known_hosts_path),
         "config.yaml": render_sage_config(nodes, key, known_hosts_path, python_prefix, dashboard=dashboard),
@@ -84,24 +84,27 @@ def write_lab_config_files(
         (directory / name).write_text(text, encoding="utf-8")
 
 
-def render_hosts_file(nodes: Sequence[LabNode], controller: Mapping[str, str] = CONTROLLER_ADDRESSES) -> str:
+def render_hosts_file(nodes: Sequence[LabNode], controller_addresses: Mapping[str, str] = CONTROLLER_ADDRESSES) -> str:
     """Return the content of /etc/hosts for the nodes.
 
     A node's name resolves to its address in the cluster network. ``<name>-control`` resolves to its address in the
     control network.
     """
-    lines = ["127.0.0.1 localhost", *(f"{address} {name}" for name, address in controller.items())]
+    lines = ["127.0.0.1 localhost", *(f"{address} {name}" for name, address in controller_addresses.items())]
     for node in nodes:
         lines += [f"{node.cluster_address} {node.name}", f"{node.control_address} {node.name}-control"]
     return "\n".join(lines) + "\n"
 
 
-def render_controller_hosts_file(nodes: Sequence[LabNode], controller: Mapping[str, str]) -> str:
+def render_controller_hosts_file(nodes: Sequence[LabNode], controller_addresses: Mapping[str, str]) -> str:
     """Return the content of /etc/hosts for local processes that have entered the lab's network.
 
     The file lists this machine's host name in addition to the nodes.
     """
-    return render_hosts_file(nodes, controller) + f"{controller['controller']} {socket.gethostname()}\n"
+    return (
+        render_hosts_file(nodes, controller_addresses)
+        + f"{controller_addresses['controller']} {socket.gethostname()}\n"
+    )
 
 
 def render_known_hosts(nodes: Sequence[LabNode], public_keys: Mapping[str, str]) -> str:
@@ -144,12 +147,12 @@ def render_sage_config(
     nodes: Sequence[LabNode],
     key: Path,
     known_hosts_path: Path,
-    environment_home: str = sys.prefix,
+    python_prefix: str = sys.prefix,
     *,
     dashboard: bool = True,
 ) -> str:
     """Return the lab's SAGE cluster configuration as YAML. Spare nodes are omitted."""
-    program_paths = {"ray_command": f"{environment_home}/bin/ray", "python_path": f"{environment_home}/bin/python"}
+    program_paths = {"ray_command": f"{python_prefix}/bin/ray", "python_path": f"{python_prefix}/bin/python"}
     node_settings = {
         "temp_dir": RAY_TEMP_DIRECTORY,
         "num_cpus": 1,
@@ -190,7 +193,7 @@ def scale_timeouts(config: Path, ssh_config_path: Path, slowdown: float) -> None
     scale_ssh_timeout(ssh_config_path, slowdown)
     from importlib.metadata import entry_points  # noqa: PLC0415 - only needed here
 
-    for entry_point in entry_points(group=TIMEOUT_ENTRY_POINT_GROUP):
+    for entry_point in entry_points(group=SLOWDOWN_ENTRY_POINT_GROUP):
         entry_point.load()(config, slowdown)
 
 

@@ -16,12 +16,12 @@ if TYPE_CHECKING:
     from sage_lab.inventory_file import InventoryMapping
 
 _MACHINE_KEYS = ("name", "role", "host", "control_address", "port", "user", "key", "become", "python", "ray")
-_SHARED_KEYS = ("port", "user", "key", "become", "python", "ray")
+_INHERITED_MACHINE_KEYS = ("port", "user", "key", "become", "python", "ray")
 _MAX_PORT = 65535
 
 
 @dataclass(frozen=True)
-class ListedMachine:
+class InventoryMachine:
     """A machine listed in an inventory file.
 
     ``host`` is the address that the Ray cluster uses. ``control_address`` is an optional second address, which is used
@@ -49,7 +49,7 @@ class Inventory(DeprecatedInventoryMixin):
     """
 
     path: str
-    machines: tuple[ListedMachine, ...]
+    machines: tuple[InventoryMachine, ...]
     known_hosts: str
     temp_dir: str = "/tmp/ray"  # noqa: S108 - on the machines
     log_dir: str | None = None
@@ -62,7 +62,7 @@ class Inventory(DeprecatedInventoryMixin):
         from sage_lab.inventory_file import read_inventory_file  # noqa: PLC0415 - only needed here
 
         root = read_inventory_file(Path(path))
-        root.check_keys((*[field.name for field in fields(cls) if field.name != "path"], *_SHARED_KEYS))
+        root.check_keys((*[field.name for field in fields(cls) if field.name != "path"], *_INHERITED_MACHINE_KEYS))
         machines = [_parse_machine(entry, root) for entry in root.get_mappings("machines")]
         _validate_machines(machines, root)
         role_order = ("head", "worker", "spare")
@@ -79,7 +79,7 @@ class Inventory(DeprecatedInventoryMixin):
     @classmethod
     def from_mapping(cls, content: Mapping[str, Any]) -> Inventory:
         """Rebuild an inventory from the result of ``as_dict``."""
-        return cls(**{**content, "machines": tuple(ListedMachine(**machine) for machine in content["machines"])})
+        return cls(**{**content, "machines": tuple(InventoryMachine(**machine) for machine in content["machines"])})
 
     def as_dict(self) -> dict[str, Any]:
         """Return the inventory as a JSON-serializable dict that ``from_mapping`` accepts."""
@@ -108,7 +108,7 @@ class Inventory(DeprecatedInventoryMixin):
             )
 
 
-def _parse_machine(entry: InventoryMapping, root: InventoryMapping) -> ListedMachine:
+def _parse_machine(entry: InventoryMapping, root: InventoryMapping) -> InventoryMachine:
     entry.check_keys(_MACHINE_KEYS)
 
     def find_mapping_with_key(key: str) -> InventoryMapping:
@@ -119,16 +119,16 @@ def _parse_machine(entry: InventoryMapping, root: InventoryMapping) -> ListedMac
         raise entry.make_error_for_key(
             "name", f"{name!r} cannot be a node's name", "use up to 32 lowercase letters, digits and hyphens"
         )
-    port = find_mapping_with_key("port").get_integer("port", ListedMachine.port) or ListedMachine.port
+    port = find_mapping_with_key("port").get_integer("port", InventoryMachine.port) or InventoryMachine.port
     if port > _MAX_PORT:
         raise find_mapping_with_key("port").make_error_for_key(
             "port", f"{port} is not a port", "give a number from 1 to 65535"
         )
     role: Role = entry.get_choice("role", get_args(Role), "worker")
     become: BecomeMethod = find_mapping_with_key("become").get_choice(
-        "become", get_args(BecomeMethod), ListedMachine.become
+        "become", get_args(BecomeMethod), InventoryMachine.become
     )
-    return ListedMachine(
+    return InventoryMachine(
         name=name,
         role=role,
         host=entry.get_string("host", name),
@@ -137,12 +137,12 @@ def _parse_machine(entry: InventoryMapping, root: InventoryMapping) -> ListedMac
         port=port,
         control_address=entry.get_string("control_address", ""),
         become=become,
-        python=find_mapping_with_key("python").get_string("python", ListedMachine.python),
-        ray=find_mapping_with_key("ray").get_string("ray", ListedMachine.ray),
+        python=find_mapping_with_key("python").get_string("python", InventoryMachine.python),
+        ray=find_mapping_with_key("ray").get_string("ray", InventoryMachine.ray),
     )
 
 
-def _validate_machines(machines: list[ListedMachine], root: InventoryMapping) -> None:
+def _validate_machines(machines: list[InventoryMachine], root: InventoryMapping) -> None:
     """Check that there is exactly one head, that no machine is listed twice, and that shared settings agree."""
     heads = [machine.name for machine in machines if machine.role == "head"]
     if len(heads) != 1:

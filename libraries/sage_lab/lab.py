@@ -19,7 +19,7 @@ from sage_lab.ledger import Ledger
 from sage_lab.machine import namespaces
 from sage_lab.machine.commands import use_default_umask
 from sage_lab.model import Completed, NodeHealth, list_topology_nodes
-from sage_lab.progress import Report, report_step, silent
+from sage_lab.progress import ProgressCallback, discard_progress, report_step
 from sage_lab.provider_names import AUTO_VM_PROVIDER, VAGRANT_PROVIDER
 from sage_lab.providers import Capability, Machine
 from sage_lab.providers.registry import DEFAULT_PROVIDER, Choice
@@ -54,7 +54,7 @@ class Lab(compat.DeprecatedLabMixin):
         self.name = name
         self.directory = directory
         self._choice = choice
-        self._provider = choice.make(name, directory)
+        self._provider = choice.create_provider(name, directory)
         self.provider = self._provider.name
         self.topology = choice.topology
         self.config_path = directory / "config.yaml"
@@ -67,7 +67,7 @@ class Lab(compat.DeprecatedLabMixin):
         cls,
         topology: Topology,
         name: str | None = None,
-        report: Report = silent,
+        report: ProgressCallback = discard_progress,
         *,
         provider: str = DEFAULT_PROVIDER,
         inventory: str | Path | None = None,
@@ -101,7 +101,7 @@ class Lab(compat.DeprecatedLabMixin):
             if replace or not is_complete(lab.name):
                 lab._provider.prepare(report)
             lab._provider.join()
-            lab._provider.outside(lambda: lab._bring_up(report, replace=replace))
+            lab._provider.call_outside_lab_network(lambda: lab._bring_up(report, replace=replace))
         return lab
 
     @classmethod
@@ -113,7 +113,7 @@ class Lab(compat.DeprecatedLabMixin):
         directory = get_lab_directory(name)
         reject_newer_format(directory)
         if project := find_vagrant_project(directory.name):
-            return cls._adopt_vagrant_machines(project, silent)
+            return cls._adopt_vagrant_machines(project, discard_progress)
         description = read_description(directory) if is_complete(directory.name) else None
         if description is None:
             lab_names = ", ".join(names()) or "none"
@@ -131,7 +131,7 @@ class Lab(compat.DeprecatedLabMixin):
 
     @classmethod
     def _adopt_and_check_machines(
-        cls, topology: Topology, provider: str, project: VagrantProject, report: Report
+        cls, topology: Topology, provider: str, project: VagrantProject, report: ProgressCallback
     ) -> Lab:
         if provider not in {VAGRANT_PROVIDER, AUTO_VM_PROVIDER}:
             raise LabExistsError(
@@ -148,7 +148,7 @@ class Lab(compat.DeprecatedLabMixin):
         return lab
 
     @classmethod
-    def _adopt_vagrant_machines(cls, project: VagrantProject, report: Report) -> Lab:
+    def _adopt_vagrant_machines(cls, project: VagrantProject, report: ProgressCallback) -> Lab:
         directory = get_lab_directory(project.lab_name)
         lab = cls(directory.name, directory, Choice.from_vagrant_project(project))
         if read_description(directory) == lab._build_description():
@@ -165,7 +165,7 @@ class Lab(compat.DeprecatedLabMixin):
     @property
     def is_adopted(self) -> bool:
         """Whether the user created the machines with ``vagrant up``. Such machines are not removed with the lab."""
-        return self._choice.adopted is not None
+        return self._choice.vagrant_project is not None
 
     def summary(self) -> str:
         """Return a one-line summary of the lab.
@@ -205,7 +205,7 @@ class Lab(compat.DeprecatedLabMixin):
         extended_topology = replace(
             self.topology, workers=max([self.topology.workers, *worker_numbers.values()]), spares=spares
         )
-        return self._provider.how_to_add(extended_topology, nodes)
+        return self._provider.get_advice_for_adding_nodes(extended_topology, nodes)
 
     @property
     def nodes(self) -> tuple[Machine, ...]:
@@ -229,7 +229,7 @@ class Lab(compat.DeprecatedLabMixin):
         Threads and processes started from this thread inherit the network. The other methods of Lab are not affected,
         and repeated calls are harmless. To enter temporarily, use `entered` or `inside`.
         """
-        self._provider.enter()
+        self._provider.enter_lab_network()
 
     @contextlib.contextmanager
     def entered(self) -> Iterator[None]:
@@ -256,7 +256,7 @@ class Lab(compat.DeprecatedLabMixin):
         names also resolve. The calling thread stays in its current network.
         """
         if not resolve_names:
-            return self._provider.inside(work)
+            return self._provider.call_in_lab_network(work)
         return work() if self._is_in_lab_network() else namespaces.call_in_thread(self.enter, work)
 
     def unsupported_reason(self, capability: Capability) -> str:
@@ -273,7 +273,7 @@ class Lab(compat.DeprecatedLabMixin):
 
         Returns 0 if the lab has no cgroup or the kernel has no pressure statistics.
         """
-        return self._provider.starved_seconds()
+        return self._provider.get_cpu_wait_seconds()
 
     @property
     def controller_address(self) -> str:
@@ -292,7 +292,7 @@ class Lab(compat.DeprecatedLabMixin):
         Returns the path of the release's Python environment, which is the same on every node. Raises UnsupportedError
         or LabError.
         """
-        return self._provider.outside(lambda: self._provider.offer_ray(release))
+        return self._provider.call_outside_lab_network(lambda: self._provider.install_ray_release(release))
 
     def save(self, snapshot: str) -> None:
         """Take a snapshot of the memory and disks of all nodes, replacing any snapshot of the same name.
@@ -327,7 +327,7 @@ class Lab(compat.DeprecatedLabMixin):
         for warning in self._provider.warnings():
             log.warning("lab %s: %s", self.name, warning)
 
-    def _bring_up(self, report: Report, *, replace: bool) -> None:
+    def _bring_up(self, report: ProgressCallback, *, replace: bool) -> None:
         if self._is_reusable():
             report(f"lab {self.name} is up already")
             self._log_provider_warnings()
@@ -341,7 +341,7 @@ class Lab(compat.DeprecatedLabMixin):
             )
         self._build(report)
 
-    def _build(self, report: Report) -> None:
+    def _build(self, report: ProgressCallback) -> None:
         with report_step(report, "old state swept"):
             remove_lab_resources(self.directory)
         self.directory.mkdir(mode=0o700, parents=True)
@@ -354,11 +354,11 @@ class Lab(compat.DeprecatedLabMixin):
             )  # written last: marks the lab complete
         except BaseException as error:
             failure_logs.save_logs(error, self.directory, self._provider.logs())
-            with _attach_cleanup_error(error):
+            with _add_cleanup_error_as_note(error):
                 remove_lab_resources(self.directory)
             raise
 
-    def _rediscover_machines(self, report: Report) -> None:
+    def _rediscover_machines(self, report: ProgressCallback) -> None:
         """Update the lab's files after the user has run ``vagrant up`` again. The cluster configuration is kept."""
         configuration = self.config_path.read_bytes()
         try:
@@ -368,7 +368,7 @@ class Lab(compat.DeprecatedLabMixin):
         files.scale_ssh_timeout(self.ssh_config_path, self.slowdown)
         write_json_atomically(self.directory / DESCRIPTION_FILE_NAME, self._build_description())
 
-    def _measure_slowdown(self, report: Report) -> None:
+    def _measure_slowdown(self, report: ProgressCallback) -> None:
         head_name = self.nodes[0].name
         slowdown_factor = slowdown.measure_slowdown(
             self.directory,
@@ -441,7 +441,7 @@ class Lab(compat.DeprecatedLabMixin):
 
 
 @contextlib.contextmanager
-def _attach_cleanup_error(error: BaseException) -> Iterator[None]:
+def _add_cleanup_error_as_note(error: BaseException) -> Iterator[None]:
     """Attach a cleanup failure to ``error`` as a note, so that it does not hide the original error."""
     try:
         yield

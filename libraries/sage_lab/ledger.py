@@ -48,24 +48,24 @@ class UndoHandler(NamedTuple):
     """The undo function and the ownership check for one kind of resource."""
 
     undo: UndoCallback
-    owns: OwnershipCheck
+    is_owned_by_lab: OwnershipCheck
 
 
 UNDO_HANDLERS: dict[str, UndoHandler] = {}
 
 
-def undoes(kind: str, owns: OwnershipCheck) -> Callable[[UndoFunction], UndoFunction]:
+def register_undo_handler(kind: str, is_owned_by_lab: OwnershipCheck) -> Callable[[UndoFunction], UndoFunction]:
     """Register the decorated function as the undo function for ledger entries of this kind."""
 
     def register(undo: UndoFunction) -> UndoFunction:
-        UNDO_HANDLERS[kind] = UndoHandler(undo, owns)
+        UNDO_HANDLERS[kind] = UndoHandler(undo, is_owned_by_lab)
         return undo
 
     return register
 
 
 @dataclass(frozen=True)
-class Entry:
+class LedgerEntry:
     """A resource recorded in the ledger. ``target`` is the resource's path or name."""
 
     kind: str
@@ -102,7 +102,7 @@ class Ledger:
             if bytes_written < len(line):
                 raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
-    def entries(self) -> list[Entry]:
+    def entries(self) -> list[LedgerEntry]:
         """Return all entries in the order they were written, or an empty list if the ledger does not exist.
 
         A crash can leave the last line incomplete. That line is safe to skip, because a resource is created only after
@@ -130,7 +130,7 @@ class Ledger:
             handlers_by_kind = UNDO_HANDLERS
         removed_resources: list[str] = []
         failures: list[str] = []
-        visited_entries: set[Entry] = set()
+        visited_entries: set[LedgerEntry] = set()
         for entry in reversed(self.entries()):
             if entry in visited_entries:
                 continue
@@ -139,7 +139,7 @@ class Ledger:
                 failures.append(f"{entry}: this kind is unknown")
                 continue
             handler = handlers_by_kind[entry.kind]
-            if not handler.owns(self.path.parent, entry.target):
+            if not handler.is_owned_by_lab(self.path.parent, entry.target):
                 failures.append(f"{entry}: a lab of this name cannot own that, it was left alone")
                 continue
             if failures and entry.target == str(self.path.parent):
@@ -188,7 +188,7 @@ class Ledger:
                 fix=f"run the command as the lab's owner, who alone may write the ledger; this is user {os.geteuid()}",
             )
 
-    def _parse_entry(self, line_number: int, line: bytes) -> Entry:
+    def _parse_entry(self, line_number: int, line: bytes) -> LedgerEntry:
         try:
             content = json.loads(line)
             if problem := describe_unsupported_format(content):
@@ -203,4 +203,4 @@ class Ledger:
                 where=str(self.path),
                 fix="remove that line by hand, then run 'sage-lab sweep' again",
             )
-        return Entry(kind, target)
+        return LedgerEntry(kind, target)

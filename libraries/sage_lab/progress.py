@@ -6,16 +6,16 @@ import contextlib
 import time
 from collections.abc import Callable, Iterator
 
-Report = Callable[[str], None]
+ProgressCallback = Callable[[str], None]
 """A callback that receives progress messages, such as a completed step and its duration."""
 
 
-def silent(_: str) -> None:
+def discard_progress(_: str) -> None:
     """Discard a progress message."""
 
 
 @contextlib.contextmanager
-def report_step(report: Report, text: str) -> Iterator[None]:
+def report_step(report: ProgressCallback, text: str) -> Iterator[None]:
     """Time a ``with`` block. If it succeeds, pass ``text`` and the elapsed seconds to ``report``."""
     started_at = time.monotonic()
     yield

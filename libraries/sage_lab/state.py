@@ -16,7 +16,7 @@ from typing import Any
 
 from sage_cli.formats import UPGRADE_ADVICE, describe_unsupported_format
 from sage_lab.errors import LabError, LabNameError, SweepError
-from sage_lab.ledger import Ledger, undoes
+from sage_lab.ledger import Ledger, register_undo_handler
 from sage_lab.machine import kernel, lock, user_namespace
 from sage_lab.machine.namespaces import NETNS_DIRECTORY, call_on_host
 from sage_lab.provider_names import AUTO_VM_PROVIDER, VAGRANT_PROVIDER
@@ -24,7 +24,7 @@ from sage_lab.vagrant_project import VagrantProject
 
 SYSTEM_STATE_DIRECTORY = Path("/var/lib/sage-lab")
 DESCRIPTION_FILE_NAME = "lab.json"
-REMOVAL_ATTEMPTS = 20
+MAX_REMOVAL_ATTEMPTS = 20
 """The maximum number of attempts to remove a lab's directory.
 
 Running cluster managers keep writing files there until they notice the removal.
@@ -183,7 +183,7 @@ def remove_lab_resources(directory: Path) -> list[str]:
     return removed_resources
 
 
-@undoes("directory", owns=lambda lab, target: target == str(lab))
+@register_undo_handler("directory", is_owned_by_lab=lambda lab, target: target == str(lab))
 def remove_directory(target: str) -> bool:
     """Remove the lab's directory, deleting the ledger last. Raises SweepError if anything is still mounted in it."""
     directory = Path(target)
@@ -194,7 +194,7 @@ def remove_directory(target: str) -> bool:
     ]
     if mount_points:
         raise SweepError(f"still mounted below it: {', '.join(mount_points)}", where=target, fix="unmount them")
-    for tries_left in reversed(range(REMOVAL_ATTEMPTS)):
+    for tries_left in reversed(range(MAX_REMOVAL_ATTEMPTS)):
         for entry in os.scandir(directory):
             if entry.is_dir(follow_symlinks=False):
                 shutil.rmtree(entry.path)

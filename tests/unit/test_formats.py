@@ -93,7 +93,7 @@ def test_a_lab(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize("name", ["ledger.jsonl", "faults/1.json"])
 def test_the_ledger_and_a_fault(tmp_path, name):
-    written = record.Record("1", FaultKind.FROZEN, ("head",), {}, 1.0)
+    written = record.FaultRecord("1", FaultKind.FROZEN, ("head",), {}, 1.0)
     record.write(tmp_path, written)
     assert record.read_all(tmp_path) == [written]
     by_a_newer_release(tmp_path / name)

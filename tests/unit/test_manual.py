@@ -20,7 +20,7 @@ from sage_cluster.config.schema import RecoveryConfig
 from sage_cluster.supervision.health import CONFIRMATION_SECONDS, Health, Repair
 from sage_lab.cli.main import main as sage_lab
 from sage_lab.faults import catalogue
-from sage_lab.inventory import Inventory, ListedMachine
+from sage_lab.inventory import Inventory, InventoryMachine
 from sage_lab.provider_names import PROVIDERS
 from sage_lab.providers.registry import load_provider_class
 from sage_lab.topology import Topology
@@ -275,7 +275,7 @@ def test_every_topology_key_is_listed_with_its_default():
 
 
 def test_every_inventory_key_is_listed():
-    keys = {field.name for field in (*fields(Inventory), *fields(ListedMachine))} - {"path"}
+    keys = {field.name for field in (*fields(Inventory), *fields(InventoryMachine))} - {"path"}
     assert first_column(section("labs.md", "Existing machines"), "inventory key") == keys
 
 

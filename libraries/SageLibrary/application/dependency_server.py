@@ -118,7 +118,7 @@ class DependencyServer:
         return f"{problem}\n{self._run_shell('tail -n 10 server.log').stdout}".strip()
 
     def _kill(self) -> None:
-        call_on_node(self._lab, self.node.name, dependency_faults.kill, {"name": self.dependency.name})
+        call_on_node(self._lab, self.node.name, dependency_faults.kill_dependency, {"name": self.dependency.name})
 
     def _run_shell(self, script: str, *arguments: str, stdin: str | None = None) -> Completed:
         clients = " ".join([self._lab.controller_address, *(node.cluster_address for node in self._lab.nodes)])

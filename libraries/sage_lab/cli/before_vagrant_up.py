@@ -29,15 +29,15 @@ def prepare(project: VagrantProject) -> None:
         if not finding.good:
             raise LabError(finding.found, where=finding.check, fix=finding.fix)
     if is_kvm_root_only():
-        _report(
+        _print_progress(
             f"warning: only root may open {KVM_DEVICE}, which can slow libvirt down by a minute for each machine; "
             f"to open it for QEMU: {GRANT_KVM_ACCESS_COMMAND}"
         )
     libvirt.start_storage_pool()
-    settings.save(project, topology, _report)
+    settings.save(project, topology, _print_progress)
 
 
-def _report(text: str) -> None:
+def _print_progress(text: str) -> None:
     click.echo(f"==> sage-lab: {text}")
 
 

@@ -251,7 +251,7 @@ def doctor_command(workers: int | None, topology: str | None) -> None:
 
 
 @main.command("vagrantfile", hidden=True)
-def vagrantfile() -> None:
+def vagrantfile_command() -> None:
     """Print the paths of the bundled Vagrantfile and of this Python interpreter as JSON.
 
     The Vagrantfile that `sage-test init` writes needs both paths.

@@ -17,8 +17,8 @@ from sage_lab.state import get_state_directory, list_abandoned_labs
 from sage_lab.topology import GIB, MIB, Topology
 
 # Ray 2.60 takes 0.6 GiB on a head with its dashboard and 0.2 GiB on a worker; the rest is for small tasks.
-HEAD_MEMORY = GIB
-WORKER_MEMORY = 320 * MIB
+HEAD_MEMORY_BYTES = GIB
+WORKER_MEMORY_BYTES = 320 * MIB
 REQUIRED_DISK_BYTES = 200 * MIB
 
 
@@ -28,8 +28,10 @@ def check_requirements(topology: Topology) -> list[Finding]:
     findings += [_check_program(program, package) for program, package in commands.PACKAGE_BY_PROGRAM.items()]
     if findings[0].good:
         findings += [
-            _check_kernel_feature("overlay file system", _try_overlay, "modprobe overlay"),
-            _check_kernel_feature("network namespaces, bridge, veth", _try_network, "modprobe -a bridge veth"),
+            _check_kernel_feature("overlay file system", _try_mounting_overlayfs, "modprobe overlay"),
+            _check_kernel_feature(
+                "network namespaces, bridge, veth", _try_creating_bridge_and_veth, "modprobe -a bridge veth"
+            ),
             _check_kernel_feature("nftables in the kernel", _try_nftables, "modprobe nf_tables"),
         ]
     findings += [
@@ -70,19 +72,19 @@ def _check_program(program: str, package: str) -> Finding:
 def _check_kernel_feature(check: str, attempt: Callable[[], None], fix: str) -> Finding:
     """Call ``attempt`` in temporary mount and network namespaces, and return its success or failure as a Finding."""
 
-    def unshare() -> None:
+    def enter_new_namespaces() -> None:
         kernel.unshare(kernel.CLONE_NEWNS)
         kernel.mount("none", Path("/"), flags=kernel.MS_REC | kernel.MS_SLAVE)
         kernel.unshare(kernel.CLONE_NEWNET)
 
     try:
-        namespaces.call_in_thread(unshare, attempt)
+        namespaces.call_in_thread(enter_new_namespaces, attempt)
     except (OSError, LabError) as error:
         return _make_finding(check, False, str(error), fix)
     return _make_finding(check, True, "tried, works", fix)
 
 
-def _try_overlay() -> None:
+def _try_mounting_overlayfs() -> None:
     with tempfile.TemporaryDirectory(prefix="sage-lab-doctor-") as name:
         directory = Path(name)
         kernel.mount("tmpfs", directory, "tmpfs", options="size=1m")
@@ -98,7 +100,7 @@ def _try_overlay() -> None:
             kernel.umount(directory, kernel.MNT_DETACH)
 
 
-def _try_network() -> None:
+def _try_creating_bridge_and_veth() -> None:
     commands.run(["ip", "link", "add", "name", "control", "type", "bridge"])
     commands.run(["ip", "link", "add", "name", "port", "type", "veth", "peer", "name", "control0"])
 
@@ -126,7 +128,10 @@ def _check_cgroup_controllers() -> Finding:
 
 
 def check_memory(
-    topology: Topology, available_bytes: int, head_bytes: int = HEAD_MEMORY, worker_bytes: int = WORKER_MEMORY
+    topology: Topology,
+    available_bytes: int,
+    head_bytes: int = HEAD_MEMORY_BYTES,
+    worker_bytes: int = WORKER_MEMORY_BYTES,
 ) -> Finding:
     """Check that the available memory is enough for all nodes. All sizes are in bytes."""
     workers = topology.workers + len(topology.spares)  # a spare may become a worker

@@ -26,9 +26,9 @@ def build_install_commands(groups: Iterable[CheckGroup]) -> dict[CheckGroup, str
 
     A kind of lab is omitted if all of its packages are installed.
     """
-    sudo = "" if user_namespace.is_real_root() else "sudo "
+    sudo_prefix = "" if user_namespace.is_real_root() else "sudo "
     return {
-        group: f"{sudo}apt-get update && {sudo}apt-get install --no-install-recommends {' '.join(packages)}"
+        group: f"{sudo_prefix}apt-get update && {sudo_prefix}apt-get install --no-install-recommends {' '.join(packages)}"
         for group in groups
         if (packages := _find_missing_packages(group))
     }

@@ -33,8 +33,8 @@ HASHICORP_VAGRANT_DIRECTORY = Path("/opt/vagrant")
 DISK_BYTES_PER_NODE = 4 * GIB
 # With Ray 2.60, the guest kernel takes 0.85 GiB on a head with its dashboard and 0.45 GiB on a worker, and never
 # returns memory to the host. The rest is for small tasks.
-HEAD_MEMORY = GIB
-WORKER_MEMORY = 512 * MIB
+HEAD_MEMORY_BYTES = GIB
+WORKER_MEMORY_BYTES = 512 * MIB
 CHECKS_SKIPPED_IF_ROOTLESS = {"root", "runc", "tini", "sshd", "control groups", "overlay file system", "disk", "memory"}
 """The names of the container lab checks that do not apply to a rootless lab, or that it performs differently."""
 BOX_BUILD_PACKAGES = {"mmdebstrap": "mmdebstrap", "newuidmap": "uidmap", "mke2fs": "e2fsprogs"}
@@ -211,7 +211,7 @@ def check_vagrant_box() -> Finding:
 def check_kvm() -> Finding:
     """Check that KVM boots a guest, since /dev/kvm can exist without working."""
     result = probe_kvm()
-    return _make_finding("KVM", result.good, result.found, result.fix)
+    return _make_finding("KVM", result.passed, result.message, result.fix)
 
 
 def check_user_mode_linux() -> Finding:
@@ -242,7 +242,9 @@ def _check_uml_available() -> Finding:
 
 def check_vm_memory(topology: Topology, available_bytes: int) -> Finding:
     """Check that the host has enough available memory to run Ray in the topology's virtual machines."""
-    return replace(container.check_memory(topology, available_bytes, HEAD_MEMORY, WORKER_MEMORY), group="VM lab")
+    return replace(
+        container.check_memory(topology, available_bytes, HEAD_MEMORY_BYTES, WORKER_MEMORY_BYTES), group="VM lab"
+    )
 
 
 def check_libvirtd() -> Finding:

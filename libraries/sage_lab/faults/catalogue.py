@@ -21,7 +21,7 @@ from sage_lab.faults.families import (
 )
 from sage_lab.faults.kinds import Kind
 
-_FAMILY_MODULES = (
+_FAULT_FAMILY_MODULES = (
     process,
     dependency,
     node,
@@ -34,7 +34,7 @@ _FAMILY_MODULES = (
     clock,
     environment,
 )
-_ALL_KINDS: tuple[Kind, ...] = tuple(kind for family in _FAMILY_MODULES for kind in family.KINDS)
+_ALL_KINDS: tuple[Kind, ...] = tuple(kind for family in _FAULT_FAMILY_MODULES for kind in family.KINDS)
 
 
 class _FaultKindMeta(EnumType):

@@ -18,7 +18,7 @@ from sage_lab.faults.catalogue import FaultKind, kind_of
 from sage_lab.faults.errors import FaultError, FaultNotEffectiveError, FaultNotHealedError, FaultOptionError
 from sage_lab.faults.kinds import Injector, Kind
 from sage_lab.faults.lease import cancel_heal_timer, start_heal_timer
-from sage_lab.faults.record import Record
+from sage_lab.faults.record import FaultRecord
 from sage_lab.lab import Lab
 
 Result = TypeVar("Result")
@@ -63,7 +63,7 @@ class Fault(DeprecatedFaultMixin):
     Only a prepared fault can be injected. Healing a fault a second time does nothing.
     """
 
-    def __init__(self, lab: Lab, what: Record, state: FaultState = FaultState.INJECTED) -> None:
+    def __init__(self, lab: Lab, what: FaultRecord, state: FaultState = FaultState.INJECTED) -> None:
         self.lab = lab
         self.record = what
         self._state = state
@@ -98,7 +98,7 @@ class Fault(DeprecatedFaultMixin):
                 f"'{kind.name}' cannot be injected: {error.what}", where=error.where, fix=error.fix
             ) from error
         plans_by_node = dict(zip(targets, plans, strict=True))
-        fault_record = Record(fault_id, FaultKind(kind.name), targets, dict(options), lease, plans_by_node)
+        fault_record = FaultRecord(fault_id, FaultKind(kind.name), targets, dict(options), lease, plans_by_node)
         record.write(lab.directory, fault_record)
         if not injector.on_node:
             try:

@@ -41,7 +41,7 @@ class PacketFilterInjector(OnNodeInjector):
         name, rules = make_table_name(fault), self.rules(lab, targets, options)
         return {
             "table": name,
-            "rules": rules.on_node(name) if any(rules) else "",
+            "rules": rules.render_node_table(name) if any(rules) else "",
             "queue": self.make_qdisc(options).split(),
             **self.make_probe_parameters(lab, targets, options),
         }
@@ -52,7 +52,7 @@ def make_bridge_injector(injector: PacketFilterInjector, rules: FilterFactory) -
 
     def prepare_bridge_rules(lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:
         name = f"{make_table_name(fault)}_{lab.node(node).number}"
-        text = rules(lab, targets, options).at_port(name, lab.node(node).filtered_at)
+        text = rules(lab, targets, options).render_bridge_table(name, lab.node(node).filtered_at)
         return {"table": name, "rules": text, **injector.make_probe_parameters(lab, targets, options)}
 
     return OffNodeInjector(

@@ -46,7 +46,7 @@ class Option:
 
 
 @dataclass(frozen=True)
-class AtRandom:
+class RandomInjectionSettings:
     """Settings that tell randomized tests how to inject a fault.
 
     ``role`` is the kind of node to target, and ``seconds`` is the minimum and maximum duration. Faults that require
@@ -57,7 +57,7 @@ class AtRandom:
     seconds: tuple[float, float] = (0.0, 0.0)
 
 
-SHORT_FAULT_RANDOM_SETTINGS = AtRandom(seconds=(2.0, 5.0))
+SHORT_FAULT_RANDOM_SETTINGS = RandomInjectionSettings(seconds=(2.0, 5.0))
 
 
 class Injector(Protocol):
@@ -93,7 +93,7 @@ class Injector(Protocol):
         """Return why the node has not recovered, or an empty string if it has."""
 
 
-def no_requirement(_: Lab) -> str:
+def accept_any_lab(_: Lab) -> str:
     """Accept every lab, by returning an empty string instead of an error message.
 
     This is the default check (``Kind.besides``) for faults that have no special requirements.
@@ -114,7 +114,7 @@ class Kind(DeprecatedKindMixin):
     options: tuple[Option, ...] = ()
     needs: Capability | None = None
     """The capability that the lab's machines must have, in addition to running commands as root."""
-    besides: Callable[[Lab], str] = no_requirement
+    besides: Callable[[Lab], str] = accept_any_lab
     """A function that checks further requirements, such as a kernel module.
 
     It returns the unmet requirement, or an empty string if there is none.
@@ -122,7 +122,7 @@ class Kind(DeprecatedKindMixin):
     at_port: Injector | None = None
     """The injector for labs that filter packets on their network bridge. Such labs skip the ``besides`` check."""
 
-    at_random: AtRandom | None = None
+    at_random: RandomInjectionSettings | None = None
 
     def means_in(self, lab: Lab) -> Injector:
         """Return the injector that applies this kind of fault in the given lab."""

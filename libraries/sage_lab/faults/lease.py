@@ -17,7 +17,7 @@ from sage_cli.waiting import Deadline, wait_while
 from sage_lab.faults import record
 from sage_lab.faults.errors import FaultError
 from sage_lab.faults.on_node import processes
-from sage_lab.ledger import Ledger, undoes
+from sage_lab.ledger import Ledger, register_undo_handler
 from sage_lab.machine import commands
 from sage_lab.machine.namespaces import call_on_host
 
@@ -46,7 +46,9 @@ def cancel_heal_timer(directory: Path, fault: str) -> None:
             kill_fault_watcher(entry.target)
 
 
-@undoes(LEDGER_KIND, owns=lambda _, target: re.fullmatch(r"\d{1,9} \d{1,18} \w+", target) is not None)
+@register_undo_handler(
+    LEDGER_KIND, is_owned_by_lab=lambda _, target: re.fullmatch(r"\d{1,9} \d{1,18} \w+", target) is not None
+)
 def kill_fault_watcher(target: str) -> bool:
     """Kill a fault's watcher process, and return whether it was running.
 

@@ -24,12 +24,12 @@ class PacketFilter(NamedTuple):
     input_rules: Sequence[str] = ()
     output_rules: Sequence[str] = ()
 
-    def on_node(self, table: str) -> str:
+    def render_node_table(self, table: str) -> str:
         """Render the rules as an nftables table to be loaded on the node."""
         chains = [("into", "input", "iifname", self.input_rules), ("out", "output", "oifname", self.output_rules)]
         return _render_table("inet", table, chains, CLUSTER_INTERFACE)
 
-    def at_port(self, table: str, port: str) -> str:
+    def render_bridge_table(self, table: str, port: str) -> str:
         """Render the rules as an nftables table that filters one port of the lab's network bridge."""
         chains = [
             ("into", "postrouting", "oifname", self.input_rules),

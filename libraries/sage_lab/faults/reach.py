@@ -16,11 +16,11 @@ from sage_lab.faults.on_node.protocol import ExchangeRequest, ProbeRequest
 from sage_lab.lab import Lab
 
 CONTROLLER_NAME = "controller"
-_DEFAULT_MEASURE_SECONDS = 0.3
+_DEFAULT_MEASUREMENT_SECONDS = 0.3
 _RANDOM_PORT_RANGE = range(20000, 32000)
 _PORT_LOCK = threading.Lock()
 """A given port can be used by only one exchange at a time."""
-_PEER_EXTRA_RUN_SECONDS = 0.6
+_PEER_GRACE_SECONDS = 0.6
 """The extra seconds for which the peer keeps running, so that it overlaps with a node that starts late."""
 
 
@@ -49,14 +49,14 @@ def measure_traffic(
     peer: str,
     *,
     port: int = 0,
-    seconds: float = _DEFAULT_MEASURE_SECONDS,
+    seconds: float = _DEFAULT_MEASUREMENT_SECONDS,
     size: int = 64,
-    burst: int = 1,
+    packets_per_burst: int = 1,
 ) -> TrafficCounts:
     """Exchange UDP datagrams between a node and a peer, and return the packet counts.
 
     ``peer`` is the name of another node, or "controller" for this machine. Both sides use ``port``, or random ports if
-    ``port`` is 0. Each sends ``burst`` datagrams of ``size`` bytes every 10 ms. Raises FaultError if this machine
+    ``port`` is 0. Each sends ``packets_per_burst`` datagrams of ``size`` bytes every 10 ms. Raises FaultError if this machine
     cannot send.
     """
     node_address = (lab.node(node).cluster_address, port or random.choice(_RANDOM_PORT_RANGE))  # noqa: S311 - no secret
@@ -66,14 +66,14 @@ def measure_traffic(
         "peer": peer_address,
         "token": secrets.token_hex(8),
         "size": size,
-        "burst": burst,
+        "burst": packets_per_burst,
         "seconds": seconds,
     }
     peer_request: ExchangeRequest = {
         **node_request,
         "local": peer_address,
         "peer": node_address,
-        "seconds": seconds + _PEER_EXTRA_RUN_SECONDS,
+        "seconds": seconds + _PEER_GRACE_SECONDS,
     }
     with _PORT_LOCK if port else contextlib.nullcontext(), ThreadPoolExecutor(max_workers=1) as pool:
         node_future = pool.submit(call_on_node, lab, node, exchange.handle_request, node_request)

@@ -23,7 +23,7 @@ RECORD_DIRECTORY_NAME = "faults"
 
 
 @dataclass(frozen=True)
-class Record:
+class FaultRecord:
     """A description of an active fault. It is saved to disk so that any process can heal the fault.
 
     ``lease`` is the number of seconds after which the fault heals automatically.
@@ -37,7 +37,7 @@ class Record:
     plans: dict[str, Plan] = field(default_factory=dict)
 
 
-def write(directory: Path, record: Record) -> None:
+def write(directory: Path, record: FaultRecord) -> None:
     """Save a fault's record, and register it for cleanup in the lab's ledger. Call this before changing any node."""
     path = get_record_path(directory, record.id)
     path.parent.mkdir(mode=0o700, exist_ok=True)
@@ -54,9 +54,9 @@ def is_active(directory: Path, fault: str) -> bool:
     return get_record_path(directory, fault).exists()
 
 
-def read_all(directory: Path) -> list[Record]:
+def read_all(directory: Path) -> list[FaultRecord]:
     """Return the records of all active faults, oldest first."""
-    records: list[Record] = []
+    records: list[FaultRecord] = []
     for entry in Ledger(directory).entries():
         if entry.kind == LEDGER_KIND and (record := _read_record(Path(entry.target))) is not None:
             records.append(record)
@@ -68,13 +68,13 @@ def get_record_path(directory: Path, fault: str) -> Path:
     return directory / RECORD_DIRECTORY_NAME / f"{fault}.json"
 
 
-def _read_record(path: Path) -> Record | None:
+def _read_record(path: Path) -> FaultRecord | None:
     try:
         content = json.loads(path.read_text(encoding="utf-8"))
         if problem := describe_unsupported_format(content):
             raise FaultError(problem, where=str(path), fix=UPGRADE_ADVICE)
         content.pop(FORMAT_VERSION_KEY, None)
-        return Record(**{**content, "kind": FaultKind(content["kind"]), "targets": tuple(content["targets"])})
+        return FaultRecord(**{**content, "kind": FaultKind(content["kind"]), "targets": tuple(content["targets"])})
     except FileNotFoundError:
         return None
     except (ValueError, KeyError, TypeError, AttributeError) as error:

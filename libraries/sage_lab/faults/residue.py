@@ -20,7 +20,7 @@ from sage_lab.model import NodeHealth, State
 
 DISK_TOLERANCE_BYTES = 32 * 1024**2
 """The number of bytes by which a node's disk usage may grow, for example through logs, before it counts as a leak."""
-CLOCK_TOLERANCE = 1.0
+CLOCK_TOLERANCE_SECONDS = 1.0
 """The number of seconds by which a node's clock may shift relative to this machine's before it counts as a leak."""
 
 
@@ -63,13 +63,13 @@ _FAULT_MARKER_PATTERN = re.compile(
 class NodeSnapshot:
     """A snapshot of one node's state.
 
-    ``observed`` is None unless the node is running. ``clock`` holds a lower and an upper bound, in seconds, for the
+    ``observation`` is None unless the node is running. ``clock`` holds a lower and an upper bound, in seconds, for the
     offset between the node's clock and this machine's clock.
     """
 
     state: State
     plugged: bool
-    observed: NodeObservation | None = None
+    observation: NodeObservation | None = None
     clock: tuple[float, float] = (0.0, 0.0)
 
 
@@ -125,7 +125,7 @@ def _compare_node(
                 Origin.TEST,
             )
         )
-    old_state, new_state = snapshot_before.observed, snapshot_after.observed
+    old_state, new_state = snapshot_before.observation, snapshot_after.observation
     if old_state is None or new_state is None:
         return changes
     for key, label in _LABELS_BY_FIELD.items():
@@ -154,7 +154,7 @@ def _compare_node(
         changes.append(
             (f"the limit of processes is {new_state['process_limit']}, it was {old_state['process_limit']}", Origin.LAB)
         )
-    if abs(clock_shift := _compute_clock_shift(snapshot_before.clock, snapshot_after.clock)) > CLOCK_TOLERANCE:
+    if abs(clock_shift := _compute_clock_shift(snapshot_before.clock, snapshot_after.clock)) > CLOCK_TOLERANCE_SECONDS:
         changes.append((f"the clock moved by {clock_shift:+.1f} s or more", Origin.LAB))
     if old_state["sshd"] and not new_state["sshd"]:
         changes.append(("the SSH server does not listen", Origin.LAB))

@@ -10,13 +10,15 @@ from sage_lab.faults import record
 from sage_lab.faults.fault import Fault
 from sage_lab.faults.lease import cancel_heal_timer
 from sage_lab.lab import Lab
-from sage_lab.ledger import LeftoverMessage, undoes
+from sage_lab.ledger import LeftoverMessage, register_undo_handler
 from sage_lab.state import is_complete, read_description
 
 
-@undoes(
+@register_undo_handler(
     record.LEDGER_KIND,
-    owns=lambda lab_directory, target: Path(target) == record.get_record_path(lab_directory, Path(target).stem),
+    is_owned_by_lab=lambda lab_directory, target: (
+        Path(target) == record.get_record_path(lab_directory, Path(target).stem)
+    ),
 )
 def discard_fault(target: str) -> bool | LeftoverMessage:
     """Delete the record of an active fault while its lab is being removed.

@@ -9,10 +9,10 @@ from pathlib import Path
 
 from sage_lab.errors import HostCommandError
 from sage_lab.machine import commands
-from sage_lab.progress import Report
+from sage_lab.progress import ProgressCallback
 
 
-def run(script: Path, *arguments: str, directory: Path, report: Report, fix: str) -> None:
+def run(script: Path, *arguments: str, directory: Path, report: ProgressCallback, fix: str) -> None:
     """Run a script that builds an image in ``directory``, and pass each line of its output to ``report``.
 
     The script inherits this process's environment, including proxy and package index settings. If the script fails,

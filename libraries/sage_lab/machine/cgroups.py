@@ -10,7 +10,7 @@ from pathlib import Path
 
 from sage_cli.waiting import Deadline, wait_while
 from sage_lab.errors import LabNameError, SweepError
-from sage_lab.ledger import Ledger, undoes
+from sage_lab.ledger import Ledger, register_undo_handler
 from sage_lab.machine import lock, user_namespace
 from sage_lab.waiting import retry_while_busy
 
@@ -23,7 +23,7 @@ MAX_CPU_SHARES = 100 * CPU_SHARES_PER_PROCESS
 _REMOVAL_TIMEOUT = 10.0
 
 
-def list_hierarchies(mounts: Path = Path("/proc/thread-self/mountinfo")) -> list[Path]:
+def list_hierarchies(mountinfo_path: Path = Path("/proc/thread-self/mountinfo")) -> list[Path]:
     """Return the mount point of each cgroup hierarchy, as listed in proc_pid_mountinfo(5).
 
     If a hierarchy is mounted several times, as in a chroot or container, the mount that shows the most of it is used.
@@ -32,7 +32,7 @@ def list_hierarchies(mounts: Path = Path("/proc/thread-self/mountinfo")) -> list
     if user_namespace.NAMESPACE_HOLDER_PID_SYMLINK.is_symlink():
         return []
     root_and_mount_by_device: dict[str, tuple[str, Path]] = {}
-    for line in mounts.read_text(encoding="utf-8", errors="surrogateescape").splitlines():
+    for line in mountinfo_path.read_text(encoding="utf-8", errors="surrogateescape").splitlines():
         fields, _, filesystem_fields = line.partition(" - ")
         _, _, device, root, mount_point, *_ = fields.split()
         if filesystem_fields.split()[0] in {"cgroup", "cgroup2"} and len(root) < len(
@@ -60,7 +60,7 @@ def create_lab_cgroup(name: str, ledger: Ledger) -> None:
             (hierarchy / name).mkdir(parents=True)
 
 
-@undoes("cgroup", owns=lambda lab, target: target == f"{PARENT_CGROUP}/{lab.name}")
+@register_undo_handler("cgroup", is_owned_by_lab=lambda lab, target: target == f"{PARENT_CGROUP}/{lab.name}")
 def remove(name: str) -> bool:
     """Kill all processes in a cgroup, including frozen ones, and remove the cgroup once they have exited.
 
@@ -69,7 +69,7 @@ def remove(name: str) -> bool:
     groups = [hierarchy / name for hierarchy in list_hierarchies() if (hierarchy / name).is_dir()]
     deadline = Deadline(_REMOVAL_TIMEOUT)
 
-    def kill() -> set[int]:
+    def kill_remaining_processes() -> set[int]:
         remaining_pids = _list_pids(groups)
         for pid in remaining_pids:
             _kill_if_in_cgroup(pid, name)
@@ -77,7 +77,7 @@ def remove(name: str) -> bool:
             _thaw_cgroups(groups)
         return remaining_pids
 
-    if remaining_pids := wait_while(kill, deadline):
+    if remaining_pids := wait_while(kill_remaining_processes, deadline):
         raise SweepError(f"processes {sorted(remaining_pids)} do not end", where=name, fix="see their state in ps")
     for path in _walk_cgroups(groups):
         with contextlib.suppress(FileNotFoundError):
@@ -169,7 +169,7 @@ def get_memory_cgroup(pid: int) -> str:
     )
 
 
-def read_memory_usage(name: str) -> tuple[int, int]:
+def read_memory_usage_and_limit(name: str) -> tuple[int, int]:
     """Return a cgroup's memory usage and limit in bytes, or (0, 0) if the cgroup does not exist."""
     for hierarchy in list_hierarchies():
         for usage_file, limit_file in (

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from sage_cli.waiting import Deadline, wait_while
 from sage_lab.errors import SweepError
-from sage_lab.ledger import undoes
+from sage_lab.ledger import register_undo_handler
 from sage_lab.machine import commands, lock
 
 _WAIT_TIMEOUT = 10.0
@@ -46,18 +46,20 @@ def read_running_pid(file: Path) -> int:
     return int(file.read_text(encoding="utf-8") or 0) if lock.is_held(file) else 0
 
 
-@undoes("process", owns=lambda lab, target: ".." not in target.split("/") and Path(target).is_relative_to(lab))
-def kill_process(file: str) -> bool:
+@register_undo_handler(
+    "process", is_owned_by_lab=lambda lab, target: ".." not in target.split("/") and Path(target).is_relative_to(lab)
+)
+def kill_process(pid_file: str) -> bool:
     """Kill the process named in a PID file, and wait until it and its children have exited.
 
     Only the process itself is signalled. Start it with ``unshare --kill-child`` or similar, so that its children die
     with it. Returns whether the process was running. Raises SweepError if any process survives.
     """
-    path = Path(file)
+    path = Path(pid_file)
     pid = read_running_pid(path)
     if pid:
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGKILL)
         if wait_while(lambda: lock.is_held(path), Deadline(_WAIT_TIMEOUT)):
-            raise SweepError(f"process {pid} does not end", where=file, fix="see its state in ps")
+            raise SweepError(f"process {pid} does not end", where=pid_file, fix="see its state in ps")
     return bool(pid)

@@ -12,7 +12,7 @@ from sage_lab.machine import other_ray
 _MAX_SYMLINKS = 40  # the kernel's own limit
 
 
-def list_shared_directories() -> list[Path]:
+def list_python_mount_directories() -> list[Path]:
     """Return the host directories that a node must mount in order to use the current Python environment.
 
     The list covers the virtual environment, its base Python installation and the cache of other Ray releases. If the

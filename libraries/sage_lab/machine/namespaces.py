@@ -31,7 +31,7 @@ The presence of this mount shows that a process is inside a lab.
 
 
 @dataclass(frozen=True)
-class HostNamespaces:
+class NamespaceDescriptors:
     """File descriptors of the host's namespaces. A process that enters a lab keeps them in order to switch back."""
 
     mount: int
@@ -39,7 +39,7 @@ class HostNamespaces:
 
 
 class _SavedNamespaces:
-    host: HostNamespaces | None = None
+    host: NamespaceDescriptors | None = None
 
 
 def require_root(action: str) -> None:
@@ -52,10 +52,10 @@ def require_root(action: str) -> None:
         )
 
 
-def enter(network: Path | None, hosts: Path, hidden: Path) -> None:
+def enter_lab_namespaces(network: Path | None, hosts_file: Path, labs_directory: Path) -> None:
     """Move the calling thread into a lab's namespaces. Repeated calls are harmless.
 
-    ``network`` is the network namespace to join, if any. ``hosts`` is the file to mount as /etc/hosts. ``hidden`` is
+    ``network`` is the network namespace to join, if any. ``hosts_file`` is the file to mount as /etc/hosts. ``labs_directory`` is
     the directory that contains the labs' disks. They are unmounted for this thread only, so that it does not keep them
     busy.
 
@@ -74,12 +74,12 @@ def enter(network: Path | None, hosts: Path, hidden: Path) -> None:
     kernel.unshare(kernel.CLONE_NEWNS)
     kernel.mount("none", Path("/"), flags=kernel.MS_REC | kernel.MS_SLAVE)
     for mount_point in reversed(kernel.list_mount_points()):
-        if hidden in mount_point.parents:  # keep `hidden` itself mounted: it holds the lab's files
+        if labs_directory in mount_point.parents:  # keep `labs_directory` itself mounted: it holds the lab's files
             kernel.umount(mount_point, kernel.MNT_DETACH)
     if _is_in_a_lab("thread-self"):
         # The previous lab's file may have been deleted, and nothing can be mounted on a deleted file.
         kernel.umount(Path("/etc/hosts"), kernel.MNT_DETACH)
-    kernel.mount(str(hosts), Path("/etc/hosts"), flags=kernel.MS_BIND)
+    kernel.mount(str(hosts_file), Path("/etc/hosts"), flags=kernel.MS_BIND)
     _SavedNamespaces.host = host
     if network is not None:
         _join_network(network)
@@ -184,18 +184,18 @@ def _is_current_namespace(descriptor: int, kind: str) -> bool:
     return os.path.samestat(os.fstat(descriptor), Path("/proc/thread-self/ns", kind).stat())
 
 
-def _open_namespaces(process: str) -> HostNamespaces:
+def _open_namespaces(process: str) -> NamespaceDescriptors:
     flags = os.O_RDONLY | os.O_CLOEXEC
     directory = f"/proc/{process}/ns"
     mount = os.open(f"{directory}/mnt", flags)
     try:
-        return HostNamespaces(mount, os.open(f"{directory}/net", flags))
+        return NamespaceDescriptors(mount, os.open(f"{directory}/net", flags))
     except OSError:
         os.close(mount)
         raise
 
 
-def _get_host_namespaces() -> HostNamespaces | None:
+def _get_host_namespaces() -> NamespaceDescriptors | None:
     """Return the host's namespaces if this process is inside a lab, and None otherwise."""
     if _SavedNamespaces.host is None and _is_in_a_lab("thread-self"):
         # Once a user's last lab is gone, the next one is created in this process's current namespaces.

@@ -16,7 +16,7 @@ from sage_lab import slowdown
 from sage_lab.errors import UnsupportedError
 from sage_lab.machine import namespaces, user_namespace
 from sage_lab.model import LOOPBACK_ADDRESS, Completed, LabNode, MachineLifetime, NodeHealth
-from sage_lab.progress import Report
+from sage_lab.progress import ProgressCallback
 from sage_lab.topology import Topology
 
 Result = TypeVar("Result")
@@ -92,7 +92,9 @@ class Machine(LabNode, ABC):
 
         Raises OSError if nothing listens on the port, and LabError for other failures.
         """
-        return self.provider.inside(lambda: socket.create_connection((self.control_address, port), timeout))
+        return self.provider.call_in_lab_network(
+            lambda: socket.create_connection((self.control_address, port), timeout)
+        )
 
     def disconnect(self) -> None:
         """Close any connection that `connect` has cached. The next call to `connect` opens a new one."""
@@ -177,14 +179,14 @@ class Provider(ABC):
         """Return the build settings as JSON-serializable values. An existing lab is reused only if they match."""
 
     @abstractmethod
-    def build(self, report: Report) -> None:
+    def build(self, report: ProgressCallback) -> None:
         """Create all machines and wait until each is reachable over SSH. Raises LabError on failure."""
 
     @abstractmethod
     def controller_address(self) -> str:
         """Return the IP address of this machine in the cluster network."""
 
-    def prepare(self, report: Report) -> None:  # noqa: B027 - most have nothing to prepare
+    def prepare(self, report: ProgressCallback) -> None:  # noqa: B027 - most have nothing to prepare
         """Build or download the prerequisites that all labs of this provider share.
 
         This runs with the calling user's own privileges. Raises LabError on failure.
@@ -201,7 +203,7 @@ class Provider(ABC):
         """
         return []
 
-    def starved_seconds(self) -> float:
+    def get_cpu_wait_seconds(self) -> float:
         """Return the total seconds that the machines have waited for a CPU because the host was busy.
 
         Returns 0 if the provider does not measure this.
@@ -212,7 +214,7 @@ class Provider(ABC):
         """Multiply a timeout by the lab's slowdown factor, to allow for slow nodes."""
         return seconds * slowdown.read_slowdown_factor(self.directory)
 
-    def banner_timeout(self) -> float:
+    def get_ssh_banner_timeout(self) -> float:
         """Return the number of seconds to wait for a machine's SSH banner."""
         return self.scale_timeout(_SSH_BANNER_TIMEOUT)
 
@@ -220,7 +222,7 @@ class Provider(ABC):
         """Return the number of machines if they all run on a single-CPU host, and 1 otherwise."""
         return len(self.machines) if os.cpu_count() == 1 else 1
 
-    def how_to_add(self, topology: Topology, nodes: Sequence[str]) -> str:
+    def get_advice_for_adding_nodes(self, topology: Topology, nodes: Sequence[str]) -> str:
         """Return the command that a user can run to add ``nodes`` to the lab.
 
         ``topology`` describes the lab as it will be with the new nodes.
@@ -236,15 +238,15 @@ class Provider(ABC):
         """Ensure that this process has the privileges to manage the machines. Raises NotRootError."""
         namespaces.require_root("this kind of lab")
 
-    def enter(self) -> None:
+    def enter_lab_network(self) -> None:
         """Move the calling thread into the lab's network, where the nodes are reachable by name and address.
 
         Threads and processes started from this thread inherit the network.
         """
-        namespaces.enter(
+        namespaces.enter_lab_namespaces(
             self._get_network_namespace(),
             self.directory / namespaces.CONTROLLER_HOSTS_FILE_NAME,
-            hidden=self.directory.parent,
+            labs_directory=self.directory.parent,
         )
 
     def can_leave_network(self) -> bool:
@@ -254,14 +256,14 @@ class Provider(ABC):
         """
         return self._get_network_namespace() is None or user_namespace.is_real_root()
 
-    def inside(self, work: Callable[[], Result]) -> Result:
+    def call_in_lab_network(self, work: Callable[[], Result]) -> Result:
         """Call ``work`` in a network namespace from which the nodes are reachable, and return its result.
 
         The mount namespace is not changed.
         """
         return work()
 
-    def outside(self, work: Callable[[], Result]) -> Result:
+    def call_outside_lab_network(self, work: Callable[[], Result]) -> Result:
         """Call ``work`` outside the lab's network, even if this process has entered it."""
         return work()
 
@@ -277,7 +279,7 @@ class Provider(ABC):
             fix="use another provider: 'sage-lab faults matrix' shows what each supports",
         )
 
-    def offer_ray(self, release: str) -> str:
+    def install_ray_release(self, release: str) -> str:
         """Make an additional Ray release available on the machines, and return its environment's path.
 
         Raises UnsupportedError if the provider cannot do that, or LabError if the installation fails.

@@ -19,25 +19,33 @@ _RESERVED_SUBNET_COUNT = 2
 """The first two subnets are reserved for container labs."""
 SAVED_SETTINGS_FILE_NAME = "nodes.json"
 """The file in a lab's directory that records its chosen networks."""
-_VPN_PREFIX_LENGTH = 1
+_VPN_ROUTE_PREFIX_LENGTH = 1
 """The prefix length of a full-tunnel VPN's routes, 0.0.0.0/1 and 128.0.0.0/1, which override the default route."""
 
 
 def choose_subnets(
-    count: int, libvirt_networks_xml: str = "", routes: str | None = None, *, labs: Path | None = None
+    count: int,
+    libvirt_networks_xml: str = "",
+    ip_route_output: str | None = None,
+    *,
+    labs_directory: Path | None = None,
 ) -> list[str]:
     """Choose ``count`` free /24 networks, and return their prefixes, such as ``198.18.2``.
 
-    A network is taken if it appears in ``libvirt_networks_xml`` (libvirt's XML) or in ``routes`` (the output of ``ip
-    -json route``), or if a lab in the directory ``labs`` has reserved it. Raises LabError if too few are free.
+    A network is taken if it appears in ``libvirt_networks_xml`` (libvirt's XML) or in ``ip_route_output`` (the output of ``ip
+    -json route``), or if a lab in the directory ``labs_directory`` has reserved it. Raises LabError if too few are free.
 
     Call this function and save its result inside ``hold_host_lock()``, so that two labs cannot choose the same network.
     """
-    routes_json = commands.run(["ip", "-json", "route", "show", "table", "all"]).stdout if routes is None else routes
+    routes_json = (
+        commands.run(["ip", "-json", "route", "show", "table", "all"]).stdout
+        if ip_route_output is None
+        else ip_route_output
+    )
     used_networks = [
         *_parse_routed_networks(routes_json),
         *_parse_libvirt_networks(libvirt_networks_xml),
-        *(_read_lab_networks(labs) if labs else ()),
+        *(_read_lab_networks(labs_directory) if labs_directory else ()),
     ]
     free_prefixes: list[str] = []
     for network in list(_ADDRESS_POOL.subnets(new_prefix=24))[_RESERVED_SUBNET_COUNT:]:
@@ -55,7 +63,7 @@ def _parse_routed_networks(routes_json: str) -> Iterable[ipaddress.IPv4Network]:
         target = route["dst"]
         if target != "default" and ":" not in target:
             network = ipaddress.IPv4Network(target, strict=False)
-            if network.prefixlen > _VPN_PREFIX_LENGTH:
+            if network.prefixlen > _VPN_ROUTE_PREFIX_LENGTH:
                 yield network
 
 
@@ -65,8 +73,8 @@ def _parse_libvirt_networks(xml: str) -> Iterable[ipaddress.IPv4Network]:
         yield ipaddress.IPv4Network(f"{address}/{mask}", strict=False)
 
 
-def _read_lab_networks(labs: Path) -> Iterable[ipaddress.IPv4Network]:
-    for path in labs.glob(f"*/{SAVED_SETTINGS_FILE_NAME}"):
+def _read_lab_networks(labs_directory: Path) -> Iterable[ipaddress.IPv4Network]:
+    for path in labs_directory.glob(f"*/{SAVED_SETTINGS_FILE_NAME}"):
         # An unreadable file can be ignored. Either it is being rewritten and its networks already exist, or its lab has
         # been removed.
         with contextlib.suppress(ValueError, KeyError):

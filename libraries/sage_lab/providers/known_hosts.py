@@ -32,5 +32,5 @@ def look_up_host_keys(path: Path, name: str) -> dict[str, paramiko.PKey]:
 
 
 @lru_cache(maxsize=8)
-def _read_host_keys(path: Path, _version: tuple[int, ...]) -> paramiko.HostKeys:
+def _read_host_keys(path: Path, _cache_key: tuple[int, ...]) -> paramiko.HostKeys:
     return paramiko.HostKeys(str(path))

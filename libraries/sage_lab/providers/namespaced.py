@@ -16,7 +16,7 @@ from sage_lab.ledger import Ledger
 from sage_lab.machine import commands, lock, namespaces, other_ray
 from sage_lab.machine.namespaces import in_host_namespaces
 from sage_lab.model import Completed, NodeHealth, State
-from sage_lab.progress import Report, report_step
+from sage_lab.progress import ProgressCallback, report_step
 from sage_lab.providers import Capability, Machine, Provider, sshd
 from sage_lab.providers.container.layers import FileSystemLayers
 from sage_lab.topology import Topology
@@ -94,7 +94,7 @@ class NamespacedProvider(Provider):
     def describe(self) -> Mapping[str, Any]:
         return {"environment": [sys.prefix, sys.base_prefix]}
 
-    def install_ray(self, report: Report) -> None:
+    def install_ray(self, report: ProgressCallback) -> None:
         """Create the cache directory for Ray releases, and install the topology's release if it is missing.
 
         Raises LabError on failure.
@@ -104,7 +104,7 @@ class NamespacedProvider(Provider):
             with report_step(report, f"Ray {self.topology.ray} installed"):
                 other_ray.install(self.topology.ray)
 
-    def offer_ray(self, release: str) -> str:
+    def install_ray_release(self, release: str) -> str:
         """Install a Ray release into a directory that all nodes share, and return that directory."""
         other_ray.install(release)
         return other_ray.get_environment_path(release)
@@ -122,7 +122,7 @@ class NamespacedProvider(Provider):
             )
         return user_key, host_keys
 
-    def outside(self, work: Callable[[], Result]) -> Result:
+    def call_outside_lab_network(self, work: Callable[[], Result]) -> Result:
         return namespaces.call_on_host(work)
 
 
@@ -156,7 +156,9 @@ class NamespacedMachine(Machine):
         return NodeHealth.of(
             self,
             state=state,
-            ssh=sshd.is_reachable(self.provider.inside, self, timeout=self.provider.banner_timeout()),
+            ssh=sshd.is_reachable(
+                self.provider.call_in_lab_network, self, timeout=self.provider.get_ssh_banner_timeout()
+            ),
             plugged=self._is_plugged_in(pid),
             memory=self.provider.runtime.memory(self.name, pid) if pid else (0, 0),
             disk=self._get_disk_usage(),
@@ -176,7 +178,7 @@ class NamespacedMachine(Machine):
                 return
             self._start_container()
         sshd.wait_until_reachable(
-            self.provider.inside, [self], deadline=self.provider.scale_timeout(self.provider.boot_timeout)
+            self.provider.call_in_lab_network, [self], deadline=self.provider.scale_timeout(self.provider.boot_timeout)
         )
 
     @in_host_namespaces

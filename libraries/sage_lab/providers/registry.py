@@ -42,7 +42,7 @@ class Choice:
     topology: Topology
     provider: str = DEFAULT_PROVIDER
     inventory: Inventory | None = None
-    adopted: VagrantProject | None = None
+    vagrant_project: VagrantProject | None = None
 
     @classmethod
     def from_vagrant_project(cls, project: VagrantProject) -> Choice:
@@ -52,7 +52,7 @@ class Choice:
         """
         from sage_lab.providers.vagrant.adopted import read_project_topology  # noqa: PLC0415 - a lab loads only its own provider
 
-        return cls(read_project_topology(project), VAGRANT_PROVIDER, adopted=project)
+        return cls(read_project_topology(project), VAGRANT_PROVIDER, vagrant_project=project)
 
     @classmethod
     def of(cls, topology: Topology, provider: str = DEFAULT_PROVIDER, inventory: str | Path | None = None) -> Choice:
@@ -92,14 +92,14 @@ class Choice:
             "provider": self.provider,
             "topology": self.topology.as_dict(),
             "inventory": self.inventory.as_dict() if self.inventory else None,
-            **({"adopted": str(self.adopted.state_directory)} if self.adopted else {}),
+            **({"adopted": str(self.vagrant_project.state_directory)} if self.vagrant_project else {}),
         }
 
-    def make(self, lab: str, directory: Path) -> Provider:
+    def create_provider(self, lab: str, directory: Path) -> Provider:
         """Instantiate the lab's provider, without creating any machine."""
-        if self.adopted:
+        if self.vagrant_project:
             from sage_lab.providers.vagrant.adopted import ExistingVagrantProvider  # noqa: PLC0415 - as above
 
-            return ExistingVagrantProvider(lab, directory, self.topology, self.adopted)
+            return ExistingVagrantProvider(lab, directory, self.topology, self.vagrant_project)
         constructor: Callable[[str, Path, Topology | Inventory], Provider] = load_provider_class(self.provider)
         return constructor(lab, directory, self.inventory or self.topology)

@@ -27,7 +27,7 @@ from sage_lab.providers.ssh_tunnel import as_socket
 
 ChannelT = TypeVar("ChannelT")
 
-_GRACE_SECONDS = 5.0
+_TIMEOUT_MARGIN_SECONDS = 5.0
 _SIGKILL_STATUS = 137
 _EXIT_STATUS_SCRIPT = 'exec 3>&2 2>/dev/null; "$@" 2>&3 3>&-; exit $?'
 """A shell script that runs a command and exits with its status. Shell messages such as "Killed" are suppressed."""
@@ -59,8 +59,8 @@ class SshLoginSettings:
 class MachineSshClient:
     """A thread-safe SSH connection to one machine."""
 
-    def __init__(self, access: SshLoginSettings) -> None:
-        self.access = access
+    def __init__(self, login_settings: SshLoginSettings) -> None:
+        self.access = login_settings
         self._lock = threading.Lock()
         self._tunnel_lock = threading.Lock()
         self._session_semaphore = threading.Semaphore(_MAX_SESSIONS)
@@ -86,14 +86,14 @@ class MachineSshClient:
         with self._session_semaphore:
             return self._execute(user, command_line, argv, timeout, stdin)
 
-    def tunnel(self, host: str, port: int) -> socket.socket:
+    def open_tunnel(self, host: str, port: int) -> socket.socket:
         """Open an SSH tunnel through the machine to ``host:port``, and return a socket that the caller must close.
 
         Raises ConnectionRefusedError if nothing listens on the port, and UnsupportedError if the SSH server forbids
         port forwarding. Raises NodeStateError or MachineError if the login fails.
         """
 
-        def open_tunnel(transport: paramiko.Transport) -> paramiko.Channel | paramiko.ChannelException:
+        def open_forwarding_channel(transport: paramiko.Transport) -> paramiko.Channel | paramiko.ChannelException:
             try:
                 return transport.open_channel(
                     "direct-tcpip", (host, port), (LOOPBACK_ADDRESS, 0), timeout=self.access.timeout
@@ -103,7 +103,7 @@ class MachineSshClient:
 
         # paramiko stores only one refusal per connection, so a concurrent second refusal would look like a broken link.
         with self._tunnel_lock:
-            channel_or_error = self._open_channel(self.access.user, open_tunnel)
+            channel_or_error = self._open_channel(self.access.user, open_forwarding_channel)
         if isinstance(channel_or_error, paramiko.Channel):
             return as_socket(channel_or_error)
         if channel_or_error.code == OPEN_FAILED_ADMINISTRATIVELY_PROHIBITED:
@@ -141,7 +141,7 @@ class MachineSshClient:
     def _execute(
         self, user: str, command_line: str, argv: Sequence[str], timeout: float, stdin: str | None
     ) -> Completed:
-        started_at, deadline = time.monotonic(), Deadline(timeout + _GRACE_SECONDS)
+        started_at, deadline = time.monotonic(), Deadline(timeout + _TIMEOUT_MARGIN_SECONDS)
         channel = self._open_channel(user, lambda transport: transport.open_session(timeout=self.access.timeout))
         try:
             with ThreadPoolExecutor(max_workers=2) as pool:
@@ -150,7 +150,7 @@ class MachineSshClient:
                     pool.submit(channel.exec_command, command_line).result(max(0.1, deadline.left()))
                     stdout_future = pool.submit(channel.makefile("rb").read)
                     stderr_future = pool.submit(channel.makefile_stderr("rb").read)
-                    self._send_stdin(channel, stdin, timeout + _GRACE_SECONDS)
+                    self._send_stdin(channel, stdin, timeout + _TIMEOUT_MARGIN_SECONDS)
                     outputs = [self._wait_for_output(future, deadline) for future in (stdout_future, stderr_future)]
                     exit_status = self._wait_for_exit_status(channel, deadline)
                 finally:

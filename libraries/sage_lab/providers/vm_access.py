@@ -27,15 +27,19 @@ class VmConnectionPool:
     """
 
     def __init__(
-        self, directory: Path, login: Mapping[str, str], port: int | None = None, root_prefix: tuple[str, ...] = ()
+        self,
+        directory: Path,
+        root_login: Mapping[str, str],
+        port: int | None = None,
+        root_command_prefix: tuple[str, ...] = (),
     ) -> None:
         self._directory = directory
-        self._login = login
+        self._login = root_login
         self._port = port
-        self._root_prefix = root_prefix
+        self._root_prefix = root_command_prefix
         self._connections: dict[tuple[str, str], MachineSshClient] = {}
 
-    def to(self, node: LabNode, user: str) -> MachineSshClient:
+    def get_connection(self, node: LabNode, user: str) -> MachineSshClient:
         """Return the SSH connection to a node for ``root`` or ``sage``. Raises LabError for any other user."""
         if user not in {"root", files.CLUSTER_USER}:
             raise LabError(f"no user {user!r} on the nodes", where=node.name, fix=f"use root or {files.CLUSTER_USER}")
@@ -73,7 +77,7 @@ class VmConnectionPool:
         Raises ProvisionError if a command runs as the wrong user. Errors from ``MachineSshClient.run`` are propagated.
         """
         for user in ("root", files.CLUSTER_USER):
-            result = self.to(node, user).run(["id", "-un"], root=user == "root", timeout=_COMMAND_TIMEOUT)
+            result = self.get_connection(node, user).run(["id", "-un"], root=user == "root", timeout=_COMMAND_TIMEOUT)
             if result.stdout.strip() != user:
                 raise ProvisionError(
                     f"a command of {user} runs as {result.stdout.strip()!r}: {result.stderr.strip()}",

@@ -10,7 +10,7 @@ import pytest
 
 from sage_lab import CommandTimeoutError, Lab, LabError, LabNameError, NodeStateError, Topology
 from sage_lab.faults import compare, inject, snapshot
-from sage_lab.providers.compose.engine import Engine
+from sage_lab.providers.compose.engine import DockerEngine
 from sage_lab.topology import GIB, MIB
 from tests.support.memory import assert_killed_over_its_limit
 
@@ -21,7 +21,7 @@ DISK = 128 * MIB
 def missing() -> str:
     """Why no Compose lab can be made here; nothing when one can."""
     try:
-        Engine.from_environment(NAME)
+        DockerEngine.from_environment(NAME)
     except LabError as error:
         return str(error).replace("\n", " ")
     return ""

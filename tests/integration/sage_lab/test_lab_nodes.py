@@ -16,7 +16,7 @@ import pytest
 
 from sage_lab import CommandTimeoutError, Completed, Lab, LabError, NodeStateError, Topology
 from sage_lab.machine import cgroups, commands, namespaces
-from sage_lab.machine.environment import list_shared_directories
+from sage_lab.machine.environment import list_python_mount_directories
 from sage_lab.topology import MIB
 from tests.support.waiting import wait_for
 
@@ -200,7 +200,7 @@ def test_of_the_project_only_the_environment_is_there_and_it_is_read_only(lab: L
     assert lab.run("head", ["test", "-e", str(PROJECT / "libraries")]).returncode != 0
     assert lab.run("head", [sys.executable, "-c", "import yaml"], user="sage").returncode == 0
     assert lab.run("head", [sys.executable, "-c", "import sage_lab"], user="sage").returncode != 0
-    for directory in list_shared_directories():
+    for directory in list_python_mount_directories():
         ended = lab.run("head", ["touch", f"{directory}/probe"])
         assert "Read-only file system" in ended.stderr
 

@@ -23,7 +23,7 @@ from sage_lab import Capability, Completed, Lab, LabError, Machine, NodeStateErr
 from sage_lab.machine import commands
 from sage_lab.provider_names import PROVIDERS
 from sage_lab.providers import Provider, sshd
-from sage_lab.providers.compose.engine import Engine
+from sage_lab.providers.compose.engine import DockerEngine
 from sage_lab.providers.registry import Choice, load_provider_class
 from sage_lab.providers.ssh_access import MachineSshClient
 from sage_lab.providers.uml.provider import UmlProvider
@@ -83,7 +83,7 @@ def existing(tmp: Path) -> Iterator[Subject]:
 def compose(_: Path) -> Iterator[Subject]:
     name = f"t-contract-{os.getpid()}"
     try:
-        Engine.from_environment(name)
+        DockerEngine.from_environment(name)
     except LabError as error:
         pytest.skip(f"no engine for a Compose lab: {error.what}")
     lab = Lab.up(SMALL, name=name, provider="compose")
@@ -103,7 +103,7 @@ def container(_: Path, provider: str = "container") -> Iterator[Subject]:
 
 def uml(tmp: Path) -> Iterator[Subject]:
     """Its machines are real; the kernel and the disk that they start with are made by ``make uml-box``."""
-    if missing := UmlProvider("t-uml", tmp, SMALL).missing():
+    if missing := UmlProvider("t-uml", tmp, SMALL).describe_missing_files():
         pytest.skip(missing)
     yield from container(tmp, "uml")
 

@@ -20,7 +20,7 @@ MOMENTS = [round(0.5 * number, 1) for number in range(1, 21)]
 def test_up_killed_is_swept_without_a_trace(moment: float, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SAGE_LAB_HOME", str(tmp_path / "home"))
     name = f"t-uml-kill-{os.getpid()}"
-    if missing := UmlProvider(name, tmp_path, Topology.of(workers=1)).missing():
+    if missing := UmlProvider(name, tmp_path, Topology.of(workers=1)).describe_missing_files():
         pytest.skip(f"{missing}: sudo make uml-box")
     at = time.monotonic() + moment
     try:

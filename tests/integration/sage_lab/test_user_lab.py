@@ -116,7 +116,7 @@ class User:
 @pytest.fixture
 def user(monkeypatch) -> Iterator[User]:
     monkeypatch.delenv("SAGE_LAB_PROVIDER", raising=False)  # these tests rely on the default for a user
-    if missing := UmlProvider(NAME, Path("/nonexistent"), Topology.of(0)).missing():
+    if missing := UmlProvider(NAME, Path("/nonexistent"), Topology.of(0)).describe_missing_files():
         pytest.skip(missing)
     made = User(Path(tempfile.mkdtemp(prefix="sage-user-", dir="/tmp")))
     os.chown(made.home, UID, UID)

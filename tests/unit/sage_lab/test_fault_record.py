@@ -7,11 +7,11 @@ import pytest
 
 from sage_lab.faults import FaultError, FaultKind, events, record
 from sage_lab.faults.on_node import processes
-from sage_lab.faults.record import Record
+from sage_lab.faults.record import FaultRecord
 from sage_lab.ledger import Ledger
 
-ONE = Record("aa", FaultKind.ISOLATED, ("worker-1",), {}, 300.0, {"worker-1": {"table": "sage_fault_aa"}})
-TWO = Record("bb", FaultKind.LOSSY, ("head", "worker-1"), {"percent": 5.0}, 60.0)
+ONE = FaultRecord("aa", FaultKind.ISOLATED, ("worker-1",), {}, 300.0, {"worker-1": {"table": "sage_fault_aa"}})
+TWO = FaultRecord("bb", FaultKind.LOSSY, ("head", "worker-1"), {"percent": 5.0}, 60.0)
 
 
 def test_a_record_comes_back_as_it_was_until_it_is_removed(tmp_path: Path) -> None:

@@ -15,7 +15,7 @@ FILTERS = {
     "lossy": nftables.make_loss_filter(10),
     "limited": nftables.PacketFilter(nftables.make_rate_limit_rules(125)),
 }
-EVERY_TABLE = {name: made.on_node("sage_fault_ab") for name, made in FILTERS.items()}
+EVERY_TABLE = {name: made.render_node_table("sage_fault_ab") for name, made in FILTERS.items()}
 
 
 @pytest.mark.parametrize("name", EVERY_TABLE)
@@ -30,7 +30,7 @@ def test_a_table_carries_the_fault_s_name_and_meets_the_cluster_link_only(name: 
 
 @pytest.mark.parametrize("name", FILTERS)
 def test_the_lab_s_end_of_a_cable_meets_that_node_s_packets_only(name: str) -> None:
-    text = FILTERS[name].at_port("sage_fault_ab_11", "cluster-11")
+    text = FILTERS[name].render_bridge_table("sage_fault_ab_11", "cluster-11")
     assert text.startswith("table bridge sage_fault_ab_11 {")
     for chain, side in (("into", "oifname"), ("out", "iifname")):
         rules = text.partition(f"chain {chain} ")[2].partition("}\n")[0].splitlines()[2:]

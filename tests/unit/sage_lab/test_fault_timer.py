@@ -23,7 +23,7 @@ def test_a_timer_tries_until_it_has_healed(tmp_path: Path, monkeypatch: pytest.M
                 raise error
 
     monkeypatch.setattr(lease, "LEASE_DIRECTORY", tmp_path / "faults")
-    monkeypatch.setattr(lease, "_RETRY_SECONDS", 0.0)
+    monkeypatch.setattr(lease, "_HEAL_RETRY_DELAY_SECONDS", 0.0)
     monkeypatch.setattr(lease, "_exempt_from_oom_killer", lambda: None)
     reader, writer = os.pipe()
     lease._run_timer(Refused("f1", {}), 0.0, writer)

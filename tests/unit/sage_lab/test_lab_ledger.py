@@ -13,7 +13,7 @@ import sage_lab
 import sage_lab.undoers  # fills UNDOERS
 from sage_lab import Lab, LabNotUpError, SweepError, sweep
 from sage_lab.errors import LedgerError
-from sage_lab.ledger import UNDO_HANDLERS, Entry, Ledger, UndoCallback, UndoHandler
+from sage_lab.ledger import UNDO_HANDLERS, Ledger, LedgerEntry, UndoCallback, UndoHandler
 from sage_lab.machine.mounts import unmount
 from sage_lab.state import remove_directory
 
@@ -28,7 +28,7 @@ def test_a_record_is_on_disk_when_it_returns(tmp_path: Path) -> None:
     ledger.record("mount", "/one")
     assert json.loads(ledger.path.read_text()) == {"kind": "mount", "target": "/one", "format_version": 3}
     ledger.record("network", "two")
-    assert Ledger(tmp_path).entries() == [Entry("mount", "/one"), Entry("network", "two")]
+    assert Ledger(tmp_path).entries() == [LedgerEntry("mount", "/one"), LedgerEntry("network", "two")]
 
 
 def test_undoing_a_ledger_loads_every_undo_and_using_a_lab_loads_no_faults(tmp_path: Path) -> None:
@@ -96,7 +96,7 @@ def test_a_last_line_cut_off_by_a_kill_is_left_out(tmp_path: Path) -> None:
     ledger.record("mount", "/one")
     with ledger.path.open("a") as file:
         file.write('{"kind": "mou')
-    assert ledger.entries() == [Entry("mount", "/one")]
+    assert ledger.entries() == [LedgerEntry("mount", "/one")]
 
 
 def test_any_other_broken_line_is_an_error_that_names_it(tmp_path: Path) -> None:
@@ -152,7 +152,7 @@ def test_what_a_killed_writer_began_does_not_spoil_the_next_line(tmp_path: Path)
     with ledger.path.open("a") as file:
         file.write('{"kind": "mou')
     ledger.record("mount", "/two")
-    assert ledger.entries() == [Entry("mount", "/one"), Entry("mount", "/two")]
+    assert ledger.entries() == [LedgerEntry("mount", "/one"), LedgerEntry("mount", "/two")]
 
 
 def test_a_full_disk_is_reported_and_leaves_no_half_line(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -165,7 +165,7 @@ def test_a_full_disk_is_reported_and_leaves_no_half_line(tmp_path: Path, monkeyp
             ledger.record("mount", "/two")
     assert ledger.path.read_text().endswith('/one", "format_version": 3}\n')
     ledger.record("mount", "/three")
-    assert ledger.entries() == [Entry("mount", "/one"), Entry("mount", "/three")]
+    assert ledger.entries() == [LedgerEntry("mount", "/one"), LedgerEntry("mount", "/three")]
 
 
 @pytest.mark.parametrize(
@@ -248,7 +248,7 @@ def test_a_target_that_a_lab_of_this_name_cannot_own_is_left_alone(tmp_path: Pat
     def never(target: str) -> bool:
         raise AssertionError(f"{kind} {target} was undone")
 
-    undoers = {**UNDO_HANDLERS, kind: UndoHandler(never, UNDO_HANDLERS[kind].owns)}
+    undoers = {**UNDO_HANDLERS, kind: UndoHandler(never, UNDO_HANDLERS[kind].is_owned_by_lab)}
     with pytest.raises(SweepError, match="a lab of this name cannot own that, it was left alone"):
         ledger.undo(undoers)
     assert len(ledger.entries()) == 2, "the ledger stays with what was left"

@@ -24,14 +24,16 @@ def test_labs_on_a_disk_of_their_own_are_still_seen_by_who_enters_one(
     disk = tmp_path / "t-lab" / "layers" / "head"
     dropped: list[Path] = []
     monkeypatch.setattr(namespaces, "require_root", lambda _: None)
-    monkeypatch.setattr(namespaces, "_get_host_namespaces", lambda: namespaces.HostNamespaces(0, 0))
+    monkeypatch.setattr(namespaces, "_get_host_namespaces", lambda: namespaces.NamespaceDescriptors(0, 0))
     monkeypatch.setattr(namespaces, "_is_in_a_lab", lambda _: False)
     monkeypatch.setattr(namespaces._SavedNamespaces, "host", None)
     monkeypatch.setattr(kernel, "unshare", lambda _: None)
     monkeypatch.setattr(kernel, "mount", lambda *_, **__: None)
     monkeypatch.setattr(kernel, "list_mount_points", lambda: [Path("/"), tmp_path, disk])
     monkeypatch.setattr(kernel, "umount", lambda point, _: dropped.append(point))
-    namespaces.enter(None, tmp_path / "t-lab" / namespaces.CONTROLLER_HOSTS_FILE_NAME, hidden=tmp_path)
+    namespaces.enter_lab_namespaces(
+        None, tmp_path / "t-lab" / namespaces.CONTROLLER_HOSTS_FILE_NAME, labs_directory=tmp_path
+    )
     assert dropped == [disk]
 
 
@@ -54,7 +56,7 @@ def test_a_read_only_directory_is_found_again_however_it_was_written(
 
 
 def test_an_orphan_that_cannot_open_the_namespaces_of_init_is_told_what_to_do(monkeypatch: pytest.MonkeyPatch) -> None:
-    def denied(process: str) -> namespaces.HostNamespaces:
+    def denied(process: str) -> namespaces.NamespaceDescriptors:
         raise PermissionError(errno.EACCES, "Permission denied", f"/proc/{process}/ns/mnt")
 
     monkeypatch.setattr(namespaces._SavedNamespaces, "host", None)

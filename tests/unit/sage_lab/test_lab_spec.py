@@ -121,7 +121,7 @@ def test_files_that_not_everybody_may_read_are_dropped(tmp_path: Path) -> None:
 
 
 def test_the_shared_directories_hold_the_interpreter_and_every_link_to_it() -> None:
-    seen = [Path("/usr"), Path("/bin"), *environment.list_shared_directories()]
+    seen = [Path("/usr"), Path("/bin"), *environment.list_python_mount_directories()]
     links = environment._follow_symlinks(Path(sys.executable))
     assert links
     assert [path for path in links if not any(path.is_relative_to(directory) for directory in seen)] == []
@@ -137,4 +137,4 @@ def test_a_chain_of_links_is_followed_step_by_step(tmp_path: Path) -> None:
 def test_an_environment_from_which_ray_does_not_start_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "prefix", "/home/someone/My Projects/lab/.venv")
     with pytest.raises(LabError, match=r"path has a space.*\n?.*install the project to a path without spaces"):
-        environment.list_shared_directories()
+        environment.list_python_mount_directories()

@@ -10,7 +10,7 @@ import paramiko
 import pytest
 
 from sage_lab import Inventory, MachineError
-from sage_lab.inventory import ListedMachine
+from sage_lab.inventory import InventoryMachine
 from sage_lab.providers import sshd
 from sage_lab.providers.known_hosts import look_up_host_keys
 from sage_lab.providers.ssh_access import MachineSshClient, SshLoginSettings
@@ -33,7 +33,7 @@ def test_silent_machines_cost_one_reading_and_a_line_each(
     with socket.create_server(("127.0.0.1", 0), backlog=64) as server:
         port = server.getsockname()[1]
         known.write_text(f"[127.0.0.1]:{port} {KEY}\n")
-        machines = tuple(ListedMachine(f"m{number}", "worker", "127.0.0.1", "me", key, port) for number in range(20))
+        machines = tuple(InventoryMachine(f"m{number}", "worker", "127.0.0.1", "me", key, port) for number in range(20))
         connections = {
             one.name: MachineSshClient(SshLoginSettings(one.name, one.host, port, "me", key, str(known), timeout=0.3))
             for one in machines
@@ -56,7 +56,7 @@ def test_a_key_that_is_added_later_is_found_also_under_a_hashed_name(tmp_path: P
 
 
 def test_a_slow_machine_has_longer_to_report_its_health(tmp_path, monkeypatch):
-    listed = ListedMachine("head", "head", "127.0.0.1", "me", "key")
+    listed = InventoryMachine("head", "head", "127.0.0.1", "me", "key")
     (head,) = StaticProvider("t-slow", tmp_path, Inventory("machines.yaml", (listed,), "known_hosts")).machines
     timeouts = []
     monkeypatch.setattr(sshd, "is_reachable", lambda *_, timeout=None: timeouts.append(timeout))

@@ -11,7 +11,7 @@ import pytest
 from sage_cli.data import bundled_path
 from sage_lab import LabError, Topology
 from sage_lab.errors import CommandTimeoutError, NodeNotReadyError
-from sage_lab.progress import silent
+from sage_lab.progress import discard_progress
 from sage_lab.providers.uml.kernel import try_booting_kernel
 from sage_lab.providers.uml.provider import UmlProvider
 from sage_lab.providers.uml.runtime import RootlessRuntime, build_container_command
@@ -29,7 +29,7 @@ def test_without_a_kernel_and_a_disk_nothing_is_made_and_the_command_that_makes_
     provider: UmlProvider, tmp_path: Path
 ) -> None:
     with pytest.raises(LabError, match=r"there is no linux\.uml and no sage-lab\.raw") as raised:
-        provider.build(silent)
+        provider.build(discard_progress)
     assert "'sage-lab up --provider uml' builds" in raised.value.fix
     assert not (tmp_path / "lab").exists()
 
@@ -79,7 +79,7 @@ def test_a_program_that_is_no_kernel_is_refused_with_what_to_do(
     (tmp_path / "box" / "sage-lab.raw").touch()
     monkeypatch.setenv("SAGE_UML_KERNEL", "/bin/true")
     with pytest.raises(LabError, match="/bin/true does not boot") as raised:
-        provider.build(silent)
+        provider.build(discard_progress)
     assert raised.value.fix.startswith("set SAGE_UML_KERNEL to a kernel")
 
 

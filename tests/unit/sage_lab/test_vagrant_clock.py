@@ -19,7 +19,7 @@ def test_thawing_makes_up_for_the_lost_time(monkeypatch, state, steps):
         return SimpleNamespace(stdout="1000.0\n")
 
     provider = SimpleNamespace(access=SimpleNamespace(to=lambda *_: SimpleNamespace(run=run)))
-    provider.set_clock = partial(VagrantProvider.set_clock, provider)
+    provider.sync_clock_with_host = partial(VagrantProvider.sync_clock_with_host, provider)
     domain = SimpleNamespace(state=lambda: state, thaw=lambda: None)
     VirtualMachine.thaw(SimpleNamespace(provider=provider, domain=domain))
     assert [argument for argument in ran if argument.startswith("--set")] == steps

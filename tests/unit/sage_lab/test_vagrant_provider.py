@@ -34,7 +34,7 @@ def test_labs_that_are_built_at_once_do_not_choose_the_same_networks(tmp_path: P
     for lab, text in {"t-one": '{"control": "198.18.2", "cluster": "198.18.3"}', "t-written-anew": ""}.items():
         (tmp_path / lab).mkdir()
         (tmp_path / lab / free_networks.SAVED_SETTINGS_FILE_NAME).write_text(text)
-    assert free_networks.choose_subnets(2, "", "[]", labs=tmp_path) == ["198.18.4", "198.18.5"]
+    assert free_networks.choose_subnets(2, "", "[]", labs_directory=tmp_path) == ["198.18.4", "198.18.5"]
 
 
 def test_a_lab_that_does_not_come_up_is_swept_and_its_logs_are_kept(
@@ -90,4 +90,4 @@ def test_timeouts_under_kvm_grow_with_the_slowdown(tmp_path, monkeypatch, driver
     monkeypatch.setattr(provider.sshd, "wait_until_reachable", lambda *_, deadline: deadlines.append(deadline))
     lab = provider.VagrantProvider("t-vm", tmp_path, Topology.of(workers=1))
     lab.wait(lab.machines)
-    assert (deadlines, lab.banner_timeout()) == ([boot], banner)
+    assert (deadlines, lab.get_ssh_banner_timeout()) == ([boot], banner)

@@ -11,25 +11,38 @@ import time
 from sage_lab.faults import nftables
 from sage_lab.faults.agent import check_netem_support, check_nftables_support, check_tbf_support
 from sage_lab.faults.filtering import PacketFilterInjector, QdiscFactory, make_bridge_injector
-from sage_lab.faults.kinds import SHORT_FAULT_RANDOM_SETTINGS, AtRandom, Family, Kind, Option, Options, Plan
+from sage_lab.faults.kinds import (
+    SHORT_FAULT_RANDOM_SETTINGS,
+    Family,
+    Kind,
+    Option,
+    Options,
+    Plan,
+    RandomInjectionSettings,
+)
 from sage_lab.faults.means import OffNodeInjector, OnNodeInjector, Probe
 from sage_lab.faults.on_node.network_faults import LinkDown
 from sage_lab.faults.reach import CONTROLLER_NAME, TrafficCounts, measure_traffic
 from sage_lab.lab import Lab
 from sage_lab.providers import Capability
 
-_MEASURE_SECONDS = 1.0
+_MEASUREMENT_SECONDS = 1.0
 _PACKET_BYTES = 1000
 _OVERLOAD_FACTOR = 5
 _BURST_KILOBYTES = 16
 _EFFECT_THRESHOLD_FRACTION = 0.5
 _ROUND_TRIP_SAMPLES = 3
-_CONNECT_TIMEOUT = 2.0
+_CONNECT_TIMEOUT_SECONDS = 2.0
 
 
 def _measure_link(lab: Lab, node: str, *, packets_per_burst: int = 4) -> TrafficCounts:
     return measure_traffic(
-        lab, node, CONTROLLER_NAME, seconds=_MEASURE_SECONDS, size=_PACKET_BYTES, burst=packets_per_burst
+        lab,
+        node,
+        CONTROLLER_NAME,
+        seconds=_MEASUREMENT_SECONDS,
+        size=_PACKET_BYTES,
+        packets_per_burst=packets_per_burst,
     )
 
 
@@ -73,7 +86,7 @@ def _check_reordering(lab: Lab, node: str, _: Plan) -> str:
 
 def _check_rate_limited(lab: Lab, node: str, plan: Plan) -> str:
     """Send traffic far above the bandwidth limit, and check that less than half of it arrives in each direction."""
-    traffic = _measure_link(lab, node, packets_per_burst=_compute_burst_size(plan))
+    traffic = _measure_link(lab, node, packets_per_burst=_compute_packets_per_burst(plan))
     delivered_fraction = max(
         packet_counts["received"] / max(1, packet_counts["sent"])
         for packet_counts in (traffic.incoming, traffic.outgoing)
@@ -81,7 +94,7 @@ def _check_rate_limited(lab: Lab, node: str, plan: Plan) -> str:
     return "" if delivered_fraction < _EFFECT_THRESHOLD_FRACTION else f"{delivered_fraction:.0%} came through"
 
 
-def _compute_burst_size(plan: Plan) -> int:
+def _compute_packets_per_burst(plan: Plan) -> int:
     """Return how many packets must be sent every 10 ms to reach several times the bandwidth limit."""
     return max(4, _OVERLOAD_FACTOR * int(plan["kilobytes"]) // (100 * _PACKET_BYTES // 1000))
 
@@ -115,12 +128,12 @@ def _make_percent_option(default: float) -> Option:
     return Option("percent", default, "the share of packets affected", least=0.1, most=100)
 
 
-def _check_unplugged(lab: Lab, node: str, _: Plan) -> str:
+def _check_link_down(lab: Lab, node: str, _: Plan) -> str:
     traffic = measure_traffic(lab, node, CONTROLLER_NAME)
     return str(traffic) if any(traffic.open_directions) else ""
 
 
-def _check_plugged(lab: Lab, node: str, _: Plan) -> str:
+def _check_link_up(lab: Lab, node: str, _: Plan) -> str:
     traffic = measure_traffic(lab, node, CONTROLLER_NAME)
     return "" if all(traffic.open_directions) else str(traffic)
 
@@ -133,7 +146,7 @@ def _check_reachable(lab: Lab, node: str, _: Plan) -> str:
     target = lab.node(node)
     address = (target.cluster_address, target.port)
     try:
-        lab.inside(lambda: socket.create_connection(address, timeout=_CONNECT_TIMEOUT).close())
+        lab.inside(lambda: socket.create_connection(address, timeout=_CONNECT_TIMEOUT_SECONDS).close())
     except OSError as error:
         return f"no connection over the cluster link: {error}"
     return ""
@@ -170,7 +183,7 @@ def _define_netem_fault(
     probe: Probe,
     *options: Option,
     recovered_probe: Probe = _check_link_healthy,
-    at_random: AtRandom | None = None,
+    at_random: RandomInjectionSettings | None = None,
 ) -> Kind:
     """Define a fault that passes a node's outgoing packets through netem, the kernel's network emulator."""
     injector = PacketFilterInjector(effective_probe=probe, recovered_probe=recovered_probe, make_qdisc=make_qdisc)
@@ -246,8 +259,8 @@ KINDS = (
         OffNodeInjector(
             begin=lambda lab, node, _: lab.node(node).unplug(),
             end=lambda lab, node, _: lab.node(node).plug(),
-            effective_probe=_check_unplugged,
-            recovered_probe=_check_plugged,
+            effective_probe=_check_link_down,
+            recovered_probe=_check_link_up,
         ),
         needs=Capability.UNPLUG,
         at_random=SHORT_FAULT_RANDOM_SETTINGS,

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from sage_lab.errors import LabError, NodeStateError
-from sage_lab.faults.kinds import SHORT_FAULT_RANDOM_SETTINGS, AtRandom, Family, Kind, Plan
+from sage_lab.faults.kinds import SHORT_FAULT_RANDOM_SETTINGS, Family, Kind, Plan, RandomInjectionSettings
 from sage_lab.faults.means import OffNodeInjector
 from sage_lab.lab import Lab
 from sage_lab.providers import Capability
 from sage_lab.providers.sshd import read_banner
 
-_BANNER_TIMEOUT = 0.5
+_SSH_BANNER_TIMEOUT_SECONDS = 0.5
 _PANIC_MESSAGE = "Kernel panic"
 _PANIC_SCRIPT = """
 echo 1 > /proc/sys/kernel/sysrq
@@ -18,17 +18,17 @@ echo 1 > /proc/sys/kernel/sysrq
 """A script that triggers a kernel panic. It uses a delay so that the command can return before the panic."""
 
 
-def _read_banner(lab: Lab, node: str) -> None:
+def _read_ssh_banner(lab: Lab, node: str) -> None:
     """Read the banner of the node's SSH server over the control network. Raises OSError if there is no answer."""
     target = lab.node(node)
-    lab.inside(lambda: read_banner(target.control_address, _BANNER_TIMEOUT * lab.slowdown, target.port))
+    lab.inside(lambda: read_banner(target.control_address, _SSH_BANNER_TIMEOUT_SECONDS * lab.slowdown, target.port))
 
 
 def _check_running(lab: Lab, node: str, _: Plan) -> str:
     """Check that the node still runs commands and answers SSH over the control link."""
     try:
         lab.run(node, ["true"])
-        _read_banner(lab, node)
+        _read_ssh_banner(lab, node)
     except (NodeStateError, OSError) as error:
         return str(error)
     return ""
@@ -40,7 +40,7 @@ def _check_node_down(lab: Lab, node: str, _: Plan) -> str:
         lab.run(node, ["true"])
     except NodeStateError:
         try:
-            _read_banner(lab, node)
+            _read_ssh_banner(lab, node)
         except OSError:
             return ""
         return "the SSH server answers"
@@ -75,7 +75,7 @@ def _check_panicked(lab: Lab, node: str, plan: Plan) -> str:
     if _PANIC_MESSAGE not in lab.node(node).console()[plan["console"] :]:
         return "the console has no panic message"
     try:
-        _read_banner(lab, node)
+        _read_ssh_banner(lab, node)
     except OSError:
         return ""
     return "the SSH server answers"
@@ -89,7 +89,7 @@ def _reboot(lab: Lab, node: str, _: Plan) -> None:
 def _reboot_if_unresponsive(lab: Lab, node: str, plan: Plan) -> None:
     """Power-cycle the node unless its SSH server answers."""
     try:
-        _read_banner(lab, node)
+        _read_ssh_banner(lab, node)
     except OSError:
         _reboot(lab, node, plan)
 
@@ -124,7 +124,7 @@ KINDS = (
             before=_record_boot_identity,
         ),
         needs=Capability.POWER,
-        at_random=AtRandom(),
+        at_random=RandomInjectionSettings(),
     ),
     Kind(
         "reset",

@@ -9,7 +9,15 @@ from sage_lab.faults import nftables
 from sage_lab.faults.agent import check_nftables_support
 from sage_lab.faults.errors import FaultOptionError
 from sage_lab.faults.filtering import FilterFactory, PacketFilterInjector, make_bridge_injector
-from sage_lab.faults.kinds import SHORT_FAULT_RANDOM_SETTINGS, AtRandom, Family, Kind, Option, Options, Plan
+from sage_lab.faults.kinds import (
+    SHORT_FAULT_RANDOM_SETTINGS,
+    Family,
+    Kind,
+    Option,
+    Options,
+    Plan,
+    RandomInjectionSettings,
+)
 from sage_lab.faults.means import Probe
 from sage_lab.faults.reach import CONTROLLER_NAME, measure_traffic, probe_connection
 from sage_lab.lab import Lab
@@ -92,7 +100,11 @@ _CONTROLLER_SIDE_OPTION = Option(
 
 
 def _define_partition_fault(
-    name: str, description: str, injector: PacketFilterInjector, *options: Option, at_random: AtRandom | None = None
+    name: str,
+    description: str,
+    injector: PacketFilterInjector,
+    *options: Option,
+    at_random: RandomInjectionSettings | None = None,
 ) -> Kind:
     # Only some kernels support reject rules on a bridge.
     bridge_injector = None if name == "rejecting" else make_bridge_injector(injector, injector.rules)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from sage_lab.faults.kinds import AtRandom, Family, Kind
+from sage_lab.faults.kinds import Family, Kind, RandomInjectionSettings
 from sage_lab.faults.means import OnNodeInjector
 from sage_lab.faults.on_node.process_faults import CrashLoop, SignalEffect
 
 
 def _define_signal_fault(
-    name: str, role: str, signal: str, description: str, at_random: AtRandom | None = None
+    name: str, role: str, signal: str, description: str, at_random: RandomInjectionSettings | None = None
 ) -> Kind:
     injector = OnNodeInjector(SignalEffect, {"role": role, "signal": signal})
     return Kind(name, Family.PROCESS, description, injector, at_random=at_random)
@@ -16,11 +16,17 @@ def _define_signal_fault(
 
 KINDS = (
     _define_signal_fault(
-        "raylet killed", "raylet", "KILL", "Kills the raylet with SIGKILL. Healing does not restart it.", AtRandom()
+        "raylet killed",
+        "raylet",
+        "KILL",
+        "Kills the raylet with SIGKILL. Healing does not restart it.",
+        RandomInjectionSettings(),
     ),
-    _define_signal_fault("raylet terminated", "raylet", "TERM", "Sends SIGTERM to the raylet.", AtRandom()),
     _define_signal_fault(
-        "raylet stopped", "raylet", "STOP", "Suspends the raylet with SIGSTOP until healed.", AtRandom()
+        "raylet terminated", "raylet", "TERM", "Sends SIGTERM to the raylet.", RandomInjectionSettings()
+    ),
+    _define_signal_fault(
+        "raylet stopped", "raylet", "STOP", "Suspends the raylet with SIGSTOP until healed.", RandomInjectionSettings()
     ),
     Kind(
         "raylet crash loop",
@@ -29,11 +35,15 @@ KINDS = (
         OnNodeInjector(CrashLoop, {"role": "raylet"}),
     ),
     _define_signal_fault(
-        "gcs killed", "gcs", "KILL", "Kills the GCS with SIGKILL. Healing does not restart it.", AtRandom("head")
+        "gcs killed",
+        "gcs",
+        "KILL",
+        "Kills the GCS with SIGKILL. Healing does not restart it.",
+        RandomInjectionSettings("head"),
     ),
     _define_signal_fault("gcs stopped", "gcs", "STOP", "Suspends the GCS with SIGSTOP until healed."),
     _define_signal_fault(
-        "dashboard killed", "dashboard", "KILL", "Kills the dashboard with SIGKILL.", AtRandom("head")
+        "dashboard killed", "dashboard", "KILL", "Kills the dashboard with SIGKILL.", RandomInjectionSettings("head")
     ),
     _define_signal_fault(
         "agent stopped", "agent", "STOP", "Suspends the raylet's dashboard agent with SIGSTOP until healed."

@@ -13,7 +13,7 @@ from sage_lab.lab import Lab
 from sage_lab.providers import Capability
 from sage_lab.providers.sshd import read_banner
 
-_BANNER_TIMEOUT = 0.5
+_SSH_BANNER_TIMEOUT_SECONDS = 0.5
 
 
 @dataclass(frozen=True)
@@ -39,7 +39,7 @@ def _check_cannot_fork(lab: Lab, node: str, _: Plan) -> str:
     if lab.run(node, ["sh", "-c", "true & wait"]).returncode == 0:
         return "the node can still start processes"
     try:
-        text = lab.inside(lambda: read_banner(lab.node(node).control_address, _BANNER_TIMEOUT))
+        text = lab.inside(lambda: read_banner(lab.node(node).control_address, _SSH_BANNER_TIMEOUT_SECONDS))
     except OSError:
         return ""
     return f"the SSH server sends its banner: {text}"

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 import time
 
-from sage_lab.faults.kinds import SHORT_FAULT_RANDOM_SETTINGS, AtRandom, Family, Kind, Option, Plan
+from sage_lab.faults.kinds import SHORT_FAULT_RANDOM_SETTINGS, Family, Kind, Option, Plan, RandomInjectionSettings
 from sage_lab.faults.means import OnNodeInjector, Probe
 from sage_lab.faults.on_node.environment_faults import MissingPath
 from sage_lab.faults.on_node.ssh_faults import ChangedHostKey, MisbehavingSshd, SaturatedSshd, StoppedSshd
@@ -19,8 +19,8 @@ from sage_lab.providers import Capability
 from sage_lab.providers.sshd import read_banner
 
 NODE_AUTHORIZED_KEYS_PATH = "/home/sage/.ssh/authorized_keys"
-_BANNER_TIMEOUT = 1.0
-_LOGIN_TIMEOUT = 10.0
+_SSH_BANNER_TIMEOUT_SECONDS = 1.0
+_LOGIN_TIMEOUT_SECONDS = 10.0
 _LOGIN_ATTEMPTS = 2
 _CONNECTION_LIMIT_ERRORS = (
     "Connection closed by",
@@ -39,7 +39,7 @@ def _make_banner_error_check(expected_error: type[OSError]) -> Probe:
 
     def probe(lab: Lab, node: str, _: Plan) -> str:
         try:
-            lab.inside(lambda: read_banner(lab.node(node).control_address, _BANNER_TIMEOUT))
+            lab.inside(lambda: read_banner(lab.node(node).control_address, _SSH_BANNER_TIMEOUT_SECONDS))
         except expected_error:
             return ""
         except OSError as error:
@@ -49,7 +49,7 @@ def _make_banner_error_check(expected_error: type[OSError]) -> Probe:
     return probe
 
 
-def _login(lab: Lab, node: str, timeout: float = _LOGIN_TIMEOUT) -> tuple[int, str]:
+def _login(lab: Lab, node: str, timeout: float = _LOGIN_TIMEOUT_SECONDS) -> tuple[int, str]:
     """Log in as the cluster's user with the lab's key, and return ssh's exit status and stderr."""
     options = ["-o", "BatchMode=yes", "-o", f"ConnectTimeout={math.ceil(timeout)}"]
     argv = ["ssh", "-F", str(lab.ssh_config_path), *options, node, "true"]
@@ -75,7 +75,7 @@ def _check_login(lab: Lab, node: str, _: Plan) -> str:
 def _check_slow_login(lab: Lab, node: str, plan: Plan) -> str:
     """Check that a login succeeds, but only after the requested delay."""
     started_at = time.monotonic()
-    exit_status, output = _login(lab, node, float(plan["seconds"]) + _LOGIN_TIMEOUT)
+    exit_status, output = _login(lab, node, float(plan["seconds"]) + _LOGIN_TIMEOUT_SECONDS)
     elapsed = time.monotonic() - started_at
     if exit_status != 0:
         return f"a login ended with {exit_status}: {output}"
@@ -92,7 +92,11 @@ def _check_connection_limit_reached(lab: Lab, node: str, _: Plan) -> str:
 
 
 def _define_ssh_fault(
-    name: str, description: str, injector: OnNodeInjector, *options: Option, at_random: AtRandom | None = None
+    name: str,
+    description: str,
+    injector: OnNodeInjector,
+    *options: Option,
+    at_random: RandomInjectionSettings | None = None,
 ) -> Kind:
     return Kind(name, Family.SSH, description, injector, options, Capability.SSH_SERVER, at_random=at_random)
 

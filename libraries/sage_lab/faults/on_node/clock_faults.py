@@ -13,7 +13,7 @@ from sage_lab.faults.on_node.effect import CannotError, Effect
 _TOLERANCE_SECONDS = 1.0
 _NORMAL_TICK_MICROSECONDS = 10_000
 _ADJ_TICK = 0x4000
-_MEASURE_SECONDS = 2.0
+_DRIFT_MEASUREMENT_SECONDS = 2.0
 _MIN_DRIFT_FRACTION = 0.5
 
 
@@ -28,11 +28,11 @@ class ClockJump(Effect):
         return {"right": time.time() - _read_raw_monotonic_clock(), "boot": _read_boot_id()}
 
     def begin(self) -> None:
-        _set_clock(self.plan["right"] + self.plan["seconds"])
+        _set_wall_clock(self.plan["right"] + self.plan["seconds"])
 
     def heal(self) -> None:
         if self.plan["boot"] == _read_boot_id():  # a reboot corrects the clock and resets the counter
-            _set_clock(self.plan["right"])
+            _set_wall_clock(self.plan["right"])
 
     def effective(self) -> str:
         offset = self._measure_offset()
@@ -67,7 +67,7 @@ class DriftingClock(Effect):
     def heal(self) -> None:
         if self.plan["boot"] == _read_boot_id():  # a reboot corrects the clock
             _get_or_set_tick_length(self.plan["tick"])
-            _set_clock(self.plan["right"])
+            _set_wall_clock(self.plan["right"])
 
     def effective(self) -> str:
         drift = _measure_drift()
@@ -111,7 +111,7 @@ def _get_or_set_tick_length(tick_microseconds: int | None) -> int:
 def _measure_drift() -> float:
     """Measure the wall clock's drift against the raw monotonic clock. For example, 0.05 means 5% too fast."""
     wall_clock_start, raw_clock_start = time.time(), _read_raw_monotonic_clock()
-    time.sleep(_MEASURE_SECONDS)  # the measurement interval
+    time.sleep(_DRIFT_MEASUREMENT_SECONDS)  # the measurement interval
     return (time.time() - wall_clock_start) / (_read_raw_monotonic_clock() - raw_clock_start) - 1
 
 
@@ -124,5 +124,5 @@ def _read_raw_monotonic_clock() -> float:
     return time.clock_gettime(time.CLOCK_MONOTONIC_RAW)
 
 
-def _set_clock(offset: float) -> None:
+def _set_wall_clock(offset: float) -> None:
     time.clock_settime(time.CLOCK_REALTIME, _read_raw_monotonic_clock() + offset)

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from sage_lab.faults.on_node import processes
-from sage_lab.faults.on_node.effect import CannotError, wait
+from sage_lab.faults.on_node.effect import CannotError, wait_until
 from sage_lab.faults.on_node.process_faults import SignalEffect
 
 DEPENDENCIES_DIRECTORY = "/var/tmp/sage-dependencies"  # noqa: S108 - on the node
@@ -28,7 +28,7 @@ class DependencySignalEffect(SignalEffect):
         return {"processes": matching_processes}
 
 
-def kill(request: dict[str, str]) -> dict[str, str]:
+def kill_dependency(request: dict[str, str]) -> dict[str, str]:
     """Kill all processes of the dependency that the request names, and wait until they have exited."""
 
     def kill_and_check_exited() -> bool:
@@ -37,7 +37,7 @@ def kill(request: dict[str, str]) -> dict[str, str]:
             for pid, start_time in _find_processes(request["name"])
         )
 
-    wait(kill_and_check_exited, f"the dependency {request['name']} still runs")
+    wait_until(kill_and_check_exited, f"the dependency {request['name']} still runs")
     return {}
 
 

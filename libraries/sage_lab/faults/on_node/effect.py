@@ -15,12 +15,14 @@ class CannotError(Exception):
     """A fault cannot be injected or healed on this node. The message says why."""
 
 
-def wait(condition: Callable[[], Any], timeout_message: str, deadline: float = DEFAULT_WAIT_TIMEOUT) -> None:
-    """Wait until the condition is true. Raises CannotError with ``timeout_message`` after ``deadline`` seconds."""
-    expires_at = time.monotonic() + deadline
+def wait_until(
+    condition: Callable[[], Any], timeout_message: str, timeout_seconds: float = DEFAULT_WAIT_TIMEOUT
+) -> None:
+    """Wait until the condition is true. Raises CannotError with ``timeout_message`` after ``timeout_seconds`` seconds."""
+    expires_at = time.monotonic() + timeout_seconds
     while not condition():
         if time.monotonic() >= expires_at:
-            raise CannotError(f"{timeout_message} after {deadline:g} s")
+            raise CannotError(f"{timeout_message} after {timeout_seconds:g} s")
         time.sleep(POLL_SECONDS)
 
 

@@ -18,11 +18,11 @@ from collections.abc import Callable
 from pathlib import Path
 
 from sage_lab.faults.on_node import processes
-from sage_lab.faults.on_node.effect import CannotError, Effect, wait
+from sage_lab.faults.on_node.effect import CannotError, Effect, wait_until
 
 LEASE_DIRECTORY = Path("/run/sage-lab-faults")
 _EXIT_TIMEOUT = 5.0
-_RETRY_SECONDS = 1.0
+_HEAL_RETRY_DELAY_SECONDS = 1.0
 _READY_MESSAGE = "ready"
 _OOM_SCORE_FILE = Path("/proc/self/oom_score_adj")
 
@@ -90,7 +90,7 @@ def _run_timer(effect: Effect, deadline: float, write_fd: int) -> None:
             effect.heal()
             cancel_heal_timer(effect.fault)
         except (CannotError, OSError, subprocess.SubprocessError):  # busy, or another fault prevents forking
-            time.sleep(_RETRY_SECONDS)
+            time.sleep(_HEAL_RETRY_DELAY_SECONDS)
 
 
 def _start_background_process(effect: Effect, write_fd: int) -> list[int]:
@@ -108,7 +108,7 @@ def _start_background_process(effect: Effect, write_fd: int) -> list[int]:
 
 def _kill_background_process(leader_pid: int, start_time: int) -> None:
     """Kill the process group that keeps a fault active, and wait until all of its processes have exited."""
-    wait(
+    wait_until(
         lambda: not processes.kill_group(leader_pid, start_time),
         f"process group {leader_pid} does not end",
         _EXIT_TIMEOUT,

@@ -90,7 +90,7 @@ class MemoryHog(Effect):
         return "the hog still runs" if lease.find_background_process(self.fault) else ""
 
     def _read_usage_and_limit(self) -> tuple[int, int]:
-        return read_machine_memory() if self.plan["whole"] else read_cgroup_memory()
+        return read_used_and_total_memory() if self.plan["whole"] else read_memory_usage_and_limit()
 
     def _count_oom_kills(self) -> int:
         return _read_counters(Path("/proc/vmstat"))["oom_kill"] if self.plan["whole"] else count_cgroup_oom_kills()
@@ -106,7 +106,7 @@ def _allocate_chunk() -> mmap.mmap:
     return chunk
 
 
-def read_machine_memory() -> tuple[int, int]:
+def read_used_and_total_memory() -> tuple[int, int]:
     """Return the machine's used and total memory in bytes.
 
     The values come from /proc/meminfo, because the root control group does not track them.
@@ -120,7 +120,7 @@ def _read_counters(file: Path) -> dict[str, int]:
     return {fields[0]: int(fields[1]) for fields in map(str.split, lines)}
 
 
-def read_cgroup_memory() -> tuple[int, int]:
+def read_memory_usage_and_limit() -> tuple[int, int]:
     """Return the memory usage and memory limit of this node's control group, in bytes. A limit of 0 means none."""
     for usage_file, limit_file in (
         ("memory/memory.usage_in_bytes", "memory/memory.limit_in_bytes"),

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from sage_lab.faults.on_node import lease, sshd
-from sage_lab.faults.on_node.effect import Effect, require_no_backup, wait
+from sage_lab.faults.on_node.effect import Effect, require_no_backup, wait_until
 from sage_lab.faults.on_node.sockets import find_listeners
 
 HOST_KEY_PATH = Path("/etc/ssh/ssh_host_ed25519_key")
@@ -50,7 +50,7 @@ class MisbehavingSshd(Effect):
         """
         server_socket = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
         server_socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        wait(lambda: _try_bind(server_socket), "the SSH server's port does not become free", deadline=30.0)
+        wait_until(lambda: _try_bind(server_socket), "the SSH server's port does not become free", timeout_seconds=30.0)
         server_socket.listen(256)
         signal.signal(signal.SIGCHLD, signal.SIG_IGN)
         open_connections: list[socket.socket] = []

@@ -8,7 +8,7 @@ import subprocess
 from pathlib import Path
 
 from sage_lab.faults.on_node import processes
-from sage_lab.faults.on_node.effect import CannotError, wait
+from sage_lab.faults.on_node.effect import CannotError, wait_until
 from sage_lab.faults.on_node.sockets import find_listeners
 
 SSH_PORT = 22
@@ -23,7 +23,7 @@ def stop() -> None:
     ssh_listeners = find_listeners(SSH_PORT)
     for pid, start_time in ssh_listeners:
         processes.send_signal(pid, start_time, signal.SIGKILL)
-    wait(
+    wait_until(
         lambda: not any(processes.read_state(pid, start_time) for pid, start_time in ssh_listeners),
         "the SSH server does not end",
     )
@@ -37,7 +37,7 @@ def start() -> None:
     result = subprocess.run([SSHD_PATH], capture_output=True, text=True, check=False, close_fds=True)
     if result.returncode != 0:
         raise CannotError(f"{SSHD_PATH} does not start: {result.stderr.strip()}")
-    wait(lambda: bool(find_listeners(SSH_PORT)), "the SSH server does not listen")
+    wait_until(lambda: bool(find_listeners(SSH_PORT)), "the SSH server does not listen")
 
 
 def reload() -> None:

@@ -16,7 +16,7 @@ from sage_lab.errors import (
     MissingProgramError,
     SweepError,
 )
-from sage_lab.ledger import undoes
+from sage_lab.ledger import register_undo_handler
 from sage_lab.machine import cgroups, commands
 from sage_lab.model import Completed, State
 from sage_lab.providers.namespaced import NODE_STATE_BY_CONTAINER_STATUS, User
@@ -25,12 +25,12 @@ _PROJECT_LABEL = "com.docker.compose.project"
 _SERVICE_LABEL = "com.docker.compose.service"
 _UNIX_SOCKET_SCHEME = "unix://"
 _DOCKER_INFO_TIMEOUT = 20.0
-_GRACE_SECONDS = 10.0
+_TIMEOUT_MARGIN_SECONDS = 10.0
 _SIGKILL_STATUS = 137
 _INSTALL_ADVICE = "install Docker Engine and its Compose plug-in"
 
 
-class Engine:
+class DockerEngine:
     """A Docker client that manages the containers, networks and images of one Compose project."""
 
     def __init__(self, address: str, project: str) -> None:
@@ -39,7 +39,7 @@ class Engine:
         self.image = f"sage-lab/{project}"
 
     @classmethod
-    def from_environment(cls, project: str) -> Engine:
+    def from_environment(cls, project: str) -> DockerEngine:
         """Create a client for the Docker engine that $DOCKER_HOST or the current Docker context selects.
 
         Raises LabError if that engine cannot run a lab.
@@ -80,7 +80,7 @@ class Engine:
         # Enforce the timeout inside the container: killing the docker client would leave the command running.
         command += ["timeout", "--signal=KILL", f"{max(0.1, timeout):.3f}", *argv]
         started_at = time.monotonic()
-        result = self._try_run(*command, timeout=timeout + _GRACE_SECONDS, stdin=stdin)
+        result = self._try_run(*command, timeout=timeout + _TIMEOUT_MARGIN_SECONDS, stdin=stdin)
         if result.returncode == _SIGKILL_STATUS and time.monotonic() - started_at >= timeout:
             raise CommandTimeoutError.on(node, argv, timeout)
         return result
@@ -107,7 +107,7 @@ class Engine:
 
     def memory(self, node: str, pid: int) -> tuple[int, int]:  # noqa: ARG002 - see Runtime
         """Return the memory usage and the memory limit of a node's container, in bytes."""
-        return cgroups.read_memory_usage(cgroups.get_memory_cgroup(pid))
+        return cgroups.read_memory_usage_and_limit(cgroups.get_memory_cgroup(pid))
 
     def start_project(self, files: Sequence[Path], env_file: Path, *, timeout: float) -> None:
         """Run ``docker compose up`` with the given Compose files and env file."""
@@ -195,12 +195,12 @@ class Engine:
         return _try_docker(["--host", self.address, *argv], timeout=timeout, stdin=stdin, inherit_locks=False)
 
 
-@undoes("compose", owns=lambda lab, target: target.split()[1:] == [lab.name])
+@register_undo_handler("compose", is_owned_by_lab=lambda lab, target: target.split()[1:] == [lab.name])
 def remove_compose_project(target: str) -> bool:
     """Remove the Compose project given as ``<engine address> <project>``. Raises SweepError on failure."""
     address, project = target.split()
     try:
-        return Engine(address, project).remove()
+        return DockerEngine(address, project).remove()
     except LabError as error:
         raise SweepError(f"{error}", where=target, fix="start that engine, then run 'sage-lab sweep' again") from error
 

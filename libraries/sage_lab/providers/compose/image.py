@@ -10,12 +10,12 @@ from pathlib import Path
 
 from sage_lab import files
 from sage_lab.model import LabNode
-from sage_lab.providers.compose.engine import Engine
+from sage_lab.providers.compose.engine import DockerEngine
 from sage_lab.providers.container import base_layer
 
 
 def build_node_image(
-    engine: Engine,
+    engine: DockerEngine,
     root: Path,
     nodes: Sequence[LabNode],
     user_public_key: str,

@@ -21,15 +21,15 @@ WRITABLE_DIRECTORIES = ("etc", "home", "opt", "root", "srv", "tmp", "var")
 _READ_ONLY_OPTIONS = {"read_only": True}
 
 
-def render_env_file(topology: Topology, image: str, control: str, cluster: str) -> str:
+def render_env_file(topology: Topology, image: str, control_prefix: str, cluster_prefix: str) -> str:
     """Return the content of the env file for compose.yaml.
 
     A node's disk is stored in RAM (tmpfs), so its memory limit is the sum of its memory and disk sizes.
     """
     values = {
         "SAGE_IMAGE": image,
-        "SAGE_CONTROL_NETWORK": control,
-        "SAGE_CLUSTER_NETWORK": cluster,
+        "SAGE_CONTROL_NETWORK": control_prefix,
+        "SAGE_CLUSTER_NETWORK": cluster_prefix,
         "SAGE_MEMORY": f"{topology.memory + topology.disk}",
         "SAGE_SHARED_MEMORY": f"{topology.shared_memory}",
         "SAGE_PROCESSES": topology.processes,

@@ -15,10 +15,10 @@ from sage_lab.errors import LabError
 from sage_lab.machine import environment, lock
 from sage_lab.machine.namespaces import in_host_namespaces
 from sage_lab.model import CONTROLLER_LAST_OCTET, LabNode, list_topology_nodes
-from sage_lab.progress import Report, report_step
+from sage_lab.progress import ProgressCallback, report_step
 from sage_lab.providers import free_networks, sshd
 from sage_lab.providers.compose import image, links, project
-from sage_lab.providers.compose.engine import Engine
+from sage_lab.providers.compose.engine import DockerEngine
 from sage_lab.providers.container import base_layer
 from sage_lab.providers.namespaced import NamespacedMachine, NamespacedProvider
 from sage_lab.topology import Topology
@@ -36,21 +36,28 @@ class ComposeProvider(NamespacedProvider):
 
     def __init__(self, lab: str, directory: Path, topology: Topology) -> None:
         super().__init__(lab, directory, topology)
-        self._shared_directories = [*base_layer.list_program_directories(), *environment.list_shared_directories()]
+        self._shared_directories = [
+            *base_layer.list_program_directories(),
+            *environment.list_python_mount_directories(),
+        ]
         self._apply_settings(free_networks.load_saved_settings(directory / free_networks.SAVED_SETTINGS_FILE_NAME))
 
     def describe(self) -> Mapping[str, Any]:
         """Return the paths of the nodes' Python environment and a digest of compose.yaml."""
         return {**super().describe(), "compose": hashlib.sha256(project.BASE_COMPOSE_FILE.read_bytes()).hexdigest()}
 
-    def build(self, report: Report) -> None:
+    def build(self, report: ProgressCallback) -> None:
         """Build the image, start all nodes and wait until each is reachable over SSH. Raises LabError on failure."""
         self.install_ray(report)
         self._choose_engine_and_networks()
         user_key, host_keys = self.create_ssh_keys()
         controller_addresses = files.make_controller_addresses(self._choices["control"], self._choices["cluster"])
         files.write_lab_config_files(
-            self.directory, self.machines, host_keys, controller=controller_addresses, python_prefix=self.ray_home
+            self.directory,
+            self.machines,
+            host_keys,
+            controller_addresses=controller_addresses,
+            python_prefix=self.ray_home,
         )
         self.layers.mount_shared_directory(self.topology.disk)
         for node in self.machines:
@@ -69,7 +76,7 @@ class ComposeProvider(NamespacedProvider):
                 timeout=_START_TIMEOUT + _START_TIMEOUT_PER_NODE * len(self.machines),
             )
         with report_step(report, "all nodes answer over SSH"):
-            sshd.wait_until_reachable(self.inside, self.machines)
+            sshd.wait_until_reachable(self.call_in_lab_network, self.machines)
 
     def logs(self) -> list[Path]:
         """Save each container's output in the lab's directory, and return the log files."""
@@ -84,10 +91,10 @@ class ComposeProvider(NamespacedProvider):
 
     def _choose_engine_and_networks(self) -> None:
         """Choose the Docker engine and two free subnets, and save the choices. Call this before creating nodes."""
-        engine = Engine.from_environment(self.lab)
+        engine = DockerEngine.from_environment(self.lab)
         engine.require_unused_project_name()
         with lock.hold_host_lock():
-            control_prefix, cluster_prefix = free_networks.choose_subnets(2, labs=self.directory.parent)
+            control_prefix, cluster_prefix = free_networks.choose_subnets(2, labs_directory=self.directory.parent)
             choices = {"engine": engine.address, "control": control_prefix, "cluster": cluster_prefix}
             (self.directory / free_networks.SAVED_SETTINGS_FILE_NAME).write_text(
                 json.dumps(choices) + "\n", encoding="utf-8"
@@ -96,7 +103,7 @@ class ComposeProvider(NamespacedProvider):
 
     def _apply_settings(self, choices: Mapping[str, str]) -> None:
         self._choices = choices
-        self.runtime: Engine = Engine(choices.get("engine", ""), self.lab)
+        self.runtime: DockerEngine = DockerEngine(choices.get("engine", ""), self.lab)
         self.machines = tuple(
             ComposeMachine(**vars(self._with_addresses(node)), provider=self)
             for node in list_topology_nodes(self.topology)
@@ -110,7 +117,10 @@ class ComposeProvider(NamespacedProvider):
     def _write_files(self) -> tuple[Path, Path]:
         env_file, services_file = self.directory / _ENV_FILE_NAME, self.directory / _SERVICES_FILE_NAME
         env_text = project.render_env_file(
-            self.topology, self.runtime.image, control=self._choices["control"], cluster=self._choices["cluster"]
+            self.topology,
+            self.runtime.image,
+            control_prefix=self._choices["control"],
+            cluster_prefix=self._choices["cluster"],
         )
         env_file.write_text(env_text, encoding="utf-8")
         services_yaml = project.render_services_file(self.machines, self.directory, self.lab, self._shared_directories)

@@ -112,13 +112,13 @@ def build_provision_command() -> tuple[str, ...]:
     return ("/bin/sh", "-c", f"for step in {PROVISION_MOUNT_POINT}/*.sh; do {step_command}; done")
 
 
-def build_provision_environment(authorized_key: str, environment_home: str) -> list[str]:
+def build_provision_environment(authorized_key: str, python_prefix: str) -> list[str]:
     """Return the environment variables for the provisioning scripts, as ``NAME=value`` strings."""
     return [
         f"SAGE_USER={files.CLUSTER_USER}",
         f"SAGE_UID={USERS_BY_NAME[files.CLUSTER_USER].number}",
         f"SAGE_AUTHORIZED_KEY={authorized_key}",
-        f"SAGE_ENVIRONMENT={environment_home}",
+        f"SAGE_ENVIRONMENT={python_prefix}",
     ]
 
 

@@ -44,16 +44,19 @@ class FileSystemLayers:
         """Mount a world-writable tmpfs of ``size`` bytes on the directory that all nodes share."""
         self.mount("tmpfs", self.shared_directory, "tmpfs", f"mode=1777,size={size}")
 
-    def mount_overlay(self, lower_directories: str, layer: Path, target: Path) -> None:
-        """Mount an overlay file system on ``target``, with ``layer`` as its writable layer.
+    def mount_overlay(self, lower_directories: str, writable_layer: Path, target: Path) -> None:
+        """Mount an overlay file system on ``target``, with ``writable_layer`` as its writable layer.
 
         ``lower_directories`` is a colon-separated list of the read-only layers.
         """
         for subdirectory in ("upper", "work"):
-            (layer / subdirectory).mkdir(exist_ok=True)
-        (layer / "upper").chmod(0o755)
+            (writable_layer / subdirectory).mkdir(exist_ok=True)
+        (writable_layer / "upper").chmod(0o755)
         self.mount(
-            "overlay", target, "overlay", f"lowerdir={lower_directories},upperdir={layer}/upper,workdir={layer}/work"
+            "overlay",
+            target,
+            "overlay",
+            f"lowerdir={lower_directories},upperdir={writable_layer}/upper,workdir={writable_layer}/work",
         )
 
     def get_disk_usage(self, name: str) -> tuple[int, int]:

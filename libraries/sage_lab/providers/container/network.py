@@ -15,7 +15,7 @@ from typing import Any
 
 from sage_cli.waiting import Deadline, wait_while
 from sage_lab.errors import LabError, LabNameError
-from sage_lab.ledger import Ledger, undoes
+from sage_lab.ledger import Ledger, register_undo_handler
 from sage_lab.machine import commands, kernel, lock
 from sage_lab.machine.mounts import unmount
 from sage_lab.machine.namespaces import NETNS_DIRECTORY, call_in_network
@@ -196,7 +196,9 @@ def _disable_forwarding_and_ipv6(namespace: Path) -> None:
     call_in_network(namespace, write_sysctls)
 
 
-@undoes("network", owns=lambda lab, target: "/" not in target and target.partition(".")[0] == lab.name)
+@register_undo_handler(
+    "network", is_owned_by_lab=lambda lab, target: "/" not in target and target.partition(".")[0] == lab.name
+)
 def remove_network(name: str) -> bool:
     """Remove a named network namespace, and with it every interface in it."""
     path = NETNS_DIRECTORY / name
@@ -207,7 +209,7 @@ def remove_network(name: str) -> bool:
     return namespace_existed
 
 
-@undoes("networks-directory", owns=lambda _, target: target == str(NETNS_DIRECTORY))
+@register_undo_handler("networks-directory", is_owned_by_lab=lambda _, target: target == str(NETNS_DIRECTORY))
 def remove_netns_directory(target: str) -> bool:
     """Unmount and remove /run/netns if it is empty and was mounted for a lab."""
     directory = Path(target)

@@ -14,7 +14,7 @@ from sage_lab import files
 from sage_lab.machine import cgroups, environment, kernel, namespaces
 from sage_lab.machine.namespaces import in_host_namespaces
 from sage_lab.model import CLUSTER_NETWORK_PREFIX, CONTROLLER_LAST_OCTET, LabNode, list_topology_nodes
-from sage_lab.progress import Report, report_step
+from sage_lab.progress import ProgressCallback, report_step
 from sage_lab.providers import sshd
 from sage_lab.providers.container import base_layer, runc
 from sage_lab.providers.container.network import Network
@@ -47,9 +47,9 @@ class ContainerProvider(NamespacedProvider):
         bundles = (self.layers.get_bundle_directory(machine.name) for machine in self.machines)
         return [*super().logs(), *(bundle / name for bundle in bundles for name in ("console.log", "console.before"))]
 
-    def build(self, report: Report) -> None:
+    def build(self, report: ProgressCallback) -> None:
         """Create all nodes and wait until each is reachable over SSH. Raises LabError on failure."""
-        self._shared_directories = environment.list_shared_directories()
+        self._shared_directories = environment.list_python_mount_directories()
         self.install_ray(report)
         cgroups.create_lab_cgroup(self._cgroup_name, self.ledger)
         with report_step(report, "keys made"):
@@ -65,15 +65,15 @@ class ContainerProvider(NamespacedProvider):
                 self._make_disk(node)
             self.start_all()
         with report_step(report, "all nodes answer over SSH"):
-            sshd.wait_until_reachable(self.inside, self.machines)
+            sshd.wait_until_reachable(self.call_in_lab_network, self.machines)
 
-    def inside(self, work: Callable[[], Result]) -> Result:
+    def call_in_lab_network(self, work: Callable[[], Result]) -> Result:
         return namespaces.call_in_network(self.network.path, work)
 
     def controller_address(self) -> str:
         return f"{CLUSTER_NETWORK_PREFIX}.{CONTROLLER_LAST_OCTET}"
 
-    def starved_seconds(self) -> float:
+    def get_cpu_wait_seconds(self) -> float:
         return cgroups.read_cpu_stall_seconds(self._cgroup_name)
 
     def start(self, node: LabNode) -> None:

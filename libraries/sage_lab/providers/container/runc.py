@@ -144,7 +144,7 @@ class Runtime:
             pid_file = Path(directory) / "pid"
             command = [*self._runc_command, "exec", "--pid-file", str(pid_file), "--cwd", user.home, *user.options]
 
-            def kill_command() -> None:
+            def kill_running_command() -> None:
                 if pid_file.exists() and (pid_text := pid_file.read_text(encoding="utf-8")):
                     cgroups.kill_process_group(int(pid_text), self.group(node))
 
@@ -152,7 +152,7 @@ class Runtime:
                 [*command, self._get_container_id(node), *argv],
                 stdin=stdin,
                 timeout=timeout,
-                on_timeout=kill_command,
+                on_timeout=kill_running_command,
                 inherit_locks=False,
             )
 
@@ -190,7 +190,7 @@ class Runtime:
         commands.run([*self._runc_command, "resume", self._get_container_id(node)])
 
     def memory(self, node: str, pid: int) -> tuple[int, int]:  # noqa: ARG002 - see Runtime
-        return cgroups.read_memory_usage(self.group(node))
+        return cgroups.read_memory_usage_and_limit(self.group(node))
 
     def limit_processes(self, node: str, limit: int) -> None:
         cgroups.limit_processes(self.group(node), limit)
@@ -215,11 +215,11 @@ def define_read_only_mount(source: Path, target: Path) -> dict[str, Any]:
     return define_bind_mount(source, target, "ro")
 
 
-def define_bind_mount(source: Path, target: Path, access: str = "rw") -> dict[str, Any]:
+def define_bind_mount(source: Path, target: Path, access_mode: str = "rw") -> dict[str, Any]:
     """Return the OCI mount entry for a bind mount of a host path."""
     return {
         "destination": str(target),
         "type": "bind",
         "source": str(source),
-        "options": ["bind", access, "nosuid", "nodev"],
+        "options": ["bind", access_mode, "nosuid", "nodev"],
     }

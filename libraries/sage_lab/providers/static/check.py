@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from sage_lab.errors import LabError, MachineError, NodeStateError
-from sage_lab.inventory import Inventory, ListedMachine
+from sage_lab.inventory import Inventory, InventoryMachine
 from sage_lab.providers.ssh_access import MachineSshClient
 
 _COMMAND_TIMEOUT = 30.0
@@ -51,7 +51,7 @@ def check_machines(inventory: Inventory, connections: Mapping[str, MachineSshCli
     return facts
 
 
-def _inspect_machine(machine: ListedMachine, connection: MachineSshClient) -> tuple[dict[str, Any], list[str]]:
+def _inspect_machine(machine: InventoryMachine, connection: MachineSshClient) -> tuple[dict[str, Any], list[str]]:
     try:
         result = connection.run([machine.python, "-I", "-c", _INSPECT_SCRIPT, machine.ray], timeout=_COMMAND_TIMEOUT)
         root_check_result = (

@@ -12,9 +12,9 @@ from typing import Any
 
 from sage_lab import files
 from sage_lab.errors import LabError, MachineError, NodeStateError
-from sage_lab.inventory import Inventory, ListedMachine
+from sage_lab.inventory import Inventory, InventoryMachine
 from sage_lab.model import LOOPBACK_ADDRESS, Completed, LabNode, NodeHealth
-from sage_lab.progress import Report, report_step
+from sage_lab.progress import ProgressCallback, report_step
 from sage_lab.providers import Capability, Machine, Provider, free_networks, sshd
 from sage_lab.providers.ssh_access import MachineSshClient, SshLoginSettings
 from sage_lab.providers.static import check, exposure
@@ -68,7 +68,7 @@ class StaticProvider(Provider):
     def describe(self) -> Mapping[str, Any]:
         return {"addresses": [[node.cluster_address, node.control_address] for node in self.machines]}
 
-    def build(self, report: Report) -> None:
+    def build(self, report: ProgressCallback) -> None:
         """Check the machines without changing them, and write the lab's configuration files.
 
         Raises one MachineError that lists all problems.
@@ -89,13 +89,13 @@ class StaticProvider(Provider):
     def join(self) -> None:
         """Do nothing, because managing existing machines over SSH needs no local privileges."""
 
-    def enter(self) -> None:
+    def enter_lab_network(self) -> None:
         """Do nothing, because existing machines are reachable without entering a network namespace."""
 
     def count_machines_per_cpu(self) -> int:
         return 1
 
-    def how_to_add(self, topology: Topology, nodes: Sequence[str]) -> str:  # noqa: ARG002
+    def get_advice_for_adding_nodes(self, topology: Topology, nodes: Sequence[str]) -> str:  # noqa: ARG002
         return f"add {', '.join(nodes)} to the inventory"
 
     def controller_address(self) -> str:
@@ -127,7 +127,7 @@ class ExistingMachine(Machine):
     """A machine of the inventory, controlled over SSH."""
 
     provider: StaticProvider = field(repr=False, compare=False)
-    inventory_entry: ListedMachine = field(repr=False, compare=False)
+    inventory_entry: InventoryMachine = field(repr=False, compare=False)
     connection: MachineSshClient = field(repr=False, compare=False)
     tunnel_connection: MachineSshClient = field(repr=False, compare=False)
     """A separate SSH connection for tunnels.
@@ -148,7 +148,7 @@ class ExistingMachine(Machine):
         return self.connection.run(argv, root=user == "root", timeout=timeout, stdin=stdin)
 
     def connect(self, port: int, *, host: str = LOOPBACK_ADDRESS, timeout: float = 10.0) -> socket.socket:
-        tunnel = self.tunnel_connection.tunnel(host, port)
+        tunnel = self.tunnel_connection.open_tunnel(host, port)
         tunnel.settimeout(timeout)
         return tunnel
 
@@ -157,7 +157,9 @@ class ExistingMachine(Machine):
 
     def health(self) -> NodeHealth:
         """Query the machine's health over SSH. The state is ``unknown`` if the machine does not respond."""
-        is_reachable = sshd.is_reachable(self.provider.inside, self, timeout=self.provider.banner_timeout())
+        is_reachable = sshd.is_reachable(
+            self.provider.call_in_lab_network, self, timeout=self.provider.get_ssh_banner_timeout()
+        )
         try:
             usage = self.connection.sizes(timeout=self.provider.scale_timeout(_USAGE_QUERY_TIMEOUT))
         except (NodeStateError, MachineError):
@@ -165,7 +167,7 @@ class ExistingMachine(Machine):
         return NodeHealth.of(self, state="running", ssh=is_reachable, plugged=is_reachable, **usage)
 
 
-def _make_lab_node(machine: ListedMachine) -> LabNode:
+def _make_lab_node(machine: InventoryMachine) -> LabNode:
     address = _resolve_host(machine.name, machine.host)
     control_address = _resolve_host(machine.name, machine.control_address) if machine.control_address else address
     return LabNode(machine.name, machine.role, control_address, address, machine.port)
@@ -183,7 +185,7 @@ def _resolve_host(name: str, host: str) -> str:
     return str(addresses[0][4][0])
 
 
-def _make_ssh_settings(machine: ListedMachine, inventory: Inventory) -> SshLoginSettings:
+def _make_ssh_settings(machine: InventoryMachine, inventory: Inventory) -> SshLoginSettings:
     return SshLoginSettings(
         node=machine.name,
         address=machine.control_address or machine.host,

@@ -60,7 +60,7 @@ def get_kernel_setup_advice() -> str:
     return f"remove {get_kernel_directory()} if it exists; 'sage-lab up --provider uml' builds what is missing"
 
 
-def get_owner_uid() -> int:
+def get_file_owner_uid() -> int:
     """Return the UID that should own a machine's files and tap devices. It is 0 in a rootless lab."""
     return KERNEL_UID if user_namespace.is_real_root() else 0
 

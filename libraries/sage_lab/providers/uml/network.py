@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from sage_lab.model import LabNode
 from sage_lab.providers.container.network import NETWORK_PREFIX_BY_LINK, Network, run_ip_batch
-from sage_lab.providers.uml.kernel import get_owner_uid
+from sage_lab.providers.uml.kernel import get_file_owner_uid
 
 
 class TapNetwork(Network):
@@ -21,7 +21,7 @@ class TapNetwork(Network):
         for link in NETWORK_PREFIX_BY_LINK:
             port = f"{link}-{node.number}"
             ip_commands += [
-                f"tuntap add dev {port} mode tap user {get_owner_uid()}",
+                f"tuntap add dev {port} mode tap user {get_file_owner_uid()}",
                 f"link set dev {port} addrgenmode none master {link}",
                 f"link set dev {port} up",
             ]

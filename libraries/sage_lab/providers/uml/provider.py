@@ -16,7 +16,7 @@ from sage_lab.errors import LabError, NodeNotReadyError
 from sage_lab.machine import box_scripts, cgroups, commands, user_namespace
 from sage_lab.machine.namespaces import call_on_host, in_host_namespaces
 from sage_lab.model import Completed, LabNode
-from sage_lab.progress import Report, report_step
+from sage_lab.progress import ProgressCallback, report_step
 from sage_lab.providers import Capability, Provider, sshd
 from sage_lab.providers.container import runc
 from sage_lab.providers.container.network import make_mac_address
@@ -28,11 +28,11 @@ from sage_lab.providers.uml.kernel import (
     KERNEL_UID,
     TUN_DEVICE,
     are_kernel_and_disk_built,
+    get_file_owner_uid,
     get_image_cache_directory,
     get_kernel_directory,
     get_kernel_path,
     get_kernel_setup_advice,
-    get_owner_uid,
     get_tun_access_advice,
     list_kernel_mounts,
     try_booting_kernel,
@@ -55,9 +55,9 @@ _JOIN_CGROUP_COMMAND_PREFIX = (
 
 That cgroup's limits then apply to the lab's commands, but not to the management SSH server that starts them.
 """
-_MEMORY_OVERHEAD = 512 * MIB
+_MEMORY_OVERHEAD_BYTES = 512 * MIB
 """The memory overhead of the kernel process and its open files, on top of the guest's memory."""
-_CONSOLE_TAIL_LENGTH = 2000
+_CONSOLE_TAIL_CHARS = 2000
 """The number of trailing console characters to show when a machine does not boot."""
 _BOOT_TIMEOUT_PER_MACHINE = 15.0
 """The boot timeout per machine, in seconds. It allows for many machines that share two CPUs."""
@@ -77,7 +77,7 @@ class UmlProvider(ContainerProvider):
     acceleration = "User Mode Linux"
     boot_timeout: ClassVar[float] = 180.0
     network_type = TapNetwork
-    offer_ray = Provider.offer_ray  # unsupported: the guests share no host directory
+    install_ray_release = Provider.install_ray_release  # unsupported: the guests share no host directory
 
     def __init__(self, lab: str, directory: Path, topology: Topology) -> None:
         super().__init__(lab, directory, topology)
@@ -91,21 +91,21 @@ class UmlProvider(ContainerProvider):
         kernel_and_disk_paths = (get_kernel_path(), self.disk)
         return {path.name: path.stat().st_mtime_ns if path.exists() else 0 for path in kernel_and_disk_paths}
 
-    def missing(self) -> str:
+    def describe_missing_files(self) -> str:
         """Return an error message if the kernel or the base disk image is missing, or an empty string otherwise."""
         missing_files = [path for path, mtime in self.describe().items() if not mtime]
         return f"there is no {' and no '.join(missing_files)}" if missing_files else ""
 
-    def prepare(self, report: Report) -> None:
+    def prepare(self, report: ProgressCallback) -> None:
         """Build the kernel and the base disk unless they already exist. Raises HostCommandError."""
         if not are_kernel_and_disk_built():
             report("building the kernel and the disk from Debian's packages, once; it takes a few minutes")
             script = bundled_path("provision/uml/prepare.sh")
             box_scripts.run(script, directory=self.disk.parent, report=report, fix="fix the errors above")
 
-    def build(self, report: Report) -> None:
+    def build(self, report: ProgressCallback) -> None:
         """Create all machines and wait until each is reachable over SSH. Raises LabError on failure."""
-        if problem := self.missing():
+        if problem := self.describe_missing_files():
             raise LabError(problem, where=str(get_image_cache_directory()), fix=get_kernel_setup_advice())
         if os.environ.get(KERNEL_ENV_VAR):
             can_boot, detail = try_booting_kernel()
@@ -147,10 +147,10 @@ class UmlProvider(ContainerProvider):
 
     def _wait_for_all_machines(self) -> None:
         try:
-            sshd.wait_until_reachable(self.inside, self.machines, deadline=self.lab_boot_timeout)
+            sshd.wait_until_reachable(self.call_in_lab_network, self.machines, deadline=self.lab_boot_timeout)
         except NodeNotReadyError as error:  # quote the console now: it is removed with the lab
             machine = next(node for node in self.machines if error.where.startswith(f"{node.name},"))
-            error.add_note(f"the end of its console:\n{machine.console()[-_CONSOLE_TAIL_LENGTH:]}")
+            error.add_note(f"the end of its console:\n{machine.console()[-_CONSOLE_TAIL_CHARS:]}")
             raise
 
     def _make_machine(self, node: LabNode) -> UmlMachine:
@@ -181,7 +181,7 @@ class UmlProvider(ContainerProvider):
             file.truncate(self.topology.disk)
         commands.run(["mke2fs", "-q", "-t", "ext4", "-L", "sage-ray", "-m", "0", str(disk)])
         for path in [directory, *directory.rglob("*")]:
-            os.chown(path, get_owner_uid(), get_owner_uid())
+            os.chown(path, get_file_owner_uid(), get_file_owner_uid())
         bundle = self.layers.get_bundle_directory(node.name)
         bundle.mkdir(parents=True)
         (bundle / "config.json").write_text(json.dumps(self.spec(node, template), indent=1), encoding="utf-8")
@@ -193,7 +193,7 @@ class UmlProvider(ContainerProvider):
         """
         tun_device = {"type": "c", "major": 10, "minor": 200}
         # The guest's memory is a file in this tmpfs, whose default size is only half of the host's memory.
-        size_option = f"size={self.topology.memory + _MEMORY_OVERHEAD}"
+        size_option = f"size={self.topology.memory + _MEMORY_OVERHEAD_BYTES}"
         tmpfs_mount = {"type": "tmpfs", "source": "tmpfs", "options": ["nosuid", "nodev", "mode=1777", size_option]}
         return {
             **template,
@@ -230,7 +230,7 @@ class UmlProvider(ContainerProvider):
                 "devices": [{"path": "/dev/net/tun", **tun_device, "fileMode": 0o666, "uid": 0, "gid": 0}],
                 "resources": {
                     "devices": [{"allow": False, "access": "rwm"}, {"allow": True, **tun_device, "access": "rw"}],
-                    "memory": {"limit": self.topology.memory + _MEMORY_OVERHEAD},
+                    "memory": {"limit": self.topology.memory + _MEMORY_OVERHEAD_BYTES},
                 },
             },
         }
@@ -283,13 +283,15 @@ class UmlMachine(ContainerMachine):
     @in_host_namespaces
     def _run(self, argv: Sequence[str], *, user: str, timeout: float, stdin: str | None) -> Completed:
         self._require_state("running", "run a command")
-        connection = self.provider.access.to(self, user)
-        return self.provider.inside(lambda: connection.run(argv, root=user == "root", timeout=timeout, stdin=stdin))
+        connection = self.provider.access.get_connection(self, user)
+        return self.provider.call_in_lab_network(
+            lambda: connection.run(argv, root=user == "root", timeout=timeout, stdin=stdin)
+        )
 
     @in_host_namespaces
     def write_protect(self, directory: str, *, protect: bool) -> None:
-        connection = self.provider.access.to(self, "root")
-        self.provider.inside(lambda: write_protect(connection, directory, protect=protect))
+        connection = self.provider.access.get_connection(self, "root")
+        self.provider.call_in_lab_network(lambda: write_protect(connection, directory, protect=protect))
 
     def limit_processes(self, most: int | None) -> None:
         self._set_limits(_CLUSTER_CGROUP, f"TasksMax={most or self.provider.topology.processes}")

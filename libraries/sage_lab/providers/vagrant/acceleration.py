@@ -14,7 +14,7 @@ from pathlib import Path
 from sage_cli.waiting import Deadline, wait_while
 from sage_lab.errors import LabError
 from sage_lab.machine import commands
-from sage_lab.progress import Report
+from sage_lab.progress import ProgressCallback
 from sage_lab.providers.vagrant import boot_sector, libvirt
 
 BOOT_TIMEOUT = 60.0
@@ -40,14 +40,14 @@ _GUEST_XML = """<domain type='{driver}'>
 
 @dataclass(frozen=True)
 class KvmCheckResult:
-    """The result of a KVM check. ``found`` describes the outcome, and ``fix`` gives advice if the check failed."""
+    """The result of a KVM check. ``message`` describes the outcome, and ``fix`` gives advice if the check failed."""
 
-    good: bool
-    found: str
+    passed: bool
+    message: str
     fix: str = ""
 
 
-def select_libvirt_driver(report: Report) -> str:
+def select_libvirt_driver(report: ProgressCallback) -> str:
     """Return the libvirt driver named by $SAGE_ACCELERATION, or detect one if the variable is not set.
 
     Raises LabError if KVM is requested but does not work.
@@ -61,21 +61,21 @@ def select_libvirt_driver(report: Report) -> str:
             where="environment",
             fix=f"use {' or '.join(DRIVER_DISPLAY_NAMES)}",
         )
-    if requested_driver == "kvm" and not (kvm_check := probe_kvm()).good:
+    if requested_driver == "kvm" and not (kvm_check := probe_kvm()).passed:
         raise LabError(
-            f"SAGE_ACCELERATION is kvm, but KVM does not work: {kvm_check.found}",
+            f"SAGE_ACCELERATION is kvm, but KVM does not work: {kvm_check.message}",
             where=str(KVM_DEVICE),
             fix=kvm_check.fix,
         )
     return requested_driver
 
 
-def detect_libvirt_driver(report: Report) -> str:
+def detect_libvirt_driver(report: ProgressCallback) -> str:
     """Return ``kvm`` if a test guest boots with KVM. Otherwise warn and return ``qemu`` (software emulation)."""
     kvm_check = probe_kvm()
-    if kvm_check.good:
+    if kvm_check.passed:
         return "kvm"
-    report(f"warning: {kvm_check.found}; the machines use slow software emulation: docs/labs.md#virtual-machines")
+    report(f"warning: {kvm_check.message}; the machines use slow software emulation: docs/labs.md#virtual-machines")
     return "qemu"
 
 
@@ -122,7 +122,7 @@ def try_boot_with_qemu(accelerator: str) -> tuple[bool, str]:
     """Boot the test guest in QEMU with this accelerator. Returns whether it booted and, if not, the reason."""
     with tempfile.TemporaryDirectory(prefix="sage-lab-") as directory:
         temp_directory = Path(directory)
-        boot_sector.write_disk(temp_directory / "disk.img")
+        boot_sector.write_boot_disk_image(temp_directory / "disk.img")
         argv = [
             commands.find_program(QEMU_EXECUTABLE),
             "-accel",
@@ -176,7 +176,7 @@ def try_boot_with_libvirt(driver: str) -> tuple[bool, str]:
         disk = temp_directory / "disk.img"
         console = temp_directory / "console"
         domain_xml_path = temp_directory / "guest.xml"
-        boot_sector.write_disk(disk)
+        boot_sector.write_boot_disk_image(disk)
         console.touch()
         domain_xml_path.write_text(
             _GUEST_XML.format(driver=driver, name=temp_directory.name, disk=disk, console=console)

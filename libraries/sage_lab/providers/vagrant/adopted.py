@@ -9,7 +9,7 @@ from typing import Any
 
 from sage_lab.errors import LabNotUpError
 from sage_lab.model import SPARE, list_topology_nodes
-from sage_lab.progress import Report
+from sage_lab.progress import ProgressCallback
 from sage_lab.providers.vagrant.provider import VagrantProvider
 from sage_lab.topology import Topology
 from sage_lab.vagrant_project import VagrantProject
@@ -48,10 +48,10 @@ class ExistingVagrantProvider(VagrantProvider):
         """
         return {"machines": self.project.machines(), "saved_at": self.project.settings().get("saved_at")}
 
-    def prepare(self, report: Report) -> None:
+    def prepare(self, report: ProgressCallback) -> None:
         """Do nothing, because ``vagrant up`` has already prepared the host."""
 
-    def build(self, report: Report) -> None:
+    def build(self, report: ProgressCallback) -> None:
         """Discover the running machines and write the lab's configuration files.
 
         Raises LabNotUpError if a machine is not running, and NodeNotReadyError if one is not provisioned yet.
@@ -62,9 +62,9 @@ class ExistingVagrantProvider(VagrantProvider):
                 self.project, f"Vagrant's machines are not all running: {', '.join(state_problems)}"
             )
         self._connect_to_machines(report)
-        self._for_each_machine(self.set_clock)  # clocks stop while machines are suspended
+        self._for_each_machine(self.sync_clock_with_host)  # clocks stop while machines are suspended
 
-    def how_to_add(self, topology: Topology, nodes: Sequence[str]) -> str:
+    def get_advice_for_adding_nodes(self, topology: Topology, nodes: Sequence[str]) -> str:
         if list(nodes) == [SPARE]:
             return f"vagrant up {SPARE}"
         return f"SAGE_LAB_TOPOLOGY=FILE vagrant up, with a topology file that has 'workers: {topology.workers}'"

@@ -49,7 +49,7 @@ _MACHINE_CODE_HEX = (
 )
 
 
-def write_disk(path: Path) -> None:
+def write_boot_disk_image(path: Path) -> None:
     """Write the bootable test disk as a raw image, and make it readable for the user that runs QEMU."""
     sector = (bytes.fromhex(" ".join(_MACHINE_CODE_HEX)) + f"{BOOT_MESSAGE}\n".encode()).ljust(
         510, b"\0"

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from sage_cli.data import bundled_path
 from sage_lab.errors import LabError
 from sage_lab.machine import box_scripts, lock
-from sage_lab.progress import Report
+from sage_lab.progress import ProgressCallback
 from sage_lab.providers.uml.kernel import get_image_cache_directory
 
 BOX_BUILD_SCRIPT = bundled_path("provision/box/build.sh")
@@ -41,7 +41,7 @@ def get_wheel_directory() -> Path | None:
     return directory
 
 
-def get_or_build_box(report: Report) -> Box:
+def get_or_build_box(report: ProgressCallback) -> Box:
     """Return the Vagrant box to use, building it if needed. Progress is passed to ``report``. Raises LabError."""
     get_wheel_directory()
     if configured_box := os.environ.get("SAGE_BOX"):
@@ -62,6 +62,6 @@ def get_or_build_box(report: Report) -> Box:
     return Box(name, str(box_file))
 
 
-def _run_build_script(target: str, report: Report) -> None:
+def _run_build_script(target: str, report: ProgressCallback) -> None:
     fix = "fix the errors above, or set SAGE_BOX to another box"
     box_scripts.run(BOX_BUILD_SCRIPT, target, directory=get_image_cache_directory(), report=report, fix=fix)

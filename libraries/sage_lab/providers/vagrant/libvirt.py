@@ -15,7 +15,7 @@ from sage_lab.errors import (
     NodeStateError,
     SweepError,
 )
-from sage_lab.ledger import undoes
+from sage_lab.ledger import register_undo_handler
 from sage_lab.machine import commands
 from sage_lab.model import Completed, State
 
@@ -104,7 +104,7 @@ class Domain:
         self._require_powered_on("reset it")
         _run_virsh("reset", self.name)
 
-    def slow_disk(self, disk: str, limit: int | None) -> None:
+    def throttle_disk(self, disk: str, limit: int | None) -> None:
         """Limit a disk to ``limit`` bytes per second. None removes the limit."""
         _run_virsh("blkdeviotune", self.name, disk, "--total-bytes-sec", str(limit or 0), "--live")
 
@@ -206,11 +206,11 @@ def _belongs_to_lab(lab_directory: Path, object_name: str) -> bool:
     return object_name.partition("_")[0] == lab_directory.name
 
 
-@undoes("libvirt-domain", owns=_belongs_to_lab)
+@register_undo_handler("libvirt-domain", is_owned_by_lab=_belongs_to_lab)
 def remove_domain(name: str) -> bool:
     """Remove the named machine and its volumes. Returns whether any existed; raises SweepError."""
 
-    def removal_commands() -> Iterator[list[str]]:
+    def iter_removal_commands() -> Iterator[list[str]]:
         if name in _read_virsh_lines("list", "--all", "--name"):
             if name in _read_virsh_lines("list", "--name"):
                 yield ["destroy", name]
@@ -218,23 +218,23 @@ def remove_domain(name: str) -> bool:
         # A volume can be deleted only after the machine that uses it.
         yield from (["vol-delete", volume, "--pool", pool] for pool, volume in _list_volumes(name))
 
-    return _run_removal_commands(removal_commands())
+    return _run_removal_commands(iter_removal_commands())
 
 
-@undoes("libvirt-network", owns=_belongs_to_lab)
+@register_undo_handler("libvirt-network", is_owned_by_lab=_belongs_to_lab)
 def remove_network(name: str) -> bool:
     """Remove the named network. Returns whether it existed; raises SweepError."""
 
-    def removal_commands() -> Iterator[list[str]]:
+    def iter_removal_commands() -> Iterator[list[str]]:
         if name in _read_virsh_lines("net-list", "--all", "--name"):
             if name in _read_virsh_lines("net-list", "--name"):
                 yield ["net-destroy", name]
             yield ["net-undefine", name]
 
-    return _run_removal_commands(removal_commands())
+    return _run_removal_commands(iter_removal_commands())
 
 
-@undoes("libvirt", owns=lambda lab, target: target == lab.name)
+@register_undo_handler("libvirt", is_owned_by_lab=lambda lab, target: target == lab.name)
 def remove_lab(lab: str) -> bool:
     """Remove the machines and networks of a lab that the first release of sage-lab created.
 

@@ -24,7 +24,7 @@ from sage_lab.ledger import Ledger
 from sage_lab.machine import commands, lock, user_namespace
 from sage_lab.machine.namespaces import call_on_host
 from sage_lab.model import CONTROLLER_LAST_OCTET, Completed, LabNode, NodeHealth, list_topology_nodes
-from sage_lab.progress import Report, report_step
+from sage_lab.progress import ProgressCallback, report_step
 from sage_lab.providers import Capability, Machine, Provider, free_networks, sshd
 from sage_lab.providers.vagrant import box, libvirt
 from sage_lab.providers.vagrant.acceleration import DRIVER_DISPLAY_NAMES, select_libvirt_driver
@@ -43,11 +43,11 @@ BOOT_BATCH_SIZE = 2 * (os.cpu_count() or 1)
 Two fit on each CPU, because a booting machine spends half its time waiting for Vagrant or the network.
 """
 _GUEST_PYTHON_PREFIX = "/opt/sage"
-_BOOT_TIMEOUT = {"kvm": 300.0, "qemu": 1200.0}
+_BOOT_TIMEOUT_BY_DRIVER = {"kvm": 300.0, "qemu": 1200.0}
 """Maps each libvirt driver to the timeout, in seconds, for booting and provisioning one machine."""
 _SSH_READY_TIMEOUT_BY_DRIVER = {"kvm": 60.0, "qemu": 600.0}
 """Maps each libvirt driver to the seconds to wait for a machine's SSH server after power-on."""
-_BANNER_TIMEOUT = {"kvm": 2.0, "qemu": 20.0}
+_BANNER_TIMEOUT_BY_DRIVER = {"kvm": 2.0, "qemu": 20.0}
 """Maps each libvirt driver to the seconds to wait for a running machine's SSH banner."""
 _HEALTH_QUERY_TIMEOUT_FACTOR = 5
 """The timeout of a health query, as a multiple of the banner timeout."""
@@ -78,7 +78,7 @@ class VagrantProvider(Provider):
         sources = [bundled_path("Vagrantfile"), *sorted(bundled_path("provision/box/machine").glob("*.sh"))]
         return {**variables, "sources": hashlib.sha256(b"".join(file.read_bytes() for file in sources)).hexdigest()}
 
-    def prepare(self, report: Report) -> None:
+    def prepare(self, report: ProgressCallback) -> None:
         """Start libvirt's storage pool, and build the Vagrant box if needed.
 
         Call this before entering the lab's user namespace. Building a box needs several UIDs, and that namespace has
@@ -106,7 +106,7 @@ class VagrantProvider(Provider):
             return "an earlier release built these machines, without an SSH server of the lab's own"
         return super().unsupported_reason(capability)
 
-    def build(self, report: Report) -> None:
+    def build(self, report: ProgressCallback) -> None:
         """Start the machines in batches, and wait until each is reachable over SSH. Raises LabError on failure."""
         self._choose_driver_and_networks(report)
         (self.directory / "topology.yaml").write_text(yaml.safe_dump(self._topology.as_dict()), encoding="utf-8")
@@ -116,7 +116,7 @@ class VagrantProvider(Provider):
         for batch_start in range(0, len(self.machines), BOOT_BATCH_SIZE):
             names = [node.name for node in self.machines[batch_start : batch_start + BOOT_BATCH_SIZE]]
             with report_step(report, f"{', '.join(names)} up"):
-                vagrant.start_machines(names, timeout=_BOOT_TIMEOUT[self._choices["driver"]] * len(names))
+                vagrant.start_machines(names, timeout=_BOOT_TIMEOUT_BY_DRIVER[self._choices["driver"]] * len(names))
         self._connect_to_machines(report)
 
     def controller_address(self) -> str:
@@ -130,21 +130,23 @@ class VagrantProvider(Provider):
             self._for_each_machine(lambda machine: machine.domain.save(name))
         finally:
             self._resume_all()
-        self._for_each_machine(self.set_clock)
+        self._for_each_machine(self.sync_clock_with_host)
 
     def rollback(self, name: str) -> None:
         self._for_each_machine(lambda machine: machine.domain.rollback(name))
         self._resume_all()
         self.access.close()
         self.wait(self.machines)
-        self._for_each_machine(self.set_clock)
+        self._for_each_machine(self.sync_clock_with_host)
 
     def wait(self, nodes: Sequence[LabNode]) -> None:
         """Wait until these nodes answer over SSH. Raises NodeNotReadyError."""
-        sshd.wait_until_reachable(self.inside, nodes, deadline=self._select_timeout(_SSH_READY_TIMEOUT_BY_DRIVER))
+        sshd.wait_until_reachable(
+            self.call_in_lab_network, nodes, deadline=self._select_timeout(_SSH_READY_TIMEOUT_BY_DRIVER)
+        )
 
-    def banner_timeout(self) -> float:
-        return self._select_timeout(_BANNER_TIMEOUT)
+    def get_ssh_banner_timeout(self) -> float:
+        return self._select_timeout(_BANNER_TIMEOUT_BY_DRIVER)
 
     def console(self, node: str) -> Path:
         default_path = (
@@ -152,9 +154,9 @@ class VagrantProvider(Provider):
         )
         return Path(self._choices.get("consoles", {}).get(node, default_path))
 
-    def set_clock(self, machine: VirtualMachine) -> None:
+    def sync_clock_with_host(self, machine: VirtualMachine) -> None:
         """Set a machine's clock to the host's time. This is needed because the clock stops while a VM is paused."""
-        connection = self.access.to(machine, "root")
+        connection = self.access.get_connection(machine, "root")
         guest_time = connection.run(["date", "+%s.%N"], root=True, timeout=_SET_CLOCK_TIMEOUT).stdout
         seconds_behind = time.time() - float(guest_time)
         # Relative, so that it does not matter how long the command takes to start.
@@ -188,17 +190,19 @@ class VagrantProvider(Provider):
             for name in names:
                 Ledger(self.directory).record(kind, name)
 
-    def _choose_driver_and_networks(self, report: Report) -> None:
+    def _choose_driver_and_networks(self, report: ProgressCallback) -> None:
         """Choose the libvirt driver and two free subnets, and save the choices. Call this before creating machines."""
         driver = select_libvirt_driver(report)
         networks_xml = libvirt.dump_networks_xml()
         with lock.hold_host_lock():
-            control_prefix, cluster_prefix = free_networks.choose_subnets(2, networks_xml, labs=self.directory.parent)
+            control_prefix, cluster_prefix = free_networks.choose_subnets(
+                2, networks_xml, labs_directory=self.directory.parent
+            )
             self._save_settings(
                 {"driver": driver, "control": control_prefix, "cluster": cluster_prefix, "addresses": {}}
             )
 
-    def _connect_to_machines(self, report: Report) -> None:
+    def _connect_to_machines(self, report: ProgressCallback) -> None:
         """Find the machines that Vagrant has brought up, write the lab's files, and log in. Raises LabError."""
         with report_step(report, "addresses and host keys read"):
             self._discover_machines()
@@ -227,7 +231,7 @@ class VagrantProvider(Provider):
             self.directory,
             self.machines,
             host_keys,
-            controller=files.make_controller_addresses(self._choices["control"], self._choices["cluster"]),
+            controller_addresses=files.make_controller_addresses(self._choices["control"], self._choices["cluster"]),
             python_prefix=_GUEST_PYTHON_PREFIX,
             # Three emulated machines with a dashboard saturate two cores.
             dashboard=self._choices["driver"] == "kvm",
@@ -317,7 +321,9 @@ class VirtualMachine(Machine):
     def _run(self, argv: Sequence[str], *, user: str, timeout: float, stdin: str | None) -> Completed:
         if (state := self.domain.state()) != "running":
             raise NodeStateError(f"the node is {state}", where=self.name, fix="power it on, or thaw it, first")
-        return self.provider.access.to(self, user).run(argv, root=user == "root", timeout=timeout, stdin=stdin)
+        return self.provider.access.get_connection(self, user).run(
+            argv, root=user == "root", timeout=timeout, stdin=stdin
+        )
 
     def health(self) -> NodeHealth:
         """Return the machine's health.
@@ -325,11 +331,11 @@ class VirtualMachine(Machine):
         The power state comes from libvirt. If the machine is running, its memory and disk usage are queried over SSH.
         """
         state, is_reachable, usage = self.domain.state(), False, {}
-        timeout = self.provider.banner_timeout()
-        if state == "running" and sshd.is_reachable(self.provider.inside, self, timeout=timeout):
+        timeout = self.provider.get_ssh_banner_timeout()
+        if state == "running" and sshd.is_reachable(self.provider.call_in_lab_network, self, timeout=timeout):
             # A server that sent its banner may still hang or reject the key.
             with contextlib.suppress(NodeStateError, CommandTimeoutError, MachineError):
-                usage = self.provider.access.to(self, files.CLUSTER_USER).sizes(
+                usage = self.provider.access.get_connection(self, files.CLUSTER_USER).sizes(
                     timeout=_HEALTH_QUERY_TIMEOUT_FACTOR * timeout
                 )
                 is_reachable = True
@@ -357,10 +363,10 @@ class VirtualMachine(Machine):
         was_paused = self.domain.state() == "paused"
         self.domain.thaw()
         if was_paused:
-            self.provider.set_clock(self)
+            self.provider.sync_clock_with_host(self)
 
     def write_protect(self, directory: str, *, protect: bool) -> None:
-        write_protect(self.provider.access.to(self, "root"), directory, protect=protect)
+        write_protect(self.provider.access.get_connection(self, "root"), directory, protect=protect)
 
     def reset(self) -> None:
         self.domain.reset()
@@ -370,10 +376,10 @@ class VirtualMachine(Machine):
         return self.provider.console(self.name).read_text(encoding="utf-8", errors="replace")
 
     def slow_disk(self, most: int | None) -> None:
-        self.domain.slow_disk(_RAY_DISK_DEVICE, most)
+        self.domain.throttle_disk(_RAY_DISK_DEVICE, most)
 
 
-def _report_progress(line: str, report: Report) -> None:
+def _report_progress(line: str, report: ProgressCallback) -> None:
     """Pass a line of Vagrant's output to ``report`` if it is a progress message."""
     machine, _, message = line.removeprefix("==> ").partition(": ")
     if line.startswith("==> ") and message.startswith(("Creating domain", "Waiting for SSH", "Machine booted")):

@@ -16,7 +16,7 @@ from sage_lab import files
 from sage_lab.errors import LabError
 from sage_lab.machine import lock
 from sage_lab.model import SPARE, LabNode, list_topology_nodes
-from sage_lab.progress import Report
+from sage_lab.progress import ProgressCallback
 from sage_lab.providers import free_networks
 from sage_lab.providers.vagrant import box, libvirt
 from sage_lab.providers.vagrant.acceleration import select_libvirt_driver
@@ -48,7 +48,7 @@ def load_requested_topology(project: VagrantProject) -> Topology:
     return Topology.load(path or find_data_path("resources/topologies", "default", ".yaml"))
 
 
-def save(project: VagrantProject, topology: Topology, report: Report) -> None:
+def save(project: VagrantProject, topology: Topology, report: ProgressCallback) -> None:
     """Save the settings that the Vagrantfile reads, and create the SSH key, Vagrant box and console logs.
 
     Existing machines keep their settings. Raises LabError on failure.
@@ -103,7 +103,7 @@ def save(project: VagrantProject, topology: Topology, report: Report) -> None:
         "disk_mib": topology.disk // MIB,
         "lab_port": MANAGEMENT_SSH_PORT,
         "lab_key": project.key_path.with_suffix(".pub").read_text(encoding="utf-8").strip(),
-        "operator_key": _read_operator_key(),
+        "operator_key": _read_user_public_key(),
     }
     control_prefix, cluster_prefix = (
         (saved_settings["control"], saved_settings["cluster"])
@@ -122,7 +122,7 @@ def _choose_lab_name(project: VagrantProject, *, is_new: bool) -> str:
     return get_lab_directory(os.environ.get("SAGE_LAB") or (unique_name if is_new else LEGACY_LAB_NAME)).name
 
 
-def _choose_driver(saved_settings: dict[str, Any], report: Report) -> str:
+def _choose_driver(saved_settings: dict[str, Any], report: ProgressCallback) -> str:
     if not saved_settings:
         return select_libvirt_driver(report)
     if (requested_driver := os.environ.get("SAGE_ACCELERATION", "")) not in {"", saved_settings["driver"]}:
@@ -147,7 +147,7 @@ def _choose_network_prefixes(*, is_new: bool) -> list[str]:
     prefixes = os.environ.get("SAGE_NETWORKS") or ("" if is_new else _LEGACY_NETWORK_PREFIXES)
     if not prefixes:
         with lock.hold_host_lock():
-            return free_networks.choose_subnets(2, libvirt.dump_networks_xml(), labs=get_state_directory())
+            return free_networks.choose_subnets(2, libvirt.dump_networks_xml(), labs_directory=get_state_directory())
     if not (match := _NETWORK_PREFIXES_PATTERN.fullmatch(prefixes.strip())):
         raise LabError(
             f"SAGE_NETWORKS is {prefixes!r}",
@@ -202,7 +202,7 @@ def _create_console_log(
     return str(path)
 
 
-def _read_operator_key() -> str:
+def _read_user_public_key() -> str:
     """Return the current user's public SSH key, which is authorized on the machines for manual logins.
 
     The key is read from $SAGE_AUTHORIZED_KEY_FILE or ~/.ssh/id_ed25519.pub. Returns an empty string if the variable is
