@@ -62,10 +62,12 @@ def measure_survival(name: str, rounds: int, selected_fault: FaultKind | None = 
                         else FAULT_SECONDS_BY_KIND
                     ).items():
                         evaluation = _run_with_fault(lab, manager, kind, duration)
-                        violations[kind.value, variant] += [item.message for item in evaluation.broken]
-                        for workload_stats in evaluation.figures:
+                        violations[kind.value, variant] += [item.message for item in evaluation.violations]
+                        for workload_stats in evaluation.workload_stats:
                             samples_by_case[kind.value, variant, workload_stats.name].append(asdict(workload_stats))
-                        stall_summary = ", ".join(f"{item.name} {item.stall:.1f} s" for item in evaluation.figures)
+                        stall_summary = ", ".join(
+                            f"{item.name} {item.stall:.1f} s" for item in evaluation.workload_stats
+                        )
                         log(f"round {round_index + 1}, {variant}, {kind.value}: longest waits: {stall_summary}")
                         _start_cluster(manager, variant)
         finally:

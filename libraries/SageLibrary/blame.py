@@ -73,7 +73,7 @@ def reclassify_starvation_stalls(error: Exception, violations: Sequence[Violatio
     for violation in violations:
         if (stall := violation.stall) is None:
             return error
-        starved_seconds = stall.seconds - monitor.usable_seconds(stall.start_time, stall.seconds)
+        starved_seconds = stall.seconds - monitor.subtract_lost_time(stall.start_time, stall.seconds)
         if starved_seconds < max(
             stall.seconds - stall.limit, MIN_STARVED_SECONDS, MIN_STARVED_STALL_FRACTION * stall.seconds
         ):
@@ -90,17 +90,19 @@ def _make_starvation_error(error: Exception, starved_seconds: float, seconds: fl
     )
 
 
-def reclassify_if_lab_failed(error: Exception, context: Context, since: float) -> Exception:
+def reclassify_if_lab_failed(error: Exception, context: Context, start_time: float) -> Exception:
     """Return an InfraError if ``error`` occurred because the lab was removed or starved of CPU.
 
-    Otherwise, return ``error`` unchanged. CPU starvation is measured from ``since``, a monotonic time.
+    Otherwise, return ``error`` unchanged. CPU starvation is measured from ``start_time``, a monotonic time.
     """
     if not isinstance(error, InfraError | SkipExecution | ExecutionStatus) and not is_complete(context.lab.name):
         return InfraError(
             f"the lab {context.lab.name} was removed during the run; give each concurrent run its own SAGE_LAB:\n"
             f"{textwrap.indent(str(error), '    ')}"
         )
-    return reclassify_if_cpu_starved(error, context.stall_monitor.seconds_lost_since(since), time.monotonic() - since)
+    return reclassify_if_cpu_starved(
+        error, context.stall_monitor.seconds_lost_since(start_time), time.monotonic() - start_time
+    )
 
 
 def raised_by_the_lab(error: BaseException) -> bool:

@@ -11,7 +11,7 @@ from sage_cluster import SageError
 from sage_lab import LabError
 
 
-class Cleanups:
+class CleanupStack:
     """A stack of scopes that hold cleanup callbacks.
 
     Each suite that uses the lab has a scope, and so does the running test.
@@ -22,7 +22,7 @@ class Cleanups:
         self.count = 0
         """The number of cleanup callbacks that have run so far."""
 
-    def open(self) -> None:
+    def open_scope(self) -> None:
         self._scopes.append([])
 
     def add(self, cleanup: Callable[[], object]) -> None:
@@ -38,7 +38,7 @@ class Cleanups:
         finally:
             self._scopes += inner_scopes
 
-    def close(self) -> None:
+    def close_scope(self) -> None:
         """Run the cleanups of the innermost scope. A failure is logged as a warning, and the rest still run."""
         cleanups = self._scopes.pop()
         self._scopes = self._scopes or [[]]

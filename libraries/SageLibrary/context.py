@@ -18,7 +18,7 @@ from sage_cluster.supervision.process import SupervisorProcess
 from sage_lab import Lab
 from SageLibrary.application.dependency_server import DependencyServer
 from SageLibrary.application.search_space import SupportsFaultSearch
-from SageLibrary.cleanups import Cleanups
+from SageLibrary.cleanups import CleanupStack
 from SageLibrary.managers.by_command import CommandBasedManager
 from SageLibrary.managers.choice import create_cluster_manager, get_selected_manager
 from SageLibrary.observers.host_stall import StallMonitor
@@ -47,7 +47,7 @@ class Context:
         """A line of text with the lab's name, provider, acceleration, kernel, Ray version and nodes."""
         self.expected_nodes: list[str] = []
         """The names of the nodes that this test run requested. A lab that already existed may lack some of them."""
-        self.cleanups = Cleanups()
+        self.cleanups = CleanupStack()
         self.residue = ResidueCheck()
         self.fault_observers: list[Callable[[Sequence[str]], None]] = []
         """Callbacks that are called with the names of the target nodes just before a fault is injected."""

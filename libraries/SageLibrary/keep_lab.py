@@ -16,7 +16,7 @@ KEEP_LAB_VARIABLE = "KEEP_LAB"
 PAUSE_ON_FAIL_VARIABLE = "PAUSE_ON_FAIL"
 """The environment variable that makes a test run pause at a failed step. See `SageLibrary.listeners.pause`."""
 KEEP_ALWAYS, KEEP_ON_FAILURE = "always", "on-fail"
-MODES_BY_VALUE = {
+KEEP_MODES_BY_ENV_VALUE = {
     "1": KEEP_ALWAYS,
     "yes": KEEP_ALWAYS,
     "true": KEEP_ALWAYS,
@@ -31,12 +31,12 @@ MODES_BY_VALUE = {
 def read_keep_lab_mode() -> str:
     """Return the KEEP_LAB mode, or an empty string if labs are not kept. Raises ValueError if it is invalid."""
     value = os.environ.get(KEEP_LAB_VARIABLE, "")
-    if value.lower() not in MODES_BY_VALUE:
+    if value.lower() not in KEEP_MODES_BY_ENV_VALUE:
         raise ValueError(
             f"{KEEP_LAB_VARIABLE} was '{value}', should be 1 (keep it) or {KEEP_ON_FAILURE} (keep "
             "it when a test failed)"
         )
-    return MODES_BY_VALUE[value.lower()]
+    return KEEP_MODES_BY_ENV_VALUE[value.lower()]
 
 
 def should_keep_lab(*, failed: bool) -> bool:

@@ -16,7 +16,7 @@ from sage_lab.providers.registry import DEFAULT_PROVIDER
 from sage_lab.state import find_vagrant_project, get_lab_directory, is_complete
 from SageLibrary.arguments.spare import SPARE
 
-DEFAULT_TOPOLOGY = "resources/topologies/default.yaml"
+DEFAULT_TOPOLOGY_PATH = "resources/topologies/default.yaml"
 """The path of the file in which a user's project sets the node sizes and extra spare nodes for its labs."""
 _BUILDER_PID_FILE = "built-by-suite"
 """The name of the file that stores the PID of the test run that built a lab. It is in the lab's directory."""
@@ -31,8 +31,8 @@ def choose_topology(workers: int) -> Topology:
     if file := os.environ.get("SAGE_LAB_TOPOLOGY"):
         return Topology.load(file)
     spares = () if os.environ.get("SAGE_LAB_PROVIDER") == "static" else (SPARE,)
-    project_file = project_root() / DEFAULT_TOPOLOGY
-    if project_file.is_file() and project_file != bundled_path(DEFAULT_TOPOLOGY):
+    project_file = project_root() / DEFAULT_TOPOLOGY_PATH
+    if project_file.is_file() and project_file != bundled_path(DEFAULT_TOPOLOGY_PATH):
         project_topology = Topology.load(project_file)
         return replace(
             project_topology, workers=workers, spares=tuple(dict.fromkeys((*project_topology.spares, *spares)))
@@ -40,7 +40,7 @@ def choose_topology(workers: int) -> Topology:
     return Topology.of(workers, spares)
 
 
-def obtain_lab(topology: Topology, name: str | None = None) -> tuple[Lab, bool]:
+def attach_or_build_lab(topology: Topology, name: str | None = None) -> tuple[Lab, bool]:
     """Attach to an existing lab or build a new one. Return the lab and whether this test run may remove it.
 
     A lab that an earlier test run left behind is reused or rebuilt. Any other lab, such as one that the user started,
@@ -49,7 +49,7 @@ def obtain_lab(topology: Topology, name: str | None = None) -> tuple[Lab, bool]:
     name = get_lab_directory(name).name
     if find_vagrant_project(name) or (is_complete(name) and not _is_left_over_from_test_run(name)):
         lab = Lab.attach(name)
-        _check_provider_and_ray(lab, topology)
+        _check_provider_and_ray_version(lab, topology)
         if other_pid := _read_builder_pid(name):
             logger.warn(
                 f"the lab {name} belongs to another test run (process {other_pid}), and the two runs will disturb "
@@ -103,7 +103,7 @@ def _is_left_over_from_test_run(name: str) -> bool:
     return builder_pid is not None and (builder_pid == os.getpid() or not psutil.pid_exists(builder_pid))
 
 
-def _check_provider_and_ray(lab: Lab, topology: Topology) -> None:
+def _check_provider_and_ray_version(lab: Lab, topology: Topology) -> None:
     """Raise LabExistsError if an existing lab does not have the requested provider or Ray release.
 
     Test results from such a lab would be misleading.

@@ -57,11 +57,11 @@ from SageLibrary.listeners.evidence import EvidenceListener
 from SageLibrary.listeners.lab_reminder import LabReminder
 from SageLibrary.listeners.literal_equals import LiteralEqualsListener
 from SageLibrary.listeners.live import ProgressFileListener
-from SageLibrary.listeners.paramiko_unchanged import ParamikoListener
+from SageLibrary.listeners.paramiko_unchanged import RestoreParamikoListener
 from SageLibrary.listeners.pause import PauseListener
 from SageLibrary.listeners.timeouts import TimeoutListener
 from SageLibrary.listeners.verdict import VerdictListener
-from SageLibrary.warnings_log import log_warnings
+from SageLibrary.warnings_log import redirect_warnings_to_log
 from SageLibrary.work.promise import Promise
 
 MAX_RESULT_CHECK_SECONDS = 0.2
@@ -106,7 +106,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
     }
 
     def __init__(self) -> None:
-        log_warnings()
+        redirect_warnings_to_log()
         self.context = context = Context()
         self.ROBOT_LIBRARY_LISTENER = [
             TimeoutListener(context),
@@ -115,7 +115,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
             EvidenceListener(context),
             ProgressFileListener(context),
             ErrorLocationListener(),
-            ParamikoListener(),
+            RestoreParamikoListener(),
             PauseListener(context),
             CleanupListener(context),
             LiteralEqualsListener(),

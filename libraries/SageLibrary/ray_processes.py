@@ -65,7 +65,7 @@ def has_executed_work(node: Machine, ray_directory: str) -> bool:
     )
 
 
-def list_deployment_per_replica(node: Machine) -> list[str]:
+def list_replica_deployment_names(node: Machine) -> list[str]:
     """Return the deployment name of each Ray Serve replica on a node."""
     return [match[1] for match in map(_REPLICA_TITLE_PATTERN.match, list_ray_worker_titles(node)) if match]
 

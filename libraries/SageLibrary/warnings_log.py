@@ -8,7 +8,7 @@ from __future__ import annotations
 import logging
 
 
-def log_warnings() -> None:
+def redirect_warnings_to_log() -> None:
     """Send Python warnings, such as configuration warnings, to the log instead of the console."""
     logging.captureWarnings(True)
     logger = logging.getLogger("py.warnings")

@@ -9,6 +9,6 @@ SUCCESSFUL_REQUEST_PATTERN = re.compile(
 )
 
 
-def without_successful_requests(output: str) -> str:
+def strip_successful_requests(output: str) -> str:
     """Return a service's output with the access log lines of successful requests removed."""
     return SUCCESSFUL_REQUEST_PATTERN.sub("", output)

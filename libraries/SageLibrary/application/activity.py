@@ -25,7 +25,7 @@ Span = tuple[float, float]
 
 
 @dataclass(frozen=True)
-class Activity:
+class NodeActivity:
     """The time spans during which each node ran Ray tasks or actors.
 
     Times are on the local monotonic clock. A span that has not finished ends at infinity.
@@ -56,12 +56,12 @@ class Activity:
             for span_start, span_end in self.spans.get(node, ())
         )
 
-    def longest_active_seconds(self, until: float) -> float:
+    def longest_active_seconds(self, end_time: float) -> float:
         """Return the length in seconds of the longest active period of any node.
 
-        A node's active period lasts from its first activity to its last. Time after ``until`` is not counted.
+        A node's active period lasts from its first activity to its last. Time after ``end_time`` is not counted.
         """
-        return max((min(spans[-1][1], until) - spans[0][0] for spans in self.spans.values() if spans), default=0.0)
+        return max((min(spans[-1][1], end_time) - spans[0][0] for spans in self.spans.values() if spans), default=0.0)
 
 
 class ActivityMonitor:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from enum import Enum, auto
 
-KEEPALIVE_VARIABLE = "RAY_grpc_client_keepalive_time_ms"
+KEEPALIVE_ENV_VAR = "RAY_grpc_client_keepalive_time_ms"
 DEFAULT_KEEPALIVE_MS = "300000"
 _MAX_FAILURES_ADVICE = "set max_failures in the FailureConfig of its RunConfig, and remove fail_fast if it is set"
 LOST_TRIAL_ADVICE = f"a trial of Ray Tune was not run again: {_MAX_FAILURES_ADVICE}"
@@ -27,7 +27,7 @@ SETUP_ADVICE_BY_PATTERN = {
     ),
 }
 """Advice for setup errors. These are checked first, because they explain any other error in the same output."""
-LOST_STORAGE_ADVICE = (
+STORAGE_FAULT_ADVICE = (
     "storage was full or away: retry the access with a delay, or allow enough restarts to outlast the fault"
 )
 TUNE_TRAIN_ADVICE_BY_PATTERN = {
@@ -61,7 +61,7 @@ POWER_CUT_ADVICE = (
 HANG_ADVICE = (
     "look for a wait that a lost task or actor never ends, or allow more time with the promise 'finish within 10 min'"
 )
-RETRY_ADVICE = {*TUNE_TRAIN_ADVICE_BY_PATTERN.values(), LOST_TASK_ADVICE, LOST_ACTOR_ADVICE}
+RETRY_ADVICE_MESSAGES = {*TUNE_TRAIN_ADVICE_BY_PATTERN.values(), LOST_TASK_ADVICE, LOST_ACTOR_ADVICE}
 
 
 class RunConditions(Enum):
@@ -86,8 +86,8 @@ def get_error_advice(output: str, conditions: RunConditions = RunConditions.FAUL
     The list is empty if no error is recognised.
     """
     if conditions is RunConditions.STORAGE_FAULT:  # Ray Train reports this as a wrong storage_path
-        return [LOST_STORAGE_ADVICE]
-    irrelevant_advice = RETRY_ADVICE if conditions is RunConditions.NO_FAULT else set()
+        return [STORAGE_FAULT_ADVICE]
+    irrelevant_advice = RETRY_ADVICE_MESSAGES if conditions is RunConditions.NO_FAULT else set()
     for advice_by_pattern in (
         SETUP_ADVICE_BY_PATTERN,
         TUNE_TRAIN_ADVICE_BY_PATTERN,

@@ -10,7 +10,7 @@ from SageLibrary.work.history import History, RequestOutcome
 from SageLibrary.work.judge import WorkloadEvaluation
 from SageLibrary.work.promise import Promise
 
-MAX_LATENCY_GROWTH = 0.1
+MAX_LATENCY_GROWTH_PER_SECOND = 0.1
 """The maximum latency increase per second of traffic. Faster growth means that the service cannot keep up."""
 MAX_FAILED_FRACTION = 0.02
 QUEUE_MARGIN_SECONDS = 2.0
@@ -23,24 +23,24 @@ MIN_QUEUED_FRACTION = 0.1
 
 def describe_overload(history: History, rate: float) -> str:
     """Return a message with advice if the request history shows an overloaded service, or else an empty string."""
-    requests = sorted(history.requests, key=lambda request: request.asked)
+    requests = sorted(history.requests, key=lambda request: request.sent_at)
     failed_requests = [request for request in requests if request.end is not RequestOutcome.ANSWERED]
     window_size = max(len(requests) // 3, 1)
     early_latency, late_latency = (
-        median(request.ended - request.asked for request in window_requests)
+        median(request.ended_at - request.sent_at for request in window_requests)
         for window_requests in (requests[:window_size], requests[-window_size:])
     )
-    seconds_between_windows = requests[-window_size].asked - requests[0].asked
+    seconds_between_windows = requests[-window_size].sent_at - requests[0].sent_at
     if len(failed_requests) > MAX_FAILED_FRACTION * len(requests):
         symptom = f"{len(failed_requests)} of {len(requests)} failed with {failed_requests[0].error or 'no answer'}"
-    elif late_latency - early_latency > MAX_LATENCY_GROWTH * seconds_between_windows:
+    elif late_latency - early_latency > MAX_LATENCY_GROWTH_PER_SECOND * seconds_between_windows:
         symptom = f"the latency grew from {early_latency:.1f} s to {late_latency:.1f} s"
     else:
         return ""
     throughput = (
         scale_seconds(1)
         * (len(requests) - len(failed_requests))
-        / (max(request.ended for request in requests) - requests[0].asked)
+        / (max(request.ended_at for request in requests) - requests[0].sent_at)
     )
     return append_advice(
         f"without any fault, the service cannot carry {_describe_rate(rate)} on this lab: {symptom}",
@@ -56,13 +56,15 @@ def describe_congestion(evaluation: WorkloadEvaluation, rate: float) -> str:
 
     If the test sets a latency limit, late answers are real failures, and an empty string is returned.
     """
-    requests, (stats,) = evaluation.history.requests, evaluation.figures
-    latencies = [request.ended - request.asked for request in requests if request.end is RequestOutcome.ANSWERED]
+    requests, (stats,) = evaluation.history.requests, evaluation.workload_stats
+    latencies = [request.ended_at - request.sent_at for request in requests if request.end is RequestOutcome.ANSWERED]
     max_normal_latency = min(latencies, default=0.0) + 2 * stats.stall + QUEUE_MARGIN_SECONDS
     queued_count = sum(latency > max_normal_latency for latency in latencies)
     timeout_count = sum(request.has_timed_out for request in requests)
-    has_only_timing_violations = evaluation.broken and all(violation.is_timing_only for violation in evaluation.broken)
-    has_latency_limit = any(Promise.parse(text).latency is not None for text in evaluation.history.should)
+    has_only_timing_violations = evaluation.violations and all(
+        violation.is_timing_only for violation in evaluation.violations
+    )
+    has_latency_limit = any(Promise.parse(text).max_latency is not None for text in evaluation.history.should)
     if not has_only_timing_violations or has_latency_limit or queued_count < MIN_QUEUED_FRACTION * len(requests):
         return ""
     return append_advice(

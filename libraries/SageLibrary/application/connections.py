@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Mapping
 
-Connections = Mapping[str, int | None]
+ByteCountsByClient = Mapping[str, int | None]
 """The byte count of each client socket. It is 0 for a closed socket, and None if the kernel reports no count."""
 
 
-def parse_connection_byte_counts(output: str, server: str, clients: Collection[str]) -> Connections:
+def parse_connection_byte_counts(output: str, server: str, clients: Collection[str]) -> ByteCountsByClient:
     """Parse the output of ``ss -HOtina``, and return the connections from ``clients`` to ``server``.
 
     ``clients`` contains IP addresses. ``server`` has the form ``address:port``.
@@ -25,7 +25,7 @@ def parse_connection_byte_counts(output: str, server: str, clients: Collection[s
     return connections
 
 
-def has_traffic(old_sample: Connections, new_sample: Connections) -> bool:
+def has_traffic(old_sample: ByteCountsByClient, new_sample: ByteCountsByClient) -> bool:
     """Return whether any client connected or exchanged data between two samples. Idle connections do not count."""
     return any(
         client not in old_sample or count is None or count > (old_sample[client] or 0)

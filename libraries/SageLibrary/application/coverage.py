@@ -88,7 +88,7 @@ class FaultCoverage:
             sorted(pending_components, key=lambda component: (self._peak_instance_counts[component], component)) + tasks
         )
 
-    def next_target(self) -> Component | None:
+    def take_next_target(self) -> Component | None:
         """Return the next component to target with a fault, and increment its attempt count.
 
         Return None if no component is left.
@@ -139,12 +139,12 @@ class FaultCoverage:
         lines = {
             HIT_COMPONENTS_PREFIX: format_short_list(self.hit),
             MISSED_COMPONENTS_PREFIX: format_short_list(
-                f"{component}{self._why_not_hit(component)}" for component in reported_components - self.hit
+                f"{component}{self._format_miss_reason(component)}" for component in reported_components - self.hit
             ),
         }
         return "".join(f"\n{label}{text}" for label, text in lines.items() if text)
 
-    def _why_not_hit(self, component: Component) -> str:
+    def _format_miss_reason(self, component: Component) -> str:
         if component not in self.seconds:
             return " (on the head)"
         return " (too short-lived)" if self.seconds[component] < MIN_LIFETIME_SECONDS else ""

@@ -6,8 +6,8 @@ import re
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from SageLibrary.application.files import locate
-from SageLibrary.application.sources import split_words
+from SageLibrary.application.files import locate_path
+from SageLibrary.application.sources import split_shell_words
 from SageLibrary.arguments.vocabulary import format_suggestion
 
 MIN_PORT, MAX_PORT = 1024, 65535
@@ -34,14 +34,14 @@ class Dependency:
     url: str = "http://{host}:{port}"
     prepare: str = "true"
     """A shell command that runs before every start of the server."""
-    ready: str = "true"
+    readiness_command: str = "true"
     """A shell command that succeeds once the server accepts requests.
 
     Checking the port is not enough, because a database opens its port before it has recovered its data.
     """
     client: str = "sh -e"
-    """A shell command that reads the ``init`` file from standard input and executes it."""
-    init: Path | None = None
+    """A shell command that reads the ``init_file`` file from standard input and executes it."""
+    init_file: Path | None = None
 
     @property
     def package(self) -> str:
@@ -70,7 +70,7 @@ POSTGRESQL = Dependency(
         fi
         rm -f data/postmaster.pid .s.PGSQL.*
     """,
-    ready='pg_isready -h "$HOST" -p "$PORT" -U postgres',
+    readiness_command='pg_isready -h "$HOST" -p "$PORT" -U postgres',
     client='psql -h "$HOST" -p "$PORT" -U postgres -q -v ON_ERROR_STOP=1',
 )
 REDIS = Dependency(
@@ -79,7 +79,7 @@ REDIS = Dependency(
     'redis-server --bind "$HOST" --port "$PORT" --protected-mode no --appendonly yes --appendfsync always',
     6379,
     "redis://{host}:{port}/0",
-    ready='redis-cli -h "$HOST" -p "$PORT" ping | grep -E "PONG|NOAUTH"',
+    readiness_command='redis-cli -h "$HOST" -p "$PORT" ping | grep -E "PONG|NOAUTH"',
     client='redis-cli -h "$HOST" -p "$PORT" --pipe',
 )
 BUILT_IN_DEPENDENCIES = {dependency.name: dependency for dependency in (POSTGRESQL, REDIS)}
@@ -96,20 +96,20 @@ def create_dependency(name: str, command: str = "", port: int | None = None, ini
         raise ValueError(f"'{name}' cannot name a dependency; use letters, digits and hyphens, such as order-queue")
     if port is not None and not MIN_PORT <= port <= MAX_PORT:
         raise ValueError(f"a dependency cannot listen on port {port}; choose one from {MIN_PORT} to {MAX_PORT}")
-    file = locate(init, "init file") if init else None
+    file = locate_path(init, "init file") if init else None
     if file and not file.is_file():
         raise ValueError(f"init={init} is a directory; name a file")
-    program = next((token for token in split_words(command) if "=" not in token), "")
+    program = next((token for token in split_shell_words(command) if "=" not in token), "")
     if built_in_dependency := BUILT_IN_DEPENDENCIES.get(name):
         return replace(
             built_in_dependency,
             command=command or built_in_dependency.command,
             port=port or built_in_dependency.port,
-            init=file,
+            init_file=file,
         )
     if not program or not port:
         hint = format_suggestion(name, BUILT_IN_DEPENDENCIES)
         raise ValueError(
             f"unknown dependency '{name}'{hint} Use {' or '.join(BUILT_IN_DEPENDENCIES)}, or give command= and port="
         )
-    return Dependency(name, program, command, port, init=file)
+    return Dependency(name, program, command, port, init_file=file)

@@ -13,7 +13,7 @@ from sage_lab.faults.on_node import dependency_faults
 from sage_lab.providers import Machine
 from sage_results.recording.findings import append_advice
 from sage_results.recording.verdict import ApplicationError, InfraError
-from SageLibrary.application.connections import Connections, parse_connection_byte_counts
+from SageLibrary.application.connections import ByteCountsByClient, parse_connection_byte_counts
 from SageLibrary.application.dependency import Dependency
 from SageLibrary.waiting import POLL_SECONDS, scale_seconds
 
@@ -58,10 +58,14 @@ class DependencyServer:
         if problem := self._start():
             advice = "its command has to listen on $HOST and $PORT; a slow start needs a longer timeout="
             raise ApplicationError(append_advice(f"{self} did not start: {problem}", advice))
-        if dependency.init:
-            result = self._run_shell(dependency.client, stdin=dependency.init.read_text(encoding="utf-8-sig") + "\n")
+        if dependency.init_file:
+            result = self._run_shell(
+                dependency.client, stdin=dependency.init_file.read_text(encoding="utf-8-sig") + "\n"
+            )
             if result.returncode:
-                raise ApplicationError(f"{self} rejected {dependency.init}: {(result.stderr or result.stdout).strip()}")
+                raise ApplicationError(
+                    f"{self} rejected {dependency.init_file}: {(result.stderr or result.stdout).strip()}"
+                )
 
     def restore(self) -> None:
         """Restart the server if a fault has stopped it, keeping its data.
@@ -79,7 +83,7 @@ class DependencyServer:
             self._kill()
             self.node.run(["rm", "-rf", "--", self._directory], user="sage")
 
-    def connections(self) -> Connections:
+    def connections(self) -> ByteCountsByClient:
         """Return the client connections to this server.
 
         All nodes are queried, because a closed connection stays visible only on the side that closed it first.
@@ -102,7 +106,7 @@ class DependencyServer:
         result = self._run_shell(f"{self.dependency.prepare}\n{START_SCRIPT}", self.dependency.command)
         if result.returncode:
             return result.stderr.strip() or f"its preparation ended with status {result.returncode}"
-        readiness_command = f"{PORT_CHECK_SCRIPT} && {self.dependency.ready} >/dev/null"
+        readiness_command = f"{PORT_CHECK_SCRIPT} && {self.dependency.readiness_command} >/dev/null"
         script = f"if [ -e exited ]; then echo exited; elif {readiness_command}; then echo ready; fi"
         seconds = scale_seconds(self._timeout)
         result = poll(

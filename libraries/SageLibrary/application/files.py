@@ -15,7 +15,7 @@ from sage_cluster.errors import DeploymentError
 APPLICATIONS_DIRECTORY = "resources/applications"
 
 
-def locate(name: str, description: str, *preferred_dirs: Path) -> Path:
+def locate_path(name: str, description: str, *preferred_dirs: Path) -> Path:
     """Find a file or directory by name, and return its absolute path.
 
     The search order is ``preferred_dirs``, the current directory, the project root, the project's
@@ -57,7 +57,7 @@ def _find_similar_path(directory: Path, missing_path: Path) -> Path | None:
     return similar_path
 
 
-def pack(source: Path, config: ConfigManager | None = None) -> archive.Archive:
+def create_archive(source: Path, config: ConfigManager | None = None) -> archive.Archive:
     """Archive a file or directory in the same way as `sage-cluster submit`.
 
     Raises ValueError if the content is too large.

@@ -38,7 +38,7 @@ class GcsMonitor:
         """Return the events recorded so far. Their timestamps use the head node's clock."""
         return list(parse_events(self._driver.read("output")).events)
 
-    def await_events(self) -> list[Event]:
+    def wait_for_events(self) -> list[Event]:
         """Wait until at least one event is recorded, and return all events. Raises InfraError on timeout."""
         progress = self._driver.watch(scale_seconds(RESPONSE_TIMEOUT_SECONDS), 0)
         if not progress.output:

@@ -9,14 +9,14 @@ import os
 import re
 from collections.abc import Mapping
 
-from SageLibrary.application.placeholders import ENV_PREFIX, placeholder_names
+from SageLibrary.application.placeholders import ENV_PREFIX, find_placeholder_names
 from SageLibrary.redaction import register_secret
 
 _HEADER_SEPARATOR = re.compile(r"[\r\n]+|;\s*(?=[\w-]+:)")
 _CREDENTIAL_HEADER_PATTERN = re.compile(r"(authorization|cookie|token|secret|password|api[-_]?key)$", re.IGNORECASE)
 
 
-def read_headers(text: str) -> dict[str, str]:
+def parse_headers(text: str) -> dict[str, str]:
     """Parse HTTP headers written as ``Name: value; Other: value``.
 
     Raises ValueError if a header is invalid or contains a hard-coded credential.
@@ -29,7 +29,7 @@ def read_headers(text: str) -> dict[str, str]:
         if name in headers:
             raise ValueError(f"the header {name} is given twice; join its values with a comma")
         if _CREDENTIAL_HEADER_PATTERN.search(name) and not any(
-            placeholder.startswith(ENV_PREFIX) for placeholder in placeholder_names(value)
+            placeholder.startswith(ENV_PREFIX) for placeholder in find_placeholder_names(value)
         ):
             raise ValueError(
                 f"the value of the header {name} would appear in logs; "
@@ -47,7 +47,7 @@ def load_secrets(headers: Mapping[str, str]) -> dict[str, str]:
     """
     secrets = {}
     for header, text in headers.items():
-        for name in (name for name in placeholder_names(text) if name.startswith(ENV_PREFIX)):
+        for name in (name for name in find_placeholder_names(text) if name.startswith(ENV_PREFIX)):
             variable = name.removeprefix(ENV_PREFIX)
             secrets[name] = value = os.environ.get(variable, "").strip()
             if not value or not value.isprintable():

@@ -10,9 +10,9 @@ from typing import Self
 
 from sage_results.recording.findings import append_advice
 from SageLibrary.application.advice import RunConditions, get_error_advice, get_hang_advice
-from SageLibrary.application.files import locate
-from SageLibrary.application.job_output import last_error, last_line
-from SageLibrary.application.matching import contains
+from SageLibrary.application.files import locate_path
+from SageLibrary.application.job_output import get_last_line, last_error
+from SageLibrary.application.matching import contains_text
 from SageLibrary.application.script import Script
 from SageLibrary.application.sources import (
     ApplicationSources,
@@ -20,7 +20,7 @@ from SageLibrary.application.sources import (
     parse_env_assignments,
     resolve_requirements,
     split_list,
-    split_words,
+    split_shell_words,
 )
 from SageLibrary.work.driver import ProgramResult
 
@@ -57,7 +57,7 @@ class Job:
 
         Raises ValueError if a file is missing or an argument is invalid.
         """
-        argv = split_words(command)
+        argv = split_shell_words(command)
         if not argv:
             raise ValueError("the job has no command; write one such as 'python job.py'")
         if argv[0].endswith(".py"):
@@ -67,10 +67,10 @@ class Job:
         if working_dir:
             path = find_directory(working_dir)
             if script and not (path / script).is_file():
-                locate(script, "script", path)  # raises with a suggested name if the file exists nowhere
+                locate_path(script, "script", path)  # raises with a suggested name if the file exists nowhere
                 raise ValueError(f"the script '{script}' is not in the working directory {path}; name it from there")
         elif script:
-            path = locate(script, "script")
+            path = locate_path(script, "script")
             script_as_written = next(
                 quoted_script
                 for quoted_script in (shlex.quote(script), f'"{script}"', f"'{script}'", "")
@@ -105,7 +105,7 @@ class Job:
             for matched_files in result.results.values()
             for data in matched_files.values()
         )
-        has_expected_text = any(contains(text, self.expect) for text in (result.errors, *files))
+        has_expected_text = any(contains_text(text, self.expect) for text in (result.errors, *files))
         return "" if has_expected_text else problem_of(result, self.expect, self.status, conditions)
 
 
@@ -116,7 +116,7 @@ def problem_of(
     if ended.status is None:
         output = ended.output + ended.errors
         return append_advice(
-            f"it had not ended; its last output: {last_line(output)}", *get_hang_advice(output, conditions)
+            f"it had not ended; its last output: {get_last_line(output)}", *get_hang_advice(output, conditions)
         )
     advice = get_error_advice(ended.output + ended.errors, conditions)
     if ended.status != status:
@@ -124,6 +124,8 @@ def problem_of(
         return append_advice(
             f"it ended with status {ended.status}{expected_status_note}: {last_error(ended.errors)}", *advice
         )
-    if not contains(ended.output, expected):
-        return append_advice(f"its output ended with '{last_line(ended.output)}', should have '{expected}'", *advice)
+    if not contains_text(ended.output, expected):
+        return append_advice(
+            f"its output ended with '{get_last_line(ended.output)}', should have '{expected}'", *advice
+        )
     return ""

@@ -14,7 +14,7 @@ _EXCEPTION_PATTERN = re.compile(r"[\w.]*(?:Error|Exception)\b")
 _TRACEBACK_HEADER = "Traceback (most recent call last):"
 
 
-def last_line(output: str) -> str:
+def get_last_line(output: str) -> str:
     """Return the last line that the job printed. If the job printed nothing, return Ray's last log line."""
     return _truncate_line((_application_lines(output) or _nonblank_lines(output) or ["nothing"])[-1])
 
@@ -28,7 +28,7 @@ def last_error(output: str) -> str:
                 error_index = index
             in_traceback = line == _TRACEBACK_HEADER
     if error_index is None:
-        return last_line(output)
+        return get_last_line(output)
     error, *following_lines = lines[error_index:]
     if error.endswith(":"):  # Ray Train puts the cause below, after further headings
         causes = (line.strip() for line in following_lines if not line.endswith(":"))

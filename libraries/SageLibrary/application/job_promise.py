@@ -89,5 +89,5 @@ def describe_output_difference(baseline: ProgramResult, result: ProgramResult, *
         ResultContent(lines, "lines", not ignores_order)
         for lines in (baseline_lines, extract_driver_output(result, set(baseline_lines)))
     )
-    difference = baseline_content.difference(actual_content)
+    difference = baseline_content.describe_difference(actual_content)
     return difference and f"its output differs from the run without faults: {difference}"

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from sage_results.recording.findings import append_advice
 from sage_results.recording.verdict import InconclusiveError, WrongResultError
-from SageLibrary.application.activity import Activity
+from SageLibrary.application.activity import NodeActivity
 from SageLibrary.application.advice import RunConditions
 from SageLibrary.application.components import PlacementHistory, format_short_list
 from SageLibrary.application.job import Job
@@ -36,8 +36,8 @@ class JobRun:
     """
 
     ended: ProgramResult
-    activity: Activity
-    placements: PlacementHistory
+    activity: NodeActivity
+    placement_history: PlacementHistory
     outcome_counts: OutcomeCounts
     results: Mapping[str, ResultContent]
     end: float
@@ -47,13 +47,13 @@ class JobRun:
 class JobRunChecker:
     """Checks a job's runs under faults against a fault-free baseline run.
 
-    ``control`` returns a second fault-free run. It is called only if a run differs from the baseline.
+    ``get_control_run`` returns a second fault-free run. It is called only if a run differs from the baseline.
     """
 
     job: Job
     should: Sequence[JobPromise]
     baseline: JobRun
-    control: Callable[[], JobRun]
+    get_control_run: Callable[[], JobRun]
 
     @property
     def compares_with_baseline(self) -> bool:
@@ -63,7 +63,7 @@ class JobRunChecker:
     def has_result_check(self) -> bool:
         return self.compares_with_baseline or bool(self.job.expect)
 
-    def judge(self, run: JobRun, timeout: float, conditions: RunConditions = RunConditions.FAULT) -> None:
+    def check_run(self, run: JobRun, timeout: float, conditions: RunConditions = RunConditions.FAULT) -> None:
         """Check that a run of the job survived the injected faults.
 
         Raises AssertionError if the faults broke the run, or InconclusiveError if there is too little evidence to
@@ -75,7 +75,7 @@ class JobRunChecker:
         if result.status != self.job.status:
             raise WrongResultError(f"after {result.seconds:.0f} s {problem}")
         lost_work = self._find_lost_work(run)
-        restarted_actors = run.outcome_counts.restarted - self.baseline.outcome_counts.restarted
+        restarted_actors = run.outcome_counts.restarted_actors - self.baseline.outcome_counts.restarted_actors
         differences = [problem] if problem else self._compare_with_baseline(run)
         has_lost_trials_or_blocks = run.outcome_counts.lost_trials or run.outcome_counts.lost_blocks
         if lost_work and (differences or has_lost_trials_or_blocks or not self.compares_with_baseline):
@@ -118,7 +118,7 @@ class JobRunChecker:
             raise InconclusiveError(
                 append_advice(f"{INCOMPLETE_RECORD_MESSAGE}, and no result was compared", EXPECTED_RESULT_ADVICE)
             )
-        restarted_actors = run.outcome_counts.restarted - self.baseline.outcome_counts.restarted
+        restarted_actors = run.outcome_counts.restarted_actors - self.baseline.outcome_counts.restarted_actors
         if restarted_actors and (difference := describe_output_difference(self.baseline.ended, run.ended)):
             problem = (
                 f"actor {format_short_list(restarted_actors)} was restarted and may have lost its state; {difference}"
@@ -132,10 +132,10 @@ class JobRunChecker:
         varies between two fault-free runs.
         """
         baseline_counts = self.baseline.outcome_counts
-        lost_work = run.outcome_counts.lost_work(baseline_counts)
+        lost_work = run.outcome_counts.find_lost_work(baseline_counts)
         if lost_work and (baseline_counts.lost_trials or baseline_counts.lost_blocks or baseline_counts.failed):
-            control_counts = self.control().outcome_counts
-            if baseline_variation := control_counts.lost_work(baseline_counts) or baseline_counts.lost_work(
+            control_counts = self.get_control_run().outcome_counts
+            if baseline_variation := control_counts.find_lost_work(baseline_counts) or baseline_counts.find_lost_work(
                 control_counts
             ):
                 problem = (
@@ -149,7 +149,7 @@ class JobRunChecker:
         differences = [
             f"'{pattern}' differs from the run without faults: {difference}"
             for pattern, content in run.results.items()
-            if (difference := self.baseline.results[pattern].difference(content, ignores_order=ignores_order))
+            if (difference := self.baseline.results[pattern].describe_difference(content, ignores_order=ignores_order))
         ]
         if JobPromise(SAME_OUTPUT_PHRASE) in self.should:
             differences += filter(
@@ -163,7 +163,7 @@ class JobRunChecker:
         To find out, two fault-free runs are compared. If their results differ only in order, order is ignored. Raises
         InconclusiveError if their content differs or the second run fails.
         """
-        control_run = self.control()
+        control_run = self.get_control_run()
         if problem := self.job.problem_of(control_run.ended, RunConditions.NO_FAULT):
             raise InconclusiveError(
                 append_advice(f"a second run without faults failed: {problem}", NONDETERMINISM_ADVICE)
@@ -174,7 +174,7 @@ class JobRunChecker:
             control_run_content, fault_run_content = control_run.results[pattern], run.results[pattern]
             has_different_size = len(content.items) == len(control_run_content.items) != len(fault_run_content.items)
             if has_different_size or (
-                content.difference(fault_run_content) and not content.difference(control_run_content)
+                content.describe_difference(fault_run_content) and not content.describe_difference(control_run_content)
             ):
                 return True
         if baseline_differences := self._compare_with_baseline(control_run, ignores_order=True):

@@ -29,10 +29,10 @@ class OutcomeCounts:
     lost_trials: int
     lost_blocks: int
     is_complete: bool
-    finished: Counter[str]
+    finished_tasks: Counter[str]
     failed: Counter[str]
-    dead: Counter[str]
-    restarted: Counter[str]
+    dead_actors: Counter[str]
+    restarted_actors: Counter[str]
 
     @classmethod
     def of(cls, output: str, gcs_events: Sequence[Event]) -> Self:
@@ -50,7 +50,7 @@ class OutcomeCounts:
         is_complete = any(event.name == "tally" for event in gcs_events)
         return cls(len(lost_trials), len(_SKIPPED_BLOCK_PATTERN.findall(output)), is_complete, *counters)
 
-    def lost_work(self, baseline: OutcomeCounts) -> dict[str, str]:
+    def find_lost_work(self, baseline: OutcomeCounts) -> dict[str, str]:
         """Return the work that was lost in this run but not in ``baseline``.
 
         The result maps a description of each loss to advice. A failed task does not count as lost if the application
@@ -63,8 +63,8 @@ class OutcomeCounts:
             advice_by_loss[_format_count(lost_blocks, "Ray Data block")] = (
                 "Ray Data skipped failed blocks: set max_errored_blocks to 0"
             )
-        for name, count in ((self.failed - baseline.failed) & (baseline.finished - self.finished)).items():
-            is_actor_method = name.rpartition(".")[0] in {*self.dead, *self.restarted}
+        for name, count in ((self.failed - baseline.failed) & (baseline.finished_tasks - self.finished_tasks)).items():
+            is_actor_method = name.rpartition(".")[0] in {*self.dead_actors, *self.restarted_actors}
             advice_by_loss[f"{_format_count(count, 'call')} of {name}"] = (
                 LOST_ACTOR_ADVICE if is_actor_method else LOST_TASK_ADVICE
             )
@@ -75,14 +75,14 @@ class OutcomeCounts:
 
         The application never saw these actors die, so its error handling was not tested.
         """
-        return set(self.dead - baseline.dead) - {name.rpartition(".")[0] for name in self.failed}
+        return set(self.dead_actors - baseline.dead_actors) - {name.rpartition(".")[0] for name in self.failed}
 
     def describe_losses(self, baseline: OutcomeCounts) -> str:
         """Return notes about lost work and about dead or restarted actors, to append to a success message."""
         names_by_label = {
-            "it lost": format_short_list(self.lost_work(baseline)),
-            "it outlived actor": format_short_list(self.dead - baseline.dead),
-            "Ray restarted actor": format_short_list(self.restarted - baseline.restarted),
+            "it lost": format_short_list(self.find_lost_work(baseline)),
+            "it outlived actor": format_short_list(self.dead_actors - baseline.dead_actors),
+            "Ray restarted actor": format_short_list(self.restarted_actors - baseline.restarted_actors),
         }
         losses = "".join(f"; {label} {names}" for label, names in names_by_label.items() if names)
         return losses if self.is_complete else f"{losses}; {INCOMPLETE_RECORD_MESSAGE}"

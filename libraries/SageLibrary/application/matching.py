@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 
-def contains(text: str, expected: str) -> bool:
+def contains_text(text: str, expected: str) -> bool:
     """Return whether ``text`` contains ``expected``.
 
     Part of a longer number does not match. For example, 42 is not found in 142, -42 or 42.5.

@@ -13,7 +13,7 @@ _PLACEHOLDER_PATTERN = re.compile(r"\{\{ *(\w[\w. -]*?) *\}\}")
 _JSON_STRING_OR_PLACEHOLDER = re.compile(rf'"(?:[^"\\]|\\.)*"|{_PLACEHOLDER_PATTERN.pattern}')
 
 
-def placeholder_names(*texts: str) -> list[str]:
+def find_placeholder_names(*texts: str) -> list[str]:
     return [name for text in texts for name in _PLACEHOLDER_PATTERN.findall(text)]
 
 
@@ -25,11 +25,11 @@ def fill_placeholders(text: str, values: Mapping[str, str], escape: Callable[[st
     return _PLACEHOLDER_PATTERN.sub(lambda match: escape(values[match[1]]) if match[1] in values else match[0], text)
 
 
-def fill_url(text: str, values: Mapping[str, str]) -> str:
+def fill_url_placeholders(text: str, values: Mapping[str, str]) -> str:
     return fill_placeholders(text, values, lambda value: quote(value, safe=""))
 
 
-def fill_body(text: str, values: Mapping[str, str]) -> str:
+def fill_body_placeholders(text: str, values: Mapping[str, str]) -> str:
     """Replace the placeholders in a request body.
 
     A value is escaped if its placeholder is inside a JSON string. All other values are inserted unchanged.

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from SageLibrary.application.matching import contains
+from SageLibrary.application.matching import contains_text
 from SageLibrary.arguments.http_call import HttpCall
 from SageLibrary.redaction import redact
 from SageLibrary.waiting import scale_seconds
@@ -37,7 +37,7 @@ class Response:
         return redact(self.text)[:MAX_EXCERPT_LENGTH]
 
     @property
-    def tail(self) -> str:
+    def body_tail(self) -> str:
         return redact(self.text).strip()[-MAX_EXCERPT_LENGTH:]
 
     def field(self, path: str) -> object:
@@ -59,8 +59,8 @@ class Response:
         If ``field`` is given, that JSON field must equal ``expect`` instead.
         """
         if not field or not expect:
-            return contains(self.text, expect) or any(
-                contains(text, expect) for text in _iter_strings(_try_parse_json(self.text))
+            return contains_text(self.text, expect) or any(
+                contains_text(text, expect) for text in _iter_strings(_try_parse_json(self.text))
             )
         try:
             value, expected = self.field(field), _try_parse_json(expect)
@@ -73,7 +73,7 @@ class Response:
 class Probe:
     """An HTTP request and its expected response.
 
-    If the request stores data, ``unique_value`` is the value that it stores, and ``read_back`` is a request that
+    If the request stores data, ``unique_value`` is the value that it stores, and ``read_back_call`` is a request that
     retrieves that value.
     """
 
@@ -83,8 +83,8 @@ class Probe:
     status: int = 200
     expect: str = ""
     field: str = ""
-    expect_upgraded: str = ""
-    read_back: HttpCall | None = None
+    expect_after_upgrade: str = ""
+    read_back_call: HttpCall | None = None
     unique_value: str = ""
 
     def send(self, endpoint: Endpoint) -> Response:
@@ -109,8 +109,8 @@ class Probe:
     def problem_of(self, response: Response, *, is_upgraded: bool = False) -> str:
         """Return a message that says what is wrong with a response, or an empty string if it is correct."""
         if response.status != self.status:
-            return f"'{self.call}' with {response.outcome} {response.tail}, should be status {self.status}"
-        expected_text = self.expect_upgraded if is_upgraded else self.expect
+            return f"'{self.call}' with {response.outcome} {response.body_tail}, should be status {self.status}"
+        expected_text = self.expect_after_upgrade if is_upgraded else self.expect
         if response.has_expected_content(expected_text, self.field):
             return ""
         field_note = f" in the field {self.field}" if self.field else ""

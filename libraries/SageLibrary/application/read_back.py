@@ -14,9 +14,9 @@ from sage_cli.waiting import Deadline, poll, wait_while
 from sage_results.recording.events import Event
 from sage_results.recording.findings import append_advice
 from sage_results.recording.verdict import ApplicationError
-from SageLibrary.application.placeholders import RESPONSE_PREFIX, placeholder_names
+from SageLibrary.application.placeholders import RESPONSE_PREFIX, find_placeholder_names
 from SageLibrary.application.probe import Endpoint, Probe, Response
-from SageLibrary.application.request_template import RequestTemplate, fill_call_path
+from SageLibrary.application.request_template import RequestTemplate, fill_path_placeholders
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work.history import READ_BACK_EVENT
 
@@ -68,14 +68,16 @@ class WriteVerifier:
             copies = events[write.request].details["copies"]
             return copies is None or (write.is_acknowledged and not copies)
 
-        def read_pending() -> list[SentWrite]:
+        def read_back_pending_writes() -> list[SentWrite]:
             events.update(self._read_all(pending_writes, endpoint))
             pending_writes[:] = [write for write in pending_writes if write.request in events and is_pending(write)]
             return pending_writes
 
-        if read_pending():
+        if read_back_pending_writes():
             wait_while(
-                read_pending, Deadline(scale_seconds(VISIBILITY_TIMEOUT_SECONDS)), every=scale_seconds(POLL_SECONDS)
+                read_back_pending_writes,
+                Deadline(scale_seconds(VISIBILITY_TIMEOUT_SECONDS)),
+                every=scale_seconds(POLL_SECONDS),
             )
         return list(events.values())
 
@@ -115,7 +117,7 @@ class WriteVerifier:
         )
         details: dict[str, object] = {"request": write.request, "unique": write.probe.unique_value, "copies": copies}
         if not _is_conclusive(response):
-            details |= {"copies": None, "error": f"{response.outcome} {response.tail}".strip()}
+            details |= {"copies": None, "error": f"{response.outcome} {response.body_tail}".strip()}
         return Event(time.monotonic(), READ_BACK_EVENT, "", details)
 
 
@@ -124,16 +126,16 @@ def _build_read_request(write_request: Probe, response: Response) -> Probe | Non
 
     Return None if that request needs a field that is missing from the response to the write.
     """
-    if write_request.read_back is None:
+    if write_request.read_back_call is None:
         return None
     try:
         values = {
             name: str(response.field(name.removeprefix(RESPONSE_PREFIX)))
-            for name in placeholder_names(write_request.read_back.path)
+            for name in find_placeholder_names(write_request.read_back_call.path)
         }
     except LookupError:
         return None
-    return Probe(fill_call_path(write_request.read_back, values), headers=write_request.headers)
+    return Probe(fill_path_placeholders(write_request.read_back_call, values), headers=write_request.headers)
 
 
 def _is_success(response: Response) -> bool:

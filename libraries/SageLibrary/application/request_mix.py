@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from SageLibrary.application.csv_table import read_table
-from SageLibrary.application.files import locate
-from SageLibrary.application.headers import read_headers
-from SageLibrary.application.placeholders import RESPONSE_PREFIX, placeholder_names
+from SageLibrary.application.files import locate_path
+from SageLibrary.application.headers import parse_headers
+from SageLibrary.application.placeholders import RESPONSE_PREFIX, find_placeholder_names
 from SageLibrary.application.probe import Probe
 from SageLibrary.application.request_template import REQUEST_SETTING_NAMES, RequestTemplate
 from SageLibrary.arguments.vocabulary import format_suggestion
@@ -37,7 +37,7 @@ class RequestMix:
         directory = application if application.is_dir() else application.parent
         defaults = {name: settings[name] for name in REQUEST_SETTING_NAMES if name in settings}
         if "requests" in settings:
-            path = locate(settings["requests"], "requests file", directory)
+            path = locate_path(settings["requests"], "requests file", directory)
             self.name, self.templates = path.name, _read_templates(path, defaults)
         else:
             self.templates = [RequestTemplate(defaults, {}, directory)]
@@ -45,8 +45,8 @@ class RequestMix:
         self._credits = [0.0] * len(self.templates)
 
     @property
-    def writes(self) -> list[RequestTemplate]:
-        return [template for template in self.templates if template.pattern.read_back]
+    def write_templates(self) -> list[RequestTemplate]:
+        return [template for template in self.templates if template.pattern.read_back_call]
 
     @property
     def cannot_detect_duplicates(self) -> bool:
@@ -55,9 +55,9 @@ class RequestMix:
         This is true if all writes are read back using a value that the service returned, such as a record ID. Reading
         by ID returns one record even if a duplicate exists.
         """
-        read_back_paths = [call.path for template in self.templates if (call := template.pattern.read_back)]
+        read_back_paths = [call.path for template in self.templates if (call := template.pattern.read_back_call)]
         return bool(read_back_paths) and all(
-            any(name.startswith(RESPONSE_PREFIX) for name in placeholder_names(path)) for path in read_back_paths
+            any(name.startswith(RESPONSE_PREFIX) for name in find_placeholder_names(path)) for path in read_back_paths
         )
 
     def load_secrets(self) -> None:
@@ -75,18 +75,18 @@ class RequestMix:
         self._credits[index] -= sum(template.weight for template in self.templates)
         return self.templates[index]
 
-    def each(self, times: int = 1) -> Iterator[Probe]:
+    def iter_probes(self, times: int = 1) -> Iterator[Probe]:
         """Yield ``times`` requests from every template, ignoring the weights."""
         return (template.next_probe() for template in self.templates * times)
 
 
 def _read_templates(path: Path, defaults: Mapping[str, str]) -> list[RequestTemplate]:
-    read_headers(defaults.get("headers", ""))  # an error in the keyword's own headers must not name a row
+    parse_headers(defaults.get("headers", ""))  # an error in the keyword's own headers must not name a row
     templates = []
     for number, row in read_table(path).items():
         cells = {name.lower().replace(" ", "_"): cell.strip() for name, cell in row.items()}
         if unknown_column := next((name for name in cells if name not in ALLOWED_COLUMNS), ""):
-            hint = format_suggestion(unknown_column, ALLOWED_COLUMNS, joined=True)
+            hint = format_suggestion(unknown_column, ALLOWED_COLUMNS, keep_separators=True)
             raise ValueError(
                 f"{path}: unknown column '{unknown_column}'{hint} Columns are: {', '.join(ALLOWED_COLUMNS)}"
             )

@@ -11,16 +11,16 @@ from itertools import cycle
 from pathlib import Path
 
 from SageLibrary.application.csv_table import read_table
-from SageLibrary.application.files import locate
-from SageLibrary.application.headers import load_secrets, read_headers
+from SageLibrary.application.files import locate_path
+from SageLibrary.application.headers import load_secrets, parse_headers
 from SageLibrary.application.placeholders import (
     ENV_PREFIX,
     RESPONSE_PREFIX,
     UNIQUE_PLACEHOLDER,
-    fill_body,
+    fill_body_placeholders,
     fill_placeholders,
-    fill_url,
-    placeholder_names,
+    fill_url_placeholders,
+    find_placeholder_names,
 )
 from SageLibrary.application.probe import Probe
 from SageLibrary.arguments.http_call import HttpCall
@@ -75,14 +75,14 @@ class RequestTemplate:
         self.pattern = Probe(
             HttpCall.parse(cells["ask"]),
             body,
-            headers | read_headers(defaults.get("headers", "")) | read_headers(row.get("headers", "")),
+            headers | parse_headers(defaults.get("headers", "")) | parse_headers(row.get("headers", "")),
             int(cells["status"]),
             cells["expect"],
             cells["field"],
             cells["expect_upgraded"] or cells["expect"],
             HttpCall.parse(cells["read_back"]) if cells["read_back"] else None,
         )
-        data = list(read_table(locate(cells["data"], "data file", directory)).values()) if cells["data"] else [{}]
+        data = list(read_table(locate_path(cells["data"], "data file", directory)).values()) if cells["data"] else [{}]
         self._check_placeholders(list(data[0]))
         self._data = cycle(data)
         self._secrets: dict[str, str] = {}
@@ -101,15 +101,15 @@ class RequestTemplate:
         is_form = pattern.headers.get("Content-Type", "").startswith(FORM_CONTENT_TYPE)
         return replace(
             pattern,
-            call=fill_call_path(pattern.call, values),
-            body=(fill_url if is_form else fill_body)(pattern.body, values),
+            call=fill_path_placeholders(pattern.call, values),
+            body=(fill_url_placeholders if is_form else fill_body_placeholders)(pattern.body, values),
             headers={
                 name: fill_placeholders(text, values | self._secrets, _join_lines)
                 for name, text in pattern.headers.items()
             },
             expect=fill_placeholders(pattern.expect, values),
-            expect_upgraded=fill_placeholders(pattern.expect_upgraded, values),
-            read_back=pattern.read_back and fill_call_path(pattern.read_back, values),
+            expect_after_upgrade=fill_placeholders(pattern.expect_after_upgrade, values),
+            read_back_call=pattern.read_back_call and fill_path_placeholders(pattern.read_back_call, values),
             unique_value=unique_value,
         )
 
@@ -119,29 +119,33 @@ class RequestTemplate:
             raise ValueError(
                 f"the data has a column '{UNIQUE_PLACEHOLDER}', which is the name of a built-in value; rename it"
             )
-        names = placeholder_names(pattern.call.path)
-        names += [name for name in placeholder_names(*pattern.headers.values()) if not name.startswith(ENV_PREFIX)]
+        names = find_placeholder_names(pattern.call.path)
+        names += [name for name in find_placeholder_names(*pattern.headers.values()) if not name.startswith(ENV_PREFIX)]
         # Without data, braces in a body may be the application's own, as in a prompt template.
-        texts = (pattern.body, pattern.expect, pattern.expect_upgraded)
-        names += [name for name in placeholder_names(*texts) if columns or name.startswith(ENV_PREFIX)]
-        if pattern.read_back:
+        texts = (pattern.body, pattern.expect, pattern.expect_after_upgrade)
+        names += [name for name in find_placeholder_names(*texts) if columns or name.startswith(ENV_PREFIX)]
+        if pattern.read_back_call:
             names += [
-                name for name in placeholder_names(pattern.read_back.path) if not name.startswith(RESPONSE_PREFIX)
+                name
+                for name in find_placeholder_names(pattern.read_back_call.path)
+                if not name.startswith(RESPONSE_PREFIX)
             ]
-            if UNIQUE_PLACEHOLDER not in placeholder_names(pattern.call.path, pattern.body, *pattern.headers.values()):
+            if UNIQUE_PLACEHOLDER not in find_placeholder_names(
+                pattern.call.path, pattern.body, *pattern.headers.values()
+            ):
                 raise ValueError("read_back= cannot tell the writes apart; put {{unique}} in their body or path")
         for name in names:
             if name.startswith(ENV_PREFIX):
                 raise ValueError(f"'{name}' is a secret, and is allowed only in headers=")
             if name not in known_names:
-                hint = format_suggestion(name, known_names, joined=True)
+                hint = format_suggestion(name, known_names, keep_separators=True)
                 raise ValueError(
                     f"unknown placeholder '{name}'{hint} Known: {', '.join(known_names)}; data= adds columns"
                 )
 
 
-def fill_call_path(call: HttpCall, values: Mapping[str, str]) -> HttpCall:
-    return replace(call, path=fill_url(call.path, values))
+def fill_path_placeholders(call: HttpCall, values: Mapping[str, str]) -> HttpCall:
+    return replace(call, path=fill_url_placeholders(call.path, values))
 
 
 def _join_lines(value: str) -> str:
@@ -157,7 +161,7 @@ def _load_body(cells: Mapping[str, str], directory: Path) -> tuple[str, dict[str
         return cells["body"], {}
     if cells["body"]:
         raise ValueError("a request has both body= and body_file=; remove one")
-    path = locate(cells["body_file"], "body file", directory)
+    path = locate_path(cells["body_file"], "body file", directory)
     try:
         body = path.read_bytes().decode("utf-8-sig", errors="surrogateescape")  # keeps binary files intact
     except OSError as error:

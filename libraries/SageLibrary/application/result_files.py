@@ -56,7 +56,7 @@ class ResultContent:
             units.add(unit)
         return cls(items, " or ".join(sorted(units)), not glob.has_magic(pattern))
 
-    def difference(self, other: ResultContent, *, ignores_order: bool = False) -> str:
+    def describe_difference(self, other: ResultContent, *, ignores_order: bool = False) -> str:
         """Describe how ``other`` differs from this content. Return an empty string if they match."""
         expected_counts, actual_counts = Counter(self.items), Counter(other.items)
         differences = [
@@ -79,12 +79,12 @@ def _parse_file(name: str, data: bytes) -> tuple[list[str], str, str | None]:
     with suppress(ValueError, OSError, EOFError, zlib.error):
         text = (gzip.decompress(data) if name.endswith(".gz") else data).decode("utf-8-sig")
         if "\0" not in text and not _DIGEST_PATTERN.fullmatch(data):
-            return _read_text(name.removesuffix(".gz"), text)
+            return _parse_text(name.removesuffix(".gz"), text)
     digest = data.decode() if _DIGEST_PATTERN.fullmatch(data) else f"sha256 {hashlib.sha256(data).hexdigest()}"
     return [digest], BINARY_FILE_UNIT, None
 
 
-def _read_text(name: str, text: str) -> tuple[list[str], str, str | None]:
+def _parse_text(name: str, text: str) -> tuple[list[str], str, str | None]:
     with suppress(ValueError, csv.Error):
         if name.endswith((".csv", ".tsv")):
             cells = list(csv.reader(io.StringIO(text, newline=""), delimiter="," if name.endswith(".csv") else "\t"))

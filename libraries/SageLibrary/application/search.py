@@ -10,14 +10,14 @@ from sage_cli.waiting import Deadline
 from sage_results.recording.verdict import InconclusiveError, InfraError, Outcome
 from SageLibrary.application.search_space import FaultTargetPair
 from SageLibrary.arguments.moment import NO_DELAY
-from SageLibrary.arguments.row import Row
+from SageLibrary.arguments.row import ScenarioRow
 
 CONFIRMATION_RERUNS = 2
 MAX_RUNS_WITHOUT_VERDICT = 8
 """The search stops after this many consecutive runs without a verdict, because they indicate a broken setup."""
-SIMPLIFICATIONS: tuple[Callable[[Row], Row], ...] = (
+SIMPLIFICATIONS: tuple[Callable[[ScenarioRow], ScenarioRow], ...] = (
     lambda row: replace(row, upgrade=""),
-    lambda row: replace(row, when=NO_DELAY),
+    lambda row: replace(row, trigger=NO_DELAY),
     lambda row: replace(row, lasting=timedelta(seconds=row.lasting.total_seconds() // 2)),
 )
 
@@ -26,7 +26,7 @@ SIMPLIFICATIONS: tuple[Callable[[Row], Row], ...] = (
 class Attempt:
     """The result of running one fault scenario. ``error`` is None if the application passed."""
 
-    row: Row
+    row: ScenarioRow
     error: Exception | None
 
     @property
@@ -45,30 +45,32 @@ class Attempt:
         row = self.row
         upgrade_suffix = ", during the upgrade" if row.upgrade else ""
         reason = "" if self.has_verdict else f" ({next(iter(str(self.error).splitlines()), '')})"
-        timing = f"at {row.when} for {row.lasting.total_seconds():g} s{upgrade_suffix}"
+        timing = f"at {row.trigger} for {row.lasting.total_seconds():g} s{upgrade_suffix}"
         return f"{row.faults} on {row.target} {timing}: {self.outcome}{reason}"
 
 
 class ScenarioSearch:
     """Runs fault scenarios until a deadline, and records the result of each attempt."""
 
-    def __init__(self, run: Callable[[Row], Attempt], deadline: Deadline) -> None:
+    def __init__(self, run: Callable[[ScenarioRow], Attempt], deadline: Deadline) -> None:
         self._run, self._deadline = run, deadline
         self.attempts: list[Attempt] = []
 
     @property
-    def is_stuck(self) -> bool:
+    def has_no_recent_verdict(self) -> bool:
         return not any(attempt.has_verdict for attempt in self.attempts[-MAX_RUNS_WITHOUT_VERDICT:])
 
-    def find(self, rows: Iterable[Row]) -> Attempt | None:
+    def find(self, rows: Iterable[ScenarioRow]) -> Attempt | None:
         """Run fault scenarios until one fails, and return the failed attempt, or None if none failed.
 
         At least one scenario is run, even if the deadline has passed.
         """
         for row in rows:
-            if (attempt := self._attempt(row)).outcome is Outcome.FAILED:
+            if (attempt := self._run_attempt(row)).outcome is Outcome.FAILED:
                 return attempt
-            if self._deadline.passed() or (len(self.attempts) >= MAX_RUNS_WITHOUT_VERDICT and self.is_stuck):
+            if self._deadline.passed() or (
+                len(self.attempts) >= MAX_RUNS_WITHOUT_VERDICT and self.has_no_recent_verdict
+            ):
                 break
         return None
 
@@ -81,16 +83,18 @@ class ScenarioSearch:
         failed_attempts = [failure]
         for simplify in SIMPLIFICATIONS:
             while not self._deadline.passed() and (row := simplify(failed_attempts[-1].row)) != failed_attempts[-1].row:
-                if type((attempt := self._attempt(row)).error) is not type(failure.error):
+                if type((attempt := self._run_attempt(row)).error) is not type(failure.error):
                     break
                 failed_attempts.append(attempt)
         # The smallest row barely triggers the bug, so its failure may not be reproducible.
         for candidate in reversed(failed_attempts):
-            if all(type(self._attempt(candidate.row).error) is type(failure.error) for _ in range(CONFIRMATION_RERUNS)):
+            if all(
+                type(self._run_attempt(candidate.row).error) is type(failure.error) for _ in range(CONFIRMATION_RERUNS)
+            ):
                 return candidate
         return failure
 
-    def describe_failure_rate(self, row: Row) -> str:
+    def describe_failure_rate(self, row: ScenarioRow) -> str:
         outcomes = [attempt.outcome for attempt in self.attempts if attempt.row == row]
         return f"this row failed in {outcomes.count(Outcome.FAILED)} of {len(outcomes)} runs"
 
@@ -100,6 +104,6 @@ class ScenarioSearch:
         }
         return [combination for combination in combinations if combination not in tested_combinations]
 
-    def _attempt(self, row: Row) -> Attempt:
+    def _run_attempt(self, row: ScenarioRow) -> Attempt:
         self.attempts.append(self._run(row))
         return self.attempts[-1]

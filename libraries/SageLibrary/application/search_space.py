@@ -13,8 +13,8 @@ from sage_lab.faults import Family, kind_of
 from sage_lab.faults.families import dependency, shared_directory
 from SageLibrary.arguments.faults import NON_FAULT_NAMES, ROLLING_RESTART, Faults
 from SageLibrary.arguments.moment import Moment
-from SageLibrary.arguments.row import Row
-from SageLibrary.arguments.target import DEPENDENCY, Target
+from SageLibrary.arguments.row import ScenarioRow
+from SageLibrary.arguments.target import DEPENDENCY_TARGET_PREFIX, Target
 
 DEPENDENCY_FAULTS = tuple(kind.name for kind in dependency.KINDS)
 STORAGE_FAULTS = tuple(kind.name for kind in shared_directory.KINDS)
@@ -36,13 +36,13 @@ class SearchSpace:
     uses_storage: bool
     seconds: float
 
-    def combinations(self, faults: Sequence[str] = ()) -> list[FaultTargetPair]:
+    def list_fault_target_pairs(self, faults: Sequence[str] = ()) -> list[FaultTargetPair]:
         """Return all applicable ``(fault, target)`` pairs. If ``faults`` is empty, the default faults are used."""
         faults = faults or (*NODE_FAULTS, *DEPENDENCY_FAULTS, *(STORAGE_FAULTS if self.uses_storage else ()))
-        return [(fault, target) for fault in faults for target in self._targets_of(fault)]
+        return [(fault, target) for fault in faults for target in self._list_targets_for(fault)]
 
-    def _targets_of(self, fault: str) -> Sequence[str]:
-        servers = [f"{DEPENDENCY} {name}" for name in self.dependencies]
+    def _list_targets_for(self, fault: str) -> Sequence[str]:
+        servers = [f"{DEPENDENCY_TARGET_PREFIX} {name}" for name in self.dependencies]
         if fault in DEPENDENCY_FAULTS:
             return servers
         if target := get_implied_target(fault):
@@ -53,9 +53,9 @@ class SearchSpace:
 class SupportsFaultSearch(Protocol):
     """The interface that a job or service must provide for a fault search."""
 
-    def search_space(self) -> SearchSpace: ...
+    def get_search_space(self) -> SearchSpace: ...
 
-    def check_survival(self, row: Row, should: Sequence[Any]) -> str: ...
+    def check_survival(self, row: ScenarioRow, should: Sequence[Any]) -> str: ...
 
 
 def get_implied_target(fault: str) -> str:
@@ -76,8 +76,8 @@ def is_instantaneous(fault: str) -> bool:
 
 
 def generate_random_scenarios(
-    rng: random.Random, combinations: Sequence[FaultTargetPair], seconds: float, base_row: Row
-) -> Iterator[Row]:
+    rng: random.Random, combinations: Sequence[FaultTargetPair], seconds: float, base_row: ScenarioRow
+) -> Iterator[ScenarioRow]:
     """Yield an endless sequence of random fault scenarios.
 
     The sequence cycles through the targets. Each target gets all of its faults, in random order, before any is
@@ -99,6 +99,6 @@ def generate_random_scenarios(
             lasting=timedelta(
                 seconds=0 if is_instantaneous(fault) else rng.randint(MIN_FAULT_SECONDS, MAX_FAULT_SECONDS)
             ),
-            when=Moment.after(round(rng.uniform(0, seconds), 1)),
+            trigger=Moment.after(round(rng.uniform(0, seconds), 1)),
             upgrade=rng.choice(("", base_row.upgrade)),
         )

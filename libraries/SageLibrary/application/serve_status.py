@@ -20,7 +20,7 @@ class ServeStatus:
         return [item for application in self.applications.values() for item in application["deployments"].items()]
 
     @property
-    def replicas(self) -> int:
+    def running_replica_count(self) -> int:
         """The total number of running replicas."""
         return sum(deployment["replicas"].get(RUNNING, 0) for _, deployment in self.deployments)
 

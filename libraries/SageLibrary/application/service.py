@@ -12,7 +12,7 @@ from typing import Any, Self
 from sage_cli.data import project_root
 from sage_cli.yaml_reader import YamlReader
 from sage_cluster.config.ray_yaml import RayYamlConstructor
-from SageLibrary.application.files import locate
+from SageLibrary.application.files import locate_path
 from SageLibrary.application.job import Job
 from SageLibrary.application.ray_service import read_ray_service_config
 from SageLibrary.application.script import Script
@@ -24,7 +24,7 @@ from SageLibrary.application.sources import (
     parse_package_list,
     resolve_requirements,
     split_list,
-    split_words,
+    split_shell_words,
 )
 
 CONFIG_SUFFIXES = (".yaml", ".yml", ".json")
@@ -54,20 +54,20 @@ class Service:
 
         Raises ValueError if a file is missing or an argument is invalid.
         """
-        if application.strip() and split_words(application)[0].endswith(".py"):
+        if application.strip() and split_shell_words(application)[0].endswith(".py"):
             job = Job.of(
                 application, working_dir=working_dir, requirements=f"ray[serve],{requirements}", environment=environment
             )
             return cls(application, {"applications": []}, job.sources, job.command.removeprefix("python "))
         program, packages = "", ["ray[serve]", *split_list(requirements)]
         if application.lower().endswith(CONFIG_SUFFIXES):
-            file = locate(application, "Serve config", *([find_directory(working_dir)] if working_dir else []))
+            file = locate_path(application, "Serve config", *([find_directory(working_dir)] if working_dir else []))
             config = _read_config(file)
             directory = find_directory(working_dir) if working_dir else _find_working_directory(config, file)
         elif IMPORT_PATH_PATTERN.fullmatch(application):
             config = {"applications": [{"name": "default", "import_path": application}]}
             directory = find_directory(working_dir) if working_dir else project_root()
-            script = Script(module_path(directory, application))
+            script = Script(resolve_module_path(directory, application))
             program = application if script.connects_on_import else ""
             packages += script.packages
         else:
@@ -95,7 +95,7 @@ class Service:
         validate_upgrade_source(application)
         directory = self.sources.path
         if application.lower().endswith(CONFIG_SUFFIXES):
-            file = locate(application, "Serve config")
+            file = locate_path(application, "Serve config")
             config = _read_config(file)
             config_directory = _find_working_directory(config, file)
             if _has_module(config_directory, _module_path_without_suffix(config["applications"][0]["import_path"])):
@@ -142,7 +142,7 @@ def validate_upgrade_source(application: str) -> None:
     if not is_config_or_import_path(application):
         raise ValueError(f"cannot upgrade to '{application}'; name a Serve config or an import path")
     if application.lower().endswith(CONFIG_SUFFIXES):
-        _read_config(locate(application, "Serve config"))
+        _read_config(locate_path(application, "Serve config"))
 
 
 def is_config_or_import_path(text: str) -> bool:
@@ -151,7 +151,7 @@ def is_config_or_import_path(text: str) -> bool:
     return text.lower().endswith(CONFIG_SUFFIXES) or (not is_file and bool(IMPORT_PATH_PATTERN.fullmatch(text)))
 
 
-def module_path(directory: Path, import_path: str) -> Path:
+def resolve_module_path(directory: Path, import_path: str) -> Path:
     """Return the path of the source file for ``import_path`` under ``directory``. The file may not exist."""
     module = _module_path_without_suffix(import_path)
     paths = [directory / f"{root}{module}{suffix}" for root in ("", "src/") for suffix in (".py", "/__init__.py")]
@@ -203,7 +203,7 @@ def _check_module(import_path: str, sources: ApplicationSources) -> None:
         len(sources.requirements) > 1 or module.startswith("ray/") or "PYTHONPATH" in sources.environment
     )
     if not may_be_external_module and not _has_module(sources.path, module):
-        actual_path = locate(f"{module}.py", "module", sources.path)
+        actual_path = locate_path(f"{module}.py", "module", sources.path)
         raise ValueError(f"'{import_path}' is not in the working directory {sources.path}, but in {actual_path.parent}")
 
 

@@ -16,10 +16,10 @@ def describe(mix: RequestMix, evaluations: Sequence[WorkloadEvaluation]) -> str:
 
     ``evaluations`` holds one result for each fault injection.
     """
-    all_stats = [stats for evaluation in evaluations for stats in evaluation.figures]
-    patterns = [template.pattern for template in mix.templates]
-    statuses = " or ".join(sorted({str(pattern.status) for pattern in patterns}))
-    outcome = "answered correctly" if any(pattern.expect for pattern in patterns) else f"got status {statuses}"
+    all_stats = [stats for evaluation in evaluations for stats in evaluation.workload_stats]
+    template_probes = [template.pattern for template in mix.templates]
+    statuses = " or ".join(sorted({str(pattern.status) for pattern in template_probes}))
+    outcome = "answered correctly" if any(pattern.expect for pattern in template_probes) else f"got status {statuses}"
     counts = " and ".join(f"{stats.answered} of {stats.asked}" for stats in all_stats)
     parts = [f"{counts} requests {outcome}, longest gap {max(stats.stall for stats in all_stats):.1f} s"]
     last_history = evaluations[-1].history
@@ -29,15 +29,16 @@ def describe(mix: RequestMix, evaluations: Sequence[WorkloadEvaluation]) -> str:
         parts.append(writes.summary(all_writes))
     if math.isfinite(last_history.upgrade_end_time):
         parts.append(f"upgraded in {last_history.upgrade_end_time - last_history.upgrade_start_time:.1f} s")
-        if all(pattern.expect == pattern.expect_upgraded for pattern in patterns):
+        if all(pattern.expect == pattern.expect_after_upgrade for pattern in template_probes):
             parts.append("no request tells the versions apart")
     return "; ".join(parts)
 
 
 def _format_latency_percentiles(history: History) -> str:
     latencies = sorted(
-        request.ended - request.asked for request in history.requests if request.end is RequestOutcome.ANSWERED
+        request.ended_at - request.sent_at for request in history.requests if request.end is RequestOutcome.ANSWERED
     )
     return ", ".join(
-        f"p{rank} {latencies[math.ceil(len(latencies) * rank / 100) - 1] * 1000:.0f} ms" for rank in (50, 99)
+        f"p{percentile} {latencies[math.ceil(len(latencies) * percentile / 100) - 1] * 1000:.0f} ms"
+        for percentile in (50, 99)
     )

@@ -73,7 +73,7 @@ def _describe_infeasible_demand(demand: Mapping[str, Any]) -> str:
             f"it needs {_format_resources(unsatisfiable_resources)} on one node, "
             f"but the largest has {_format_resources(max_node_resources)}"
         )
-        needed_per_worker = _resources_per_worker(
+        needed_per_worker = _estimate_worker_resources(
             demand, [*demand["actors"], *max(demand["groups"], key=len, default=[])]
         )
         return append_advice(problem, _suggest_resources({**unsatisfiable_resources, **needed_per_worker}))
@@ -92,7 +92,7 @@ def _describe_infeasible_demand(demand: Mapping[str, Any]) -> str:
                 f"but the cluster has {_format_resources(cluster_total)}"
             )
             return append_advice(
-                problem, _suggest_resources(_resources_per_worker(demand, bundles) or unsatisfiable_resources)
+                problem, _suggest_resources(_estimate_worker_resources(demand, bundles) or unsatisfiable_resources)
             )
     return ""
 
@@ -104,7 +104,7 @@ def _describe_blocked_demand(demand: Mapping[str, Any]) -> str:
         if not _fits_on_any_node(shape, demand["free"]) and not _is_for_starting_actor(shape, demand)
     ]
     if pending_shapes := pending_shapes or [bundle for bundles in demand["groups"] for bundle in bundles]:
-        required_resources = _resources_per_worker(demand, [*demand["actors"], *pending_shapes]) or {
+        required_resources = _estimate_worker_resources(demand, [*demand["actors"], *pending_shapes]) or {
             name: amount + max(node.get(name, 0) for node in demand["total"])
             for name, amount in pending_shapes[0].items()
         }
@@ -128,7 +128,7 @@ def _describe_blocked_demand(demand: Mapping[str, Any]) -> str:
             )
         )
         if required_node_count > sum(
-            _fits_on_any_node(_without_group_resources(shape), [node]) for node in demand["total"]
+            _fits_on_any_node(_drop_internal_resources(shape), [node]) for node in demand["total"]
         ):
             return append_advice(
                 "max_replicas_per_node leaves no node for a replica", f"use more workers: workers={required_node_count}"
@@ -141,7 +141,7 @@ def _is_for_starting_actor(shape: ResourceShape, demand: Mapping[str, Any]) -> b
 
     Ray lists such a request as pending until the actor's process is running.
     """
-    if shape not in map(_without_group_resources, demand["starting"]) or _resources_per_worker(
+    if shape not in map(_drop_internal_resources, demand["starting"]) or _estimate_worker_resources(
         demand, demand["actors"]
     ):
         return False
@@ -163,10 +163,10 @@ def _list_pending_shapes(demand: Mapping[str, Any]) -> list[ResourceShape]:
     Resources requested from within a placement group are left out, because the group's bundles already include them.
     """
     shapes = [*demand["requests"], *(bundle for bundles in demand["groups"] for bundle in bundles)]
-    return [_without_group_resources(shape) for shape in shapes]
+    return [_drop_internal_resources(shape) for shape in shapes]
 
 
-def _without_group_resources(shape: ResourceShape) -> ResourceShape:
+def _drop_internal_resources(shape: ResourceShape) -> ResourceShape:
     return {
         name: amount
         for name, amount in shape.items()
@@ -182,7 +182,7 @@ def _sum_resources(shapes: Sequence[ResourceShape]) -> ResourceShape:
     return {name: round(sum(resources.get(name, 0) for resources in shapes), 4) for shape in shapes for name in shape}
 
 
-def _resources_per_worker(demand: Mapping[str, Any], shapes: Sequence[ResourceShape]) -> ResourceShape:
+def _estimate_worker_resources(demand: Mapping[str, Any], shapes: Sequence[ResourceShape]) -> ResourceShape:
     """Return the resources that each worker would need in order to run all requests in ``shapes`` at once.
 
     A resource is left out if an existing node already has enough of it.

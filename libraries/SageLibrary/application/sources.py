@@ -11,7 +11,7 @@ from typing import Any
 
 from sage_cluster.deployment.requirements import is_requirements_file_name, read_requirements
 from sage_cluster.errors import DeploymentError
-from SageLibrary.application.files import locate
+from SageLibrary.application.files import locate_path
 
 SHARED_DIR_VARIABLE = "SHARED_DIR"
 """The environment variable that holds the path of the directory shared by all nodes."""
@@ -58,7 +58,7 @@ def split_list(text: str) -> list[str]:
 def resolve_requirements(entries: Iterable[str], *preferred_dirs: Path) -> tuple[str, ...]:
     """Validate the requirements, and make the paths of requirements files absolute. Raises ValueError."""
     requirements = tuple(
-        str(locate(entry, "requirements file", *preferred_dirs)) if is_requirements_file_name(entry) else entry
+        str(locate_path(entry, "requirements file", *preferred_dirs)) if is_requirements_file_name(entry) else entry
         for entry in entries
     )
     try:
@@ -70,14 +70,14 @@ def resolve_requirements(entries: Iterable[str], *preferred_dirs: Path) -> tuple
 
 def parse_env_assignments(text: str) -> dict[str, str]:
     """Parse shell-style variable assignments such as ``MODE=fast TITLE='two words'``. Raises ValueError."""
-    assignments = split_words(text)
+    assignments = split_shell_words(text)
     for position, assignment in enumerate(assignments, start=1):
         if not re.match(r"[A-Za-z_][A-Za-z0-9_]*=", assignment):
             raise ValueError(f"word {position} of the environment is not NAME=value; quote a value that has spaces")
     return {name: value for name, _, value in (assignment.partition("=") for assignment in assignments)}
 
 
-def split_words(text: str) -> list[str]:
+def split_shell_words(text: str) -> list[str]:
     """Split a line into words as a shell does. Raises ValueError for an unclosed quote."""
     try:
         return shlex.split(text)
@@ -87,7 +87,7 @@ def split_words(text: str) -> list[str]:
 
 def find_directory(name: str) -> Path:
     """Locate a working directory. Raises ValueError if it is missing or is a file."""
-    path = locate(name, "working directory")
+    path = locate_path(name, "working directory")
     if not path.is_dir():
         raise ValueError(f"the working directory '{name}' is a file; name the directory that has it")
     return path

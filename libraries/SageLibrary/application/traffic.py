@@ -24,8 +24,8 @@ class TrafficGenerator:
     The thread that creates this object must be able to reach the nodes.
     """
 
-    def __init__(self, mix: RequestMix, endpoint: Endpoint, read_back: WriteVerifier) -> None:
-        self._request_mix, self._endpoint, self._read_back = mix, endpoint, read_back
+    def __init__(self, mix: RequestMix, endpoint: Endpoint, write_verifier: WriteVerifier) -> None:
+        self._request_mix, self._endpoint, self._read_back = mix, endpoint, write_verifier
         self._events: list[Event] = []
         self._writes: list[SentWrite] = []
         self._stop_requested = threading.Event()
@@ -61,21 +61,23 @@ class TrafficGenerator:
 
     def _send(self, request_label: str, template: RequestTemplate, probe: Probe) -> None:
         response = probe.send(self._endpoint)
-        if probe.read_back:
+        if probe.read_back_call:
             self._writes.append(SentWrite(request_label, template, probe, response))
         if response.status != probe.status:
             is_serve_error = response.status in SERVE_ERROR_STATUSES
             self._record(
-                "failed", request=request_label, error=response.outcome, said=response.tail, by_ray=is_serve_error
+                "failed", request=request_label, error=response.outcome, said=response.body_tail, by_ray=is_serve_error
             )
             return
 
         def describe_answer(expect: str) -> str:
             return expect if response.has_expected_content(expect, probe.field) else f"the body {response.head}"
 
-        expect_upgraded = probe.expect_upgraded
+        expect_after_upgrade = probe.expect_after_upgrade
         upgrade_details = (
-            {"upgraded": (expect_upgraded, describe_answer(expect_upgraded))} if expect_upgraded != probe.expect else {}
+            {"upgraded": (expect_after_upgrade, describe_answer(expect_after_upgrade))}
+            if expect_after_upgrade != probe.expect
+            else {}
         )
         self._record("answered", request=request_label, answer=describe_answer(probe.expect), **upgrade_details)
 

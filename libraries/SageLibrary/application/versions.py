@@ -29,7 +29,7 @@ def get_allowed_ray_versions(requirements: Requirements) -> SpecifierSet:
     return SpecifierSet(",".join(str(requirement.specifier) for requirement in ray_requirements))
 
 
-def newest_matching_release(required_versions: SpecifierSet) -> str:
+def find_newest_ray_release(required_versions: SpecifierSet) -> str:
     """Return the newest supported Ray release within ``required_versions``. Raises ValueError if there is none."""
     supported_versions = get_allowed_ray_versions(Requirements(tuple(requires(DISTRIBUTION) or ())))
     versions_in_specifiers = [specifier.version.replace("*", "0") for specifier in required_versions]
@@ -55,7 +55,7 @@ def unpin_ray_version(requirements: Requirements) -> Requirements:
     return Requirements(tuple(map(str, parsed_requirements)), (), requirements.options)
 
 
-def without_test_tool(requirements: Requirements) -> Requirements:
+def drop_test_tool_requirement(requirements: Requirements) -> Requirements:
     """Return the requirements with this test tool's own package removed.
 
     A project needs the tool to run its test suites, but the nodes do not need it.
@@ -87,13 +87,13 @@ def find_test_tool_dependencies() -> set[str]:
     setuptools counts as one of them, because it may come with the tool's virtual environment.
     """
     return (
-        {*_transitive_dependencies(DISTRIBUTION), "setuptools"}
-        - _transitive_dependencies(RAY_REQUIREMENT)
+        {*_find_transitive_dependencies(DISTRIBUTION), "setuptools"}
+        - _find_transitive_dependencies(RAY_REQUIREMENT)
         - {DISTRIBUTION}
     )
 
 
-def _transitive_dependencies(root: str) -> set[str]:
+def _find_transitive_dependencies(root: str) -> set[str]:
     visited_packages: set[tuple[str, str]] = set()
     pending_requirements = [Requirement(root)]
     while pending_requirements:

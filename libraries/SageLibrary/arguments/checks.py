@@ -13,14 +13,14 @@ from SageLibrary.arguments.faults import Faults, group_options_by_fault
 from SageLibrary.arguments.target import Target
 
 Method = TypeVar("Method", bound=Callable[..., Any])
-Check = Callable[[Mapping[str, Any]], object]
+ArgumentCheck = Callable[[Mapping[str, Any]], object]
 """A function that validates a keyword's arguments and raises ValueError if they are invalid.
 
 The function receives a mapping of argument names to values, which includes the defaults.
 """
 
 
-def checked_by(check: Check) -> Callable[[Method], Method]:
+def with_argument_check(check: ArgumentCheck) -> Callable[[Method], Method]:
     """Return a decorator that attaches an argument check to a keyword."""
 
     def attach_check(method: Method) -> Method:
@@ -31,7 +31,7 @@ def checked_by(check: Check) -> Callable[[Method], Method]:
 
 
 def check_arguments(method: Callable[..., Any], args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
-    """Validate a keyword's arguments with the function that `checked_by` attached to it, if there is one.
+    """Validate a keyword's arguments with the function that `with_argument_check` attached to it, if there is one.
 
     Raises ValueError if the arguments are invalid.
     """

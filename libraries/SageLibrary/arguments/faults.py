@@ -70,7 +70,7 @@ def group_options_by_fault(
     valid_names = list(dict.fromkeys(option for fault_options in option_names.values() for option in fault_options))
     for name in options:
         if name not in valid_names:
-            hint = format_suggestion(name, [*valid_names, *arguments], joined=True)
+            hint = format_suggestion(name, [*valid_names, *arguments], keep_separators=True)
             raise ValueError(
                 f"unknown argument '{name}'{hint} Options of '{AND.join(faults)}': {', '.join(valid_names) or 'none'}"
             )

@@ -37,7 +37,7 @@ class NodeName(str):
         if is_valid_node_name(name):
             return cls(name)
         raise ValueError(
-            f"unknown node '{text}'{format_suggestion(text, list_node_names(), joined=True)} "
+            f"unknown node '{text}'{format_suggestion(text, list_node_names(), keep_separators=True)} "
             f"Nodes are: head, worker-1, worker-2 and so on, {', '.join(_load_custom_node_names())}"
         )
 

@@ -13,7 +13,7 @@ from SageLibrary.arguments.target import Target
 
 
 @dataclass(frozen=True)
-class Row:
+class ScenarioRow:
     """One row of a table-driven fault test.
 
     A row specifies which faults to inject, where, when and for how long. It may also have fault options and extra
@@ -24,11 +24,11 @@ class Row:
     target: Target
     lasting: timedelta
     during: str
-    when: Moment
+    trigger: Moment
     options: Mapping[str, object]
     check: str = ""
     """A shell command that must succeed after the cluster has recovered from the fault."""
-    check_during: str = ""
+    check_during_fault: str = ""
     upgrade: str = ""
     """The version of the service to deploy while the fault is being tested."""
 
@@ -38,14 +38,14 @@ class Row:
         For example: ``["power cut", "worker-1", "5 s", *extra_cells, "when=2 s"]``. Use ``extra_cells`` for the
         workload and the conditions that it must meet.
         """
-        trigger = self.when if self.during or self.when != Moment() else ""
+        trigger = self.trigger if self.during or self.trigger != Moment() else ""
         named_arguments: dict[str, object] = {
             "during": self.during,
             "when": trigger,
             "upgrade": self.upgrade,
             "check": self.check,
         }
-        named_arguments |= {"check_during": self.check_during, **self.options}
+        named_arguments |= {"check_during": self.check_during_fault, **self.options}
         cells = [self.faults, self.target, f"{self.lasting.total_seconds():g} s", *extra_cells]
         cells += [f"{name}={value}" for name, value in named_arguments.items() if str(value)]
         return [escape_cell(str(cell)) for cell in cells]

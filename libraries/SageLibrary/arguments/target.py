@@ -15,8 +15,8 @@ from SageLibrary.arguments.node_name import is_valid_node_name, list_node_names
 from SageLibrary.arguments.vocabulary import format_suggestion, normalise_name
 from SageLibrary.ray_processes import (
     WORK,
-    list_deployment_per_replica,
     list_ray_worker_titles,
+    list_replica_deployment_names,
     list_tasks_and_actors,
     read_node_labels,
     read_node_resources,
@@ -25,7 +25,7 @@ from SageLibrary.ray_processes import (
 __all__ = [
     "ACTOR",
     "AND",
-    "DEPENDENCY",
+    "DEPENDENCY_TARGET_PREFIX",
     "EACH_COMPONENT",
     "LABEL",
     "REPLICA_OF",
@@ -42,7 +42,7 @@ REPLICA_OF = "a node with a replica of"
 """The prefix of a target that names a Ray Serve deployment."""
 EACH_COMPONENT = "each component"
 """A special target that repeats a fault until it has hit every deployment, actor class and placement group."""
-DEPENDENCY = "dependency"
+DEPENDENCY_TARGET_PREFIX = "dependency"
 """The prefix of a target that names a server started with `Start Dependency`."""
 LABEL = "a node with label"
 """The prefix of a target that names a label, as ``name=value`` or ``name``."""
@@ -86,7 +86,7 @@ def _list_actors(node: Machine) -> set[str]:
 
 
 def _list_deployment_names(node: Machine) -> set[str]:
-    return set(map(normalise_name, list_deployment_per_replica(node)))
+    return set(map(normalise_name, list_replica_deployment_names(node)))
 
 
 def _list_labels(node: Machine) -> set[str]:
@@ -144,9 +144,13 @@ class Target(str):
     @property
     def dependencies(self) -> list[str]:
         """Return the names of the dependency servers in this target, such as ``redis`` for ``dependency redis``."""
-        return [part.removeprefix(f"{DEPENDENCY} ") for part in self.parts if part.startswith(f"{DEPENDENCY} ")]
+        return [
+            part.removeprefix(f"{DEPENDENCY_TARGET_PREFIX} ")
+            for part in self.parts
+            if part.startswith(f"{DEPENDENCY_TARGET_PREFIX} ")
+        ]
 
-    def resolved(self, lab: Sequence[Machine]) -> Target:
+    def resolve_node_names(self, lab: Sequence[Machine]) -> Target:
         """Return a copy of this target in which descriptions such as ``one worker`` are replaced by node names.
 
         A description is replaced only if it matches exactly one node. ``dependency NAME`` is left unchanged. Raises
@@ -170,12 +174,12 @@ def _parse_phrase(text: str) -> str:
     if (
         phrase in WORDS
         or is_valid_node_name(phrase)
-        or phrase.startswith((f"{ACTOR} ", f"{REPLICA_OF} ", f"{DEPENDENCY} "))
+        or phrase.startswith((f"{ACTOR} ", f"{REPLICA_OF} ", f"{DEPENDENCY_TARGET_PREFIX} "))
     ):
         return phrase
-    hint = format_suggestion(text, [*WORDS, *list_node_names()], joined=True)
+    hint = format_suggestion(text, [*WORDS, *list_node_names()], keep_separators=True)
     valid_targets = ", ".join(
-        [*WORDS, f"{REPLICA_OF} NAME", f"{LABEL} NAME=VALUE", f"{ACTOR} NAME", f"{DEPENDENCY} NAME"]
+        [*WORDS, f"{REPLICA_OF} NAME", f"{LABEL} NAME=VALUE", f"{ACTOR} NAME", f"{DEPENDENCY_TARGET_PREFIX} NAME"]
     )
     raise ValueError(f"unknown target '{text}'{hint} Targets are: {valid_targets}, or a node's name")
 

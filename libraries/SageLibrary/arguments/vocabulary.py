@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from sage_cli.characters import to_half_width
 
-Word = TypeVar("Word", bound=Enum)
+EnumT = TypeVar("Word", bound=Enum)
 MAX_LISTED_VALUES = 12  # the maximum number of valid values that an error lists
 
 
@@ -19,14 +19,14 @@ def normalise_name(text: str) -> str:
     return " ".join(re.split(r"(?:[\s_]|(?<!\s)-|-(?![\d.]))+", to_half_width(text).strip().lower()))
 
 
-def format_suggestion(text: str, candidates: Iterable[str], *, joined: bool = False) -> str:
+def format_suggestion(text: str, candidates: Iterable[str], *, keep_separators: bool = False) -> str:
     """Return the ending of an error message about a misspelt word.
 
-    The ending is "; did you mean 'X'?" if a candidate resembles ``text``, and "." otherwise. Set ``joined`` to preserve
+    The ending is "; did you mean 'X'?" if a candidate resembles ``text``, and "." otherwise. Set ``keep_separators`` to preserve
     hyphens and underscores when comparing names such as ``worker-1``.
     """
     similar_words = difflib.get_close_matches(
-        text.strip().lower() if joined else normalise_name(text), list(candidates), n=1
+        text.strip().lower() if keep_separators else normalise_name(text), list(candidates), n=1
     )
     return f"; did you mean '{similar_words[0]}'?" if similar_words else "."
 
@@ -39,14 +39,14 @@ def format_enum_member(member: Enum) -> str:
     return normalise_name(member.value if isinstance(member.value, str) else member.name)
 
 
-def make_enum_converter(enum_type: type[Word], type_name: str) -> Callable[[str], Word]:
+def make_enum_converter(enum_type: type[EnumT], type_name: str) -> Callable[[str], EnumT]:
     """Build a Robot argument converter that accepts an enum's values and member names.
 
     The converter raises ValueError for other text. The error message refers to the enum as ``type_name``, such as
     "fault".
     """
 
-    def parse_member(text: str) -> Word:
+    def parse_member(text: str) -> EnumT:
         for name, member in enum_type.__members__.items():
             if normalise_name(text) in {format_enum_member(member), normalise_name(name)}:
                 return member

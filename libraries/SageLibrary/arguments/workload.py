@@ -40,17 +40,17 @@ class Workload(str):
 
 
 def list_workload_names() -> tuple[str, ...]:
-    return tuple(sorted(_find_programs_by_name()))
+    return tuple(sorted(_map_names_to_programs()))
 
 
-def _find_programs_by_name() -> dict[str, Path]:
+def _map_names_to_programs() -> dict[str, Path]:
     return {normalise_name(stem): path for stem, path in list_data_files(WORKLOADS_DIRECTORY, ".py").items()}
 
 
 def _find_program(name: str) -> Path:
     if name.endswith(".py"):
         return find_data_path(WORKLOADS_DIRECTORY, name, ".py")
-    if program := _find_programs_by_name().get(name):
+    if program := _map_names_to_programs().get(name):
         return program
     valid_names = list_workload_names()
     raise ValueError(

@@ -33,8 +33,8 @@ def _translate_row(cells: list[str]) -> list[str]:
 
 
 def _translate_argument(cell: str) -> str:
-    name, equals, value = cell.partition("=")
-    if equals and name in load_translations().arguments:
+    name, equals_sign, value = cell.partition("=")
+    if equals_sign and name in load_translations().arguments:
         return f"{load_translations().arguments[name]}={_translate_value(value)}"
     return AND.join(map(_translate_value, cell.split(AND)))
 

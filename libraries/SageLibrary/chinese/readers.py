@@ -30,12 +30,12 @@ from SageLibrary.work.promise import (
     Promise,
 )
 
-Word = TypeVar("Word", bound=Enum)
+EnumT = TypeVar("Word", bound=Enum)
 MIN_SIMILARITY = 0.4  # low, because one typo in a two-character word is already half of it
 DURATION_EXAMPLES = "30 秒、1 分钟、1 分 30 秒、500 毫秒"
 
 
-def make_enum_converter(members: type[Word], translations: dict[str, str], type_name: str) -> Callable[[str], Word]:
+def make_enum_converter(members: type[EnumT], translations: dict[str, str], type_name: str) -> Callable[[str], EnumT]:
     """Build a Robot argument converter that accepts an enum's members in Chinese or English.
 
     ``translations`` maps English names to Chinese ones. Error messages refer to the enum as ``type_name``.
@@ -44,24 +44,24 @@ def make_enum_converter(members: type[Word], translations: dict[str, str], type_
     members_by_term = {format_enum_member(member): member for member in members}
     members_by_term |= {normalise_name(term): member for term, member in zip(names, members, strict=True)}
 
-    def parse_member(text: str) -> Word:
+    def parse_member(text: str) -> EnumT:
         match = members_by_term.get(normalise_name(load_translations().former_values.get(text.strip(), text)))
         if match is None:
-            raise _unknown_value_error(text, type_name, names)
+            raise _make_unknown_value_error(text, type_name, names)
         return match
 
     parse_member.__doc__ = f"{type_name}：{'、'.join(names)}。"
     return parse_member
 
 
-def read_faults(text: str) -> Faults:
+def parse_faults(text: str) -> Faults:
     """一个故障、用 + 连接的几个同时发生的故障，或者“滚动重启”“无故障”。"""
     parse_fault = make_enum_converter(FaultKind, load_translations().faults, "故障")
     non_fault_names = {term: name for name in NON_FAULT_NAMES for term in (name, load_translations().operations[name])}
     return Faults(AND.join(non_fault_names.get(part) or parse_fault(part).value for part in _split_at_plus(text)))
 
 
-def read_target(text: str) -> Target:
+def parse_target(text: str) -> Target:
     """节点名，或者：头节点、一个工作节点、两个工作节点、所有工作节点、每个节点、最忙的工作节点、有副本的节点、
     部署的副本所在节点 NAME、有GPU的节点、带标签的节点 NAME=VALUE、Actor所在节点 NAME、依赖 NAME；
     几个目标用 + 连接。
@@ -71,45 +71,45 @@ def read_target(text: str) -> Target:
             AND.join(_translate_prefix(part, load_translations().targets) for part in _split_at_plus(text))
         )
     except ValueError:
-        raise _unknown_value_error(
+        raise _make_unknown_value_error(
             text, "故障的目标", [*load_translations().targets.values(), *list_node_names()], "，也可以写节点名"
         ) from None
 
 
-def read_node(text: str) -> NodeName:
+def parse_node_name(text: str) -> NodeName:
     """节点名：head、worker-1、worker-2 等，或 new-worker。"""
     try:
         return NodeName.parse(text)
     except ValueError:
-        raise _unknown_value_error(text, "节点名", list_node_names()) from None
+        raise _make_unknown_value_error(text, "节点名", list_node_names()) from None
 
 
-def read_host(text: str) -> Host:
+def parse_host(text: str) -> Host:
     """节点名，或其他主机名、地址；可以写作 主机:端口。"""
     try:
         return Host.parse(text)
     except ValueError:
-        raise _unknown_value_error(text, "节点名", list_node_names()) from None
+        raise _make_unknown_value_error(text, "节点名", list_node_names()) from None
 
 
-def read_workload(text: str) -> Workload:
+def parse_workload(text: str) -> Workload:
     """负载：任务、Actor、具名Actor、对象、放置组、作业；几个一起写时用逗号或顿号隔开。"""
     english_names = {term.lower(): name for name, term in load_translations().workloads.items()}
     parts = [part.strip() for part in re.split("[,，、]", text)]
     try:
         return Workload.parse(", ".join(english_names.get(part.lower(), part) for part in parts))
     except ValueError:
-        raise _unknown_value_error(text, "负载", load_translations().workloads.values()) from None
+        raise _make_unknown_value_error(text, "负载", load_translations().workloads.values()) from None
 
 
-def read_promise(text: str) -> Promise:
+def parse_promise(text: str) -> Promise:
     """对工作的要求：保持正确、什么也不丢、按文档失败、最多停顿 10 秒、至少回答 99.9 %、p99不超过 500 毫秒、
     副本恢复不超过 60 秒、写入不丢失、写入不重复。
     """
     translations = load_translations().promises
-    chinese_at_most = translations[LATENCY_PHRASE].removeprefix("p99")
+    at_most_in_chinese = translations[LATENCY_PHRASE].removeprefix("p99")
     english_text = re.sub(
-        rf"^(p[\d.]+) ?{chinese_at_most}", r"\1 at most ", _translate_prefix(to_half_width(text), translations)
+        rf"^(p[\d.]+) ?{at_most_in_chinese}", r"\1 at most ", _translate_prefix(to_half_width(text), translations)
     )
     try:
         return Promise.parse(_translate_units(english_text))
@@ -120,45 +120,45 @@ def read_promise(text: str) -> Promise:
             f"{translations[ANSWER_RATE_PHRASE]} 99.9 %",
         ]
         valid_values += [f"{translations[LATENCY_PHRASE]} 500 毫秒", f"{translations[REPLICA_RECOVERY_PHRASE]} 60 秒"]
-        raise _unknown_value_error(text, "对工作的要求", valid_values) from None
+        raise _make_unknown_value_error(text, "对工作的要求", valid_values) from None
 
 
-def read_job_promise(text: str) -> JobPromise:
+def parse_job_promise(text: str) -> JobPromise:
     """对作业的要求：输出相同，或者“用时不超过 60 秒”。"""
     translations = load_translations().promises
     try:
         return JobPromise.parse(_translate_units(_translate_prefix(text, translations)))
     except ValueError:
-        raise _unknown_value_error(
+        raise _make_unknown_value_error(
             text, "对作业的要求", [translations[SAME_OUTPUT_PHRASE], f"{translations[FINISH_WITHIN_PHRASE]} 60 秒"]
         ) from None
 
 
-def read_application_promise(text: str) -> ApplicationPromise:
+def parse_application_promise(text: str) -> ApplicationPromise:
     """对作业或服务的要求。"""
     try:
-        return ApplicationPromise(read_job_promise(text))
+        return ApplicationPromise(parse_job_promise(text))
     except ValueError:
-        return ApplicationPromise(read_promise(text))
+        return ApplicationPromise(parse_promise(text))
 
 
-def read_comparison(text: str) -> Comparison:
+def parse_comparison(text: str) -> Comparison:
     """比较：至少 10、至多 3、大于 0、小于 1.5，或者一个数。"""
     try:
         return Comparison.parse(_translate_prefix(to_half_width(str(text)), load_translations().comparisons))
     except ValueError:
-        raise _unknown_value_error(
+        raise _make_unknown_value_error(
             text, "比较", [f"{term} 10" for term in load_translations().comparisons.values()]
         ) from None
 
 
-def read_moment(text: str) -> Moment:
+def parse_moment(text: str) -> Moment:
     """时刻：5 秒、worker-1 is starting、日志出现 'HandleDrainNode'。"""
     term = load_translations().moments[LOG_TRIGGER_PREFIX]
     if text.startswith(term):
         return Moment.parse(text.replace(term, f"{LOG_TRIGGER_PREFIX} ", 1))
     try:
-        return Moment.after(read_time(text).total_seconds())
+        return Moment.after(parse_duration(text).total_seconds())
     except ValueError:
         pass
     try:
@@ -167,15 +167,17 @@ def read_moment(text: str) -> Moment:
         raise ValueError(f"“{text}”不是时刻。时刻写作：5 秒、worker-1 is starting、{term} 'HandleDrainNode'") from None
 
 
-def read_time(text: str | float) -> timedelta:
+def parse_duration(text: str | float) -> timedelta:
     """时间：30 秒、1 分钟、1 分 30 秒、500 毫秒。"""
     try:
         return times.parse_timedelta(_translate_units(str(text)))
     except ValueError:
-        raise ValueError(f"“{text}”不是时间{_explain_invalid_time(str(text))}。时间写作：{DURATION_EXAMPLES}") from None
+        raise ValueError(
+            f"“{text}”不是时间{_explain_invalid_duration(str(text))}。时间写作：{DURATION_EXAMPLES}"
+        ) from None
 
 
-def _explain_invalid_time(text: str) -> str:
+def _explain_invalid_duration(text: str) -> str:
     if times.is_negative(text):
         return "：时间不能是负数"
     return "：每个数都要有单位" if times.lacks_unit(text) else ""
@@ -199,7 +201,9 @@ def _translate_units(text: str) -> str:
     return re.sub("|".join(units), lambda unit: f"{units[unit[0]]} ", text).strip()
 
 
-def _unknown_value_error(text: str, type_name: str, valid_values: Iterable[str], extra_hint: str = "") -> ValueError:
+def _make_unknown_value_error(
+    text: str, type_name: str, valid_values: Iterable[str], extra_hint: str = ""
+) -> ValueError:
     valid_values = list(valid_values)
     suggestions = difflib.get_close_matches(text.strip(), valid_values, n=1, cutoff=MIN_SIMILARITY)
     hint = f"，是不是“{suggestions[0]}”？" if suggestions else "。"

@@ -13,7 +13,7 @@ from sage_cli.sizes import parse_size
 from sage_lab.providers import Machine
 from SageLibrary.application.dependency import create_dependency
 from SageLibrary.application.sources import resolve_requirements, split_list
-from SageLibrary.arguments.checks import checked_by
+from SageLibrary.arguments.checks import with_argument_check
 from SageLibrary.arguments.metric import Comparison, Metric
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.arguments.spare import SPARE
@@ -22,7 +22,7 @@ from SageLibrary.keywords.component import Component
 from SageLibrary.observers.metrics import scrape, sum_metric
 from SageLibrary.steps.dependencies import start_dependency
 from SageLibrary.steps.packages import install_requirements
-from SageLibrary.steps.staging import cluster_nodes
+from SageLibrary.steps.staging import list_cluster_nodes
 from SageLibrary.steps.worker_settings import override_worker_settings
 from SageLibrary.waiting import wait_until
 
@@ -44,7 +44,7 @@ def _parse_worker_settings(arguments: Mapping[str, Any]) -> dict[str, object]:
     if negative_counts := [count for count in settings.values() if count is not None and count < 0]:
         raise ValueError(f"a worker cannot have {negative_counts[0]} CPUs or GPUs; give a whole number from 0")
     labels = [label.partition("=") for label in split_list(arguments["labels"])]
-    if labels_without_value := [name for name, equals, _ in labels if not equals]:
+    if labels_without_value := [name for name, equals_sign, _ in labels if not equals_sign]:
         raise ValueError(f"the label '{labels_without_value[0]}' has no value; write labels=zone=east, disk=fast")
     settings["labels"] = {name.strip(): value.strip() for name, _, value in labels} or None
     settings["memory"] = parse_size(arguments["memory"]) if arguments["memory"] else None
@@ -66,7 +66,7 @@ class ApplicationKeywords(Component):
     """Requirements, resources, logs and metrics."""
 
     @keyword
-    @checked_by(_parse_requirements)
+    @with_argument_check(_parse_requirements)
     def install_requirements(self, *requirements: str) -> None:
         """Installs packages and requirements files, with their dependencies, on every node until the suite ends.
 
@@ -78,7 +78,7 @@ class ApplicationKeywords(Component):
         install_requirements(self.context, _parse_requirements({"requirements": requirements}))
 
     @keyword
-    @checked_by(_check_dependency_arguments)
+    @with_argument_check(_check_dependency_arguments)
     def start_dependency(
         self,
         name: str,
@@ -102,7 +102,7 @@ class ApplicationKeywords(Component):
         start_dependency(self.context, create_dependency(name, command, port, init), node, timeout)
 
     @keyword
-    @checked_by(_parse_worker_settings)
+    @with_argument_check(_parse_worker_settings)
     def declare_worker(
         self, worker: NodeName, *, cpus: int | None = None, gpus: int | None = None, memory: str = "", labels: str = ""
     ) -> None:
@@ -118,7 +118,7 @@ class ApplicationKeywords(Component):
         override_worker_settings(self.context, worker, settings)
 
     @keyword
-    @checked_by(_check_text_is_not_empty)
+    @with_argument_check(_check_text_is_not_empty)
     def log_should_contain(self, text: str, *, target: Target = EVERY_NODE, within: timedelta = LOG_TIMEOUT) -> None:
         """Fails unless ``text`` appears in time in the job's output or a log of Ray, a task, an actor or a replica.
 
@@ -168,4 +168,6 @@ class ApplicationKeywords(Component):
     def _find_running_nodes(self, target: Target) -> list[Machine]:
         """Return the cluster nodes that match ``target``, except those that are powered off or frozen."""
         names = target.nodes(self.context.lab.nodes)
-        return [node for node in cluster_nodes(self.context) if node.name in names and node.health().state == "running"]
+        return [
+            node for node in list_cluster_nodes(self.context) if node.name in names and node.health().state == "running"
+        ]

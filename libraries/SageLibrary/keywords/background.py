@@ -75,7 +75,7 @@ class BackgroundKeywords(Component):
 
         | Operation Should End | within=40 s |
         """
-        return self._operations.await_end(within)
+        return self._operations.await_last_result(within)
 
     @keyword
     def kill_the_operation(self) -> None:

@@ -11,7 +11,7 @@ from sage_cluster import OperationResult
 from SageLibrary.arguments.node_name import Host, NodeName
 from SageLibrary.keywords.component import Component
 from SageLibrary.managers.by_command import CommandBasedManager
-from SageLibrary.steps.operations import ensure_running
+from SageLibrary.steps.operations import ensure_cluster_running
 from SageLibrary.tags import OPERATION_TAG
 from SageLibrary.waiting import scale_seconds
 
@@ -44,7 +44,7 @@ class ClusterKeywords(Component):
 
         | Ensure The Cluster Is Running |
         """
-        ensure_running(self.context)
+        ensure_cluster_running(self.context)
 
     @keyword(tags=[OPERATION_TAG])
     def ensure_the_cluster_is_stopped(self) -> None:
@@ -57,7 +57,7 @@ class ClusterKeywords(Component):
         """
         cluster = self.context.cluster
         result = self.store_result(
-            cluster.clear() if isinstance(cluster, CommandBasedManager) else cluster.stop_cluster()
+            cluster.stop_and_clean_up() if isinstance(cluster, CommandBasedManager) else cluster.stop_cluster()
         )
         if not result.success:
             raise AssertionError(

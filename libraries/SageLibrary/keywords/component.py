@@ -16,7 +16,7 @@ from SageLibrary.context import Context
 from SageLibrary.managers.choice import read_last_events
 from SageLibrary.steps.operations import store_result
 
-MAX_EVENTS = 2000
+MAX_EVENTS_TO_SEARCH = 2000
 """The number of recent journal events to search."""
 MAX_LOGGED_CHARACTERS = 2000
 """Command output longer than this is written to a separate file instead of Robot's log."""
@@ -64,7 +64,7 @@ class Component:
 
         Events before the monotonic time ``since`` are omitted.
         """
-        journal = read_last_events(self.context.operations, MAX_EVENTS)
+        journal = read_last_events(self.context.operations, MAX_EVENTS_TO_SEARCH)
         return [event for event in journal if event["event"] in kinds and event["monotonic"] >= since]
 
     def raylets(self) -> dict[str, tuple[str, ...]]:

@@ -38,7 +38,7 @@ from SageLibrary.keywords.component import Component
 from SageLibrary.managers.choice import create_cluster_manager, create_config_manager, get_selected_manager
 from SageLibrary.patience import TIMEOUT_KEYS
 from SageLibrary.steps.commands import check_command_result
-from SageLibrary.steps.members import configure_workers, configured_workers
+from SageLibrary.steps.members import configure_workers, list_configured_workers
 from SageLibrary.waiting import format_for_message, scale_seconds
 
 TEST_FILE_OWNER_UID = 65534 if is_real_root() else -1
@@ -46,7 +46,7 @@ TEST_FILE_OWNER_UID = 65534 if is_real_root() else -1
 
 Only root can change a file's owner. For other users the value is -1, which leaves the owner unchanged.
 """
-FILE_MODE = 0o640
+TEST_FILE_MODE = 0o640
 """The permissions of the test files. They are unusual, so a rewrite that fails to preserve them is noticed."""
 NEW_FILE_MODE = 0o600
 PROMPT_TIMEOUT_SECONDS = 20.0
@@ -151,7 +151,7 @@ class ConfigurationKeywords(Component):
 
         | @{workers}= | Get Configured Workers |
         """
-        return configured_workers(self.context)
+        return list_configured_workers(self.context)
 
     @keyword
     def limit_configured_workers(self, most: int) -> None:
@@ -294,7 +294,7 @@ class ConfigFileKeywords(Component):
         config = path.with_name(f"new-{path.name}") if creates_config_file else path
         check_command_result(self.context, config, status, command.replace("FILE", str(path)), *parts)
         mode = config.stat().st_mode & 0o777
-        if mode != (expected_mode := NEW_FILE_MODE if creates_config_file else FILE_MODE):
+        if mode != (expected_mode := NEW_FILE_MODE if creates_config_file else TEST_FILE_MODE):
             raise AssertionError(f"the mode of the file was {mode:o} after '{command}', should be {expected_mode:o}")
 
     @keyword
@@ -358,7 +358,7 @@ class ConfigFileKeywords(Component):
         """
         manager = self._create_config_file("head: {host: a}\n")
 
-        class ConcurrentEditTrigger(dict[str, str]):
+        class FileEditingDict(dict[str, str]):
             """A dict that modifies the configuration file when its items are read.
 
             This simulates a text editor that saves the file after the manager has read it, but before the manager
@@ -370,7 +370,7 @@ class ConfigFileKeywords(Component):
                     manager.path.write_text("head: {host: a}\nssh: {user: editor}\n")
                 return super().items()
 
-        manager.set("head.env", ConcurrentEditTrigger(NAME="value"))
+        manager.set("head.env", FileEditingDict(NAME="value"))
         manager.get("head.env").clear()  # changing a returned value must not change the configuration
         actual = manager.get("head.env"), manager.get("ssh.user")
         if actual != (expected := ({"NAME": "value"}, "editor")):
@@ -452,7 +452,7 @@ class ConfigFileKeywords(Component):
         directory.mkdir(parents=True, exist_ok=True)
         path = directory / f"{len(list(directory.glob('*.yaml'))) + 1:03d}.yaml"
         path.write_text(text, encoding="utf-8")
-        path.chmod(FILE_MODE)
+        path.chmod(TEST_FILE_MODE)
         os.chown(path, TEST_FILE_OWNER_UID, -1)
         path.with_name(f".{path.name}.new").write_text("what a killed writer left")
         state = StatePaths.beside(path)
@@ -467,8 +467,8 @@ class ConfigFileKeywords(Component):
     def _assert_file_matches(path: Path, expected_text: str) -> None:
         if (text := path.read_bytes().decode()) != expected_text:  # with its line ends
             raise AssertionError(f"the file was {text!r}, should be {expected_text!r}")
-        if (mode := path.stat().st_mode & 0o777) != FILE_MODE:
-            raise AssertionError(f"the mode of the file was {mode:o}, should be {FILE_MODE:o} as before")
+        if (mode := path.stat().st_mode & 0o777) != TEST_FILE_MODE:
+            raise AssertionError(f"the mode of the file was {mode:o}, should be {TEST_FILE_MODE:o} as before")
         if (owner := path.stat().st_uid) != TEST_FILE_OWNER_UID and TEST_FILE_OWNER_UID >= 0:
             raise AssertionError(f"the owner of the file was user {owner}, should be {TEST_FILE_OWNER_UID} as before")
 

@@ -79,11 +79,11 @@ class DeploymentKeywords(Component):
         wheel = self._find_wheel(name)
         damaged_wheel = self._create_project_directory() / wheel.name
         if path:
-            with ZipFile(wheel) as source, ZipFile(damaged_wheel, "w") as copy:
+            with ZipFile(wheel) as source, ZipFile(damaged_wheel, "w") as damaged_zip:
                 if path not in source.namelist():
                     raise ValueError(f"{wheel.name} has no file '{path}'")
                 for entry in source.infolist():
-                    copy.writestr(entry, source.read(entry) + (b"\n" if entry.filename == path else b""))
+                    damaged_zip.writestr(entry, source.read(entry) + (b"\n" if entry.filename == path else b""))
         else:
             data = bytearray(wheel.read_bytes())
             data[len(data) // 2] ^= 0xFF
@@ -227,7 +227,7 @@ class DeploymentKeywords(Component):
         | Remove Every Release |
         """
         for node in self.context.lab.nodes:
-            self._run_as_user(
+            self._run_as_cluster_user(
                 node.name, f"rm -rf {DEPLOY_DIRECTORY}; test -e {NODE_CONFIG_PATH} || rm -f {NODE_CONFIG_PATH}"
             )
 
@@ -237,7 +237,7 @@ class DeploymentKeywords(Component):
 
         | ${release}= | Get Current Release | worker-1 |
         """
-        return Path(self._run_as_user(node, f"readlink {CURRENT_RELEASE_LINK} || true").strip()).name
+        return Path(self._run_as_cluster_user(node, f"readlink {CURRENT_RELEASE_LINK} || true").strip()).name
 
     @keyword
     def deployed_release_should_be(self, node: NodeName, release: str) -> None:
@@ -249,7 +249,7 @@ class DeploymentKeywords(Component):
         actual = self.get_current_release(node)
         if actual != release:
             raise AssertionError(f"the release of {node} was '{actual}', should be '{release}'")
-        incomplete_releases = self._run_as_user(
+        incomplete_releases = self._run_as_cluster_user(
             node, f"for d in {RELEASES_DIRECTORY}/*/; do test -e $d/manifest.json || echo $d; done"
         ).split()
         if incomplete_releases:
@@ -267,7 +267,7 @@ class DeploymentKeywords(Component):
         """
         require_at_least_one_node(nodes)
         for node in nodes:
-            output = self._run_as_user(node, f"{CURRENT_RELEASE_LINK}/bin/{shlex.quote(command)}").strip()
+            output = self._run_as_cluster_user(node, f"{CURRENT_RELEASE_LINK}/bin/{shlex.quote(command)}").strip()
             if output != text:
                 raise AssertionError(f"the output of '{command}' on {node} was '{output}', should be '{text}'")
 
@@ -280,7 +280,7 @@ class DeploymentKeywords(Component):
         require_at_least_one_node(nodes)
         python = shlex.quote(str(self.context.cluster.config.get("remote.python_path")))
         for node in nodes:
-            self._run_as_user(node, f"PYTHONPATH={CURRENT_RELEASE_LINK}/site {python} -c 'import {module}'")
+            self._run_as_cluster_user(node, f"PYTHONPATH={CURRENT_RELEASE_LINK}/site {python} -c 'import {module}'")
 
     def _select_project(self, project: Path) -> None:
         self._project = project
@@ -302,5 +302,5 @@ class DeploymentKeywords(Component):
         directory.mkdir()
         return directory
 
-    def _run_as_user(self, node: str, command: str) -> str:
+    def _run_as_cluster_user(self, node: str, command: str) -> str:
         return self.shell_on(node, command, "sage")

@@ -17,7 +17,7 @@ from SageLibrary.arguments.workload import Workload
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.faults import inject_on_nodes
 from SageLibrary.steps.work import WorkloadRunner
-from SageLibrary.stress.schedule import Schedule, random_schedule, shrink
+from SageLibrary.stress.schedule import Schedule, generate_random_schedule, shrink_schedule
 from SageLibrary.stress.seed import choose_seed
 from SageLibrary.tags import make_fault_tags
 from SageLibrary.work.promise import Promise
@@ -53,7 +53,7 @@ class ExplorationKeywords(Component):
         any_schedule_passed = False
         inconclusive_reason = "the time was too short for one run"
         while time.monotonic() < deadline:
-            schedule = random_schedule(rng, workers)
+            schedule = generate_random_schedule(rng, workers)
             schedule_number += 1
             if schedule_number <= explored_schedule_count:
                 continue
@@ -105,7 +105,7 @@ class ExplorationKeywords(Component):
             )
             return bool(violations_by_schedule[candidate])
 
-        minimal_schedule = shrink(schedule, causes_violations)
+        minimal_schedule = shrink_schedule(schedule, causes_violations)
         failure_count = sum(bool(self._run_schedule(minimal_schedule, should)) for _ in range(RUNS_PER_SCHEDULE))
         raise AssertionError(
             f"{violations_by_schedule[minimal_schedule]}\n{failure_count} of {RUNS_PER_SCHEDULE} reruns failed with "

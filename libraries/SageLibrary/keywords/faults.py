@@ -12,7 +12,7 @@ from sage_cluster import NodeState
 from sage_cluster.supervision.incidents import UNHEALTHY_STATES
 from sage_lab import Capability
 from sage_lab.faults import Fault, FaultKind, cluster_processes, heal_all
-from SageLibrary.arguments.checks import check_fault_arguments, checked_by
+from SageLibrary.arguments.checks import check_fault_arguments, with_argument_check
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.arguments.target import Target
@@ -20,7 +20,7 @@ from SageLibrary.keywords.component import Component
 from SageLibrary.steps.dependencies import restore_dependencies
 from SageLibrary.steps.faults import Options, announce_and_inject, inject_and_heal, inject_on_nodes, sleep_until_elapsed
 from SageLibrary.steps.health import HEALTH_TIMEOUT, await_all_reported_running, await_healthy, await_node_state
-from SageLibrary.steps.operations import ensure_running
+from SageLibrary.steps.operations import ensure_cluster_running
 from SageLibrary.steps.processes import assert_no_cluster_processes
 from SageLibrary.tags import make_fault_tags
 from SageLibrary.waiting import format_for_message, scale_seconds, wait_until
@@ -53,7 +53,7 @@ class FaultKeywords(Component):
     """
 
     @keyword(tags=make_fault_tags())
-    @checked_by(check_fault_arguments)
+    @with_argument_check(check_fault_arguments)
     def fault_should_be_repaired(
         self,
         kind: FaultKind,
@@ -91,7 +91,7 @@ class FaultKeywords(Component):
             )
 
     @keyword(tags=make_fault_tags())
-    @checked_by(check_fault_arguments)
+    @with_argument_check(check_fault_arguments)
     def fault_should_need_no_repair(
         self,
         kind: FaultKind,
@@ -116,7 +116,7 @@ class FaultKeywords(Component):
             )
 
     @keyword(tags=make_fault_tags())
-    @checked_by(check_fault_arguments)
+    @with_argument_check(check_fault_arguments)
     def fault_should_be_reported(
         self,
         kind: FaultKind,
@@ -144,7 +144,7 @@ class FaultKeywords(Component):
             )
 
     @keyword(tags=make_fault_tags())
-    @checked_by(check_fault_arguments)
+    @with_argument_check(check_fault_arguments)
     def fault_should_do_no_harm(self, kind: FaultKind, target: Target, lasting: timedelta, **options: str) -> None:
         """Injects a fault and heals it after ``lasting``. Fails if the supervisor raises an alarm about any node.
 
@@ -174,7 +174,7 @@ class FaultKeywords(Component):
             raise AssertionError(f"the alarms during '{kind.value}' were {format_for_message(alarms)}, should be none")
 
     @keyword(tags=make_fault_tags())
-    @checked_by(check_fault_arguments)
+    @with_argument_check(check_fault_arguments)
     def fault_should_take_effect_and_heal(self, kind: FaultKind, target: Target, **options: str) -> None:
         """Injects a fault and heals it at once, to test the lab itself. Needs no running cluster.
 
@@ -185,7 +185,7 @@ class FaultKeywords(Component):
         announce_and_inject(self.context, kind, target, ZERO_DURATION, options).heal()
 
     @keyword(tags=make_fault_tags())
-    @checked_by(check_fault_arguments)
+    @with_argument_check(check_fault_arguments)
     def node_state_during_fault_should_be(
         self,
         kind: FaultKind,
@@ -202,7 +202,7 @@ class FaultKeywords(Component):
 
         | Node State During Fault Should Be | gcs stopped | the head | worker-1 | unregistered |
         """
-        ensure_running(self.context)
+        ensure_cluster_running(self.context)
         fault = announce_and_inject(self.context, kind, target, ZERO_DURATION, options)
         try:
             await_node_state(self.context, node, state, within)
@@ -210,7 +210,7 @@ class FaultKeywords(Component):
             fault.heal()
 
     @keyword(tags=make_fault_tags(left_broken=True))
-    @checked_by(check_fault_arguments)
+    @with_argument_check(check_fault_arguments)
     def inject_fault(self, kind: FaultKind, target: Target, **options: str) -> None:
         """Injects a fault and verifies its effect. It lasts until `Heal Every Fault`, or five minutes at most.
 
@@ -299,14 +299,14 @@ class FaultKeywords(Component):
             fault.heal()
         fault_end_time = time.monotonic() if duration else start_time
         await_healthy(self.context, recovery_timeout)
-        self._check_last_incident(kind, start_time)
+        self._check_incidents_reported(kind, start_time)
         logger.info(
             f"'{kind.value}' on {', '.join(fault.targets)}: noticed after {first_alarm_at - start_time:.2f} s, "
             f"everything ran {time.monotonic() - fault_end_time:.1f} s after {'its end' if duration else 'it'}"
         )
         return [f"{event['node']}: {event['action']}" for event in self.events("decided", since=start_time)]
 
-    def _check_last_incident(self, kind: FaultKind, start_time: float) -> None:
+    def _check_incidents_reported(self, kind: FaultKind, start_time: float) -> None:
         """Check that the cluster status lists a new incident for every node that this fault made unhealthy."""
         alarm_times: dict[str, str] = {}
         for event in self.events("observed", since=start_time):
@@ -327,16 +327,16 @@ class FaultKeywords(Component):
         self, kind: FaultKind, target: Target, duration: timedelta, recovery_timeout: timedelta, options: Options
     ) -> list[str]:
         """Inject and remove a fault, then wait until all nodes are running. Return the nodes whose raylet changed."""
-        ensure_running(self.context)  # damage from an earlier fault must not count against this one
+        ensure_cluster_running(self.context)  # damage from an earlier fault must not count against this one
         raylets = {node.name: node.node_id for node in self.context.cluster.status_cluster().nodes}
-        programs = {name: self._list_programs_on(name) for name in raylets}
+        programs = {name: self._list_process_names(name) for name in raylets}
         fault = announce_and_inject(self.context, kind, target, duration, options)
 
         def poll_node_states() -> dict[str, str]:
             states_by_node = {}
             for node in self.context.cluster.status_cluster().nodes:
                 is_running = node.state is NodeState.RUNNING
-                is_complete = not is_running or programs[node.name] <= self._list_programs_on(node.name)
+                is_complete = not is_running or programs[node.name] <= self._list_process_names(node.name)
                 states_by_node[node.name] = (node.state if is_complete else NodeState.INCOMPLETE).value
                 self.context.timeline.record(node.name, states_by_node[node.name])
             return states_by_node
@@ -357,7 +357,7 @@ class FaultKeywords(Component):
             node.name for node in self.context.cluster.status_cluster().nodes if node.node_id != raylets.get(node.name)
         ]
 
-    def _list_programs_on(self, node: str) -> set[str]:
+    def _list_process_names(self, node: str) -> set[str]:
         """Return the names of the cluster's processes on a node.
 
         Idle Ray workers and the status probe are omitted because they are short-lived.

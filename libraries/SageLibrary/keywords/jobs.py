@@ -11,7 +11,7 @@ from sage_cli.data import find_data_path
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import MAX_LOGGED_CHARACTERS, Component
-from SageLibrary.steps.drivers import driver_environ, gcs_address, get_driver_python_path
+from SageLibrary.steps.drivers import gcs_address, get_driver_environ, get_driver_python_path
 from SageLibrary.waiting import format_for_message, scale_seconds
 from SageLibrary.work.driver import Driver, ProgramProgress, ProgramResult
 
@@ -102,13 +102,13 @@ class JobKeywords(Component):
         if not self._drivers:
             raise AssertionError("no job is running; call 'Start Driver Script' first")
         self._drivers[-1].await_output(
-            lambda progress: _find_last_answer(progress).startswith("answer "), scale_seconds(timeout)
+            lambda progress: _find_last_answer_line(progress).startswith("answer "), scale_seconds(timeout)
         )
         progress = self._drivers[-1].watch()
-        if _find_last_answer(progress) != f"answer {answer}":
+        if _find_last_answer_line(progress) != f"answer {answer}":
             output = progress.output[-MAX_LOGGED_CHARACTERS:] + progress.errors[-MAX_LOGGED_CHARACTERS:]
             raise AssertionError(
-                f"the job answered '{_find_last_answer(progress)}', should be 'answer {answer}'; its output:\n{output}"
+                f"the job answered '{_find_last_answer_line(progress)}', should be 'answer {answer}'; its output:\n{output}"
             )
 
     @keyword
@@ -129,7 +129,7 @@ class JobKeywords(Component):
 
     def _start_driver(self, script: str, *arguments: str) -> Driver:
         context, file = self.context, find_data_path(JOBS_DIRECTORY, script, ".py")
-        environ = driver_environ(context)
+        environ = get_driver_environ(context)
         argv = [file.name, gcs_address(context), *arguments]
         return Driver(context.lab, get_driver_python_path(context), [file], argv, environ)
 
@@ -143,7 +143,7 @@ class JobKeywords(Component):
         )
 
 
-def _find_last_answer(driver_progress: ProgramProgress) -> str:
+def _find_last_answer_line(driver_progress: ProgramProgress) -> str:
     """Return the script's last output line that starts with "answer", or its final line if there is no such line.
 
     The answer is not always the final line, because Ray may print a warning about a dead raylet after it.

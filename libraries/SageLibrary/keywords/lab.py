@@ -24,16 +24,16 @@ DEFAULT_WORKER_COUNT = 2
 LOCK_WAIT_TIMEOUT = timedelta(minutes=1)
 """How long the teardown waits for a running operation."""
 
-_FOR_EACH_PYTHON_EXECUTABLE = (
+_EXECUTABLES_LOOP_HEADER = (
     "set -e; for file in /usr/bin/python3 /usr/local/bin/python3 /usr/local/bin/ray; do [ -f $file ] || continue"
 )
-DISABLE_PYTHON_SCRIPT = f"{_FOR_EACH_PYTHON_EXECUTABLE}; chgrp sage $file; chmod g= $file; done"
+DISABLE_PYTHON_SCRIPT = f"{_EXECUTABLES_LOOP_HEADER}; chgrp sage $file; chmod g= $file; done"
 """A shell script that stops the cluster's user from running Python and Ray.
 
 Root keeps its access, because the lab runs Python as root to inject faults.
 """
 RESTORE_PYTHON_SCRIPT = (
-    f"{_FOR_EACH_PYTHON_EXECUTABLE}; chgrp root $file; chmod g=rx $file; done; rm -rf ~sage/.sage/environments"
+    f"{_EXECUTABLES_LOOP_HEADER}; chgrp root $file; chmod g=rx $file; done; rm -rf ~sage/.sage/environments"
 )
 
 
@@ -66,12 +66,12 @@ class LabKeywords(Component):
         """
         keep_lab.read_keep_lab_mode()  # reports an invalid KEEP_LAB now instead of in the teardown
         self._active_suite_count += 1
-        self.context.cleanups.open()
+        self.context.cleanups.open_scope()
         self.context.timeline.clear()
         if not self.context.has_lab:
             workers = workers or int(BuiltIn().get_variable_value("${WORKER COUNT}", DEFAULT_WORKER_COUNT))
             topology = lab_choice.choose_topology(workers)
-            lab, self.context.owns_lab = lab_choice.obtain_lab(topology)
+            lab, self.context.owns_lab = lab_choice.attach_or_build_lab(topology)
             self.context.expected_nodes = [node.name for node in list_topology_nodes(topology)]
             uses_existing_machines = lab.provider == "static"
             if uses_existing_machines:
@@ -110,7 +110,7 @@ class LabKeywords(Component):
             self._keep_lab_for_inspection()
             return
         try:
-            self.context.cleanups.close()
+            self.context.cleanups.close_scope()
             self._stop_cluster()
         finally:
             if self._active_suite_count <= 0 and self.context.has_lab:

@@ -21,7 +21,7 @@ from SageLibrary.waiting import assert_value_stays, format_for_message, wait_unt
 DEFAULT_TIMEOUT = timedelta(seconds=30)
 START_TIMEOUT_SECONDS = 60.0
 MANUAL_START_LABEL = "plain ray start"
-RAY_PROGRAMS = ("raylet", "gcs_server")
+RAY_PROCESS_NAMES = ("raylet", "gcs_server")
 
 
 class NodeKeywords(Component):
@@ -58,7 +58,9 @@ class NodeKeywords(Component):
 
         | Node Should Run Ray Processes | head | gcs_server | raylet |
         """
-        running_programs = sorted(name for _, name in cluster_processes(self.context.lab, node) if name in RAY_PROGRAMS)
+        running_programs = sorted(
+            name for _, name in cluster_processes(self.context.lab, node) if name in RAY_PROCESS_NAMES
+        )
         if running_programs != sorted(programs):
             raise AssertionError(
                 f"Ray's servers on {node} were {format_for_message(running_programs)}, "

@@ -15,10 +15,10 @@ from SageLibrary.application.advice import RAY_CORE_ADVICE_BY_PATTERN as ADVICE
 from SageLibrary.application.job import Job, problem_of
 from SageLibrary.application.job_output import ERROR_LENGTH
 from SageLibrary.application.job_promise import JobPromise
-from SageLibrary.arguments.checks import check_fault_arguments, checked_by
+from SageLibrary.arguments.checks import check_fault_arguments, with_argument_check
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.moment import NO_DELAY, Moment
-from SageLibrary.arguments.row import Row
+from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import Target
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
@@ -43,7 +43,7 @@ class OwnJobKeywords(Component):
         self._jobs: list[SubmittedJob] = []
 
     @keyword
-    @checked_by(_build_job)
+    @with_argument_check(_build_job)
     def submit_job(
         self,
         command: str,
@@ -80,7 +80,7 @@ class OwnJobKeywords(Component):
         return submitted_job.baseline.output
 
     @keyword(tags=make_fault_tags())
-    @checked_by(check_fault_arguments)
+    @with_argument_check(check_fault_arguments)
     def job_should_survive(
         self,
         kind: Faults,
@@ -98,14 +98,14 @@ class OwnJobKeywords(Component):
         Fails unless the job ends as `Submit Job` requires, writes the same result files as without faults, and keeps
         the promises in ``should``: ``same output``, ``finish within 60 s``. The message suggests a Ray setting if one
         is known to help. The test is inconclusive if the fault missed the job. For the other arguments, see
-        `Work Should Survive`, and for ``check`` and ``check_during`` `Service Should Survive`.
+        `Work Should Survive`, and for ``check`` and ``check_during_fault`` `Service Should Survive`.
 
         | Job Should Survive | power cut | the busiest worker | 5 s | same output | finish within 2 min |
         | Job Should Survive | rolling restart | all workers | 0 s |
         """
         if not self._jobs:
             raise AssertionError("there is no job; use 'Submit Job' first, in this test or in the suite's setup")
-        row = Row(Faults.parse(kind), target, lasting, during, when, options, check, check_during)
+        row = ScenarioRow(Faults.parse(kind), target, lasting, during, when, options, check, check_during)
         self.add_to_message(f"{row.faults}: {self._jobs[-1].check_survival(row, should)}")
 
     @keyword

@@ -78,7 +78,7 @@ class ScalingKeywords(Component):
         begin_event = self.events("begin")[-1]
         seconds = scale_seconds(within)
         deadline = Deadline(seconds)
-        down_sets_from_ray: list[set[str]] = []
+        down_workers_per_poll: list[set[str]] = []
         while self.context.operations.current():
             if not deadline.left():
                 raise AssertionError(f"'{begin_event['operation']}' was still running, should end within {seconds:g} s")
@@ -87,39 +87,39 @@ class ScalingKeywords(Component):
             except QUERY_ERRORS as error:
                 logger.info(f"Ray did not answer: {error}")
             else:
-                if not down_sets_from_ray or down_sets_from_ray[-1] != down_workers:
+                if not down_workers_per_poll or down_workers_per_poll[-1] != down_workers:
                     logger.info(f"away: {', '.join(sorted(down_workers)) or 'none'}")
-                down_sets_from_ray.append(down_workers)
+                down_workers_per_poll.append(down_workers)
             time.sleep(scale_seconds(POLL_SECONDS))
         self._check_one_down_at_a_time(
-            workers, down_sets_from_ray, self._read_down_workers_from_journal(float(begin_event["monotonic"]))
+            workers, down_workers_per_poll, self._read_down_workers_from_journal(float(begin_event["monotonic"]))
         )
 
     def _check_one_down_at_a_time(
-        self, workers: tuple[str, ...], down_sets_from_ray: list[set[str]], down_sets_from_journal: list[set[str]]
+        self, workers: tuple[str, ...], down_workers_per_poll: list[set[str]], down_workers_per_event: list[set[str]]
     ) -> None:
-        for source, down_sets in (("Ray", down_sets_from_ray), ("the journal", down_sets_from_journal)):
-            largest_outage = max(down_sets, key=len, default=set())
+        for source, down_worker_sets in (("Ray", down_workers_per_poll), ("the journal", down_workers_per_event)):
+            largest_outage = max(down_worker_sets, key=len, default=set())
             if len(largest_outage) > 1:
                 raise AssertionError(
                     f"the workers down at the same time were {format_for_message(sorted(largest_outage))} by {source}, "
                     "should be one at most"
                 )
-            workers_never_down = set(workers).difference(*down_sets)
+            workers_never_down = set(workers).difference(*down_worker_sets)
             if workers_never_down:
                 raise InconclusiveError(
                     f"{format_for_message(sorted(workers_never_down))} were never seen down by {source}, "
-                    f"in {len(down_sets)} polls"
+                    f"in {len(down_worker_sets)} polls"
                 )
-        logger.info(f"Ray was queried {len(down_sets_from_ray)} times")
+        logger.info(f"Ray was queried {len(down_workers_per_poll)} times")
 
     def _read_down_workers_from_journal(self, start_time: float) -> list[set[str]]:
         """Replay a rolling restart from the journal, and return the set of workers that were down after each event."""
         down_workers: set[str] = set()
-        down_sets = []
+        down_worker_sets = []
         for event in self.events("away", "back", since=start_time):
             down_workers = (
                 down_workers | {event["node"]} if event["event"] == "away" else down_workers - {event["node"]}
             )
-            down_sets.append(down_workers)
-        return down_sets
+            down_worker_sets.append(down_workers)
+        return down_worker_sets

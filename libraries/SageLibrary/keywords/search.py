@@ -10,10 +10,10 @@ from robot.api.deco import keyword
 
 from SageLibrary.application.job_promise import ApplicationPromise, JobPromise
 from SageLibrary.application.service import validate_upgrade_source
-from SageLibrary.arguments.checks import checked_by
+from SageLibrary.arguments.checks import with_argument_check
 from SageLibrary.arguments.faults import NO_FAULT, Faults
 from SageLibrary.arguments.moment import NO_DELAY
-from SageLibrary.arguments.row import Row
+from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import Target
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.job import SubmittedJob
@@ -36,7 +36,7 @@ class SearchKeywords(Component):
     """Searching for faults in your application."""
 
     @keyword(tags=make_fault_tags())
-    @checked_by(_check_search_arguments)
+    @with_argument_check(_check_search_arguments)
     def application_should_survive_random_faults(
         self,
         lasting: timedelta,
@@ -63,7 +63,7 @@ class SearchKeywords(Component):
         if is_job and upgrade:
             raise ValueError("upgrade= applies only to a service; remove it")
         promises = [(JobPromise if is_job else Promise).parse(text) for text in should]
-        template_row = Row(
+        template_row = ScenarioRow(
             Faults(NO_FAULT), Target("every node"), timedelta(0), "", NO_DELAY, {}, check, check_during, upgrade
         )
         search = FaultSearch(self.context, application, template_row, promises)

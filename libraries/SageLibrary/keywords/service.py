@@ -10,11 +10,11 @@ from robot.api.deco import keyword
 
 from SageLibrary.application.request_mix import RequestMix
 from SageLibrary.application.service import Service, validate_upgrade_source
-from SageLibrary.arguments.checks import check_fault_arguments, checked_by
+from SageLibrary.arguments.checks import check_fault_arguments, with_argument_check
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.http_call import HttpCall
 from SageLibrary.arguments.moment import NO_DELAY, Moment
-from SageLibrary.arguments.row import Row
+from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import Target
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
@@ -50,7 +50,7 @@ class ServiceKeywords(Component):
         self._services: list[ServedApplication] = []
 
     @keyword
-    @checked_by(_check_service_arguments)
+    @with_argument_check(_check_service_arguments)
     def serve_application(
         self,
         application: str,
@@ -83,7 +83,7 @@ class ServiceKeywords(Component):
 
         ``requests`` is a CSV file of several weighted requests. In a request, ``{{column}}`` becomes a value from the
         CSV file ``data``, and ``{{unique}}`` becomes a new number each time. In ``headers``, ``{{env.NAME}}`` becomes a
-        secret from the environment. If the request writes data, ``read_back`` is a second request that reads the data
+        secret from the environment. If the request writes data, ``read_back_call`` is a second request that reads the data
         after each recovery. See ``docs/real-services.md``.
 
         | Serve Application | shop/serve.yaml | ask=GET /price?item=3 | field=price | expect=42 |
@@ -110,7 +110,7 @@ class ServiceKeywords(Component):
         self.context.cleanups.add(self._services.pop)
 
     @keyword(tags=make_fault_tags())
-    @checked_by(_check_fault_and_upgrade_arguments)
+    @with_argument_check(_check_fault_and_upgrade_arguments)
     def service_should_survive(
         self,
         kind: Faults,
@@ -132,7 +132,7 @@ class ServiceKeywords(Component):
         target had no replica, or is a dependency that the service was not using. Requests go from this machine to a
         proxy that the fault does not hit.
 
-        ``check_during`` and ``check`` are shell commands that must succeed during the fault and after the recovery.
+        ``check_during_fault`` and ``check`` are shell commands that must succeed during the fault and after the recovery.
         ``upgrade`` deploys another version meanwhile. For the other arguments, see `Work Should Survive`.
 
         | Service Should Survive | power cut | a node with a replica | 10 s | answer at least 99 % | stall at most 5 s |
@@ -143,5 +143,5 @@ class ServiceKeywords(Component):
             raise AssertionError(
                 "there is no service; use 'Serve Application' first, in this test or the suite's setup"
             )
-        row = Row(Faults.parse(kind), target, lasting, during, when, options, check, check_during, upgrade)
+        row = ScenarioRow(Faults.parse(kind), target, lasting, during, when, options, check, check_during, upgrade)
         self.add_to_message(f"{row.faults}: {self._services[-1].check_survival(row, should)}")

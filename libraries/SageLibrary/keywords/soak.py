@@ -18,8 +18,8 @@ from sage_results.report.log import Row, render_table
 from SageLibrary.arguments.spare import SPARE
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.faults import inject_on_nodes
-from SageLibrary.steps.health import supervisor_pid
-from SageLibrary.steps.members import configured_workers
+from SageLibrary.steps.health import require_supervisor_pid
+from SageLibrary.steps.members import list_configured_workers
 from SageLibrary.stress.long_manager import ManagerProcess
 from SageLibrary.stress.model import Action, Operation
 from SageLibrary.stress.sampling import MetricTrend, compute_metric_trends, get_growth_limits, sample_resource_usage
@@ -45,7 +45,7 @@ class SoakKeywords(Component):
 
         | Soak Test Should Find No Leak | 2 hours | seed=4711 |
         """
-        workers = configured_workers(self.context)
+        workers = list_configured_workers(self.context)
         rng = random.Random(choose_seed(seed))  # noqa: S311 - must be reproducible, not secret
         samples: list[tuple[float, dict[str, float]]] = []
         log_dir = str(self.context.cluster.config.get("worker.log_dir"))
@@ -53,7 +53,7 @@ class SoakKeywords(Component):
         with ManagerProcess(self.context.lab.config_path) as manager:
             processes = {
                 "manager": psutil.Process(manager.pid),
-                "supervisor": psutil.Process(supervisor_pid(self.context)),
+                "supervisor": psutil.Process(require_supervisor_pid(self.context)),
             }
             # The manager keeps one connection per node. Open them now, so that they do not count as growth.
             manager.perform(Operation(Action.ADD, SPARE))
@@ -130,7 +130,12 @@ class SoakKeywords(Component):
         for resource_trend in resource_trends:
             formatted_values = (
                 f"{value:g}"
-                for value in (resource_trend.first, resource_trend.last, resource_trend.least, resource_trend.most)
+                for value in (
+                    resource_trend.first_value,
+                    resource_trend.last_value,
+                    resource_trend.min_value,
+                    resource_trend.max_value,
+                )
             )
             verdict = "GREW" if resource_trend.exceeds_limit else "did not grow"
             rows.append(

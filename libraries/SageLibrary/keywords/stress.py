@@ -21,7 +21,7 @@ from SageLibrary.stress.controller import Controller
 from SageLibrary.stress.machine import run_random_operations
 from SageLibrary.stress.model import Action, ClusterModel, Operation
 from SageLibrary.stress.observed import REFRESH_INTERVAL_KEY
-from SageLibrary.stress.performer import Outcome, RealCluster
+from SageLibrary.stress.performer import OperationOutcome, RealCluster
 from SageLibrary.stress.seed import choose_seed
 from SageLibrary.stress.team import CONTROLLER_NODES, LEASE_SECONDS, WORKER_NODES, MultiControllerRun
 from SageLibrary.tags import make_fault_tags
@@ -58,7 +58,9 @@ class StressKeywords(Component):
         """
         rows: list[Row] = []
 
-        def report_step(step: int, operation: Operation, outcome: Outcome, seconds: float, problems: list[str]) -> None:
+        def report_step(
+            step: int, operation: Operation, outcome: OperationOutcome, seconds: float, problems: list[str]
+        ) -> None:
             status = "done" if outcome.success else "refused"
             rows.append((step, str(operation), status, f"{seconds:.1f} s", "; ".join(problems) or "as the model says"))
             logger.console(f"  {step:3} {operation}: {status}, {seconds:.1f} s")

@@ -15,7 +15,7 @@ from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
 from SageLibrary.observers.operation_check import find_supervisor_pids
-from SageLibrary.steps.health import HEALTH_TIMEOUT, await_healthy, supervised_states, supervisor_pid
+from SageLibrary.steps.health import HEALTH_TIMEOUT, await_healthy, read_supervised_node_states, require_supervisor_pid
 from SageLibrary.tags import make_fault_tags
 from SageLibrary.waiting import format_for_message, wait_for_value, wait_until
 
@@ -39,7 +39,7 @@ class SupervisorKeywords(Component):
 
         | ${pid}= | Get Supervisor Pid |
         """
-        return supervisor_pid(self.context)
+        return require_supervisor_pid(self.context)
 
     @keyword(tags=make_fault_tags("supervisor killed"))
     def kill_the_supervisor(self) -> None:
@@ -145,10 +145,16 @@ class SupervisorKeywords(Component):
             events = [entry for entry in self.events(event, since=self._count_start_time) if entry.get("node") == node]
             return [entry.get("error") or entry.get("reason") or event for entry in events]
 
-        def has_text(event_details: list[str]) -> bool:
+        def contains_expected_text(event_details: list[str]) -> bool:
             return any(text in entry for entry in event_details)
 
-        wait_until(f"the events '{event}' of {node}", read_event_details, has_text, within, text or "at least one")
+        wait_until(
+            f"the events '{event}' of {node}",
+            read_event_details,
+            contains_expected_text,
+            within,
+            text or "at least one",
+        )
 
     @keyword
     def supervisor_should_see_all_nodes_running(self, within: timedelta = HEALTH_TIMEOUT) -> None:
@@ -171,7 +177,7 @@ class SupervisorKeywords(Component):
         """
         wait_for_value(
             f"the supervisor's view of {node}",
-            lambda: supervised_states(self.context).get(node, "none"),
+            lambda: read_supervised_node_states(self.context).get(node, "none"),
             state.value,
             within,
         )

@@ -6,10 +6,10 @@ from datetime import timedelta
 
 from robot.api.deco import keyword
 
-from SageLibrary.arguments.checks import check_fault_arguments, checked_by
+from SageLibrary.arguments.checks import check_fault_arguments, with_argument_check
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.moment import NO_DELAY, Moment
-from SageLibrary.arguments.row import Row
+from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import Target
 from SageLibrary.arguments.workload import Workload
 from SageLibrary.context import Context
@@ -32,7 +32,7 @@ class WorkloadKeywords(Component):
         self._work = WorkloadRunner(context)
 
     @keyword(tags=make_fault_tags())
-    @checked_by(check_fault_arguments)
+    @with_argument_check(check_fault_arguments)
     def work_should_survive(
         self,
         kind: Faults,
@@ -57,7 +57,7 @@ class WorkloadKeywords(Component):
         | Work Should Survive | reboot | worker-1 | 0 s | tasks | be right | during=restart --rolling | when=9 s |
         | Work Should Survive | lossy + frozen | worker-1 + worker-2 | 3 s | tasks | lose nothing | percent=30 |
         """
-        row = Row(Faults.parse(kind), target, lasting, during, when, options)
+        row = ScenarioRow(Faults.parse(kind), target, lasting, during, when, options)
         skip_unless_faults_supported(self.context, row.faults)
         judgement = self._work.run_under_faults(
             workload, should, lambda: self._work.inject_row_faults(row, workload, *should)

@@ -22,7 +22,7 @@ class CleanupListener:
         self._context = context
 
     def start_test(self, _: running.TestCase, __: result.TestCase) -> None:
-        self._context.cleanups.open()
+        self._context.cleanups.open_scope()
 
     def end_test(self, _: running.TestCase, __: result.TestCase) -> None:
-        self._context.cleanups.close()
+        self._context.cleanups.close_scope()

@@ -130,7 +130,7 @@ class EvidenceListener:
         log = Path(str(BuiltIn().get_variable_value("${LOG FILE}", "NONE"))).name
         return self._recorder.end_test(
             *(name, test.parent.full_name, test.status, test.message, files),
-            failed_setup_time=self._find_failed_setup_start(test),
+            failed_setup_time=self._get_failed_setup_start_time(test),
             source=os.path.relpath(test.source) if test.source else "robot",
             line=test.lineno or 0,
             step=step,
@@ -138,7 +138,7 @@ class EvidenceListener:
             log="" if log == "NONE" else f"{log}#{test.id}",
         )
 
-    def _find_failed_setup_start(self, test: result.TestCase) -> float | None:
+    def _get_failed_setup_start_time(self, test: result.TestCase) -> float | None:
         """Return the start time of the enclosing suite whose setup failed, or None if no setup failed."""
         suite = test.parent
         while suite is not None and not (suite.has_setup and suite.setup.failed):
@@ -157,14 +157,14 @@ class EvidenceListener:
         messages = baseline.mark_new_messages(
             results_directory, result.full_name, _collect_messages(lab, directory, start_time)
         )
-        run_page = baseline.get_run_directory(results_directory) / RUN_PAGE
+        run_report_path = baseline.get_run_directory(results_directory) / RUN_PAGE
         write_evidence_page(
             directory,
             result.full_name,
             messages,
             failed=test,
             test_start_time=_monotonic_to_datetime(start_time),
-            report_path=run_page,
+            report_path=run_report_path,
         )
         result.message += f"{EVIDENCE_HEADING} {directory}"
 
@@ -191,5 +191,5 @@ def _collect_messages(lab: Lab, directory: Path, start_time: float) -> list[LogM
     )
 
 
-def _monotonic_to_datetime(monotonic: float) -> datetime:
-    return datetime.now(UTC) - timedelta(seconds=time.monotonic() - monotonic)
+def _monotonic_to_datetime(monotonic_time: float) -> datetime:
+    return datetime.now(UTC) - timedelta(seconds=time.monotonic() - monotonic_time)

@@ -19,7 +19,7 @@ from SageLibrary.observers.process_table import Snapshot
 if TYPE_CHECKING:
     from SageLibrary.context import Context
 
-MAX_EVENTS = 400
+MAX_JOURNAL_EVENTS = 400
 EXTERNAL_CHANGE_EVENTS = {"decided", "repairing", "repaired", "simulated failure"}
 """The journal events that show that a repair or a simulated failure, rather than an operation, changed a node."""
 
@@ -86,7 +86,7 @@ class OperationVerifier:
         if self._start_time and hasattr(self._context.cluster, "operations"):
             events = [
                 entry
-                for entry in read_last_events(self._context.operations, MAX_EVENTS)
+                for entry in read_last_events(self._context.operations, MAX_JOURNAL_EVENTS)
                 if entry["monotonic"] >= self._snapshot_time
             ]
             if any(event["event"] in EXTERNAL_CHANGE_EVENTS for event in events):

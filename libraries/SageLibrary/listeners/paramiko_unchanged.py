@@ -8,7 +8,7 @@ ORIGINAL_METHOD_NAME = "_orig_start_client"
 """The attribute in which SSHLibrary (3.8) saves the Transport method that it replaces."""
 
 
-class ParamikoListener:
+class RestoreParamikoListener:
     """Removes SSHLibrary's 45-second banner timeout, which would override the cluster manager's connect_timeout."""
 
     ROBOT_LISTENER_API_VERSION = 3

@@ -104,8 +104,8 @@ class CommandBasedManager:
         self._directory = config.path.parent / "managers"
         head, workers = self._observer.head, self._observer.workers
         self.head = SimpleNamespace(
-            start=lambda: self._operate("start head", [self._head_host], NodeState.RUNNING),
-            stop=lambda: self._operate("stop head", [self._head_host], NodeState.STOPPED),
+            start=lambda: self._run_operation("start head", [self._head_host], NodeState.RUNNING),
+            stop=lambda: self._run_operation("stop head", [self._head_host], NodeState.STOPPED),
             dashboard=head.dashboard,
             client_environ=head.client_environ,
         )
@@ -120,13 +120,13 @@ class CommandBasedManager:
 
     def start_cluster(self, **_: float) -> OperationResult:
         """Run the start command, and check that all nodes run."""
-        return self._operate("start", [self._head_host, *self._list_worker_hosts()], NodeState.RUNNING)
+        return self._run_operation("start", [self._head_host, *self._list_worker_hosts()], NodeState.RUNNING)
 
     def stop_cluster(self, **_: float) -> OperationResult:
         """Run the stop command, and check that all nodes have stopped."""
-        return self._operate("stop", [*self._list_worker_hosts(), self._head_host], NodeState.STOPPED)
+        return self._run_operation("stop", [*self._list_worker_hosts(), self._head_host], NodeState.STOPPED)
 
-    def clear(self) -> OperationResult:
+    def stop_and_clean_up(self) -> OperationResult:
         """Stop all Ray processes and remove their leftover files.
 
         This uses `sage_cluster` instead of the configured stop command. It works no matter which tool started Ray.
@@ -137,7 +137,7 @@ class CommandBasedManager:
         """Run the restart command. A rolling restart is not supported, and requesting one skips the test."""
         if rolling:
             raise SkipExecution(f"the managers {self._path.stem} have no command for a rolling restart")
-        return self._operate("restart", [self._head_host, *self._list_worker_hosts()], NodeState.RUNNING)
+        return self._run_operation("restart", [self._head_host, *self._list_worker_hosts()], NodeState.RUNNING)
 
     def scale_cluster(self, action: Literal["add", "remove"], address: str) -> OperationResult:
         """Run the command that adds or removes workers.
@@ -148,7 +148,7 @@ class CommandBasedManager:
         workers = [(worker.host, worker.port) for worker in parse_workers(address)]
         new_workers = [worker for worker in workers if action == "add" and self.config.add_worker_ssh_host(*worker)]
         expected_state = NodeState.RUNNING if action == "add" else NodeState.STOPPED
-        result = self._operate(action, [host for host, _ in workers], expected_state)
+        result = self._run_operation(action, [host for host, _ in workers], expected_state)
         failed_hosts = {node.name for node in result.failed}
         workers_to_remove = (
             [endpoint for endpoint in new_workers if endpoint[0] in failed_hosts]
@@ -173,11 +173,11 @@ class CommandBasedManager:
     def _run_worker_operation(
         self, operation_name: OperationName, expected_state: NodeState, names: Iterable[str] | None = None
     ) -> OperationResult:
-        return self._operate(
+        return self._run_operation(
             operation_name, list(self._list_worker_hosts() if names is None else names), expected_state
         )
 
-    def _operate(
+    def _run_operation(
         self, operation_name: OperationName, names: Sequence[str], expected_state: NodeState
     ) -> OperationResult:
         self._skip_unless_defined(operation_name)

@@ -76,16 +76,16 @@ def collect(lab: Lab, directory: Path, start_time: float, names: Collection[str]
 def copy_event_logs(lab: Lab, directory: Path) -> None:
     """Copy the most recent part of the operation journal and of the fault event log into ``directory``."""
     files = EventLogPaths.of(lab.config_path, lab.directory)
-    _copy({"journal.jsonl": files.journal, "faults.jsonl": files.faults}, directory)
+    _copy_file_tails({"journal.jsonl": files.journal, "faults.jsonl": files.faults}, directory)
 
 
 def copy_configuration_and_log(lab: Lab, directory: Path) -> None:
     """Copy the cluster's configuration and the end of the supervisor's log into ``directory``."""
     log = SupervisorProcess(lab.config_path).log_path
-    _copy({"configuration.yaml": lab.config_path, "supervisor.log": log}, directory)
+    _copy_file_tails({"configuration.yaml": lab.config_path, "supervisor.log": log}, directory)
 
 
-def _copy(files: Mapping[str, Path], directory: Path) -> None:
+def _copy_file_tails(files: Mapping[str, Path], directory: Path) -> None:
     for name, path in files.items():
         if path.exists():
             (directory / name).write_bytes(path.read_bytes()[-MAX_FILE_BYTES:])

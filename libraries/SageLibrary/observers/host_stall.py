@@ -45,11 +45,11 @@ class StallMonitor(threading.Thread):
         """Start a new measurement by resetting the longest recorded stall to zero."""
         self._longest_stall = 0.0
 
-    def worst(self) -> float:
+    def get_longest_stall_seconds(self) -> float:
         """Return the duration in seconds of the longest stall since `begin` was called."""
         return self._longest_stall
 
-    def usable_seconds(self, start_time: float, seconds: float) -> float:
+    def subtract_lost_time(self, start_time: float, seconds: float) -> float:
         """Return the length of an interval in seconds, minus the time lost to host stalls and CPU starvation.
 
         The interval begins at the monotonic time ``start_time`` and lasts ``seconds``. The result is a lower bound.

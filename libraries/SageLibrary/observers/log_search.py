@@ -41,12 +41,12 @@ class LogOffsets:
     sizes: dict[str, Mapping[str, int]] = field(default_factory=dict)
     job_output: str = ""
 
-    def mark(self, node: Machine, ray_directory: str) -> None:
+    def save_log_sizes(self, node: Machine, ray_directory: str) -> None:
         """Save the current sizes of the node's logs, so that `find` searches only newer lines."""
         self.sizes[node.name] = self._query(node, ray_directory, "")["sizes"]
 
     def find(self, node: Machine, ray_directory: str, text: str) -> str:
-        """Search a node's logs for ``text``, skipping the lines that were written before `mark` was called.
+        """Search a node's logs for ``text``, skipping the lines that were written before `save_log_sizes` was called.
 
         Return the first matching line prefixed with its file name, or an empty string if no line matches.
         """

@@ -62,7 +62,7 @@ def find_node_mismatches(
             f"should have the head at place {HEAD_INDEX_BY_OPERATION[result.operation]}"
         )
     # Each job process makes the directory world-writable again (Ray 2.60). A new head has no jobs but declared work.
-    head_is_new = not any(name.startswith(WORKLOAD_NAME_PREFIXES) for name in names) and any(
+    head_has_run_no_jobs = not any(name.startswith(WORKLOAD_NAME_PREFIXES) for name in names) and any(
         node.name == "head" and node.phase == "running" and not node.details.get("already_running")
         for node in result.nodes
     )
@@ -70,7 +70,7 @@ def find_node_mismatches(
         yield f"it was called a success, though it failed on {failed_nodes}"
     for node in result.nodes:
         if node.success and (ray_state := snapshot_after.get(node.name)):
-            yield from _single_node_mismatches(
+            yield from _find_mismatches_on_node(
                 node, snapshot_before.get(node.name) if snapshot_before else None, ray_state
             )
             if result.operation.startswith("restart") and node.details.get("already_running"):
@@ -79,7 +79,7 @@ def find_node_mismatches(
                 yield f"{node.name} was said to need a restart, though no Ray runs there"
             if _received_new_release(node) and ray_state.raylets and not node.details.get("restart_needed"):
                 yield f"{node.name} was not said to need a restart, though Ray runs there without the new release"
-            if ray_state.is_writable_by_others and head_is_new:
+            if ray_state.is_writable_by_others and head_has_run_no_jobs:
                 yield f"every user of {node.name} could write into Ray's directory, should be its owner alone"
     affected_nodes = set() if result.dry_run else {node.name for node in result.nodes}
     if snapshot_before is None or "head" in affected_nodes:  # workers follow their head
@@ -98,7 +98,9 @@ def _received_new_release(node: NodeResult) -> bool:
     return node.phase == "deployed" and not node.details.get("unchanged")
 
 
-def _single_node_mismatches(node: NodeResult, old_state: NodeRayState | None, new_state: NodeRayState) -> Iterator[str]:
+def _find_mismatches_on_node(
+    node: NodeResult, old_state: NodeRayState | None, new_state: NodeRayState
+) -> Iterator[str]:
     has_leftovers = new_state.is_running or new_state.directories or new_state.files
     if node.phase in {"stopped", "removed"} and has_leftovers and "note" not in node.details:
         yield f"{node.name} had {new_state}, should have nothing of Ray"
@@ -170,13 +172,13 @@ def find_local_state_mismatches(
     files. ``supervised_nodes_before`` is the content of that list before the operation.
     """
     return wait_while(
-        lambda: list(_local_state_mismatches(result, config, supervised_nodes_before)),
+        lambda: list(_iter_local_state_mismatches(result, config, supervised_nodes_before)),
         Deadline(SETTLE_SECONDS),
         every=POLL_SECONDS,
     )
 
 
-def _local_state_mismatches(
+def _iter_local_state_mismatches(
     result: OperationResult, config: ConfigManager, supervised_nodes_before: frozenset[str]
 ) -> Iterator[str]:
     supervised_nodes = Membership(config.path).wanted()
@@ -205,13 +207,13 @@ def _local_state_mismatches(
             yield f"{node.name} was {'' if node.name in supervised_nodes else 'not '}wanted, though it was {node.phase}"
     min_supervisors = int(result.success and result.operation == "start cluster" and config.load().recovery.enabled)
     max_supervisors = int(not (result.success and result.operation == "stop cluster"))
-    supervisors = find_supervisor_pids(config.path)
-    if not min_supervisors <= len(supervisors) <= max_supervisors:
+    supervisor_pids = find_supervisor_pids(config.path)
+    if not min_supervisors <= len(supervisor_pids) <= max_supervisors:
         yield (
-            f"the supervisors were the processes {supervisors}, "
+            f"the supervisors were the processes {supervisor_pids}, "
             f"should be {min_supervisors if min_supervisors == max_supervisors else 'one at most'}"
         )
-    if attached_pids := [pid for pid in supervisors if not _is_session_leader(pid)]:
+    if attached_pids := [pid for pid in supervisor_pids if not _is_session_leader(pid)]:
         yield f"the supervisors that end with the terminal they were started from were {attached_pids}, should be none"
     if leftovers := find_leftover_files(config.path):
         yield f"the files left beside the configuration were {leftovers}, should be none"

@@ -86,7 +86,7 @@ class BackgroundOperations:
         """Return the progress messages of the most recently started operation."""
         return self.last().messages()
 
-    def await_end(self, timeout: timedelta) -> OperationResult:
+    def await_last_result(self, timeout: timedelta) -> OperationResult:
         """Wait for the last operation, and store its result for later checks. Raises AssertionError on timeout."""
         operation = self.last()
         operation.wait(timeout)

@@ -14,7 +14,7 @@ from sage_cluster import NodeResult, OperationResult
 from sage_cluster.cli import main
 from SageLibrary.context import Context
 
-STDOUT_ERROR_COMMANDS = {"status", "wait", "setup-ssh"}
+COMMANDS_WITH_ERRORS_ON_STDOUT = {"status", "wait", "setup-ssh"}
 """Commands that may exit with a non-zero status and explain the reason on standard output instead of standard error."""
 NONEXISTENT_CONFIG_PATH = "/dev/null/config.yaml"
 """An invalid path for SAGE_CONFIG, to check that ``--config`` takes precedence."""
@@ -53,7 +53,9 @@ def check_command_result(context: Context, config: Path, status: int, command: s
     if missing_parts or "Traceback" in output:
         raise AssertionError(f"'{command}' printed '{output}', should contain {missing_parts} and no traceback")
     # An operation's result goes to standard output even if it failed.
-    stderr_may_be_empty = not status or "FAILED" in result.stdout or STDOUT_ERROR_COMMANDS & {*shlex.split(command)}
+    stderr_may_be_empty = (
+        not status or "FAILED" in result.stdout or COMMANDS_WITH_ERRORS_ON_STDOUT & {*shlex.split(command)}
+    )
     if not stderr_may_be_empty and not result.stderr.strip():
         raise AssertionError(f"'{command}' printed its error on standard output, should be on standard error")
 

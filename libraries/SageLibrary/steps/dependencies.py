@@ -11,7 +11,7 @@ from sage_lab.faults import active
 from sage_results.recording.findings import append_advice
 from sage_results.recording.progress import STEP_PREFIX
 from sage_results.recording.verdict import InconclusiveError
-from SageLibrary.application.connections import Connections, has_traffic
+from SageLibrary.application.connections import ByteCountsByClient, has_traffic
 from SageLibrary.application.dependency import Dependency
 from SageLibrary.application.dependency_server import DependencyServer
 from SageLibrary.arguments.spare import need_spare
@@ -80,7 +80,7 @@ def make_traffic_detector(servers: Sequence[DependencyServer]) -> Callable[[], b
 
     Each call of that function returns whether there was any traffic since the previous call.
     """
-    latest_sample: list[Connections] | None = None
+    latest_sample: list[ByteCountsByClient] | None = None
 
     def has_new_traffic() -> bool:
         nonlocal latest_sample

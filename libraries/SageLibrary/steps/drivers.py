@@ -19,7 +19,7 @@ def get_driver_python_path(context: Context) -> str:
     return str(context.cluster.config.get("head.python_path"))
 
 
-def driver_environ(context: Context) -> dict[str, str]:
+def get_driver_environ(context: Context) -> dict[str, str]:
     """Return the environment variables for running a Ray driver.
 
     They hold the authentication settings and the factor by which timeouts are multiplied in a slow lab. Authentication

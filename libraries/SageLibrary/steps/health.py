@@ -52,7 +52,7 @@ def await_all_nodes_in_state(context: Context, state: NodeState, timeout: timede
     )
 
 
-def supervised_states(context: Context) -> dict[str, str]:
+def read_supervised_node_states(context: Context) -> dict[str, str]:
     """Return each node's state according to the supervisor."""
     return {name: view["state"] for name, view in context.supervision.states().items()}
 
@@ -69,7 +69,7 @@ def await_all_reported_running(context: Context, timeout: timedelta = HEALTH_TIM
     names = {node.name for node in (head_node(config), *worker_nodes(config))}
     wait_until(
         "the supervisor's view",
-        lambda: supervised_states(context),
+        lambda: read_supervised_node_states(context),
         lambda states: set(states) == names and set(states.values()) == {"running"},
         timeout,
         "running everywhere",
@@ -88,7 +88,7 @@ def await_healthy(context: Context, timeout: timedelta = HEALTH_TIMEOUT) -> None
         raise AssertionError(f"the states were {format_for_message(states)}, should be running")
 
 
-def supervisor_pid(context: Context) -> int:
+def require_supervisor_pid(context: Context) -> int:
     """Return the PID of the supervisor. Raises AssertionError if the supervisor is not running."""
     if not context.supervision.is_running():
         raise AssertionError("the supervisor was gone, should run")

@@ -14,7 +14,7 @@ from sage_results.recording import recording
 from sage_results.recording.findings import append_advice
 from sage_results.recording.progress import STEP_PREFIX
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, InfraError, WrongResultError
-from SageLibrary.application.advice import DEFAULT_KEEPALIVE_MS, KEEPALIVE_VARIABLE, LOST_ACTOR_ADVICE, RunConditions
+from SageLibrary.application.advice import DEFAULT_KEEPALIVE_MS, KEEPALIVE_ENV_VAR, LOST_ACTOR_ADVICE, RunConditions
 from SageLibrary.application.command_check import AFTER_RECOVERY_LABEL, DURING_FAULT_LABEL, run_check
 from SageLibrary.application.components import ACTOR_KIND, Component, find_worker_with_most_instances, format_short_list
 from SageLibrary.application.coverage import FaultCoverage
@@ -26,7 +26,7 @@ from SageLibrary.application.search_space import STORAGE_FAULTS, SearchSpace
 from SageLibrary.application.shortage import describe_persistent_shortage, describe_shortage
 from SageLibrary.arguments.faults import NO_FAULT
 from SageLibrary.arguments.moment import Moment
-from SageLibrary.arguments.row import Row
+from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import ACTOR as NODE_OF_ACTOR
 from SageLibrary.arguments.target import EACH_COMPONENT, NoSuchNodeError, Target
 from SageLibrary.context import Context
@@ -40,7 +40,7 @@ from SageLibrary.steps.faults import inject_and_heal, skip_unless_faults_support
 from SageLibrary.steps.health import await_healthy
 from SageLibrary.steps.job_runner import JobRunner, RunningJob
 from SageLibrary.steps.moments import TriggerWaiter
-from SageLibrary.steps.staging import cluster_nodes
+from SageLibrary.steps.staging import list_cluster_nodes
 from SageLibrary.waiting import scale_seconds
 
 LONGEST = timedelta(minutes=10)
@@ -70,7 +70,7 @@ class _FaultInjection:
     delay: float
     was_delayed: bool = False
     faults: list[recording.Fault] = field(default_factory=list)
-    check_failure_message: str = ""
+    failed_check_message: str = ""
 
 
 class SubmittedJob:
@@ -83,7 +83,7 @@ class SubmittedJob:
         """
         self._context, self._job, self._runner = context, job, JobRunner(context, job)
         self._hints: list[str] = []
-        self._baseline_run = run = self._runner.run(partial(self._await_end, scale_seconds(timeout)), 0.0)
+        self._baseline_run = run = self._runner.run(partial(self._await_job_exit, scale_seconds(timeout)), 0.0)
         self.baseline = run.ended
         if problem := job.problem_of(run.ended, RunConditions.NO_FAULT):
             message = f"the job '{job.command}' fails without any fault: {problem}"
@@ -94,11 +94,13 @@ class SubmittedJob:
         self._timeout = 3 * run.ended.seconds + scale_seconds(PATIENCE_SECONDS)
         self._control_run = cache(partial(self._runner.run, lambda _: None, self._timeout))
         self._coverage = FaultCoverage()
-        self._coverage.record_components(run.placements.copies(), run.placements.seconds_on_workers(run.end))
+        self._coverage.record_components(
+            run.placement_history.copies(), run.placement_history.seconds_on_workers(run.end)
+        )
         context.applications.append(self)
         context.cleanups.add(context.applications.pop)
 
-    def search_space(self) -> SearchSpace:
+    def get_search_space(self) -> SearchSpace:
         """Return where and when random faults can be injected into this job.
 
         A fault can target the busiest worker or any actor on a worker. It can start at any time within the job's normal
@@ -109,7 +111,7 @@ class SubmittedJob:
         uses_storage = self._runner.stage.has_written_shared_files
         return SearchSpace(targets, list(self._context.dependencies), uses_storage, self.baseline.seconds)
 
-    def check_survival(self, row: Row, should: Sequence[JobPromise]) -> str:
+    def check_survival(self, row: ScenarioRow, should: Sequence[JobPromise]) -> str:
         """Run the job under the faults that ``row`` specifies, and return a summary of the result.
 
         Raises AssertionError if the job does not survive, and InfraError if the lab fails. Raises InconclusiveError if
@@ -133,13 +135,13 @@ class SubmittedJob:
             )
         runs = []
         with self._coverage.row():
-            while component := self._coverage.next_target():
+            while component := self._coverage.take_next_target():
                 runs += self._run_with_fault_on_component(row, checker, component)
             if not runs and not self._coverage.remaining_targets:  # all of them are too short-lived to aim at
                 runs.append(self._run_with_fault_on_target(replace(row, target=BUSIEST_WORKER), checker))
         message = checker.describe(max(runs, key=lambda run: run.ended.seconds)) + self._coverage.summary
         if "power cut" in row.faults.names and self._keepalive_ms != DEFAULT_KEEPALIVE_MS:
-            setting = f"{KEEPALIVE_VARIABLE}={self._keepalive_ms} (or cluster.keepalive)"
+            setting = f"{KEEPALIVE_ENV_VAR}={self._keepalive_ms} (or cluster.keepalive)"
             return append_advice(message, f"set {setting} on your nodes too: by default, Ray can wait 5 minutes here")
         return message
 
@@ -147,12 +149,12 @@ class SubmittedJob:
     def _keepalive_ms(self) -> str:
         config = self._context.cluster.config
         head_environ = config.get("head.env") or {}
-        if KEEPALIVE_VARIABLE not in head_environ and (seconds := config.get("cluster.keepalive")):
+        if KEEPALIVE_ENV_VAR not in head_environ and (seconds := config.get("cluster.keepalive")):
             return str(1000 * int(seconds))
         environ = {**head_environ, **self._job.sources.environment}
-        return str(environ.get(KEEPALIVE_VARIABLE, DEFAULT_KEEPALIVE_MS))
+        return str(environ.get(KEEPALIVE_ENV_VAR, DEFAULT_KEEPALIVE_MS))
 
-    def _await_end(self, seconds: float, job: RunningJob) -> None:
+    def _await_job_exit(self, seconds: float, job: RunningJob) -> None:
         deadline = Deadline(seconds)
         while (
             not deadline.passed()
@@ -164,7 +166,7 @@ class SubmittedJob:
             resource_demands = [event.details for event in events if event.name == "demand"]
             self._hints = list(filter(None, map(describe_shortage, resource_demands[-1:])))
 
-    def _run_with_fault_on_target(self, row: Row, checker: JobRunChecker) -> JobRun:
+    def _run_with_fault_on_target(self, row: ScenarioRow, checker: JobRunChecker) -> JobRun:
         # A baseline with cold caches can be so slow that a later run ends within a third of its time.
         for delay in (self._baseline_run.activity.longest_active_seconds(self._baseline_run.end) / 3, 0.0):
             servers = get_targeted_dependencies(self._context, row.target)
@@ -173,7 +175,7 @@ class SubmittedJob:
                 delay,
             )
             run = self._run_and_check(row, checker, injection)
-            if self._faults_hit_busy_nodes(injection, run) or not injection.was_delayed:
+            if self._did_faults_hit_busy_nodes(injection, run) or not injection.was_delayed:
                 break
             logger.info(f"the job's work ended while the fault waited {delay:.1f} s; the next run does not wait")
         self._check_targets_were_busy(row, injection, run)
@@ -188,7 +190,9 @@ class SubmittedJob:
             )
         return run
 
-    def _run_with_fault_on_component(self, row: Row, checker: JobRunChecker, component: Component) -> list[JobRun]:
+    def _run_with_fault_on_component(
+        self, row: ScenarioRow, checker: JobRunChecker, component: Component
+    ) -> list[JobRun]:
         """Run the job once, and inject a fault on a worker that runs the given task or actor.
 
         Return ``[run]``, or an empty list if no fault was injected.
@@ -197,7 +201,7 @@ class SubmittedJob:
 
         def find_target(job: RunningJob) -> Target | None:
             worker = find_worker_with_most_instances(
-                job.placement(component.kind), component, coverage.remaining_targets
+                job.query_placement(component.kind), component, coverage.remaining_targets
             )
             return Target(worker) if worker else None
 
@@ -205,14 +209,14 @@ class SubmittedJob:
             find_target, coverage.seconds[component] * FAULT_DELAY_FRACTIONS[coverage.attempts[component] - 1]
         )
         run = self._run_and_check(row, checker, injection)
-        seconds = run.placements.seconds_on_workers(run.end)
+        seconds = run.placement_history.seconds_on_workers(run.end)
         if not injection.faults:
             coverage.record_early_finish(component, seconds)
             return []
         coverage.record_moved_components(seconds, self.baseline.seconds)
         return [run]
 
-    def _run_and_check(self, row: Row, checker: JobRunChecker, injection: _FaultInjection) -> JobRun:
+    def _run_and_check(self, row: ScenarioRow, checker: JobRunChecker, injection: _FaultInjection) -> JobRun:
         limit = max(
             (scale_seconds(promise.within) for promise in checker.should if promise.within is not None),
             default=self._timeout,
@@ -222,16 +226,16 @@ class SubmittedJob:
             await_healthy(self._context)
         previously_hit_components = set(self._coverage.hit)
         for fault in injection.faults:
-            self._coverage.hit |= run.placements.on(
+            self._coverage.hit |= run.placement_history.find_components_on(
                 fault.targets, fault.injected - scale_seconds(ACTIVITY_WINDOW_SECONDS), fault.injected
             )
         if not injection.faults and (problem := self._job.problem_of(run.ended, RunConditions.NO_FAULT)):
             raise ApplicationError(
                 append_advice(f"this run failed before any fault was injected: {problem}", REPEATABILITY_ADVICE)
             )
-        checker.judge(run, limit, self._get_run_conditions(row))
+        checker.check_run(run, limit, self._get_run_conditions(row))
         if injection.faults or row.faults == NO_FAULT:
-            if problem := injection.check_failure_message or run_check(
+            if problem := injection.failed_check_message or run_check(
                 row.check, get_dependency_environ(self._context), AFTER_RECOVERY_LABEL
             ):
                 raise WrongResultError(problem)
@@ -242,28 +246,28 @@ class SubmittedJob:
         } - previously_hit_components
         return run
 
-    def _get_run_conditions(self, row: Row) -> RunConditions:
+    def _get_run_conditions(self, row: ScenarioRow) -> RunConditions:
         if any(name in STORAGE_FAULTS for name in row.faults.names):
             return RunConditions.STORAGE_FAULT
         has_slow_failover = self._keepalive_ms == DEFAULT_KEEPALIVE_MS and "power cut" in row.faults.names
         return RunConditions.SLOW_FAILOVER if has_slow_failover else RunConditions.FAULT
 
-    def _inject_when_busy(self, row: Row, injection: _FaultInjection, job: RunningJob) -> None:
+    def _inject_when_busy(self, row: ScenarioRow, injection: _FaultInjection, job: RunningJob) -> None:
         """Wait until the job is running work on the target nodes, and then inject the faults.
 
         The injection is postponed until ``row.when`` if that is set, or by ``injection.delay`` seconds otherwise.
         """
 
         def check() -> None:
-            injection.check_failure_message = run_check(
-                row.check_during, get_dependency_environ(self._context), DURING_FAULT_LABEL
+            injection.failed_check_message = run_check(
+                row.check_during_fault, get_dependency_environ(self._context), DURING_FAULT_LABEL
             )
 
-        if injection.delay and not row.during and row.when == Moment() and self._await_busy_target(job, injection):
+        if injection.delay and not row.during and row.trigger == Moment() and self._await_busy_target(job, injection):
             injection.was_delayed = True
             poll(partial(job.driver.read, "status"), Deadline(injection.delay), every=scale_seconds(2 * POLL_SECONDS))
             injection.find_target(job)  # discards the use of a dependency during the delay
-        with TriggerWaiter(self._context).during(row.during, row.when, extra_seconds=self.baseline.seconds):
+        with TriggerWaiter(self._context).during(row.during, row.trigger, extra_seconds=self.baseline.seconds):
             if target := self._await_busy_target(job, injection):
                 logger.info(f"{STEP_PREFIX}running the job, with the fault on {target}")
                 injection.faults += inject_and_heal(self._context, row.faults, target, row.lasting, row.options, check)
@@ -278,12 +282,12 @@ class SubmittedJob:
         return target if isinstance(target, Target) else None
 
     def _get_target_if_busy(
-        self, row: Row, has_dependency_traffic: Callable[[], bool], job: RunningJob
+        self, row: ScenarioRow, has_dependency_traffic: Callable[[], bool], job: RunningJob
     ) -> Target | None:
         """Return the fault target in ``row`` if the job is running work on it now. Otherwise, return None."""
         nodes = self._context.lab.nodes
         try:
-            target = row.target.resolved(nodes)
+            target = row.target.resolve_node_names(nodes)
         except NoSuchNodeError:  # an actor that has not started yet
             return None
         affected_nodes_per_fault = [
@@ -303,12 +307,12 @@ class SubmittedJob:
         """
         head_and_dependency_nodes = {"head", *(server.node.name for server in self._context.dependencies.values())}
         return (
-            [node.name for node in cluster_nodes(self._context)]
+            [node.name for node in list_cluster_nodes(self._context)]
             if head_and_dependency_nodes.intersection(targets)
             else targets
         )
 
-    def _faults_hit_busy_nodes(self, injection: _FaultInjection, run: JobRun) -> bool:
+    def _did_faults_hit_busy_nodes(self, injection: _FaultInjection, run: JobRun) -> bool:
         return bool(injection.faults) and all(
             run.activity.was_busy(
                 self._find_affected_nodes(fault.targets),
@@ -318,7 +322,7 @@ class SubmittedJob:
             for fault in injection.faults
         )
 
-    def _check_targets_were_busy(self, row: Row, injection: _FaultInjection, run: JobRun) -> None:
+    def _check_targets_were_busy(self, row: ScenarioRow, injection: _FaultInjection, run: JobRun) -> None:
         if not injection.faults and (servers := get_targeted_dependencies(self._context, row.target)):
             raise make_unused_dependency_error(servers[0])
         if not injection.faults:
@@ -326,7 +330,7 @@ class SubmittedJob:
                 f"the job ended before it had work on {row.target}, so '{row.faults}' was not injected; "
                 f"it had work on {', '.join(run.activity.busy_nodes) or 'no node'}: target that, or let it run longer"
             )
-        if not self._faults_hit_busy_nodes(injection, run):
+        if not self._did_faults_hit_busy_nodes(injection, run):
             targets = format_short_list({node for fault in injection.faults for node in fault.targets})
             problem = f"the job had no work on {targets} any more when '{row.faults}' was injected"
             raise InconclusiveError(append_advice(problem, "let it run longer"))

@@ -16,7 +16,7 @@ from sage_cli.waiting import Deadline
 from sage_results.recording.events import Event
 from sage_results.recording.progress import STEP_PREFIX
 from sage_results.report.log import render_links
-from SageLibrary.application.activity import Activity, ActivityMonitor
+from SageLibrary.application.activity import ActivityMonitor, NodeActivity
 from SageLibrary.application.components import HEAD_NODE_NAME, TASK_KIND, Placement, PlacementHistory
 from SageLibrary.application.gcs_watch import GcsMonitor
 from SageLibrary.application.job import Job
@@ -31,9 +31,9 @@ from SageLibrary.steps.packages import SITE_PACKAGES_DIRECTORY
 from SageLibrary.steps.staging import (
     NODE_SCRIPTS_DIRECTORY,
     StagedApplication,
-    cluster_nodes,
     ensure_cluster_ready,
-    node_names_by_address,
+    get_node_names_by_address,
+    list_cluster_nodes,
     start_gcs_monitor,
 )
 from SageLibrary.waiting import scale_seconds
@@ -46,32 +46,32 @@ PARQUET_READ_TIMEOUT_SECONDS = 300.0
 class RunningJob:
     """A job that is currently running.
 
-    ``unrelated_pids`` maps each node to the Ray worker processes that were already busy before the job started.
+    ``preexisting_pids_by_node`` maps each node to the Ray worker processes that were already busy before the job started.
     """
 
     context: Context
     driver: Driver
     gcs: GcsMonitor
-    unrelated_pids: dict[str, set[str]]
+    preexisting_pids_by_node: dict[str, set[str]]
 
     def read_process_titles(self, node: str) -> dict[str, str]:
         """Return the process titles of the job's busy Ray workers on a node, keyed by PID."""
         titles = find_application_processes(self.context.lab.node(node))
-        return {pid: title for pid, title in titles.items() if pid not in self.unrelated_pids.get(node, ())}
+        return {pid: title for pid, title in titles.items() if pid not in self.preexisting_pids_by_node.get(node, ())}
 
-    def placement(self, kind: str) -> Placement:
+    def query_placement(self, kind: str) -> Placement:
         """Return the nodes on which the job's tasks or actors are running now. ``kind`` selects which to look up.
 
         Tasks are read from the nodes' process tables, and everything else from the GCS. Only one source is queried,
         because the caller is about to inject a fault and must not be delayed.
         """
         if kind != TASK_KIND:
-            return PlacementHistory.of(self.gcs.events(), {}, node_names_by_address(self.context)).latest
-        workers = [node for node in self.unrelated_pids if node != HEAD_NODE_NAME]
+            return PlacementHistory.of(self.gcs.events(), {}, get_node_names_by_address(self.context)).latest_placement
+        workers = [node for node in self.preexisting_pids_by_node if node != HEAD_NODE_NAME]
         with ThreadPoolExecutor() as pool:
             titles = zip(workers, pool.map(self.read_process_titles, workers), strict=True)
             samples = {node: [Event(0.0, "titles", node, {"titles": node_titles})] for node, node_titles in titles}
-        return PlacementHistory.of([], samples, {}).latest
+        return PlacementHistory.of([], samples, {}).latest_placement
 
 
 class JobRunner:
@@ -79,9 +79,9 @@ class JobRunner:
 
     def __init__(self, context: Context, job: Job) -> None:
         self._context, self._job = context, job
-        command_paths_and_env = " ".join([job.command, *job.results, *job.sources.environment.values()])
+        job_definition_text = " ".join([job.command, *job.results, *job.sources.environment.values()])
         self.stage = StagedApplication(
-            context, job.sources, needs_shared_directory=SHARED_DIR_VARIABLE in command_paths_and_env
+            context, job.sources, needs_shared_directory=SHARED_DIR_VARIABLE in job_definition_text
         )
 
     def run(self, on_started: Callable[[RunningJob], object], seconds: float) -> JobRun:
@@ -91,7 +91,7 @@ class JobRunner:
         """
         context = self._context
         ensure_cluster_ready(context)
-        unrelated_pids = {node.name: set(find_application_processes(node)) for node in cluster_nodes(context)}
+        unrelated_pids = {node.name: set(find_application_processes(node)) for node in list_cluster_nodes(context)}
         logger.info(f"{STEP_PREFIX}running the job")
         activity_monitor, gcs_monitor = ActivityMonitor(context.lab, list(unrelated_pids)), start_gcs_monitor(context)
         try:
@@ -107,8 +107,8 @@ class JobRunner:
             samples, events = activity_monitor.end(), gcs_monitor.end()
         return JobRun(
             result,
-            Activity.of(samples),
-            PlacementHistory.of(events, samples, node_names_by_address(context)),
+            NodeActivity.of(samples),
+            PlacementHistory.of(events, samples, get_node_names_by_address(context)),
             OutcomeCounts.of(result.output + result.errors, events),
             {
                 pattern: ResultContent.of(pattern, files, self._read_parquet)

@@ -6,7 +6,7 @@ from sage_cluster.config.workers import parse_workers
 from SageLibrary.context import Context
 
 
-def configured_workers(context: Context) -> list[str]:
+def list_configured_workers(context: Context) -> list[str]:
     """Return the host names of the workers in the cluster configuration."""
     return [host for host, _ in context.cluster.config.get_workers_ssh_hosts()]
 

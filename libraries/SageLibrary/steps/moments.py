@@ -54,7 +54,7 @@ class TriggerWaiter:
                 raise InconclusiveError(f"'{trigger}' did not come within {limit:.0f} s")
             yield time.monotonic() - start_time
             if operation:
-                self._operations.await_end(OPERATION_TIMEOUT)
+                self._operations.await_last_result(OPERATION_TIMEOUT)
         finally:
             self._operations.kill_all()
 

@@ -17,7 +17,7 @@ def store_result(context: Context, result: OperationResult) -> OperationResult:
     return result
 
 
-def ensure_running(context: Context) -> None:
+def ensure_cluster_running(context: Context) -> None:
     """Start all nodes that are not running. Raises AssertionError if the start fails."""
     if not context.is_supervised and context.cluster.status_cluster().healthy:
         return

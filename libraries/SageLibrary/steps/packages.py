@@ -18,12 +18,12 @@ from sage_results.recording.verdict import ApplicationError, InconclusiveError
 from SageLibrary.application.versions import (
     LAB_RAY_VERSION_ENV_VAR,
     RAY_REQUIREMENT,
+    drop_test_tool_requirement,
+    find_newest_ray_release,
     find_test_tool_dependencies,
     get_allowed_ray_versions,
     get_extra_serve_constraints,
-    newest_matching_release,
     unpin_ray_version,
-    without_test_tool,
 )
 from SageLibrary.context import Context
 from SageLibrary.steps.faults import LOCK_WAIT_SECONDS
@@ -69,7 +69,7 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
     try:
         platforms = list(deployment.platforms())
         parsed_requirements, release = read_requirements(all_requirements), platforms[0].ray
-        adapted_requirements = _adapt_to_ray_release(without_test_tool(parsed_requirements), release)
+        adapted_requirements = _adapt_to_ray_release(drop_test_tool_requirement(parsed_requirements), release)
         entries = (
             all_requirements
             if adapted_requirements == parsed_requirements
@@ -100,7 +100,7 @@ def _adapt_to_ray_release(requirements: Requirements, release: str) -> Requireme
         return requirements
     if not os.environ.get(LAB_RAY_VERSION_ENV_VAR):
         advice = (
-            f"use a container lab with {LAB_RAY_VERSION_ENV_VAR}={newest_matching_release(allowed_versions)}, "
+            f"use a container lab with {LAB_RAY_VERSION_ENV_VAR}={find_newest_ray_release(allowed_versions)}, "
             "or install that release on the machines"
         )
         raise InconclusiveError(

@@ -19,7 +19,7 @@ from sage_results.recording.verdict import ApplicationError, InconclusiveError, 
 from SageLibrary.application.search import Attempt, ScenarioSearch
 from SageLibrary.application.search_space import FaultTargetPair, SupportsFaultSearch, generate_random_scenarios
 from SageLibrary.arguments.faults import Faults
-from SageLibrary.arguments.row import Row
+from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import NoSuchNodeError
 from SageLibrary.blame import judged, reclassify_if_lab_failed
 from SageLibrary.context import Context
@@ -40,7 +40,7 @@ class FaultSearch:
     """
 
     def __init__(
-        self, context: Context, application: SupportsFaultSearch, template_row: Row, should: Sequence[object]
+        self, context: Context, application: SupportsFaultSearch, template_row: ScenarioRow, should: Sequence[object]
     ) -> None:
         self._context, self._application, self._template_row, self._should = context, application, template_row, should
 
@@ -50,12 +50,12 @@ class FaultSearch:
         Raises WrongResultError if a fault broke the application, or InconclusiveError if the runs gave no verdict.
         """
         search = ScenarioSearch(self._run_attempt, Deadline(time_limit.total_seconds()))
-        space = self._application.search_space()
-        combinations = space.combinations(faults)
+        space = self._application.get_search_space()
+        combinations = space.list_fault_target_pairs(faults)
         if not (supported_pairs := [combination for combination in combinations if self._is_supported(combination[0])]):
             raise InconclusiveError("none of these faults applies to this application on this lab; choose others")
         if self._template_row.check or self._template_row.upgrade:  # their own failure must not be blamed on a fault
-            self._application.check_survival(replace(self._template_row, check_during=""), self._should)
+            self._application.check_survival(replace(self._template_row, check_during_fault=""), self._should)
         rng, failure = random.Random(seed), None  # noqa: S311 - repeatable, not secret
         try:
             if failure := search.find(
@@ -69,15 +69,15 @@ class FaultSearch:
             (self._context.results() / SEARCH_RESULT_FILE_NAME).write_text(
                 json.dumps(record, indent=2), encoding="utf-8"
             )
-        coverage = _describe_coverage(search, combinations, seed)
+        coverage_summary = _describe_coverage(search, combinations, seed)
         if failure:
             raise WrongResultError(
                 f"{failure.error}\n{SEARCH_SUMMARY_PREFIX}{search.describe_failure_rate(failure.row)}: "
-                f"{'    '.join(cells)}{coverage}"
+                f"{'    '.join(cells)}{coverage_summary}"
             )
-        if search.is_stuck:
-            raise InconclusiveError(f"the search got no verdict: {search.attempts[-1].error}{coverage}")
-        return f"no failure found, which does not show that there is none{coverage}"
+        if search.has_no_recent_verdict:
+            raise InconclusiveError(f"the search got no verdict: {search.attempts[-1].error}{coverage_summary}")
+        return f"no failure found, which does not show that there is none{coverage_summary}"
 
     def _is_supported(self, fault: str) -> bool:
         try:
@@ -86,7 +86,7 @@ class FaultSearch:
             return False
         return True
 
-    def _run_attempt(self, row: Row) -> Attempt:
+    def _run_attempt(self, row: ScenarioRow) -> Attempt:
         start_time, attempt = time.monotonic(), Attempt(row, None)
         try:
             self._application.check_survival(row, self._should)

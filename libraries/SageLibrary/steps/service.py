@@ -18,7 +18,7 @@ from sage_results.recording.events import Event, parse_events
 from sage_results.recording.findings import append_advice
 from sage_results.recording.progress import STEP_PREFIX
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, WrongResultError
-from SageLibrary.application.access_log import without_successful_requests
+from SageLibrary.application.access_log import strip_successful_requests
 from SageLibrary.application.advice import LOST_ACTOR_ADVICE, RunConditions, get_error_advice
 from SageLibrary.application.capacity import describe_congestion, describe_overload
 from SageLibrary.application.command_check import AFTER_RECOVERY_LABEL, DURING_FAULT_LABEL, run_check
@@ -43,10 +43,10 @@ from SageLibrary.application.shortage import describe_persistent_shortage
 from SageLibrary.application.sources import SHARED_DIR_VARIABLE
 from SageLibrary.application.traffic import TrafficGenerator
 from SageLibrary.arguments.faults import NO_FAULT
-from SageLibrary.arguments.row import Row
+from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import EACH_COMPONENT, REPLICA_OF, Target
 from SageLibrary.context import Context
-from SageLibrary.ray_processes import list_deployment_per_replica, list_ray_worker_titles
+from SageLibrary.ray_processes import list_ray_worker_titles, list_replica_deployment_names
 from SageLibrary.redaction import redact
 from SageLibrary.steps.dependencies import get_dependency_environ, get_targeted_dependencies
 from SageLibrary.steps.faults import skip_unless_faults_supported
@@ -54,9 +54,9 @@ from SageLibrary.steps.packages import REQUIREMENTS_KEY
 from SageLibrary.steps.staging import (
     NODE_SCRIPTS_DIRECTORY,
     StagedApplication,
-    cluster_nodes,
     ensure_cluster_ready,
-    node_names_by_address,
+    get_node_names_by_address,
+    list_cluster_nodes,
     start_gcs_monitor,
 )
 from SageLibrary.steps.upgrade import Upgrade
@@ -114,11 +114,11 @@ class ServedApplication:
         """The deployments that began with replicas on several nodes."""
         context.cleanups.add(self.shut_down)
         self._deploy()
-        self._read_back = WriteVerifier(request_mix.writes, self._choose_endpoint())
+        self._read_back = WriteVerifier(request_mix.write_templates, self._choose_endpoint())
         context.applications.append(self)
         context.cleanups.add(context.applications.pop)
 
-    def search_space(self) -> SearchSpace:
+    def get_search_space(self) -> SearchSpace:
         """Return where and when random faults can be injected into this service.
 
         A fault can target any deployment that has a replica on a worker. It starts within the first few seconds: the
@@ -141,7 +141,7 @@ class ServedApplication:
         if driver:
             driver.wait(scale_seconds(SHUTDOWN_TIMEOUT_SECONDS))
 
-    def check_survival(self, row: Row, should: Sequence[Promise]) -> str:
+    def check_survival(self, row: ScenarioRow, should: Sequence[Promise]) -> str:
         """Send requests while the faults in ``row`` are injected and healed, and return a summary of the result.
 
         Raises AssertionError if the service does not survive, or InconclusiveError if the faults hit no replica.
@@ -167,7 +167,7 @@ class ServedApplication:
         with coverage.row():
             while not evaluations or coverage.remaining_targets:
                 if (
-                    self._is_upgraded or self._colocated_deployments()
+                    self._is_upgraded or self._find_colocated_deployments()
                 ):  # otherwise this fault would be blamed for the effect of the previous fault
                     self._deploy()
                 placement = self._locate_components()
@@ -176,7 +176,7 @@ class ServedApplication:
                     instance_counts,
                     {candidate: math.inf for candidate, nodes in placement.items() if nodes.keys() - {HEAD_NODE_NAME}},
                 )
-                if not (component := coverage.next_target()):
+                if not (component := coverage.take_next_target()):
                     break
                 if worker := find_worker_with_most_instances(placement, component, coverage.remaining_targets):
                     hit_components = find_components_on_nodes(placement, [worker])
@@ -189,7 +189,7 @@ class ServedApplication:
             raise InconclusiveError("the service had no replica to hit; set its min_replicas to 1 or more")
         advice = [
             f"all replicas of {name} share one node afterwards: set max_replicas_per_node"
-            for name in self._colocated_deployments()
+            for name in self._find_colocated_deployments()
         ]
         return append_advice(describe(self._request_mix, evaluations) + coverage.summary, *advice)
 
@@ -203,12 +203,12 @@ class ServedApplication:
 
     def _count_replicas_by_node(self) -> dict[str, Counter[str]]:
         replica_counts: dict[str, Counter[str]] = defaultdict(Counter)
-        for node in cluster_nodes(self._context):
-            for name in list_deployment_per_replica(node):
+        for node in list_cluster_nodes(self._context):
+            for name in list_replica_deployment_names(node):
                 replica_counts[name][node.name] += 1
         return replica_counts
 
-    def _colocated_deployments(self) -> list[str]:
+    def _find_colocated_deployments(self) -> list[str]:
         """Return the deployments whose replicas started on several nodes but now all run on one node.
 
         This can happen after a fault, because Serve does not rebalance replicas.
@@ -232,10 +232,12 @@ class ServedApplication:
         self._has_failed = False
 
     @cached_property
-    def _baseline(self) -> history.History:
+    def _baseline_history(self) -> history.History:
         """The request history of a few seconds of fault-free traffic at the full request rate."""
         logger.info(f"{STEP_PREFIX}measuring the service without faults")
-        deadline = Deadline(scale_seconds(SCALE_UP_TIMEOUT_SECONDS if self._status.autoscales else WARM_UP_SECONDS))
+        deadline = Deadline(
+            scale_seconds(SCALE_UP_TIMEOUT_SECONDS if self._serve_status.autoscales else WARM_UP_SECONDS)
+        )
         while True:
             traffic_generator = TrafficGenerator(self._request_mix, self._choose_endpoint(), self._read_back)
             try:
@@ -246,43 +248,49 @@ class ServedApplication:
                 return baseline
 
     def _check_baseline(self, should: Sequence[Promise]) -> None:
-        if overload_message := describe_overload(self._baseline, self._request_mix.rate):
-            del self._baseline  # the machine may be less busy at the next row
+        if overload_message := describe_overload(self._baseline_history, self._request_mix.rate):
+            del self._baseline_history  # the machine may be less busy at the next row
             raise InconclusiveError(overload_message)
-        judgement = evaluate_history(self._baseline)
+        judgement = evaluate_history(self._baseline_history)
         for violation in (
-            *judgement.broken,
+            *judgement.violations,
             *(
                 promise_violation
                 for promise in should
-                for promise_violation in promise.broken(self._baseline, judgement.figures)
+                for promise_violation in promise.find_violations(self._baseline_history, judgement.workload_stats)
             ),
         ):
             advice = "ask only for what holds without faults: change expect=, rate= or the promises"
             raise InconclusiveError(append_advice(f"without any fault, {violation.message}", advice))
 
     def _locate_components(self) -> Placement:
-        if self._status.autoscales:  # it may have scaled to zero
+        if self._serve_status.autoscales:  # it may have scaled to zero
             self._await_correct_responses(self._choose_endpoint())
         gcs = start_gcs_monitor(self._context, all_jobs=True)
         try:
-            return PlacementHistory.of(gcs.await_events(), {}, node_names_by_address(self._context)).latest
+            return PlacementHistory.of(
+                gcs.wait_for_events(), {}, get_node_names_by_address(self._context)
+            ).latest_placement
         finally:
             gcs.end()
 
     def _run_fault_scenario(
-        self, row: Row, should: Sequence[Promise], upgrade: Upgrade | None, advice: Sequence[str] = ()
+        self, row: ScenarioRow, should: Sequence[Promise], upgrade: Upgrade | None, advice: Sequence[str] = ()
     ) -> WorkloadEvaluation:
         context = self._context
         self._await_replicas(0.0)  # for a current status
-        row = replace(row, target=row.target.resolved(context.lab.nodes))
+        row = replace(row, target=row.target.resolve_node_names(context.lab.nodes))
         targets = [] if row.faults == NO_FAULT else row.target.nodes(context.lab.nodes)
         targets_a_dependency = bool(get_targeted_dependencies(context, row.target))
-        advice = [*self._status.advice(self._count_max_replicas_per_node(targets)), *advice]
+        advice = [*self._serve_status.advice(self._count_max_replicas_per_node(targets)), *advice]
         endpoint = self._choose_endpoint(targets)
         variables = {**get_dependency_environ(context), "SERVICE_URL": f"http://{endpoint[0]}:{endpoint[1]}"}
         logger.info(f"{STEP_PREFIX}sending requests" + (f", with the fault on {row.target}" if targets else ""))
-        replica_timeouts = [scale_seconds(promise.replicas) for promise in should if promise.replicas is not None]
+        replica_timeouts = [
+            scale_seconds(promise.max_replica_recovery_time)
+            for promise in should
+            if promise.max_replica_recovery_time is not None
+        ]
         workload_runner = WorkloadRunner(context)
 
         def record_problem(problem: str) -> None:
@@ -296,12 +304,14 @@ class ServedApplication:
             workload_runner.inject_row_faults(
                 row,
                 *should,
-                during_fault=lambda: record_problem(run_check(row.check_during, variables, DURING_FAULT_LABEL)),
+                run_during_fault=lambda: record_problem(
+                    run_check(row.check_during_fault, variables, DURING_FAULT_LABEL)
+                ),
             )
 
         def await_recovery() -> None:
             if upgrade and self._driver:
-                workload_runner.record(end_event := upgrade.await_end(self._driver, self._timeout))
+                workload_runner.record(end_event := upgrade.await_rollout(self._driver, self._timeout))
                 if end_event.name != history.UPGRADE_ENDED_EVENT:
                     self._progress = self._driver.watch()
                     return
@@ -334,8 +344,8 @@ class ServedApplication:
             )
         finally:
             self._record_output()
-        (stats,) = judgement.figures
-        self._has_failed = bool(judgement.broken)
+        (stats,) = judgement.workload_stats
+        self._has_failed = bool(judgement.violations)
         # With advice, the fault has hit a single point of failure, which explains a backlog too.
         if (
             targets
@@ -345,9 +355,10 @@ class ServedApplication:
         ):
             raise InconclusiveError(congestion_message)
         advice = advice or [LOST_REQUESTS_ADVICE] * bool(stats.lost and targets and not targets_a_dependency)
-        adjusted_stall_seconds = context.stall_monitor.usable_seconds(stats.stalled, stats.stall)
-        if judgement.broken and any(
-            promise.stall is not None and adjusted_stall_seconds > scale_seconds(promise.stall) for promise in should
+        adjusted_stall_seconds = context.stall_monitor.subtract_lost_time(stats.stalled, stats.stall)
+        if judgement.violations and any(
+            promise.max_stall is not None and adjusted_stall_seconds > scale_seconds(promise.max_stall)
+            for promise in should
         ):
             raise WrongResultError(append_advice(judgement.report(), *advice))  # a busy machine does not explain it
         workload_runner.raise_unless_passed(judgement, *advice)
@@ -359,7 +370,9 @@ class ServedApplication:
         ensure_cluster_ready(self._context)
         self._is_upgraded = False
         logger.info(f"{STEP_PREFIX}deploying the service")
-        config = json.dumps(self._service.build_serve_config(self._stage.uri, self._stage.environment), default=str)
+        config = json.dumps(
+            self._service.build_serve_config(self._stage.archive_uri, self._stage.environment), default=str
+        )
         self._driver = self._stage.launch(
             f"python -m {SERVE_DRIVER_PATH.stem} {self._service.program}",
             [SERVE_DRIVER_PATH],
@@ -370,11 +383,11 @@ class ServedApplication:
         try:
             if not self._await_replicas(self._timeout, gcs):
                 is_still_starting = (
-                    self._progress.is_running and not self._status.has_failed and not self._status.messages
+                    self._progress.is_running and not self._serve_status.has_failed and not self._serve_status.messages
                 )
-                time_limit = f" within {self._timeout:g} s" if is_still_starting else ""
+                timeout_phrase = f" within {self._timeout:g} s" if is_still_starting else ""
                 raise (AssertionError if is_still_starting else ApplicationError)(
-                    f"the application {self._service.name} did not start{time_limit}, without any fault: "
+                    f"the application {self._service.name} did not start{timeout_phrase}, without any fault: "
                     + self._describe_status(RunConditions.NO_FAULT)
                 )
             if problem := self._await_correct_responses(self._choose_endpoint()):
@@ -400,7 +413,7 @@ class ServedApplication:
         def find_problem() -> str:
             problems = (
                 request.problem_of(request.send(endpoint), is_upgraded=self._is_upgraded)
-                for request in self._request_mix.each(rounds)
+                for request in self._request_mix.iter_probes(rounds)
             )
             return next(filter(None, problems), "")
 
@@ -413,10 +426,16 @@ class ServedApplication:
         """
         deadline = Deadline(seconds)
         while self._driver:
-            num_replica_processes = sum(len(list_deployment_per_replica(node)) for node in cluster_nodes(self._context))
+            num_replica_processes = sum(
+                len(list_replica_deployment_names(node)) for node in list_cluster_nodes(self._context)
+            )
             self._progress = self._driver.watch()
-            status = self._status
-            if self._progress.is_running and status.is_complete and num_replica_processes >= status.replicas:
+            status = self._serve_status
+            if (
+                self._progress.is_running
+                and status.is_complete
+                and num_replica_processes >= status.running_replica_count
+            ):
                 return True
             if not self._progress.is_running or status.has_failed or deadline.passed():
                 break
@@ -434,7 +453,7 @@ class ServedApplication:
         return Event(changed_at, history.REPLICAS_RESTORED_EVENT, "", {})
 
     @property
-    def _status(self) -> ServeStatus:
+    def _serve_status(self) -> ServeStatus:
         events = parse_events(self._progress.output).events
         return ServeStatus(events[-1].details["status"] if events else {})
 
@@ -446,8 +465,8 @@ class ServedApplication:
 
     def _describe_status(self, conditions: RunConditions = RunConditions.FAULT) -> str:
         """Describe the service's status, with the last lines of its error messages and any advice."""
-        reason = redact(self._status.messages if self._progress.is_running else self._progress.errors)
-        status = str(self._status) if self._progress.is_running else "Serve has ended"
+        reason = redact(self._serve_status.messages if self._progress.is_running else self._progress.errors)
+        status = str(self._serve_status) if self._progress.is_running else "Serve has ended"
         return append_advice(
             "\n".join([status, *reason.strip().splitlines()[-MAX_MESSAGE_LINES:]]),
             *get_error_advice(reason, conditions),
@@ -473,7 +492,7 @@ class ServedApplication:
         This imitates a load balancer that avoids failed nodes. If every node is targeted, the head's address is
         returned.
         """
-        head, *_ = nodes = cluster_nodes(self._context)
+        head, *_ = nodes = list_cluster_nodes(self._context)
         unaffected_nodes = [node for node in nodes if node.name not in targets]
         if head in unaffected_nodes or not unaffected_nodes:
             return head.cluster_address
@@ -486,5 +505,5 @@ class ServedApplication:
         )
 
     def _record_output(self) -> None:
-        output = without_successful_requests(redact(self._progress.errors))
+        output = strip_successful_requests(redact(self._progress.errors))
         self._context.timeline.record_output(f"service {self._service.name}", output)

@@ -22,16 +22,16 @@ from sage_lab.files import SHARED_DIRECTORY
 from sage_lab.providers import Machine
 from sage_results.recording.progress import STEP_PREFIX
 from sage_results.recording.verdict import InconclusiveError, InfraError
-from SageLibrary.application.files import log_omitted_files, pack
+from SageLibrary.application.files import create_archive, log_omitted_files
 from SageLibrary.application.gcs_watch import GcsMonitor
 from SageLibrary.application.sources import SHARED_DIR_VARIABLE, ApplicationSources
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.context import Context
 from SageLibrary.observers.log_search import LogOffsets
 from SageLibrary.steps.dependencies import get_dependency_environ, restore_dependencies
-from SageLibrary.steps.drivers import driver_environ, gcs_address, get_driver_python_path
+from SageLibrary.steps.drivers import gcs_address, get_driver_environ, get_driver_python_path
 from SageLibrary.steps.health import await_all_reported_running
-from SageLibrary.steps.operations import ensure_running
+from SageLibrary.steps.operations import ensure_cluster_running
 from SageLibrary.steps.packages import install_requirements
 from SageLibrary.work.driver import Driver
 
@@ -42,23 +42,23 @@ UNPACK_SCRIPT = '"$0" -S -c "$1" "$2" && sync -f "$2"'
 COPY_TIMEOUT_SECONDS = 120.0
 
 
-def cluster_nodes(context: Context) -> list[Machine]:
+def list_cluster_nodes(context: Context) -> list[Machine]:
     """Return the lab nodes that are configured as the cluster's head or workers."""
     hosts = {host for host, _ in context.cluster.config.get_workers_ssh_hosts()}
     return [node for node in context.lab.nodes if node.role == "head" or {node.name, node.cluster_address} & hosts]
 
 
-def node_names_by_address(context: Context) -> dict[str, str]:
+def get_node_names_by_address(context: Context) -> dict[str, str]:
     return {address: node.name for node in context.lab.nodes for address in (node.cluster_address, node.name)}
 
 
 def start_gcs_monitor(context: Context, *, all_jobs: bool = False) -> GcsMonitor:
-    return GcsMonitor(context.lab, get_driver_python_path(context), _cluster_environ(context), all_jobs=all_jobs)
+    return GcsMonitor(context.lab, get_driver_python_path(context), _get_cluster_environ(context), all_jobs=all_jobs)
 
 
-def _cluster_environ(context: Context) -> dict[str, str]:
+def _get_cluster_environ(context: Context) -> dict[str, str]:
     head_environ = context.cluster.config.load().head.env
-    return {**head_environ, "RAY_ADDRESS": gcs_address(context), **driver_environ(context)}
+    return {**head_environ, "RAY_ADDRESS": gcs_address(context), **get_driver_environ(context)}
 
 
 def ensure_cluster_ready(context: Context) -> None:
@@ -68,7 +68,7 @@ def ensure_cluster_ready(context: Context) -> None:
         # Do not store the start's result: it would be compared with the nodes when the keyword ends, and by then the
         # application has changed them.
         last_result = context.last_result
-        ensure_running(context)
+        ensure_cluster_running(context)
         context.last_result = last_result
     await_all_reported_running(context)
     restore_dependencies(context)
@@ -90,7 +90,7 @@ class StagedApplication:
         directory_name = f"sage-application-{secrets.token_hex(4)}"
         self._directory = f"/var/tmp/{directory_name}"
         self._shared_directory = f"{os.environ.get(CUSTOM_SHARED_DIR_VARIABLE) or SHARED_DIRECTORY}/{directory_name}"
-        archive = pack(sources.path, context.cluster.config)
+        archive = create_archive(sources.path, context.cluster.config)
         self._archive = f"{self._directory}/{archive.name}"
         log_omitted_files(archive)
         context.allow_disk_growth()
@@ -125,7 +125,7 @@ class StagedApplication:
             )
 
     @property
-    def uri(self) -> str:
+    def archive_uri(self) -> str:
         """The URI of the application's archive, for use as ``working_dir`` in a Ray runtime environment."""
         return f"file://{self._archive}"
 
@@ -164,7 +164,12 @@ class StagedApplication:
         context = self._context
         context.application_logs = logs = LogOffsets()
         with ThreadPoolExecutor() as pool:
-            list(pool.map(lambda node: logs.mark(node, context.ray_directory(node.name)), cluster_nodes(context)))
+            list(
+                pool.map(
+                    lambda node: logs.save_log_sizes(node, context.ray_directory(node.name)),
+                    list_cluster_nodes(context),
+                )
+            )
         request = {
             "command": command,
             "archive": self._archive,
@@ -172,7 +177,7 @@ class StagedApplication:
             "ray_directory": context.ray_directory("head"),
             "shared": self._shared_directory if self.has_shared_directory else "",
         }
-        environ = {**_cluster_environ(context), **(variables or {}), "SAGE_LAUNCH": json.dumps(request)}
+        environ = {**_get_cluster_environ(context), **(variables or {}), "SAGE_LAUNCH": json.dumps(request)}
         files = [NODE_SCRIPTS_DIRECTORY / "launcher.py", NODE_SCRIPTS_DIRECTORY / "sage_runtime_env.py", *programs]
         return Driver(context.lab, get_driver_python_path(context), files, ["launcher.py"], environ)
 

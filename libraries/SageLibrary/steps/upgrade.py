@@ -29,7 +29,7 @@ class Upgrade:
         staged_version = StagedApplication(context, version.sources, needs_shared_directory=False)
         # The running version's variables win, so that both versions have the same shared directory.
         self._config = version.build_serve_config(
-            staged_version.uri, staged_version.environment | running_application.environment
+            staged_version.archive_uri, staged_version.environment | running_application.environment
         )
 
     def begin(self, driver: Driver) -> Event:
@@ -38,7 +38,7 @@ class Upgrade:
         driver.send("upgrade.json", json.dumps(self._config, default=str))
         return start_event
 
-    def await_end(self, driver: Driver, seconds: float) -> Event:
+    def await_rollout(self, driver: Driver, seconds: float) -> Event:
         """Wait for the rollout, and return an event for its success or failure. Raises AssertionError on timeout."""
         driver.await_output(
             lambda progress: any(map(_is_upgrade_finished, parse_events(progress.output).events)), seconds

@@ -20,7 +20,7 @@ from sage_results.recording.events import Event
 from sage_results.report.log import render_links, render_workload_table
 from SageLibrary.arguments.faults import NO_FAULT, ROLLING_RESTART
 from SageLibrary.arguments.moment import Moment
-from SageLibrary.arguments.row import Row
+from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.workload import Workload
 from SageLibrary.blame import reclassify_if_lab_failed, reclassify_starvation_stalls
 from SageLibrary.context import Context
@@ -30,7 +30,7 @@ from SageLibrary.steps.dependencies import (
     make_traffic_detector,
     make_unused_dependency_error,
 )
-from SageLibrary.steps.drivers import driver_environ, gcs_address, get_driver_python_path
+from SageLibrary.steps.drivers import gcs_address, get_driver_environ, get_driver_python_path
 from SageLibrary.steps.faults import inject_and_heal
 from SageLibrary.steps.health import HEALTH_TIMEOUT, await_all_nodes_in_state, await_all_reported_running, await_healthy
 from SageLibrary.steps.moments import TriggerWaiter
@@ -101,7 +101,7 @@ class WorkloadRunner:
 
     def _launch_workload(self, workload: Workload) -> RequestSource:
         context = self._context
-        python, address, environ = get_driver_python_path(context), gcs_address(context), driver_environ(context)
+        python, address, environ = get_driver_python_path(context), gcs_address(context), get_driver_environ(context)
         wheels = [wheel for program in workload.programs for wheel in self._fetch_wheels(program)]
         return RunningWorkloads(context.lab, workload.programs, python, address, environ, wheels)
 
@@ -112,9 +112,9 @@ class WorkloadRunner:
     def stop_without_checking(self) -> None:
         """Stop the running workload, if any, without checking its results."""
         if self._request_source is not None:
-            self._stop_requests()
+            self._stop_request_source()
 
-    def _stop_requests(self) -> list[Event]:
+    def _stop_request_source(self) -> list[Event]:
         if self._request_source is None:
             raise AssertionError("no workload is running; call 'Start Workload' first")
         request_source, self._request_source = self._request_source, None
@@ -148,7 +148,7 @@ class WorkloadRunner:
                 await_all_nodes_in_state(self._context, NodeState.RUNNING, HEALTH_TIMEOUT)
                 await_healthy(self._context)
             await_recovery()
-            self._extra_events += self._stop_requests()
+            self._extra_events += self._stop_request_source()
             on_requests_finished()
         finally:
             judgement = self.end(should) if self._request_source else self._evaluate_history(should)
@@ -156,24 +156,26 @@ class WorkloadRunner:
                 self._context.cluster.start_cluster()
         return judgement
 
-    def inject_row_faults(self, row: Row, *cells: object, during_fault: Callable[[], object] = lambda: None) -> None:
+    def inject_row_faults(
+        self, row: ScenarioRow, *cells: object, run_during_fault: Callable[[], object] = lambda: None
+    ) -> None:
         """Wait until the time given in ``row``, and then inject and heal its faults.
 
         A Robot test row that reproduces the run is recorded too. ``cells`` are extra arguments for that row, such as
         the workload's name.
         """
-        with self._trigger_waiter.during(row.during, row.when) as elapsed:
-            target = row.target.resolved(self._context.lab.nodes)
-            trigger = Moment.after(elapsed) if row.during or row.when != Moment() else row.when
+        with self._trigger_waiter.during(row.during, row.trigger) as elapsed:
+            target = row.target.resolve_node_names(self._context.lab.nodes)
+            trigger = Moment.after(elapsed) if row.during or row.trigger != Moment() else row.trigger
             self.record(
-                history.make_replay_event(time.monotonic(), replace(row, target=target, when=trigger).cells(*cells))
+                history.make_replay_event(time.monotonic(), replace(row, target=target, trigger=trigger).cells(*cells))
             )
             if row.faults != NO_FAULT:
                 self._await_dependency_traffic(row)
-            records = inject_and_heal(self._context, row.faults, target, row.lasting, row.options, during_fault)
+            records = inject_and_heal(self._context, row.faults, target, row.lasting, row.options, run_during_fault)
         self._extra_events += [history.fault_to_event(fault) for fault in records if fault.kind == ROLLING_RESTART]
 
-    def _await_dependency_traffic(self, row: Row) -> None:
+    def _await_dependency_traffic(self, row: ScenarioRow) -> None:
         for _, target in row.faults.pair_with_targets(row.target):
             servers = get_targeted_dependencies(self._context, target)
             if servers and not poll(
@@ -219,7 +221,7 @@ class WorkloadRunner:
         try:
             judgement.raise_unless_passed(*advice)
         except AssertionError as error:
-            classified_error = reclassify_starvation_stalls(error, judgement.broken, self._context.stall_monitor)
+            classified_error = reclassify_starvation_stalls(error, judgement.violations, self._context.stall_monitor)
             raise classified_error from None
 
     def end(self, should: Sequence[Promise]) -> WorkloadEvaluation:
@@ -227,7 +229,7 @@ class WorkloadRunner:
 
         Raises AssertionError if no workload is running.
         """
-        self._extra_events += self._stop_requests()
+        self._extra_events += self._stop_request_source()
         return self._evaluate_history(should)
 
     def _evaluate_history(self, should: Sequence[Promise]) -> WorkloadEvaluation:
@@ -240,8 +242,8 @@ class WorkloadRunner:
         path = directory / f"{len(list(directory.glob('*.jsonl'))) + 1:03d}.jsonl"
         history.write(path, [*events, *self._extra_events, history.make_promises_event(self._start_time, should)])
         judgement = evaluate_history(history.read(path))
-        for stats in judgement.figures:
+        for stats in judgement.workload_stats:
             self._context.timeline.record_workload_statistics(stats)
         logger.info(render_links("every request", {path.name: f"work/{path.name}"}), html=True)
-        logger.info(render_workload_table(judgement.figures, self._context.timeline.test_start_time), html=True)
+        logger.info(render_workload_table(judgement.workload_stats, self._context.timeline.test_start_time), html=True)
         return judgement

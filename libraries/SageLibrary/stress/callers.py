@@ -19,7 +19,7 @@ from SageLibrary.stress.model import Action, ClusterModel, Operation
 from SageLibrary.stress.performer import run_cluster_operation
 
 TIMEOUT_SECONDS = 900.0
-MAX_EVENTS = 500
+MAX_JOURNAL_EVENTS = 500
 LABEL_AND_ARGS_BY_ACTION = {
     Action.START_ALL: ("start cluster", ("start",)),
     Action.START: ("start workers", ("worker", "start")),
@@ -69,9 +69,9 @@ class ConcurrentRound:
         kinds = rng.sample(
             list(LABEL_AND_ARGS_BY_ACTION), k=min((caller_count + 1) // 2, len(LABEL_AND_ARGS_BY_ACTION))
         )
-        threads = tuple(_random_operation(kind, model, rng) for kind in kinds)
+        threads = tuple(_make_random_operation(kind, model, rng) for kind in kinds)
         subprocess_actions = rng.choices(list(LABEL_AND_ARGS_BY_ACTION), k=caller_count - len(threads))
-        return cls(threads, tuple(_random_operation(kind, model, rng) for kind in subprocess_actions), wait)
+        return cls(threads, tuple(_make_random_operation(kind, model, rng) for kind in subprocess_actions), wait)
 
     def apply_results(self, model: ClusterModel, results: Sequence[CallResult], operations: Operations) -> list[str]:
         """Apply the successful operations to the cluster model, in the order in which they finished.
@@ -81,7 +81,7 @@ class ConcurrentRound:
         """
         problems = [line for result in results if (line := self._describe_failure(result, results))]
         successful_operations = {result.key: result.operation for result in results if result.success}
-        for event in read_last_events(operations, MAX_EVENTS):
+        for event in read_last_events(operations, MAX_JOURNAL_EVENTS):
             if event["event"] == "end" and (
                 operation := successful_operations.pop((event["pid"], event["operation"]), None)
             ):
@@ -145,7 +145,7 @@ def _run_in_process(config_path: Path, operation: Operation, wait: float) -> Cal
     return CallResult("process", process.pid, operation, process.returncode == 0, errors.strip() or output)
 
 
-def _random_operation(action: Action, model: ClusterModel, rng: random.Random) -> Operation:
+def _make_random_operation(action: Action, model: ClusterModel, rng: random.Random) -> Operation:
     if action is Action.START_ALL:
         return Operation(action)
     return Operation(action, rng.choice(model.pool if action is Action.ADD else model.configured_workers))

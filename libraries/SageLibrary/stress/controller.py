@@ -21,7 +21,7 @@ from sage_lab import Lab
 
 INSTALL_DIR = "/home/sage/controller"
 CONFIG_PATH = f"{INSTALL_DIR}/config.yaml"
-SHELL_TIMEOUT = 60.0
+SHELL_TIMEOUT_SECONDS = 60.0
 
 
 class Controller:
@@ -51,9 +51,9 @@ class Controller:
 
     def remove(self) -> None:
         """Stop the cluster, and remove the controller's files."""
-        self.kill()
+        self.kill_operation()
         self._run_shell(
-            f"PYTHONPATH={INSTALL_DIR}/site timeout {SHELL_TIMEOUT - 10:g} {self._program} stop --force || true"
+            f"PYTHONPATH={INSTALL_DIR}/site timeout {SHELL_TIMEOUT_SECONDS - 10:g} {self._program} stop --force || true"
         )
         self._run_shell(f"rm -rf {INSTALL_DIR}")
 
@@ -71,7 +71,7 @@ class Controller:
         script += " & echo $! > pid; wait; rm pid"
         self._run_shell(f"touch pid; setsid sh -c {shlex.quote(script)} < /dev/null > result 2> progress &")
 
-    def configure(self, *arguments: str) -> None:
+    def run_config_command(self, *arguments: str) -> None:
         """Run `sage-cluster config` with these arguments."""
         self._run_shell(f"PYTHONPATH={INSTALL_DIR}/site {self._program} config {shlex.join(arguments)}")
 
@@ -88,7 +88,7 @@ class Controller:
         except ValueError:
             return {}
 
-    def kill(self) -> None:
+    def kill_operation(self) -> None:
         """Send SIGKILL to the running operation, if there is one."""
         self._run_shell('kill -KILL "$(cat pid 2> /dev/null)" 2> /dev/null || true')
 
@@ -103,7 +103,7 @@ class Controller:
 
     def _run_shell(self, line: str, stdin: str | None = None) -> str:
         argv = ["sh", "-c", f"mkdir -p {INSTALL_DIR}; cd {INSTALL_DIR}; {line}"]
-        result = self._lab.run(self.node, argv, user="sage", timeout=SHELL_TIMEOUT, stdin=stdin)
+        result = self._lab.run(self.node, argv, user="sage", timeout=SHELL_TIMEOUT_SECONDS, stdin=stdin)
         if result.returncode:
             raise AssertionError(
                 f"'{line}' on {self.node} ended with status {result.returncode}, should be 0: {result.stderr}"

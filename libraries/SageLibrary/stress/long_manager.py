@@ -9,7 +9,7 @@ from typing import Self, cast
 
 from sage_cluster import ClusterManager, ConfigManager
 from SageLibrary.stress.model import Operation
-from SageLibrary.stress.performer import Outcome, run_cluster_operation
+from SageLibrary.stress.performer import OperationOutcome, run_cluster_operation
 
 LOCK_WAIT_SECONDS = 180.0
 """How long the manager waits for the cluster's lock, which the supervisor holds during repairs."""
@@ -31,12 +31,12 @@ class ManagerProcess:
     def pid(self) -> int:
         return self._process.pid or 0
 
-    def perform(self, operation: Operation) -> Outcome:
+    def perform(self, operation: Operation) -> OperationOutcome:
         """Run one operation in the manager process. Raises AssertionError if the process has died or times out."""
         try:
             self._connection.send(operation)
             if self._connection.poll(RESPONSE_TIMEOUT_SECONDS):
-                return cast("Outcome", self._connection.recv())
+                return cast("OperationOutcome", self._connection.recv())
         except (EOFError, OSError):
             self._process.join()
         raise AssertionError(
@@ -53,7 +53,7 @@ class ManagerProcess:
         self._process.kill()
 
 
-def _serve(config_path: Path, connection: Connection[Outcome, Operation]) -> None:
+def _serve(config_path: Path, connection: Connection[OperationOutcome, Operation]) -> None:
     manager = ClusterManager(ConfigManager(config_path), report=lambda *_: None)
     try:
         while True:

@@ -7,9 +7,9 @@ import time
 from collections.abc import Callable
 
 from SageLibrary.stress.model import ClusterModel, Operation
-from SageLibrary.stress.performer import Outcome, RealCluster
+from SageLibrary.stress.performer import OperationOutcome, RealCluster
 
-ReportCallback = Callable[[int, Operation, Outcome, float, list[str]], None]
+ReportCallback = Callable[[int, Operation, OperationOutcome, float, list[str]], None]
 """A function that is called after each operation.
 
 It receives the operation's number (starting at 1), the operation, its outcome, the seconds taken including the check,
@@ -37,7 +37,7 @@ def run_random_operations(
         problems = []
         if outcome.success != should_succeed:
             problems.append(
-                f"it {_outcome_text(outcome.success)}, should have {_outcome_text(should_succeed)}: {outcome.error}"
+                f"it {_describe_outcome(outcome.success)}, should have {_describe_outcome(should_succeed)}: {outcome.error}"
             )
         problems += cluster.differences(model)
         report(number, operation, outcome, time.monotonic() - start_time, problems)
@@ -45,5 +45,5 @@ def run_random_operations(
             raise ModelMismatchError(f"after operation {number}, {operation}:\n" + "\n".join(problems))
 
 
-def _outcome_text(success: bool) -> str:
+def _describe_outcome(success: bool) -> str:
     return "succeeded" if success else "failed"

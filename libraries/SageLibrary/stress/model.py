@@ -60,7 +60,7 @@ class ClusterModel:
     configured_workers: list[str]
     interval: int
     head: bool = False
-    running: set[str] = field(default_factory=set)
+    running_workers: set[str] = field(default_factory=set)
     failed: set[str] = field(default_factory=set)
     detection_deadlines: dict[str, float] = field(default_factory=dict)
 
@@ -105,7 +105,7 @@ class ClusterModel:
                 self._stop_all()
                 self._start_all()
             case Action.KILL:
-                return self._kill(operation.worker, now)
+                return self._kill_raylet(operation.worker, now)
             case Action.RESTART:
                 return self._stop(operation.worker) and self._start(operation.worker)
             case action if action in worker_handlers:
@@ -114,12 +114,12 @@ class ClusterModel:
 
     def _start_all(self) -> None:
         self.head = True
-        self.running |= set(self.configured_workers)
-        self.failed -= self.running
+        self.running_workers |= set(self.configured_workers)
+        self.failed -= self.running_workers
 
     def _stop_all(self) -> None:
         self.head = False
-        self.running.clear()
+        self.running_workers.clear()
         self.failed.clear()
         self.detection_deadlines.clear()
 
@@ -129,10 +129,10 @@ class ClusterModel:
         self.configured_workers.append(worker)
         return True
 
-    def _kill(self, worker: str, now: float) -> bool:
-        if worker not in self.running:
+    def _kill_raylet(self, worker: str, now: float) -> bool:
+        if worker not in self.running_workers:
             return False
-        self.running.remove(worker)
+        self.running_workers.remove(worker)
         self.failed.add(worker)
         self.detection_deadlines[worker] = now + DEATH_DETECTION_SECONDS
         return True
@@ -140,7 +140,7 @@ class ClusterModel:
     def _add(self, worker: str) -> bool:
         if not self.head:
             return False
-        self.running.add(worker)
+        self.running_workers.add(worker)
         self.failed.discard(worker)
         if worker not in self.configured_workers:
             self.configured_workers.append(worker)
@@ -158,6 +158,6 @@ class ClusterModel:
     def _stop(self, worker: str) -> bool:
         if worker not in self.configured_workers:
             return False
-        self.running.discard(worker)
+        self.running_workers.discard(worker)
         self.failed.discard(worker)
         return True

@@ -22,7 +22,7 @@ class ClusterSnapshot:
     """A snapshot of the actual state of a cluster.
 
     ``configured_workers`` and ``interval`` come from the configuration file. ``states`` comes from the cluster status.
-    ``alive`` holds the nodes that Ray lists as ALIVE, and is empty if Ray is down. ``processes`` counts the cluster's
+    ``alive_nodes`` holds the nodes that Ray lists as ALIVE, and is empty if Ray is down. ``processes`` counts the cluster's
     processes on each node by program name.
     """
 
@@ -31,7 +31,7 @@ class ClusterSnapshot:
     states: Mapping[str, NodeState]
     unknown_nodes: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
-    alive: frozenset[str] = frozenset()
+    alive_nodes: frozenset[str] = frozenset()
     processes: Mapping[str, Counter[str]] = field(default_factory=dict)
 
 
@@ -52,7 +52,7 @@ def take_cluster_snapshot(
         states={node.name: node.state for node in status.nodes},
         unknown_nodes=status.unknown_nodes,
         warnings=status.warnings,
-        alive=alive_nodes,
+        alive_nodes=alive_nodes,
         processes={
             node: Counter(program for _, program in table) for node, table in zip(nodes, process_tables, strict=True)
         },
@@ -65,47 +65,47 @@ def differences(model: ClusterModel, snapshot: ClusterSnapshot, now: float) -> l
     ``now`` must come from the same clock as the times passed to the model.
     """
     return [
-        *_config_differences(model, snapshot),
-        *_status_differences(model, snapshot, now),
-        *_liveness_differences(model, snapshot, now),
-        *_process_differences(model, snapshot),
+        *_find_config_differences(model, snapshot),
+        *_find_status_differences(model, snapshot, now),
+        *_find_liveness_differences(model, snapshot, now),
+        *_find_process_differences(model, snapshot),
     ]
 
 
-def _config_differences(model: ClusterModel, snapshot: ClusterSnapshot) -> Iterator[str]:
+def _find_config_differences(model: ClusterModel, snapshot: ClusterSnapshot) -> Iterator[str]:
     if list(snapshot.configured_workers) != model.configured_workers:
         yield f"the configured workers were {list(snapshot.configured_workers)}, should be {model.configured_workers}"
     if snapshot.interval != model.interval:
         yield f"{REFRESH_INTERVAL_KEY} was {snapshot.interval}, should be {model.interval}"
 
 
-def _status_differences(model: ClusterModel, snapshot: ClusterSnapshot, now: float) -> Iterator[str]:
+def _find_status_differences(model: ClusterModel, snapshot: ClusterSnapshot, now: float) -> Iterator[str]:
     yield from (f"the status warns: {warning}" for warning in snapshot.warnings)
     for node in (HEAD, *model.configured_workers):
-        expected = _expected_states(model, node)
+        expected = _get_expected_states(model, node)
         state = snapshot.states.get(node)
         if state not in expected:
             yield f"the status called {node} {state}, should be {' or '.join(expected)}"
-    unknown_nodes = set(snapshot.unknown_nodes) - _recently_killed_workers(model, now)
+    unknown_nodes = set(snapshot.unknown_nodes) - _find_recently_killed_workers(model, now)
     if unknown_nodes:
         yield f"the status named unknown nodes {sorted(unknown_nodes)}, should name none"
 
 
-def _expected_states(model: ClusterModel, node: str) -> tuple[NodeState, ...]:
+def _get_expected_states(model: ClusterModel, node: str) -> tuple[NodeState, ...]:
     if node in model.failed:  # its remaining processes may or may not end
         return (NodeState.INCOMPLETE, NodeState.STOPPED)
     return (NodeState.RUNNING if _should_run(model, node) else NodeState.STOPPED,)
 
 
-def _liveness_differences(model: ClusterModel, snapshot: ClusterSnapshot, now: float) -> Iterator[str]:
-    expected = {HEAD, *model.running} if model.head else set()
-    if missing_nodes := expected - snapshot.alive:
+def _find_liveness_differences(model: ClusterModel, snapshot: ClusterSnapshot, now: float) -> Iterator[str]:
+    expected = {HEAD, *model.running_workers} if model.head else set()
+    if missing_nodes := expected - snapshot.alive_nodes:
         yield f"Ray did not call {sorted(missing_nodes)} ALIVE, should do so"
-    if unexpected_nodes := snapshot.alive - expected - _recently_killed_workers(model, now):
+    if unexpected_nodes := snapshot.alive_nodes - expected - _find_recently_killed_workers(model, now):
         yield f"Ray called {sorted(unexpected_nodes)} ALIVE, should not do so"
 
 
-def _process_differences(model: ClusterModel, snapshot: ClusterSnapshot) -> Iterator[str]:
+def _find_process_differences(model: ClusterModel, snapshot: ClusterSnapshot) -> Iterator[str]:
     for node, programs in snapshot.processes.items():
         servers = {program: programs[program] for program in RAY_SERVER_PROGRAMS if programs[program]}
         expected = (
@@ -120,8 +120,8 @@ def _process_differences(model: ClusterModel, snapshot: ClusterSnapshot) -> Iter
 
 
 def _should_run(model: ClusterModel, node: str) -> bool:
-    return model.head if node == HEAD else node in model.running
+    return model.head if node == HEAD else node in model.running_workers
 
 
-def _recently_killed_workers(model: ClusterModel, now: float) -> set[str]:
+def _find_recently_killed_workers(model: ClusterModel, now: float) -> set[str]:
     return {worker for worker, deadline in model.detection_deadlines.items() if now < deadline}

@@ -18,20 +18,20 @@ SETTLE_SECONDS = 10.0
 
 
 @dataclass(frozen=True)
-class Outcome:
+class OperationOutcome:
     """An operation's result, with its error if it failed."""
 
     success: bool
     error: str = ""
 
 
-def run_cluster_operation(cluster: ClusterManager, operation: Operation, wait: float = 0.0) -> Outcome:
+def run_cluster_operation(cluster: ClusterManager, operation: Operation, wait: float = 0.0) -> OperationOutcome:
     """Run an operation, waiting up to ``wait`` seconds for the cluster lock.
 
     If the manager rejects the operation, a failed outcome is returned and no exception is raised.
     """
     config, workers, worker = cluster.config, cluster.workers, operation.worker
-    calls: dict[Action, Callable[[], object]] = {
+    call_by_action: dict[Action, Callable[[], object]] = {
         Action.START_ALL: lambda: cluster.start_cluster(wait=wait),
         Action.STOP_ALL: lambda: cluster.stop_cluster(wait=wait),
         Action.RESTART_ALL: lambda: cluster.restart_cluster(wait=wait),
@@ -46,12 +46,12 @@ def run_cluster_operation(cluster: ClusterManager, operation: Operation, wait: f
         Action.RESTART: lambda: workers.restart_workers(names=[worker], wait=wait),
     }
     try:
-        result = calls[operation.action]()
+        result = call_by_action[operation.action]()
     except SageError as error:
-        return Outcome(False, str(error))
+        return OperationOutcome(False, str(error))
     if isinstance(result, OperationResult):
-        return Outcome(result.success, result.message)
-    return Outcome(result is not False)
+        return OperationOutcome(result.success, result.message)
+    return OperationOutcome(result is not False)
 
 
 class RealCluster:
@@ -67,15 +67,15 @@ class RealCluster:
         self._cluster = cluster
         self._get_alive_nodes = get_alive_nodes
 
-    def perform(self, operation: Operation) -> Outcome:
+    def perform(self, operation: Operation) -> OperationOutcome:
         return run_cluster_operation(self._cluster, operation)
 
     def differences(self, model: ClusterModel) -> list[str]:
         """Wait briefly for the cluster to match the model, and return any differences that remain."""
         deadline = Deadline(scale_seconds(SETTLE_SECONDS))
-        return wait_while(lambda: self._compare(model, time.monotonic()), deadline, every=POLL_SECONDS)
+        return wait_while(lambda: self._find_differences(model, time.monotonic()), deadline, every=POLL_SECONDS)
 
-    def _compare(self, model: ClusterModel, now: float) -> list[str]:
+    def _find_differences(self, model: ClusterModel, now: float) -> list[str]:
         try:
             alive_nodes = self._get_alive_nodes() if model.head else frozenset()
             return differences(model, take_cluster_snapshot(self._lab, self._cluster, model.pool, alive_nodes), now)

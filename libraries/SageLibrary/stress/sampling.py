@@ -36,10 +36,10 @@ class GrowthLimit:
     """
 
     amount: float
-    fraction: float = 0.0
+    fraction_of_initial: float = 0.0
 
     def of(self, initial_value: float) -> float:
-        return max(self.amount, self.fraction * initial_value)
+        return max(self.amount, self.fraction_of_initial * initial_value)
 
 
 PROCESS_GROWTH_LIMITS = {
@@ -127,10 +127,10 @@ class MetricTrend:
     """
 
     name: str
-    first: float
-    last: float
-    least: float
-    most: float
+    first_value: float
+    last_value: float
+    min_value: float
+    max_value: float
     estimated_increase: float
     allowed_increase: float
 

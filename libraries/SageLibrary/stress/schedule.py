@@ -10,7 +10,7 @@ from sage_lab.faults import FaultKind, catalogue
 from SageLibrary.stress.model import Action, Operation
 
 
-def _survivable_fault_durations(role: str) -> dict[FaultKind, tuple[float, float]]:
+def _get_fault_duration_ranges(role: str) -> dict[FaultKind, tuple[float, float]]:
     """Return the faults that the cluster recovers from on its own when they hit a node with this role.
 
     Each fault is mapped to its minimum and maximum duration in seconds.
@@ -20,14 +20,14 @@ def _survivable_fault_durations(role: str) -> dict[FaultKind, tuple[float, float
 
 
 WORKER_FAULT_DURATION_RANGES, HEAD_FAULT_DURATION_RANGES = (
-    _survivable_fault_durations("worker"),
-    _survivable_fault_durations("head"),
+    _get_fault_duration_ranges("worker"),
+    _get_fault_duration_ranges("head"),
 )
 WORKLOAD_NAMES = ("tasks", "actors", "named actor", "placement groups", "objects")
 MAX_WORKLOADS, MAX_FAULTS = 2, 2
 MAX_DELAY_SECONDS = 5.0
 MIN_FAULT_SECONDS = 1.0
-CELL_SEPARATOR = "    "
+ROBOT_CELL_SEPARATOR = "    "
 
 
 @dataclass(frozen=True)
@@ -95,10 +95,12 @@ class Schedule:
         A single fault becomes a row for the `Work Should Survive` template. Several faults become a sequence of keyword
         calls.
         """
-        workloads, promises = ", ".join(self.work), CELL_SEPARATOR.join(should)
+        workloads, promises = ", ".join(self.work), ROBOT_CELL_SEPARATOR.join(should)
         if len(self.faults) == 1:
             (fault,) = self.faults
-            return CELL_SEPARATOR.join(["", fault.kind, fault.target, f"{fault.lasting:g} s", workloads, promises])
+            return ROBOT_CELL_SEPARATOR.join(
+                ["", fault.kind, fault.target, f"{fault.lasting:g} s", workloads, promises]
+            )
         steps = [["Start Workload", workloads]]
         timed_steps = [(fault.after, ["Inject Fault", fault.kind, fault.target]) for fault in self.faults_by_start_time]
         elapsed_seconds = 0.0
@@ -108,10 +110,10 @@ class Schedule:
             steps.append(step)
             elapsed_seconds = start_time
         steps.append(["The Work Should", promises])
-        return "\n".join(CELL_SEPARATOR.join(["", *step]) for step in steps)
+        return "\n".join(ROBOT_CELL_SEPARATOR.join(["", *step]) for step in steps)
 
 
-def random_schedule(rng: random.Random, workers: Sequence[str]) -> Schedule:
+def generate_random_schedule(rng: random.Random, workers: Sequence[str]) -> Schedule:
     """Generate a random schedule with one or two workloads and one or two worker faults."""
     work = rng.sample(WORKLOAD_NAMES, k=rng.randint(1, MAX_WORKLOADS))
     faults = []
@@ -126,7 +128,7 @@ def random_schedule(rng: random.Random, workers: Sequence[str]) -> Schedule:
     return Schedule(tuple(work), tuple(faults))
 
 
-def simpler_schedules(schedule: Schedule) -> Iterator[Schedule]:
+def generate_simpler_schedules(schedule: Schedule) -> Iterator[Schedule]:
     """Yield simplified copies of a fault schedule, each with a single change.
 
     The possible changes are to remove a fault, remove a workload, shorten a fault, or start a fault without delay.
@@ -145,11 +147,11 @@ def simpler_schedules(schedule: Schedule) -> Iterator[Schedule]:
             yield replace(schedule, faults=(*schedule.faults[:number], reduced_fault, *schedule.faults[number + 1 :]))
 
 
-def shrink(schedule: Schedule, still_fails: Callable[[Schedule], bool]) -> Schedule:
+def shrink_schedule(schedule: Schedule, still_fails: Callable[[Schedule], bool]) -> Schedule:
     """Simplify a failing schedule step by step, and return the simplest version that still fails."""
     while True:
         simpler_schedule = next(
-            (candidate for candidate in simpler_schedules(schedule) if still_fails(candidate)), None
+            (candidate for candidate in generate_simpler_schedules(schedule) if still_fails(candidate)), None
         )
         if simpler_schedule is None:
             return schedule

@@ -32,23 +32,23 @@ LEASE_HELD_PATTERN = re.compile(r": (starting|stopping)")
 class SharedClusterModel:
     """The expected state of a cluster that two controllers share.
 
-    ``stopped`` holds the nodes that have been stopped since the last start operation began. ``jobs`` maps each
+    ``stopped_nodes`` holds the nodes that have been stopped since the last start operation began. ``jobs`` maps each
     controller to the command of the job that it has configured.
     """
 
-    stopped: set[str] = field(default_factory=set)
+    stopped_nodes: set[str] = field(default_factory=set)
     head: str = HEAD_CANDIDATE_NODES[0]
     members: set[str] = field(default_factory=lambda: set(WORKER_NODES))
     jobs: dict[str, str] = field(default_factory=dict)
 
     def begin(self, command: str) -> None:
         if "stop" not in command:
-            self.stopped.clear()
+            self.stopped_nodes.clear()
 
     def end(self, command: str, nodes: Sequence[str]) -> None:
         """Update the expected state after ``command`` has succeeded on the given nodes."""
         if "stop" in command:
-            self.stopped |= set(nodes)
+            self.stopped_nodes |= set(nodes)
 
 
 class MultiControllerRun:
@@ -111,10 +111,10 @@ class MultiControllerRun:
         This tests an operation that starts with an outdated configuration file.
         """
         if self._model.jobs.pop(controller.node, "") and self._rng.choice([True, False]):
-            controller.configure("unset", f"work.jobs.{controller.node}")
+            controller.run_config_command("unset", f"work.jobs.{controller.node}")
         else:
             self._model.jobs[controller.node] = f"{JOB_COMMAND_PREFIX}{self._rng.randrange(10**4)}"
-            controller.configure("set", f"work.jobs.{controller.node}", self._model.jobs[controller.node])
+            controller.run_config_command("set", f"work.jobs.{controller.node}", self._model.jobs[controller.node])
         summary = self._run_expecting_success(controller, "reconcile")
         return (
             f"jobs of {', '.join(self._model.jobs) or 'nobody'}; "
@@ -124,7 +124,7 @@ class MultiControllerRun:
     def _run_with_stale_config(self, controller: Controller) -> str:
         self._run_operation(controller, "start")  # follows earlier moves
         summary = self._run_expecting_success(
-            controller, self._rng.choice(["restart", "reconcile", f"head move {self._other_head()}"])
+            controller, self._rng.choice(["restart", "reconcile", f"head move {self._get_other_head_candidate()}"])
         )
         self._await_expected_workers_and_jobs()
         return summary
@@ -153,7 +153,9 @@ class MultiControllerRun:
 
     def _take_over_from_failed_controller(self, controller: Controller, other_controller: Controller) -> str:
         """Make one controller fail in the middle of an operation, and then run an operation from the other one."""
-        command = self._rng.choice(["restart", "worker restart", "stop", f"head move {self._other_head()}"])
+        command = self._rng.choice(
+            ["restart", "worker restart", "stop", f"head move {self._get_other_head_candidate()}"]
+        )
         self._start_operation(controller, command)
         wait_until(
             f"{controller.node} at work",
@@ -165,7 +167,7 @@ class MultiControllerRun:
         delay = self._rng.uniform(0, scale_seconds(MAX_FAULT_DELAY_SECONDS))
         time.sleep(delay)  # the moment of the fault, not a wait
         failures = {
-            "killed": controller.kill,
+            "killed": controller.kill_operation,
             "cut off": controller.machine.unplug,
             "without power": controller.power_cycle,
         }
@@ -199,9 +201,9 @@ class MultiControllerRun:
     def _replace_unreachable_head(self, controller: Controller, other_controller: Controller) -> str:
         self._run_operation(controller, "start")
         self._lab.node(old_head := self._model.head).unplug()
-        return f"{old_head} cut off; {self._run_operation(other_controller, f'head move {self._other_head()}')}"
+        return f"{old_head} cut off; {self._run_operation(other_controller, f'head move {self._get_other_head_candidate()}')}"
 
-    def _other_head(self) -> str:
+    def _get_other_head_candidate(self) -> str:
         return next(head for head in HEAD_CANDIDATE_NODES if head != self._model.head)
 
     def _start_operation(self, controller: Controller, command: str) -> None:
@@ -241,18 +243,18 @@ class MultiControllerRun:
         for name in (*HEAD_CANDIDATE_NODES, *WORKER_NODES, *CONTROLLER_NODES):
             self._lab.node(name).plug()
 
-        def restarted_nodes() -> list[str]:
-            return sorted(self._model.stopped & self._find_nodes_with_process("raylet,gcs_server"))
+        def find_restarted_nodes() -> list[str]:
+            return sorted(self._model.stopped_nodes & self._find_nodes_with_process("raylet,gcs_server"))
 
         def are_controllers_idle() -> bool:
-            assert_value_stays("the stopped nodes that run Ray", restarted_nodes, [], timedelta(0))
+            assert_value_stays("the stopped nodes that run Ray", find_restarted_nodes, [], timedelta(0))
             return not any(controller.is_busy() for controller in self._controllers)
 
         wait_until("all operations ended", are_controllers_idle, bool, OPERATION_TIMEOUT, "True")
-        if self._model.stopped:  # long enough for any lease to run out, and for a repair to begin
+        if self._model.stopped_nodes:  # long enough for any lease to run out, and for a repair to begin
             assert_value_stays(
                 "the stopped nodes that run Ray",
-                restarted_nodes,
+                find_restarted_nodes,
                 [],
                 timedelta(seconds=scale_seconds(2.5 * LEASE_SECONDS)),
             )

@@ -55,10 +55,10 @@ def find_wrong_answers(history: History) -> Iterator[Violation]:
     During an upgrade, the expected value of either version is accepted.
     """
     for request in history.requests:
-        expected_actual_pairs, upgrade_note = [(request.expects, request.answer)], ""
-        if request.upgraded_answer_pair and request.ended >= history.upgrade_start_time:
+        expected_actual_pairs, upgrade_note = [(request.expected_answer, request.answer)], ""
+        if request.upgraded_answer_pair and request.ended_at >= history.upgrade_start_time:
             expected_actual_pairs.append((request.upgraded_answer_pair[0], request.upgraded_answer_pair[1]))
-            if request.asked > history.upgrade_end_time:
+            if request.sent_at > history.upgrade_end_time:
                 expected_actual_pairs, upgrade_note = expected_actual_pairs[1:], " after the upgrade"
         if request.end is RequestOutcome.ANSWERED and all(
             expected is not None and answer != expected for expected, answer in expected_actual_pairs
@@ -70,15 +70,15 @@ def find_wrong_answers(history: History) -> Iterator[Violation]:
             )
 
 
-def failed_checks(history: History) -> Iterator[Violation]:
+def find_failed_custom_checks(history: History) -> Iterator[Violation]:
     """Return a violation for each additional check that failed, such as a user-supplied shell command."""
-    return map(Violation, history.failed_checks)
+    return map(Violation, history.failed_check_messages)
 
 
 def find_duplicate_executions(history: History) -> Iterator[Violation]:
     """Check that requests without retries ran at most once."""
     for request in history.requests:
-        if not request.again and len(request.executions) > 1:
+        if not request.is_retryable and len(request.executions) > 1:
             yield Violation(
                 f"{request.id} was executed {len(request.executions)} times, should be once at most", (request,)
             )
@@ -115,12 +115,13 @@ def find_duplicate_actors(history: History) -> Iterator[Violation]:
     for lifetime in history.actor_lifetimes:
         lifetimes_by_actor[lifetime.key].append(lifetime)
     for key, lifetimes in lifetimes_by_actor.items():
-        for earlier_actor, later_actor in pairwise(sorted(lifetimes, key=lambda lifetime: lifetime.first)):
-            if (overlap_seconds := earlier_actor.last - later_actor.first) > 0:
+        for earlier_actor, later_actor in pairwise(sorted(lifetimes, key=lambda lifetime: lifetime.first_heartbeat_at)):
+            if (overlap_seconds := earlier_actor.last_heartbeat_at - later_actor.first_heartbeat_at) > 0:
                 affected_requests = (
                     request
                     for request in history.requests
-                    if request.key == key and later_actor.first <= request.ended <= earlier_actor.last + 1
+                    if request.key == key
+                    and later_actor.first_heartbeat_at <= request.ended_at <= earlier_actor.last_heartbeat_at + 1
                 )
                 yield Violation(
                     f"{key} lived twice for {overlap_seconds:.1f} s, on {earlier_actor.node} and on {later_actor.node}",
@@ -133,15 +134,15 @@ def find_cpu_overcommits(history: History) -> Iterator[Violation]:
     executions_by_node: dict[str, list[tuple[Execution, Request]]] = defaultdict(list)
     for recorded_request in history.requests:
         for execution in recorded_request.executions:
-            if execution.ended is not None and execution.cpus:
+            if execution.ended_at is not None and execution.cpus:
                 executions_by_node[execution.node].append((execution, recorded_request))
     for node, executions in executions_by_node.items():
         active_executions: list[tuple[Execution, Request]] = []
-        for execution, request in sorted(executions, key=lambda pair: pair[0].began):
+        for execution, request in sorted(executions, key=lambda pair: pair[0].started_at):
             active_executions = [
                 (active_execution, active_request)
                 for active_execution, active_request in active_executions
-                if (active_execution.ended or 0) > execution.began
+                if (active_execution.ended_at or 0) > execution.started_at
             ] + [(execution, request)]
             used_cpus = sum(active_execution.cpus for active_execution, _ in active_executions)
             if used_cpus > history.cpus.get(node, used_cpus) + 1e-6:
@@ -159,7 +160,7 @@ def find_missing_replicas(history: History) -> Iterator[Violation]:
 
 INVARIANT_CHECKS: tuple[Check, ...] = (
     find_early_exits,
-    failed_checks,
+    find_failed_custom_checks,
     find_wrong_answers,
     find_duplicate_executions,
     find_lost_increments,
@@ -173,17 +174,19 @@ def format_violation(violation: Violation, history: History) -> str:
     """Format a violation with a chronological list of the requests involved and the faults active at the time."""
     if not violation.requests:
         return violation.message
-    start_time = min(request.asked for request in violation.requests)
-    end_time = max(request.ended for request in violation.requests)
+    start_time = min(request.sent_at for request in violation.requests)
+    end_time = max(request.ended_at for request in violation.requests)
     lines = [
         (fault.injected, f"{fault.kind} on {', '.join(fault.targets)}")
         for fault in history.faults
         if fault.injected <= end_time and (fault.healed is None or fault.healed >= start_time)
     ]
     for request in violation.requests[:MAX_LISTED_REQUESTS]:
-        lines.append((request.asked, f"{request.id} asked{f' of {request.key}' if request.key else ''}"))
-        lines += [(execution.began, f"{request.id} executed on {execution.node}") for execution in request.executions]
-        lines.append((request.ended, f"{request.id} {request.end}{f' by {request.error}' if request.error else ''}"))
+        lines.append((request.sent_at, f"{request.id} asked{f' of {request.key}' if request.key else ''}"))
+        lines += [
+            (execution.started_at, f"{request.id} executed on {execution.node}") for execution in request.executions
+        ]
+        lines.append((request.ended_at, f"{request.id} {request.end}{f' by {request.error}' if request.error else ''}"))
     omitted_count = len(violation.requests) - MAX_LISTED_REQUESTS
     timeline = [f"  {timestamp - history.reference_time:7.2f} s  {line}" for timestamp, line in sorted(lines)]
     return "\n".join(

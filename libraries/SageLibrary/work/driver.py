@@ -106,15 +106,15 @@ class Driver:
         if (process := self._lab.run(self._node, argv, user="sage", stdin=text)).returncode:
             raise InfraError(f"{name} cannot be written on {self._node}: {process.stderr.strip()}")
 
-    def await_output(self, matches: Callable[[ProgramProgress], bool], seconds: float) -> bool:
-        """Wait until the program's output satisfies ``matches``.
+    def await_output(self, is_expected: Callable[[ProgramProgress], bool], seconds: float) -> bool:
+        """Wait until the program's output satisfies ``is_expected``.
 
         Return False if the program exits or the timeout expires first.
         """
         deadline, progress = Deadline(seconds), self.watch()
-        while not matches(progress) and progress.is_running and not deadline.passed():
+        while not is_expected(progress) and progress.is_running and not deadline.passed():
             progress = self.watch(min(deadline.left(), STDERR_POLL_SECONDS), len(progress.output))
-        return matches(progress)
+        return is_expected(progress)
 
     def wait(self, seconds: float, results: Sequence[str] = ()) -> ProgramResult:
         """Ask the program to stop, and return its result. The program is killed if it does not exit in ``seconds``.

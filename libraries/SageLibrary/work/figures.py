@@ -17,18 +17,18 @@ RECOVERED_THROUGHPUT_FRACTION = 0.9
 def measure(history: History, work: str) -> WorkloadStatistics:
     requests = history.of(work)
     start_time = history.start_times[work]
-    end_time = history.end_times.get(work) or max((request.ended for request in requests), default=start_time)
+    end_time = history.end_times.get(work) or max((request.ended_at for request in requests), default=start_time)
     answer_counts_by_second = Counter(
-        int(request.ended - start_time) for request in requests if request.end is RequestOutcome.ANSWERED
+        int(request.ended_at - start_time) for request in requests if request.end is RequestOutcome.ANSWERED
     )
     # The medians leave out the time after the last whole second of requests; the chart has every answer.
-    send_duration_seconds = max((request.asked for request in requests), default=start_time) - start_time
+    send_duration_seconds = max((request.sent_at for request in requests), default=start_time) - start_time
     rates = tuple(answer_counts_by_second[bucket] for bucket in range(int(send_duration_seconds)))
     injected_at = min((fault.injected for fault in history.faults), default=None)
     healed_at = max((fault.healed or end_time for fault in history.faults), default=None)
     outcomes = Counter(request.end for request in requests)
     stall_start, stall_seconds = _find_longest_stall(
-        requests, _find_warm_up_end(history, work), end_time, is_service=work in history.services
+        requests, _find_warm_up_end(history, work), end_time, is_service=work in history.service_workloads
     )
     rate_before_fault = rate_during_fault = rate_after_recovery = recovery_seconds = None
     if injected_at is not None and healed_at is not None:
@@ -52,7 +52,7 @@ def measure(history: History, work: str) -> WorkloadStatistics:
         outcomes[RequestOutcome.ANSWERED],
         outcomes[RequestOutcome.FAILED],
         outcomes[RequestOutcome.UNANSWERED],
-        sum(request.again and request.end is not RequestOutcome.ANSWERED for request in requests),
+        sum(request.is_retryable and request.end is not RequestOutcome.ANSWERED for request in requests),
         stall_seconds,
         stall_start,
         rate_before_fault,
@@ -70,7 +70,7 @@ def _find_warm_up_end(history: History, work: str) -> float:
     the time of the first fault.
     """
     first_answer_time = min(
-        (request.ended for request in history.of(work) if request.end is RequestOutcome.ANSWERED), default=None
+        (request.ended_at for request in history.of(work) if request.end is RequestOutcome.ANSWERED), default=None
     )
     if first_answer_time is None:
         return history.start_times[work]
@@ -91,17 +91,17 @@ def _find_longest_stall(
     lasts until the same recipient (``request.key``) answers any request.
     """
     answers: dict[str, list[float]] = defaultdict(list)
-    for request in sorted(requests, key=lambda request: request.ended):
+    for request in sorted(requests, key=lambda request: request.ended_at):
         if request.end is RequestOutcome.ANSWERED:
-            answers[request.key].append(request.ended)
+            answers[request.key].append(request.ended_at)
     longest_wait = end_time, 0.0
     for request in requests:
-        wait_end = request.ended
+        wait_end = request.ended_at
         if is_service or request.end is not RequestOutcome.ANSWERED:
             answer_times = answers[request.key]
-            index = bisect_left(answer_times, request.asked)
+            index = bisect_left(answer_times, request.sent_at)
             wait_end = answer_times[index] if index < len(answer_times) else end_time
-        wait_start = max(request.asked, warm_up_end)
+        wait_start = max(request.sent_at, warm_up_end)
         longest_wait = max(longest_wait, (wait_start, wait_end - wait_start), key=lambda wait: wait[1])
     return longest_wait
 

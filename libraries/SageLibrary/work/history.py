@@ -35,11 +35,11 @@ class RequestOutcome(StrEnum):
 
 @dataclass(frozen=True)
 class Execution:
-    """One execution of a request on a node, with monotonic times. ``ended`` is None if it was interrupted."""
+    """One execution of a request on a node, with monotonic times. ``ended_at`` is None if it was interrupted."""
 
     node: str
-    began: float
-    ended: float | None
+    started_at: float
+    ended_at: float | None
     cpus: float = 0.0
 
 
@@ -47,23 +47,23 @@ class Execution:
 class Request:
     """One request that a workload sent to the cluster. Times are in seconds on the monotonic clock.
 
-    ``key`` identifies what the request was sent to, such as an actor. ``expects`` is the correct answer, if known.
-    ``again`` is true if Ray may retry the request, in which case the request must not be lost. ``error`` is the name of
-    the exception type, and ``by_ray`` is true if Ray itself raised the exception.
+    ``key`` identifies what the request was sent to, such as an actor. ``expected_answer`` is the correct answer, if known.
+    ``is_retryable`` is true if Ray may retry the request, in which case the request must not be lost. ``error`` is the name of
+    the exception type, and ``is_ray_error`` is true if Ray itself raised the exception.
     """
 
     id: str
     work: str
     key: str
-    asked: float
-    expects: Any
-    again: bool
+    sent_at: float
+    expected_answer: Any
+    is_retryable: bool
     end: RequestOutcome
-    ended: float
+    ended_at: float
     answer: Any = None
     error: str = ""
     message: str = ""
-    by_ray: bool = False
+    is_ray_error: bool = False
     executions: tuple[Execution, ...] = ()
     upgraded_answer_pair: tuple[str, ...] = ()
     """The expected and the actual answer for the upgraded service. Empty if both versions should answer alike."""
@@ -96,10 +96,10 @@ class ActorLifetime:
     """The lifetime of one actor process, from its first heartbeat to its last. ``key`` identifies the actor."""
 
     key: str
-    incarnation: str
+    incarnation_id: str
     node: str
-    first: float
-    last: float
+    first_heartbeat_at: float
+    last_heartbeat_at: float
 
 
 @dataclass(frozen=True)
@@ -117,11 +117,11 @@ class History:
     """The requirements to check, such as ``lose nothing``, as written in the test suite."""
     output: str = ""
     """The driver's diagnostic output, such as the reason for its exit."""
-    again: str = ""
+    replay_row: str = ""
     """A test row that reproduces this run by naming the exact node and time of the fault."""
     node_activity: tuple[tuple[str, float], ...] = ()
     """The ``(node, time)`` pairs that record when a node was found to have run tasks or actors."""
-    services: frozenset[str] = frozenset()
+    service_workloads: frozenset[str] = frozenset()
     """The names of the workloads that send HTTP requests. For these, an answer to any request ends a stall."""
     replicas_restored_at: float | None = None
     """When the service had all replicas again. Infinite if they never returned; None if there is no service."""
@@ -129,7 +129,7 @@ class History:
     """The time at which the warm-up period ended."""
     test_start_time: float | None = None
     writes: tuple[WriteRecord, ...] = ()
-    failed_checks: tuple[str, ...] = ()
+    failed_check_messages: tuple[str, ...] = ()
     """The failure messages of additional checks, such as a user's command."""
     upgrade_start_time: float = math.inf
     upgrade_end_time: float = math.inf
@@ -214,10 +214,10 @@ def build_history(events: Sequence[Event]) -> History:
         end_times={event.details["work"]: event.at for event in events if event.name == "over"},
         cpus=cpus,
         output=next((str(event.details["said"]) for event in events if event.name == "driver ended"), ""),
-        again="    ".join(next((event.details["cells"] for event in events if event.name == "row"), ())),
+        replay_row="    ".join(next((event.details["cells"] for event in events if event.name == "row"), ())),
         should=next((tuple(event.details["promises"]) for event in events if event.name == "should"), ()),
         node_activity=tuple((event.node, event.at) for event in events if event.name == NODE_ACTIVITY_EVENT),
-        services=frozenset(
+        service_workloads=frozenset(
             event.details["work"] for event in events if event.name == "begun" and event.details.get("is_service")
         ),
         replicas_restored_at=math.inf
@@ -230,7 +230,7 @@ def build_history(events: Sequence[Event]) -> History:
             for write_request in requests
             if (read := read_back_by_request_id.get(write_request.id))
         ),
-        failed_checks=tuple(event.details["message"] for event in events if event.name == CHECK_FAILED_EVENT),
+        failed_check_messages=tuple(event.details["message"] for event in events if event.name == CHECK_FAILED_EVENT),
         upgrade_start_time=last_time_by_event_name.get(UPGRADE_BEGAN_EVENT, math.inf),
         upgrade_end_time=last_time_by_event_name.get(UPGRADE_ENDED_EVENT, math.inf),
     )
@@ -280,6 +280,6 @@ def _collect_actor_lifetimes(events: Iterable[Event]) -> tuple[ActorLifetime, ..
     for event in events:
         if event.name == "alive":
             name = event.details["incarnation"]
-            first_heartbeat_time = lifetimes[name].first if name in lifetimes else event.at
+            first_heartbeat_time = lifetimes[name].first_heartbeat_at if name in lifetimes else event.at
             lifetimes[name] = ActorLifetime(event.details["key"], name, event.node, first_heartbeat_time, event.at)
     return tuple(lifetimes.values())

@@ -23,13 +23,13 @@ NODE_KILLING_FAULTS = {"power cut", "reboot", "reset", "kernel panic"}
 class WorkloadEvaluation:
     """The result of checking a workload's request history.
 
-    If the run was inconclusive, ``untested`` gives the reason.
+    If the run was inconclusive, ``inconclusive_reason`` gives the reason.
     """
 
     history: History
-    figures: list[WorkloadStatistics]
-    broken: list[Violation]
-    untested: str
+    workload_stats: list[WorkloadStatistics]
+    violations: list[Violation]
+    inconclusive_reason: str
 
     def raise_unless_passed(self, *advice: str) -> None:
         """Raise AssertionError if any check failed, or InconclusiveError if the run tested nothing.
@@ -37,29 +37,31 @@ class WorkloadEvaluation:
         ``advice`` is appended to the failure message.
         """
         message = append_advice(self.report(), *advice)
-        if any(not violation.is_timing_only for violation in self.broken):
+        if any(not violation.is_timing_only for violation in self.violations):
             raise WrongResultError(message)
-        if self.broken:
+        if self.violations:
             raise AssertionError(message)
-        if self.untested:
-            raise InconclusiveError(self.untested)
+        if self.inconclusive_reason:
+            raise InconclusiveError(self.inconclusive_reason)
 
     def summary(self) -> str:
         """Return a one-line summary with the verdict and each workload's request counts."""
-        verdict = f"{len(self.broken)} promises broken" if self.broken else self.untested or "as it should"
+        verdict = (
+            f"{len(self.violations)} promises broken" if self.violations else self.inconclusive_reason or "as it should"
+        )
         workloads = (
             f"{stats.name} {stats.answered} of {stats.asked} answered, longest wait {stats.stall:.1f} s"
-            for stats in self.figures
+            for stats in self.workload_stats
         )
         return "; ".join([verdict, *workloads])
 
     def report(self) -> str:
         """Describe the first few violations with their evidence."""
         descriptions = [
-            format_violation(violation, self.history) for violation in self.broken[:MAX_REPORTED_VIOLATIONS]
+            format_violation(violation, self.history) for violation in self.violations[:MAX_REPORTED_VIOLATIONS]
         ]
-        omitted_count = len(self.broken) - MAX_REPORTED_VIOLATIONS
-        replay_row = self.history.again if self.broken else ""
+        omitted_count = len(self.violations) - MAX_REPORTED_VIOLATIONS
+        replay_row = self.history.replay_row if self.violations else ""
         return "\n".join(
             [
                 *descriptions,
@@ -79,11 +81,11 @@ def evaluate_history(history: History) -> WorkloadEvaluation:
     violations = [violation for check in INVARIANT_CHECKS for violation in check(history)]
     promises = [Promise.parse(text) for text in history.should]
     for promise in promises:
-        violations += promise.broken(history, workload_stats)
+        violations += promise.find_violations(history, workload_stats)
     reasons = [
         _describe_unanswered_workload(history),
         _describe_ineffective_fault(history),
-        *(promise.why_unverifiable(history) for promise in promises),
+        *(promise.get_unverifiable_reason(history) for promise in promises),
     ]
     return WorkloadEvaluation(history, workload_stats, violations, next(filter(None, reasons), ""))
 
@@ -105,16 +107,18 @@ def _describe_ineffective_fault(history: History) -> str:
     """
     for fault in history.faults:
         fault_end_time = max(fault.healed or fault.injected, fault.injected + MIN_FAULT_EFFECT_SECONDS)
-        if not any(request.asked <= fault_end_time and request.ended >= fault.injected for request in history.requests):
+        if not any(
+            request.sent_at <= fault_end_time and request.ended_at >= fault.injected for request in history.requests
+        ):
             return f"no request ran while '{fault.kind}' lasted"
         if fault.injected > history.upgrade_end_time:
             return f"the upgrade had ended before '{fault.kind}' was injected; choose an earlier moment with when="
-        if not _nodes_used_by_workload(history, fault.injected) & set(fault.targets):
+        if not _find_nodes_used_by_workload(history, fault.injected) & set(fault.targets):
             return f"nothing of the work ran on {', '.join(fault.targets)} before '{fault.kind}' was injected there"
     return ""
 
 
-def _nodes_used_by_workload(history: History, end_time: float) -> set[str]:
+def _find_nodes_used_by_workload(history: History, end_time: float) -> set[str]:
     """Return the nodes that had run part of the workload by ``end_time``.
 
     The head is always included, because it runs the workload's driver.
@@ -125,8 +129,8 @@ def _nodes_used_by_workload(history: History, end_time: float) -> set[str]:
             execution.node
             for request in history.requests
             for execution in request.executions
-            if execution.began <= end_time
+            if execution.started_at <= end_time
         ),
         *(node for node, timestamp in history.node_activity if timestamp <= end_time),
-        *(lifetime.node for lifetime in history.actor_lifetimes if lifetime.first <= end_time),
+        *(lifetime.node for lifetime in history.actor_lifetimes if lifetime.first_heartbeat_at <= end_time),
     }

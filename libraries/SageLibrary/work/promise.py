@@ -34,7 +34,7 @@ def noop_check(_: History) -> Iterable[Violation]:
 def find_lost_requests(history: History) -> Iterable[Violation]:
     """Check that every retryable request was answered."""
     for request in history.requests:
-        if request.again and request.end is not RequestOutcome.ANSWERED:
+        if request.is_retryable and request.end is not RequestOutcome.ANSWERED:
             yield Violation(
                 f"{request.id} was lost: {request.error or 'no answer'} {request.message}".strip(),
                 (request,),
@@ -47,11 +47,11 @@ def find_undocumented_failures(history: History) -> Iterable[Violation]:
     for request in history.requests:
         if request.end is RequestOutcome.UNANSWERED:
             yield Violation(
-                f"{request.id} had no answer after {request.ended - request.asked:.0f} s, and no error",
+                f"{request.id} had no answer after {request.ended_at - request.sent_at:.0f} s, and no error",
                 (request,),
                 is_timing_only=True,
             )
-        elif request.end is RequestOutcome.FAILED and not request.by_ray:
+        elif request.end is RequestOutcome.FAILED and not request.is_ray_error:
             yield Violation(
                 f"{request.id} failed by {request.error}, which is no error of Ray's: {request.message}", (request,)
             )
@@ -74,11 +74,11 @@ class Promise:
     """
 
     phrase: str
-    stall: timedelta | None = None
+    max_stall: timedelta | None = None
     percent: float = 0.0
-    latency: timedelta | None = None
+    max_latency: timedelta | None = None
     """The maximum latency at the percentile given by ``percent``."""
-    replicas: timedelta | None = None
+    max_replica_recovery_time: timedelta | None = None
 
     @classmethod
     def parse(cls, text: str) -> Self:
@@ -92,10 +92,10 @@ class Promise:
             return cls(f"{ANSWER_RATE_PHRASE} {float(match[1]):g} %", percent=float(match[1]))
         if (match := re.fullmatch(rf"p{PERCENT_PATTERN} at most (.+)", phrase)) and float(match[1]):
             percent, limit = float(match[1]), parse_timedelta(match[2])
-            return cls(f"p{percent:g} at most {limit.total_seconds():g} s", percent=percent, latency=limit)
+            return cls(f"p{percent:g} at most {limit.total_seconds():g} s", percent=percent, max_latency=limit)
         if match := re.fullmatch(rf"{REPLICA_RECOVERY_PHRASE} (.+)", phrase):
             limit = parse_timedelta(match[1])
-            return cls(f"{REPLICA_RECOVERY_PHRASE} {limit.total_seconds():g} s", replicas=limit)
+            return cls(f"{REPLICA_RECOVERY_PHRASE} {limit.total_seconds():g} s", max_replica_recovery_time=limit)
         examples = [
             *CHECK_BY_PHRASE,
             f"{STALL_PHRASE} 10 s",
@@ -115,32 +115,32 @@ class Promise:
     def __str__(self) -> str:
         return self.phrase
 
-    def broken(self, history: History, workload_stats: Sequence[WorkloadStatistics]) -> list[Violation]:
+    def find_violations(self, history: History, workload_stats: Sequence[WorkloadStatistics]) -> list[Violation]:
         """Return the violations of this requirement in a request history."""
-        if self.latency is not None:
-            return list(_check_latency(history, self.percent, scale_seconds(self.latency)))
-        if self.replicas is not None:
-            return list(_check_replica_recovery(history, scale_seconds(self.replicas)))
-        if self.stall is not None:
-            return list(_check_stalls(history, workload_stats, scale_seconds(self.stall)))
+        if self.max_latency is not None:
+            return list(_check_latency(history, self.percent, scale_seconds(self.max_latency)))
+        if self.max_replica_recovery_time is not None:
+            return list(_check_replica_recovery(history, scale_seconds(self.max_replica_recovery_time)))
+        if self.max_stall is not None:
+            return list(_check_stalls(history, workload_stats, scale_seconds(self.max_stall)))
         if self.percent:
             return list(_check_answer_rate(history, workload_stats, self.percent))
         return list(CHECK_BY_PHRASE[self.phrase](history))
 
-    def why_unverifiable(self, history: History) -> str:
+    def get_unverifiable_reason(self, history: History) -> str:
         """Return the reason why this requirement cannot be checked against a history, or an empty string if it can."""
         requests = history.requests
-        if self.phrase in writes.WRITE_PROMISES and (reason := writes.why_writes_unverifiable(history)):
+        if self.phrase in writes.WRITE_PROMISES and (reason := writes.get_unverifiable_reason(history)):
             return f"'{self}' {reason}"
-        if self.phrase == "lose nothing" and not any(request.again for request in requests):
+        if self.phrase == "lose nothing" and not any(request.is_retryable for request in requests):
             return (
                 f"'{self}' applies to no request: Ray may execute none of them again; use '{ANSWER_RATE_PHRASE} 100 %'"
             )
         if self.phrase == "be right" and not any(
-            request.expects is not None or has_counter_answer(request) for request in requests
+            request.expected_answer is not None or has_counter_answer(request) for request in requests
         ):
             return f"'{self}' has nothing to compare: no request names its right answer"
-        if self.replicas is not None and history.replicas_restored_at is None:
+        if self.max_replica_recovery_time is not None and history.replicas_restored_at is None:
             return f"'{self}' applies only to a Ray Serve application"
         return ""
 
@@ -168,17 +168,17 @@ def _check_answer_rate(
 def _check_stalls(history: History, workload_stats: Sequence[WorkloadStatistics], limit: float) -> Iterator[Violation]:
     for workload in workload_stats:
         if workload.stall > limit:
-            requests_sent_by_stall_start = [
-                request for request in history.of(workload.name) if request.asked <= workload.stalled
+            requests_up_to_stall = [
+                request for request in history.of(workload.name) if request.sent_at <= workload.stalled
             ]
             candidates = [
-                request for request in requests_sent_by_stall_start if request.asked == workload.stalled
-            ] or requests_sent_by_stall_start
+                request for request in requests_up_to_stall if request.sent_at == workload.stalled
+            ] or requests_up_to_stall
             yield Violation(
                 f"{workload.name} stalled for {workload.stall:.1f} s, "
                 f"from {workload.stalled - history.reference_time:.1f} s on, "
                 f"should be {limit:g} s at most",
-                (max(candidates, key=lambda request: request.ended),),
+                (max(candidates, key=lambda request: request.ended_at),),
                 is_timing_only=True,
                 stall=Stall(workload.stalled, workload.stall, limit),
             )
@@ -191,10 +191,10 @@ def _check_latency(history: History, percent: float, limit: float) -> Iterator[V
     """
     for work in history.start_times:
         measured_requests = [
-            request for request in history.of(work) if request.asked >= (history.warm_up_end or 0.0)
+            request for request in history.of(work) if request.sent_at >= (history.warm_up_end or 0.0)
         ] or history.of(work)
         latencies = sorted(
-            request.ended - request.asked if request.end is RequestOutcome.ANSWERED else math.inf
+            request.ended_at - request.sent_at if request.end is RequestOutcome.ANSWERED else math.inf
             for request in measured_requests
         )
         latency = latencies[math.ceil(len(latencies) * percent / 100) - 1] if latencies else 0.0

@@ -37,7 +37,7 @@ def find_duplicate_writes(history: History) -> Iterator[Violation]:
         yield Violation(append_advice(_format_writes(heading, duplicates, history), IDEMPOTENCY_ADVICE))
 
 
-def why_writes_unverifiable(history: History) -> str:
+def get_unverifiable_reason(history: History) -> str:
     """Return the reason why the writes in a history cannot be verified, or an empty string if they can."""
     if not any(write.is_acknowledged for write in history.writes):
         return "applies to no acknowledged write: give a service's request read_back=, or a higher weight"
@@ -78,12 +78,10 @@ def _describe_write(write: WriteRecord, history: History) -> str:
         reference_time, event = min(fault.injected for fault in history.faults), "the fault began"
     else:
         reference_time, event = history.start_times[request.work], "the traffic began"
-    send_time_text = (
-        f"{abs(request.asked - reference_time):.2f} s {'before' if request.asked < reference_time else 'after'} {event}"
-    )
+    send_time_text = f"{abs(request.sent_at - reference_time):.2f} s {'before' if request.sent_at < reference_time else 'after'} {event}"
     outcome = "acknowledged" if write.is_acknowledged else f"failed with {request.error}"
     copies_note = f", stored {write.copies} times" if write.copies else ""
     return (
         f"{request.id}, value {write.unique_value}: sent {send_time_text}, "
-        f"{outcome} in {request.ended - request.asked:.2f} s{copies_note}"
+        f"{outcome} in {request.ended_at - request.sent_at:.2f} s{copies_note}"
     )

@@ -22,7 +22,7 @@ def open_session_lab(topology: Topology, name: str | None, has_failed: Callable[
     cannot be stopped.
     """
     keep_lab.read_keep_lab_mode()
-    lab, owns_lab = lab_choice.obtain_lab(topology, name)
+    lab, owns_lab = lab_choice.attach_or_build_lab(topology, name)
     try:
         yield lab
     finally:

@@ -14,7 +14,7 @@ from SageLibrary.application.job_promise import FINISH_WITHIN_PHRASE, SAME_OUTPU
 from SageLibrary.arguments import times
 from SageLibrary.arguments.faults import NO_FAULT, ROLLING_RESTART
 from SageLibrary.arguments.moment import LOG_TRIGGER_PREFIX
-from SageLibrary.arguments.target import ACTOR, DEPENDENCY, LABEL, REPLICA_OF
+from SageLibrary.arguments.target import ACTOR, DEPENDENCY_TARGET_PREFIX, LABEL, REPLICA_OF
 from SageLibrary.arguments.vocabulary import format_enum_member, normalise_name
 from SageLibrary.arguments.workload import Workload, list_workload_names
 from SageLibrary.chinese.words import load_translations
@@ -33,7 +33,7 @@ TARGET_DESCRIPTIONS = {
     REPLICA_OF: "A node with a replica of this deployment: 'a node with a replica of Prices'.",
     "a node with a gpu": "The first worker with a GPU; see 'Declare Worker'.",
     LABEL: "The first worker with this label: 'a node with label zone=east'.",
-    DEPENDENCY: "The spare node of a server from 'Start Dependency': 'dependency postgresql'.",
+    DEPENDENCY_TARGET_PREFIX: "The spare node of a server from 'Start Dependency': 'dependency postgresql'.",
     ACTOR: "The node that runs an actor of this class when the fault is injected: 'the node of actor Counter'.",
 }
 PROMISE_DESCRIPTIONS = {

@@ -12,9 +12,9 @@ from pathlib import Path
 
 from sage_cli import DISTRIBUTION
 from sage_cluster.deployment.requirements import read_requirements
-from SageLibrary.application.files import locate
+from SageLibrary.application.files import locate_path
 from SageLibrary.application.script import Script
-from SageLibrary.application.service import CONFIG_SUFFIXES, Service, is_config_or_import_path, module_path
+from SageLibrary.application.service import CONFIG_SUFFIXES, Service, is_config_or_import_path, resolve_module_path
 from SageLibrary.application.sources import find_directory, resolve_requirements
 
 DEPENDENCY_FILES = ("uv.lock", "poetry.lock", "pyproject.toml", "requirements.txt")
@@ -56,14 +56,16 @@ def discover_application(
     if len(argv) == 1 and is_config_or_import_path(argv[0]):
         name, is_service = argv[0], True
         is_serve_config = name.lower().endswith(CONFIG_SUFFIXES)
-        working_dir = working_dir or ("." if not is_serve_config and module_path(Path(), name).is_file() else "")
+        working_dir = working_dir or (
+            "." if not is_serve_config and resolve_module_path(Path(), name).is_file() else ""
+        )
         # The placeholder requirement allows modules from outside the project. The dry run checks them later, when the
         # real requirements are known.
         service = Service.of(name, working_dir=working_dir, requirements="ray")
         root = service.sources.path
-        entry_points = [module_path(root, item["import_path"]) for item in service.config["applications"]]
+        entry_points = [resolve_module_path(root, item["import_path"]) for item in service.config["applications"]]
     elif (index := _find_script_index(argv)) is not None:
-        entry = locate(argv[index], "script", *([find_directory(working_dir)] if working_dir else []))
+        entry = locate_path(argv[index], "script", *([find_directory(working_dir)] if working_dir else []))
         root = find_directory(working_dir) if working_dir else _choose_working_directory(entry, argv[index + 1 :])
         entry_points = [entry]
         script = Script(entry)
@@ -85,7 +87,9 @@ def discover_application(
         name, is_service, working_dir = _build_shell_command(argv), False, working_dir or "."
         root = find_directory(working_dir)
         modules = argv[2:3] if argv[1:2] == ["-m"] else []
-        entry_points = [module_path(root, f"{module}{suffix}:_") for module in modules for suffix in ("", ".__main__")]
+        entry_points = [
+            resolve_module_path(root, f"{module}{suffix}:_") for module in modules for suffix in ("", ".__main__")
+        ]
     imports = {
         ".".join(name.split(".")[:2]) for script in _collect_scripts(root, entry_points) for name in script.imports
     }
@@ -155,7 +159,7 @@ def _collect_scripts(root: Path, entry_points: Sequence[Path]) -> list[Script]:
             parts = name.strip(".").split(".")
             folders = (root, path.parent.parent if name.startswith("..") else path.parent)
             pending_paths += [
-                module_path(folder, f"{'.'.join(parts[: end + 1])}:_")
+                resolve_module_path(folder, f"{'.'.join(parts[: end + 1])}:_")
                 for folder in folders
                 for end in range(len(parts))
             ]

@@ -11,7 +11,7 @@ from sage_cli.data import bundled_path
 from SageLibrary.application.search_space import DEPENDENCY_FAULTS, get_implied_target, is_instantaneous
 from SageLibrary.arguments.cell import escape_cell
 from SageLibrary.arguments.faults import NO_FAULT, Faults
-from SageLibrary.arguments.target import DEPENDENCY, EACH_COMPONENT, Target
+from SageLibrary.arguments.target import DEPENDENCY_TARGET_PREFIX, EACH_COMPONENT, Target
 
 DEFAULT_SERVICE_GUARANTEES = ("answer at least 95 %", "stall at most 5 s")
 DEFAULT_DEPENDENCY_FAULTS = ("dependency killed", "power cut", "frozen", "isolated")
@@ -56,12 +56,12 @@ def make_fault_rows(
     """
     suite = running.TestSuite.from_file_system(bundled_path("resources/try.robot"))
     default_rows = {test.body[0].args[0]: FaultTestRow(test.name, *test.body[0].args) for test in suite.tests}
-    dependency_targets = [f"{DEPENDENCY} {name.lower()}" for name in dependencies]
+    dependency_targets = [f"{DEPENDENCY_TARGET_PREFIX} {name.lower()}" for name in dependencies]
     rows: list[FaultTestRow] = []
     for fault in dict.fromkeys(map(Faults.parse, faults)):
         targets = [Target.parse(target)] if target else dependency_targets if fault in DEPENDENCY_FAULTS else [""]
         if not targets or any(
-            f"{DEPENDENCY} {name}" not in dependency_targets for name in Target(targets[0]).dependencies
+            f"{DEPENDENCY_TARGET_PREFIX} {name}" not in dependency_targets for name in Target(targets[0]).dependencies
         ):
             raise ValueError(f"'{fault}' targets a dependency that is not started; name it with --dependency")
         fault_rows = (

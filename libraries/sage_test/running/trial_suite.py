@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from sage_cluster.config import schema
 from sage_results.recording.findings import APPLICATION_METADATA_KEY
-from SageLibrary.application.advice import KEEPALIVE_VARIABLE
+from SageLibrary.application.advice import KEEPALIVE_ENV_VAR
 from SageLibrary.arguments.cell import escape_cell
 
 FAST_KEEPALIVE_MS = str(1000 * schema.FAST_KEEPALIVE_SECONDS)
@@ -27,7 +27,7 @@ def make_cluster_settings(
         settings["cluster.keepalive"] = schema.FAST_KEEPALIVE_SECONDS
     for role in ("head", "worker"):
         if keepalive != FAST_KEEPALIVE_MS:
-            settings[f"{role}.env.{KEEPALIVE_VARIABLE}"] = escape_cell(keepalive)
+            settings[f"{role}.env.{KEEPALIVE_ENV_VAR}"] = escape_cell(keepalive)
         if uses_default_node_size:
             settings[f"{role}.object_store_memory"] = OBJECT_STORE_BYTES
     return settings | {key: value for key, value in resources.items() if value is not None}

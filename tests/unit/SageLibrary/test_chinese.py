@@ -14,7 +14,7 @@ from robot.libdocpkg import LibraryDocumentation
 from sage_cluster import NodeState
 from sage_cluster.supervision.health import Health
 from sage_lab.faults import FaultKind
-from SageLibrary.arguments.target import ACTOR, DEPENDENCY, LABEL, REPLICA_OF
+from SageLibrary.arguments.target import ACTOR, DEPENDENCY_TARGET_PREFIX, LABEL, REPLICA_OF
 from SageLibrary.arguments.target import WORDS as TARGETS
 from SageLibrary.arguments.vocabulary import format_enum_member
 from SageLibrary.chinese import Chinese
@@ -49,7 +49,7 @@ def test_every_keyword_and_argument_has_chinese_words() -> None:
         (plain(Health), load_translations().supervised_states),
         (plain(SshProblem), load_translations().problems),
         (
-            {*TARGETS, ACTOR, DEPENDENCY, LABEL, REPLICA_OF},
+            {*TARGETS, ACTOR, DEPENDENCY_TARGET_PREFIX, LABEL, REPLICA_OF},
             load_translations().targets,
         ),
     ],

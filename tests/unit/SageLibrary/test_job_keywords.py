@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from sage_lab.model import Completed
-from SageLibrary.cleanups import Cleanups
+from SageLibrary.cleanups import CleanupStack
 from SageLibrary.keywords.jobs import JobKeywords
 
 SCRIPT = "script.py"
@@ -28,7 +28,7 @@ def job(tmp_path, monkeypatch):
     monkeypatch.setattr("SageLibrary.keywords.jobs.find_data_path", lambda *_: tmp_path / SCRIPT)
     lab = SimpleNamespace(run=run, node=lambda _: SimpleNamespace(cluster_address="head"))
     cluster = SimpleNamespace(config={"head.python_path": sys.executable, "head.head_port": 6379})
-    context = SimpleNamespace(lab=lab, cluster=cluster, cleanups=Cleanups())
+    context = SimpleNamespace(lab=lab, cluster=cluster, cleanups=CleanupStack())
 
     def write(source):
         (tmp_path / SCRIPT).write_text(f"import os, sys, time; sys.stdout.reconfigure(line_buffering=True); {source}")

@@ -12,7 +12,7 @@ import pytest
 from robot.api import logger
 
 from SageLibrary import keep_lab
-from SageLibrary.cleanups import Cleanups
+from SageLibrary.cleanups import CleanupStack
 from SageLibrary.context import Context
 from SageLibrary.keywords.lab import LabKeywords
 from SageLibrary.listeners.lab_reminder import LabReminder
@@ -70,7 +70,7 @@ def test_a_lab_that_stays_is_named_in_the_command_that_ends_it(monkeypatch: pyte
     cluster = SimpleNamespace(stop_cluster=lambda **_: SimpleNamespace(success=True))
     lab = SimpleNamespace(name="lab-x-1")
     context = SimpleNamespace(has_lab=True, owns_lab=True, lab=lab, cluster=cluster, failures=[], leave=lambda: None)
-    context.cleanups = Cleanups()
+    context.cleanups = CleanupStack()
     LabKeywords(cast("Context", context)).tear_down_the_lab()
     assert said[0].endswith("sage-lab down --name lab-x-1")
 

@@ -41,19 +41,19 @@ def lab(tmp_path, monkeypatch):
 
 
 def test_a_lab_without_the_spare_is_used_as_it_is(lab):
-    assert lab_choice.obtain_lab(WANTED) == (lab, False)
+    assert lab_choice.attach_or_build_lab(WANTED) == (lab, False)
     assert lab.built == []
 
 
 def test_the_lab_of_a_run_that_goes_on_is_not_replaced(lab):
     (lab.directory / "built-by-suite").write_text(str(os.getppid()))
-    assert lab_choice.obtain_lab(WANTED) == (lab, False)
+    assert lab_choice.attach_or_build_lab(WANTED) == (lab, False)
 
 
 def test_the_lab_that_an_earlier_run_has_left_is_this_runs(lab):
     with subprocess.Popen(["true"]) as earlier:
         (lab.directory / "built-by-suite").write_text(str(earlier.pid))
-    assert lab_choice.obtain_lab(WANTED) == (lab, True)
+    assert lab_choice.attach_or_build_lab(WANTED) == (lab, True)
     assert lab.built == [WANTED]
 
 
@@ -64,7 +64,7 @@ def test_the_lab_that_an_earlier_run_has_left_is_this_runs(lab):
 def test_a_lab_of_another_kind_is_neither_used_nor_replaced(lab, monkeypatch, name, value, message):
     monkeypatch.setenv(name, value)
     with pytest.raises(LabError, match=message):
-        lab_choice.obtain_lab(WANTED)
+        lab_choice.attach_or_build_lab(WANTED)
     assert lab.built == []
 
 
@@ -84,7 +84,7 @@ def test_a_failure_is_infra_once_the_lab_has_been_removed(lab, monkeypatch):
 def test_sharing_the_lab_of_another_run_warns(lab, caplog, is_shared):
     if is_shared:
         (lab.directory / "built-by-suite").write_text(str(os.getppid()))
-    lab_choice.obtain_lab(WANTED)
+    lab_choice.attach_or_build_lab(WANTED)
     assert (f"another test run (process {os.getppid()})" in caplog.text) is is_shared
 
 

@@ -166,7 +166,7 @@ def test_what_is_shipped_can_be_filled_in(
     run: list[str] = []
     monkeypatch.setattr(by_command.subprocess, "Popen", lambda words, **_: run.append(words[-1]) or Ended())
     for verb in ManagerDefinition.read(path).commands:
-        mine._operate(verb, ["w1"], NodeState.STOPPED)
+        mine._run_operation(verb, ["w1"], NodeState.STOPPED)
     assert all(shlex.split(text, comments=True) for text in run)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from SageLibrary.arguments.moment import Moment
-from SageLibrary.chinese.readers import read_moment
+from SageLibrary.chinese.readers import parse_moment
 
 
 @pytest.mark.parametrize(
@@ -35,8 +35,8 @@ def test_what_is_no_moment_is_told_with_what_is(text: str, said: str) -> None:
 
 
 def test_moments_are_read_in_chinese() -> None:
-    assert read_moment("5 秒") == Moment.parse("5 s")
-    assert read_moment("日志出现 'HandleDrainNode'") == Moment.parse("log says 'HandleDrainNode'")
-    assert read_moment("worker-1 is starting") == Moment.parse("worker-1 is starting")
+    assert parse_moment("5 秒") == Moment.parse("5 s")
+    assert parse_moment("日志出现 'HandleDrainNode'") == Moment.parse("log says 'HandleDrainNode'")
+    assert parse_moment("worker-1 is starting") == Moment.parse("worker-1 is starting")
     with pytest.raises(ValueError, match="“马上”不是时刻"):
-        read_moment("马上")
+        parse_moment("马上")

@@ -9,14 +9,20 @@ from hypothesis import strategies as st
 
 from SageLibrary.arguments.target import Target
 from SageLibrary.arguments.workload import Workload
-from SageLibrary.stress.schedule import Schedule, ScheduledFault, random_schedule, shrink, simpler_schedules
+from SageLibrary.stress.schedule import (
+    Schedule,
+    ScheduledFault,
+    generate_random_schedule,
+    generate_simpler_schedules,
+    shrink_schedule,
+)
 
 WORKERS = ["worker-1", "worker-2"]
-schedules = st.integers(0, 2**32).map(lambda seed: random_schedule(random.Random(seed), WORKERS))
+schedules = st.integers(0, 2**32).map(lambda seed: generate_random_schedule(random.Random(seed), WORKERS))
 
 
 def test_the_same_seed_gives_the_same() -> None:
-    assert random_schedule(random.Random(7), WORKERS) == random_schedule(random.Random(7), WORKERS)
+    assert generate_random_schedule(random.Random(7), WORKERS) == generate_random_schedule(random.Random(7), WORKERS)
 
 
 @given(schedules)
@@ -35,9 +41,9 @@ def test_nothing_smaller_does_harm_when_the_end_is_reached(schedule: Schedule) -
         return bool(cuts) and "actors" in one.work
 
     planted = Schedule((*schedule.work, "actors"), (*schedule.faults, ScheduledFault("isolated", "worker-1", 3.5, 5.0)))
-    found = shrink(planted, does_harm)
+    found = shrink_schedule(planted, does_harm)
     assert does_harm(found)
-    assert not any(map(does_harm, simpler_schedules(found)))
+    assert not any(map(does_harm, generate_simpler_schedules(found)))
     assert found == Schedule(
         ("actors",), (ScheduledFault("isolated", found.faults[0].target, 0.0, found.faults[0].lasting),)
     )

@@ -42,7 +42,7 @@ def test_what_was_done_counts_in_the_journals_order(
     model = running()
     ends = [CallResult("process", 1, START, True, ""), CallResult("process", 2, STOP, True, "")]
     assert ConcurrentRound((), (START, STOP), 600.0).apply_results(model, ends, operations) == []
-    assert ("worker-1" in model.running) == (order == (2, 1))
+    assert ("worker-1" in model.running_workers) == (order == (2, 1))
 
 
 @pytest.mark.parametrize(

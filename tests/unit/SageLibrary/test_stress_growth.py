@@ -47,7 +47,7 @@ def test_noise_is_no_growth(seed: int) -> None:
 def test_the_warm_up_and_a_single_peak_are_no_growth() -> None:
     grown = growth(lambda n: 90 if n == 12 else 20, lambda n: (30 if n < 5 else 60) * MIB)
     assert [one.name for one in grown.values() if one.exceeds_limit] == []
-    assert grown["files"].most == 90
+    assert grown["files"].max_value == 90
 
 
 def test_growth_before_a_last_good_value_is_found() -> None:

@@ -11,7 +11,7 @@ import pytest
 
 from SageLibrary.stress.long_manager import ManagerProcess
 from SageLibrary.stress.model import Action, Operation
-from SageLibrary.stress.performer import Outcome
+from SageLibrary.stress.performer import OperationOutcome
 
 CONFIGURE = Operation(Action.CONFIGURE, value=7)
 
@@ -20,7 +20,7 @@ def test_a_long_manager_answers_until_it_is_gone(tmp_path: Path) -> None:
     config = tmp_path / "config.yaml"
     config.write_text("head: {host: head}\n")
     with ManagerProcess(config) as manager:
-        assert manager.perform(CONFIGURE) == Outcome(True)
+        assert manager.perform(CONFIGURE) == OperationOutcome(True)
         assert "7" in config.read_text()
         assert [manager.perform(Operation(Action.ADD_TO_CONFIG, "w")).success for _ in range(2)] == [True, False]
         assert manager.pid not in {0, os.getpid()}

@@ -11,7 +11,7 @@ from sage_cluster import NodeState
 from SageLibrary.stress.machine import ModelMismatchError, run_random_operations
 from SageLibrary.stress.model import REFRESH_INTERVALS, Action, ClusterModel, Operation
 from SageLibrary.stress.observed import HEAD, ClusterSnapshot, differences
-from SageLibrary.stress.performer import Outcome
+from SageLibrary.stress.performer import OperationOutcome
 
 POOL = ("worker-1", "worker-2", "worker-3")
 WORKERS = POOL[:2]
@@ -26,7 +26,7 @@ class InMemory:
         self.interval = 5
         self.programs: dict[str, Counter[str]] = {node: Counter() for node in (HEAD, *POOL)}
 
-    def perform(self, operation: Operation) -> Outcome:  # noqa: PLR0912 - a branch for each action
+    def perform(self, operation: Operation) -> OperationOutcome:  # noqa: PLR0912 - a branch for each action
         worker = operation.worker
         head_runs = bool(self.programs[HEAD])
         match operation.action:
@@ -41,20 +41,20 @@ class InMemory:
                 self.interval = operation.value
             case Action.ADD_TO_CONFIG:
                 if worker in self.file:
-                    return Outcome(False)
+                    return OperationOutcome(False)
                 self.file.append(worker)
             case Action.KILL:
                 if not self.programs[worker]["raylet"]:
-                    return Outcome(False)
+                    return OperationOutcome(False)
                 self.programs[worker] = Counter(log_monitor=1)
             case Action.ADD:
                 if not head_runs:
-                    return Outcome(False, "the head does not run")
+                    return OperationOutcome(False, "the head does not run")
                 self._start(worker)
                 if worker not in self.file:
                     self.file.append(worker)
             case Action.REMOVE | Action.START | Action.STOP | Action.RESTART if worker not in self.file:
-                return Outcome(False, "not configured")
+                return OperationOutcome(False, "not configured")
             case Action.REMOVE:
                 self._stop(worker)
                 self.file.remove(worker)
@@ -63,9 +63,9 @@ class InMemory:
                     self._stop(worker)
                 if operation.action is not Action.STOP:
                     if not head_runs:
-                        return Outcome(self.defect == "lies", "the head does not run")
+                        return OperationOutcome(self.defect == "lies", "the head does not run")
                     self._start(worker)
-        return Outcome(True)
+        return OperationOutcome(True)
 
     def differences(self, model: ClusterModel) -> list[str]:
         runs = {node for node, programs in self.programs.items() if programs["raylet"]}
@@ -73,7 +73,9 @@ class InMemory:
         for node in self.file:
             if node not in runs and self.programs[node]:
                 states[node] = NodeState.INCOMPLETE
-        seen = ClusterSnapshot(tuple(self.file), self.interval, states, alive=frozenset(runs), processes=self.programs)
+        seen = ClusterSnapshot(
+            tuple(self.file), self.interval, states, alive_nodes=frozenset(runs), processes=self.programs
+        )
         return differences(model, seen, time.monotonic())
 
     def _start(self, *nodes: str) -> None:
@@ -136,7 +138,7 @@ def test_a_killed_raylet_may_be_alive_for_ray_for_a_while_and_no_longer() -> Non
         WORKERS,
         REFRESH_INTERVALS[0],
         {HEAD: NodeState.RUNNING, "worker-1": NodeState.INCOMPLETE, "worker-2": NodeState.RUNNING},
-        alive=frozenset({HEAD, *WORKERS}),
+        alive_nodes=frozenset({HEAD, *WORKERS}),
         processes={HEAD: servers + Counter(gcs_server=1), "worker-1": Counter(), "worker-2": servers},
     )
     assert differences(model, seen, 110.0) == []

@@ -18,12 +18,12 @@ from SageLibrary.work.promise import Promise
 TIMES = {"1 min 30 s": 90, "1m30s": 90, "01:30": 90, "1.5 Minutes": 90, "0": 0, 2.5: 2.5, "\uff13\uff10\u3000s": 30}
 
 
-@pytest.mark.parametrize("read", [parse_timedelta, readers.read_time])
+@pytest.mark.parametrize("read", [parse_timedelta, readers.parse_duration])
 def test_times_are_read(read: Callable) -> None:
     assert {text: read(text).total_seconds() for text in TIMES} == TIMES
 
 
-@pytest.mark.parametrize("read", [parse_timedelta, readers.read_time])
+@pytest.mark.parametrize("read", [parse_timedelta, readers.parse_duration])
 @pytest.mark.parametrize(
     "text", ["1 30 s", "1 000 ms", "-45 s", -1, "-0:30", "1,5 s", "1_0", "inf", "1e99", "1:75", ""]
 )
@@ -39,12 +39,12 @@ def test_other_times_are_refused(read: Callable, text: str) -> None:
         (parse_timedelta, "1 min 30", "each number needs a unit"),
         (parse_timedelta, "-45 s", "cannot be negative"),
         (parse_timedelta, "1,5 s", "with a point"),
-        (readers.read_time, "1 30 秒", "每个数都要有单位"),
-        (readers.read_time, "\uff0d45 秒", "不能是负数"),
+        (readers.parse_duration, "1 30 秒", "每个数都要有单位"),
+        (readers.parse_duration, "\uff0d45 秒", "不能是负数"),
         (Promise.parse, "p99 at most -1 s", "cannot be negative"),
         (Promise.parse, "p99 at most 1-2 s", "each number needs a unit"),
         (JobPromise.parse, "finish within -1 s", "cannot be negative"),
-        (readers.read_promise, "最多停顿-10秒", "不是对工作的要求"),
+        (readers.parse_promise, "最多停顿-10秒", "不是对工作的要求"),
         (Moment.parse, "-5 s", "unknown moment"),
     ],
 )
@@ -59,8 +59,8 @@ def test_punctuation_of_a_chinese_input_method_is_read() -> None:
     assert Workload.parse("tasks\uff0cactors") == "tasks, actors"
     assert (
         Moment.parse("log says \u201cDrain\u201d").log
-        == readers.read_moment("日志出现\u2018Drain\u2019").log
+        == readers.parse_moment("日志出现\u2018Drain\u2019").log
         == "Drain"
     )
-    assert readers.read_promise("至少回答 \uff19\uff19\uff05").percent == 99
-    assert readers.read_time("\uff11分\uff13\uff10秒").total_seconds() == 90
+    assert readers.parse_promise("至少回答 \uff19\uff19\uff05").percent == 99
+    assert readers.parse_duration("\uff11分\uff13\uff10秒").total_seconds() == 90

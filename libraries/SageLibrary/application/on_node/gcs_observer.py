@@ -151,8 +151,8 @@ def write(event: str, details: dict[str, Any]) -> None:
         os.write(1, f"\n{json.dumps({'monotonic': time.monotonic(), 'event': event, **details})}\n".encode())
 
 
-def main(ignore_pattern: str, scope: str) -> None:
-    gcs = GcsReader(ignore_pattern, time.time() * 1000 if scope == "new" else 0)
+def main(ignore_pattern: str, job_scope: str) -> None:
+    gcs = GcsReader(ignore_pattern, time.time() * 1000 if job_scope == "new" else 0)
     last_written_state: dict[str, Any] = {}
     deadline, next_demand_poll_time = time.monotonic() + MAX_LIFETIME_SECONDS, 0.0
     while not Path("enough").exists() and (poll_start_time := time.monotonic()) < deadline:

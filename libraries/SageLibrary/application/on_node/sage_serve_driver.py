@@ -67,7 +67,7 @@ class ServeRunner:
         self._is_started = False
         self._upgrade_status: dict[str, Any] = {}
 
-    def run_config(self, text: str) -> None:
+    def deploy_from_config(self, text: str) -> None:
         (SCRIPT_DIRECTORY / "serve.json").write_text(text, encoding="utf-8")
         del os.environ["RAY_JOB_CONFIG_JSON_ENV_VAR"]  # each application has its own runtime environment
         serve_scripts = importlib.import_module("ray.serve.scripts")
@@ -176,7 +176,7 @@ def main(argv: list[str]) -> None:
     reporter.start()
     try:
         if not argv:
-            runner.run_config(config)
+            runner.deploy_from_config(config)
         elif argv[0].endswith(".py"):
             runner.run_script(argv)
         else:

@@ -50,7 +50,7 @@ class Request:
         """
         self._key = key
         self._sent_at = self._work.pending_start_times[self.id] = time.monotonic()
-        self._write("asked", expects=expects, key=key, again=again)
+        self._log_event("asked", expects=expects, key=key, again=again)
 
     async def perform(self) -> None:
         """Send the request, await the answer, and log the outcome. A cancelled request's outcome is unknown."""
@@ -58,7 +58,7 @@ class Request:
         try:
             answer = await self._work.program.answer(self)
         except asyncio.CancelledError:
-            self._write("unanswered", seconds=time.monotonic() - self._sent_at)
+            self._log_event("unanswered", seconds=time.monotonic() - self._sent_at)
         except Exception as error:  # noqa: BLE001 - whatever it is, the history has it, and the checks judge it
             self._work.failure_start_times.setdefault(self._key, self._sent_at)
             cause = {
@@ -66,14 +66,14 @@ class Request:
                 "by_ray": is_ray_error(error),
                 "said": str(error)[-MAX_ERROR_CHARACTERS:],
             }
-            self._write("failed", seconds=time.monotonic() - self._sent_at, **cause)
+            self._log_event("failed", seconds=time.monotonic() - self._sent_at, **cause)
         else:
             self._work.failure_start_times.pop(self._key, None)
-            self._write("answered", seconds=time.monotonic() - self._sent_at, answer=answer)
+            self._log_event("answered", seconds=time.monotonic() - self._sent_at, answer=answer)
         finally:
             self._work.pending_start_times.pop(self.id, None)
 
-    def _write(self, event: str, **details: object) -> None:
+    def _log_event(self, event: str, **details: object) -> None:
         write(event, work=self._work.name, request=self.id, **details)
 
 

@@ -12,7 +12,7 @@ To start the program:
 
 To watch it:
 
-- ``watch``: the maximum number of seconds to wait for it to exit.
+- ``watch_program``: the maximum number of seconds to wait for it to exit.
 - ``seen``: return early once its output is longer than this many characters.
 - Response: ``is_running``, ``output`` and ``errors``.
 
@@ -42,7 +42,7 @@ from pathlib import Path
 from typing import Any
 
 POLL_SECONDS = 0.05
-RECORD_STATUS_SCRIPT = (
+RUN_AND_SAVE_STATUS_SCRIPT = (
     'read began _ </proc/uptime; "$@"; status=$?; read ended _ </proc/uptime; echo $status $began $ended >status'
 )
 WORKING_DIRECTORY = "work"
@@ -58,7 +58,7 @@ def start_program(directory: Path, request: dict[str, Any]) -> dict[str, Any]:
         zipfile.ZipFile(io.BytesIO(base64.b64decode(wheel))).extractall(directory / "packages")
     with (directory / "output").open("wb") as output, (directory / "errors").open("wb") as errors:
         process = subprocess.Popen(
-            ["sh", "-c", RECORD_STATUS_SCRIPT, "sh", *request["argv"]],
+            ["sh", "-c", RUN_AND_SAVE_STATUS_SCRIPT, "sh", *request["argv"]],
             cwd=directory,
             env={**os.environ, **request["environ"]},
             stdin=subprocess.DEVNULL,
@@ -70,33 +70,37 @@ def start_program(directory: Path, request: dict[str, Any]) -> dict[str, Any]:
         file.write(str(process.pid))
         file.flush()
         os.fsync(file.fileno())  # the directory outlives a power cut
-    while _read(directory, "output").count('"begun"') < request["works"]:
+    while _read_file_or_empty(directory, "output").count('"begun"') < request["works"]:
         if process.poll() is not None:
-            return {"problem": _read(directory, "errors") or "it wrote nothing"}
+            return {"problem": _read_file_or_empty(directory, "errors") or "it wrote nothing"}
         time.sleep(POLL_SECONDS)
     return {"problem": ""}
 
 
-def watch(directory: Path, seconds: float, known_length: int | None) -> dict[str, Any]:
+def watch_program(directory: Path, seconds: float, known_output_length: int | None) -> dict[str, Any]:
     """Wait up to ``seconds`` for the program to exit, and return its state and output.
 
-    If ``known_length`` is given, return as soon as the output is longer than that many characters.
+    If ``known_output_length`` is given, return as soon as the output is longer than that many characters.
     """
     deadline = time.monotonic() + seconds
     while (is_running := _is_running(directory)) and time.monotonic() < deadline:
-        if known_length is not None and len(_read(directory, "output")) > known_length:
+        if known_output_length is not None and len(_read_file_or_empty(directory, "output")) > known_output_length:
             break
         time.sleep(POLL_SECONDS)
-    return {"is_running": is_running, "output": _read(directory, "output"), "errors": _read(directory, "errors")}
+    return {
+        "is_running": is_running,
+        "output": _read_file_or_empty(directory, "output"),
+        "errors": _read_file_or_empty(directory, "errors"),
+    }
 
 
 def stop_program(directory: Path, seconds: float, results: Sequence[str] = ()) -> dict[str, Any]:
     """Ask the program to stop, and wait for it. On timeout, kill its process group."""
     (directory / "enough").touch()
-    result = watch(directory, seconds, None)
+    result = watch_program(directory, seconds, None)
     if result.pop("is_running"):
-        os.killpg(int(_read(directory, "pid")), signal.SIGKILL)
-    if status_fields := _read(directory, "status").split():
+        os.killpg(int(_read_file_or_empty(directory, "pid")), signal.SIGKILL)
+    if status_fields := _read_file_or_empty(directory, "status").split():
         result.update(status=int(status_fields[0]), seconds=float(status_fields[2]) - float(status_fields[1]))
     if results:
         result["results"] = {
@@ -112,7 +116,7 @@ def _is_running(directory: Path) -> bool:
     The process's working directory is checked too, because its PID may have been reused after a reboot.
     """
     try:
-        return Path(f"/proc/{int(_read(directory, 'pid'))}/cwd").samefile(directory)
+        return Path(f"/proc/{int(_read_file_or_empty(directory, 'pid'))}/cwd").samefile(directory)
     except (OSError, ValueError):
         return False
 
@@ -132,7 +136,7 @@ def _read_matching_files(directory: Path, pattern: str) -> dict[str, str]:
     return files
 
 
-def _read(directory: Path, name: str) -> str:
+def _read_file_or_empty(directory: Path, name: str) -> str:
     try:
         return (directory / name).read_text(encoding="utf-8", errors="replace")
     except FileNotFoundError:
@@ -144,7 +148,7 @@ def main(request: dict[str, Any]) -> dict[str, Any]:
     if "argv" in request:
         return start_program(directory, request)
     if "watch" in request:
-        return watch(directory, request["watch"], request["seen"])
+        return watch_program(directory, request["watch"], request["seen"])
     return stop_program(directory, request["seconds"], request.get("results", ()))
 
 

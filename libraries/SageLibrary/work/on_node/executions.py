@@ -52,10 +52,10 @@ def write(run: str, event: str, **details: object) -> None:
 @contextlib.contextmanager
 def executing(run: str, request: str, cpus: float = 0.0) -> Iterator[None]:
     """Log the start and end of a request's execution on this node, with the CPUs that it reserves."""
-    execution = uuid.uuid4().hex
-    write(run, "execution began", request=request, execution=execution, cpus=cpus)
+    execution_id = uuid.uuid4().hex
+    write(run, "execution began", request=request, execution=execution_id, cpus=cpus)
     yield
-    write(run, "execution ended", request=request, execution=execution)
+    write(run, "execution ended", request=request, execution=execution_id)
 
 
 COUNTER = {"num_cpus": 0, "memory": 1_000_000, "max_restarts": -1}
@@ -73,7 +73,7 @@ class Counter:
 
     def __init__(self, run: str, key: str) -> None:
         self._run = run
-        self._incarnation = live(run, key)
+        self._incarnation = start_heartbeat_thread(run, key)
         self._count = 0
 
     def add(self, request: str) -> dict[str, str | int]:
@@ -82,17 +82,17 @@ class Counter:
             return {"incarnation": self._incarnation, "count": self._count}
 
 
-def live(run: str, key: str) -> str:
+def start_heartbeat_thread(run: str, key: str) -> str:
     """Start a thread that logs heartbeats for the actor ``key`` until this process exits.
 
     Return a unique ID for this process.
     """
-    incarnation = uuid.uuid4().hex
+    incarnation_id = uuid.uuid4().hex
 
     def log_heartbeats() -> None:
         while True:
-            write(run, "alive", key=key, incarnation=incarnation)
+            write(run, "alive", key=key, incarnation=incarnation_id)
             time.sleep(HEARTBEAT_SECONDS)
 
     threading.Thread(target=log_heartbeats, name="heartbeat", daemon=True).start()
-    return incarnation
+    return incarnation_id

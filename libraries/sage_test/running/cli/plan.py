@@ -110,12 +110,12 @@ def _check_histories(history_files: list[Path]) -> int:
         raise click.UsageError(str(error)) from error
     for path, judgement in judgements.items():
         click.echo(f"{path}: {judgement.summary()}")
-        if judgement.broken:
+        if judgement.violations:
             click.echo(judgement.report())
-    if any(judgement.broken for judgement in judgements.values()):
+    if any(judgement.violations for judgement in judgements.values()):
         return EXIT_STATUS_BY_OUTCOME[Outcome.FAILED]
     return (
         EXIT_STATUS_BY_OUTCOME[Outcome.INCONCLUSIVE]
-        if any(judgement.untested for judgement in judgements.values())
+        if any(judgement.inconclusive_reason for judgement in judgements.values())
         else 0
     )

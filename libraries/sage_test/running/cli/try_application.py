@@ -136,7 +136,7 @@ def try_job(
     from sage_test.running.run import run
     from sage_test.running.trial_rows import DEFAULT_SERVICE_GUARANTEES, make_fault_rows
     from sage_test.running.trial_suite import FAST_KEEPALIVE_MS, make_cluster_settings, render_trial_suite
-    from SageLibrary.application.advice import KEEPALIVE_VARIABLE
+    from SageLibrary.application.advice import KEEPALIVE_ENV_VAR
 
     if save and save.exists():
         raise click.UsageError(f"{save} exists already; name a new file for --save")
@@ -168,7 +168,7 @@ def try_job(
     ]:
         option = "header" if inapplicable_options[0] == "headers" else inapplicable_options[0].replace("_", "-")
         raise click.UsageError(f"--{option} does not apply to a {kind}")
-    keepalive = dict(entry.partition("=")[::2] for entry in env).get(KEEPALIVE_VARIABLE, FAST_KEEPALIVE_MS)
+    keepalive = dict(entry.partition("=")[::2] for entry in env).get(KEEPALIVE_ENV_VAR, FAST_KEEPALIVE_MS)
     uses_default_lab = _uses_default_lab()
     workers = workers or (3 if uses_default_lab and not app.is_service else 2)
     settings = make_cluster_settings(resources, keepalive, uses_default_node_size=uses_default_lab)
@@ -192,7 +192,7 @@ def try_job(
     _print_application_summary(kind, app, all_requirements)
     worker_cpus = resources["worker.num_cpus"] or (1 if uses_default_lab else None)
     click.echo(
-        f"cluster: {workers} workers{f' of {worker_cpus} CPU' if worker_cpus else ''}, {KEEPALIVE_VARIABLE}={keepalive}"
+        f"cluster: {workers} workers{f' of {worker_cpus} CPU' if worker_cpus else ''}, {KEEPALIVE_ENV_VAR}={keepalive}"
     )
     run(outputdir, CONSOLE_OPTIONS, [str(save or outputdir / SUITE_FILE_NAME)])
     if search:
@@ -264,7 +264,9 @@ def _choose_guarantees(
     )
     request_mix = RequestMix(arguments, service.sources.path)
     request_mix.load_secrets()  # before a lab is built
-    if not request_mix.writes or any(normalise_name(promise) in WRITE_PROMISES for promise in requested_guarantees):
+    if not request_mix.write_templates or any(
+        normalise_name(promise) in WRITE_PROMISES for promise in requested_guarantees
+    ):
         return requested_guarantees
     return (
         (*requested_guarantees, LOSE_NO_WRITE_PHRASE)
@@ -280,8 +282,8 @@ def _set_compatible_ray_release(requirements: tuple[str, ...]) -> None:
     from sage_cluster.deployment.requirements import read_requirements
     from SageLibrary.application.versions import (
         LAB_RAY_VERSION_ENV_VAR,
+        find_newest_ray_release,
         get_allowed_ray_versions,
-        newest_matching_release,
     )
 
     allowed_versions = get_allowed_ray_versions(read_requirements(requirements))
@@ -290,7 +292,7 @@ def _set_compatible_ray_release(requirements: tuple[str, ...]) -> None:
         and not allowed_versions.contains(version("ray"), prereleases=True)
         and _uses_default_lab()
     ):
-        os.environ[LAB_RAY_VERSION_ENV_VAR] = newest_matching_release(allowed_versions)
+        os.environ[LAB_RAY_VERSION_ENV_VAR] = find_newest_ray_release(allowed_versions)
         click.echo(
             f"the application requires ray{allowed_versions}: "
             f"using {LAB_RAY_VERSION_ENV_VAR}={os.environ[LAB_RAY_VERSION_ENV_VAR]}"

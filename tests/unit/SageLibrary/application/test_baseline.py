@@ -9,7 +9,7 @@ from SageLibrary.steps import service
 
 
 def test_an_overloaded_baseline_is_measured_again(monkeypatch):
-    monkeypatch.setattr(service.ServedApplication._baseline, "func", Mock(side_effect=["first", "second"]))
+    monkeypatch.setattr(service.ServedApplication._baseline_history, "func", Mock(side_effect=["first", "second"]))
     monkeypatch.setattr(service, "describe_overload", lambda measurement, _: measurement)
     served = object.__new__(service.ServedApplication)
     served._request_mix = Mock()

@@ -38,8 +38,15 @@ def test_the_gcs_and_process_titles_give_the_placement():
     group = Component(PLACEMENT_GROUP_KIND, "bundle of 1 CPU")
     assert history.copies() == {DOOR: 2, LEDGER: 1, STORE: 1, group: 1, READ: 1}
     assert history.seconds_on_workers(9) == {DOOR: 8, LEDGER: 8, group: 8, READ: 3}
-    assert [READ in history.on(["w1"], at, at + 0.2) for at in (1, 1.9, 4.9, 6)] == [False, True, True, False]
-    assert [find_worker_with_most_instances(history.latest, one, [LEDGER]) for one in (DOOR, group, STORE)] == [
+    assert [READ in history.find_components_on(["w1"], at, at + 0.2) for at in (1, 1.9, 4.9, 6)] == [
+        False,
+        True,
+        True,
+        False,
+    ]
+    assert [
+        find_worker_with_most_instances(history.latest_placement, one, [LEDGER]) for one in (DOOR, group, STORE)
+    ] == [
         "w2",
         "w1",
         None,
@@ -54,7 +61,7 @@ def coverage_of(seconds, *others):
 
 def targets(coverage, *, hits=True):
     with coverage.row():
-        while target := coverage.next_target():
+        while target := coverage.take_next_target():
             coverage.hit |= {target} if hits else set()
             yield target
 
@@ -71,7 +78,7 @@ def test_a_task_that_is_hit_in_passing_does_not_take_anothers_turn():
     list(targets(coverage))
     with coverage.row():
         coverage.hit.add(READ)
-        assert [coverage.next_target(), coverage.next_target()] == [WRITE, None]
+        assert [coverage.take_next_target(), coverage.take_next_target()] == [WRITE, None]
 
 
 def test_a_task_that_has_become_too_short_is_still_listed():

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from SageLibrary.application.advice import LOST_STORAGE_ADVICE, RunConditions, get_error_advice
+from SageLibrary.application.advice import STORAGE_FAULT_ADVICE, RunConditions, get_error_advice
 from SageLibrary.application.job import problem_of
 from SageLibrary.work.driver import ProgramResult
 
@@ -36,7 +36,7 @@ def test_the_cause_of_a_failure_is_quoted(errors, quoted):
 
 
 def test_a_storage_fault_is_not_taken_for_a_wrong_setting():
-    assert get_error_advice("Unable to set up cluster storage", RunConditions.STORAGE_FAULT) == [LOST_STORAGE_ADVICE]
+    assert get_error_advice("Unable to set up cluster storage", RunConditions.STORAGE_FAULT) == [STORAGE_FAULT_ADVICE]
 
 
 @pytest.mark.parametrize("error", ["TuneError", "WorkerGroupError"])

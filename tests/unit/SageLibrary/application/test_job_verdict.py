@@ -52,7 +52,7 @@ def verdict(baseline, faulted, control=None):
     job = Job("job", ApplicationSources(Path(), (), {}), results=tuple(baseline.results))
     judge = JobRunChecker(job, [], baseline, lambda: control or baseline)
     try:
-        judge.judge(faulted, 1)
+        judge.check_run(faulted, 1)
     except (WrongResultError, InconclusiveError) as error:
         return "failed" if isinstance(error, WrongResultError) else "inconclusive", str(error)
     return "passed", judge.describe(faulted)

@@ -11,13 +11,13 @@ import pytest
 from sage_cluster.deployment.requirements import Requirements
 from sage_results.recording.events import Event
 from SageLibrary.application import files
-from SageLibrary.application.activity import Activity
+from SageLibrary.application.activity import NodeActivity
 from SageLibrary.application.advice import RunConditions, get_error_advice
 from SageLibrary.application.job import Job, problem_of
 from SageLibrary.application.job_promise import describe_output_difference
-from SageLibrary.application.matching import contains
+from SageLibrary.application.matching import contains_text
 from SageLibrary.application.sources import split_list
-from SageLibrary.application.versions import find_test_tool_dependencies, without_test_tool
+from SageLibrary.application.versions import drop_test_tool_requirement, find_test_tool_dependencies
 from SageLibrary.work.driver import ProgramResult
 
 
@@ -74,19 +74,19 @@ def test_a_wrong_cell_is_refused(project, command, cells, problem):
 
 
 def test_data_is_packed_and_secrets_are_not(project):
-    archive = files.pack(project / "app")
+    archive = files.create_archive(project / "app")
     names = {name for name in zipfile.ZipFile(io.BytesIO(archive.data)).namelist() if not name.startswith(".sage")}
     assert names == {".rayignore", "data/in.parquet", "job.py", "requirements.txt"}
-    assert files.pack(project / "app").name == archive.name
+    assert files.create_archive(project / "app").name == archive.name
     (project / "app/job.py").write_text("changed")
-    assert files.pack(project / "app").name != archive.name
+    assert files.create_archive(project / "app").name != archive.name
 
 
 def test_a_directory_that_is_too_large_names_its_largest_file(project, monkeypatch):
     monkeypatch.setattr("sage_cluster.deployment.archive.MAX_ARCHIVE_BYTES", 100)
     (project / "app/model.bin").write_bytes(bytes(101))
     with pytest.raises(ValueError, match=r"\.rayignore, such as model\.bin"):
-        files.pack(project / "app")
+        files.create_archive(project / "app")
 
 
 @pytest.mark.parametrize(
@@ -95,7 +95,7 @@ def test_a_directory_that_is_too_large_names_its_largest_file(project, monkeypat
      *((text, False) for text in ("142", "421", "42.5", "0.42", "-42", "is -42", ""))],
 )  # fmt: skip
 def test_a_number_matches_whole(text, is_there):
-    assert contains(text, "42") is is_there
+    assert contains_text(text, "42") is is_there
 
 
 @pytest.mark.parametrize(
@@ -136,11 +136,11 @@ def test_a_librarys_advice_replaces_that_for_the_error_behind_it():
 
 def test_a_node_is_busy_between_its_events():
     events = [Event(at, name, "", {}) for at, name in ((1, "begun"), (2, "busy"), (4, "idle"), (6, "busy"))]
-    activity = Activity.of({"worker-1": events, "worker-2": events[:1]})
+    activity = NodeActivity.of({"worker-1": events, "worker-2": events[:1]})
     assert activity.spans["worker-1"] == [(2, 4), (6, math.inf)]
     assert activity.busy_nodes == ["worker-1"]
     assert [activity.was_busy(["worker-1"], at, at + 0.2) for at in (1, 3.9, 5, 60)] == [False, True, False, True]
-    assert activity.longest_active_seconds(until=10) == 8
+    assert activity.longest_active_seconds(end_time=10) == 8
 
 
 def test_a_job_that_hangs_after_a_node_was_lost_is_told_of_the_keepalive():
@@ -172,4 +172,4 @@ def test_training_that_lacks_a_file_is_not_told_to_retry():
 
 
 def test_the_index_is_not_asked_for_this_tool():
-    assert without_test_tool(Requirements(("Sage_Cluster_Lab[dev]>=0.2", "numpy"))).specifiers == ("numpy",)
+    assert drop_test_tool_requirement(Requirements(("Sage_Cluster_Lab[dev]>=0.2", "numpy"))).specifiers == ("numpy",)

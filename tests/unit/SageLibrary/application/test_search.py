@@ -14,11 +14,11 @@ from SageLibrary.application.search import MAX_RUNS_WITHOUT_VERDICT, Attempt, Sc
 from SageLibrary.application.search_space import SearchSpace, generate_random_scenarios
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.moment import NO_DELAY
-from SageLibrary.arguments.row import Row
+from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import Target
 
-PAIRS = SearchSpace(["worker-1"], ["redis"], False, 5).combinations()
-BASE = Row(Faults("no fault"), Target("every node"), timedelta(0), "", NO_DELAY, {}, upgrade="v2.yaml")
+PAIRS = SearchSpace(["worker-1"], ["redis"], False, 5).list_fault_target_pairs()
+BASE = ScenarioRow(Faults("no fault"), Target("every node"), timedelta(0), "", NO_DELAY, {}, upgrade="v2.yaml")
 
 
 def rows(seed=1):
@@ -64,7 +64,7 @@ def test_the_deadline_ends_a_search_and_leaves_pairs_untested():
 def test_inconclusive_runs_test_nothing():
     search = ScenarioSearch(lambda row: Attempt(row, InconclusiveError("missed")), Deadline(600))
     assert search.find(rows()) is None
-    assert (search.is_stuck, len(search.attempts), search.list_untested_combinations(PAIRS)) == (
+    assert (search.has_no_recent_verdict, len(search.attempts), search.list_untested_combinations(PAIRS)) == (
         True,
         MAX_RUNS_WITHOUT_VERDICT,
         PAIRS,

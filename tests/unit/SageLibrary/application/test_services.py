@@ -10,7 +10,7 @@ import pytest
 
 from sage_results.recording.events import Event
 from sage_results.recording.verdict import WrongResultError
-from SageLibrary.application.access_log import without_successful_requests
+from SageLibrary.application.access_log import strip_successful_requests
 from SageLibrary.application.capacity import describe_congestion, describe_overload
 from SageLibrary.application.read_back import WriteVerifier
 from SageLibrary.application.request_mix import RequestMix
@@ -169,7 +169,7 @@ def test_successful_requests_do_not_bury_what_a_service_wrote():
     line = "(ServeReplica:default:Shop pid=3, ip=10.0.0.2) INFO 2026-01-01 03:42:04,818 default_Shop rr9 cbe6 -- {}\n"
     kept = line.format("GET /price 500 3.0ms") + line.format("price list loaded")
     output = "\x1b[36m" + line.format("GET /price 200 81.9ms") + kept + line.format("CALL quote OK 1.2ms").rstrip()
-    assert without_successful_requests(output) == kept
+    assert strip_successful_requests(output) == kept
 
 
 def test_an_autoscaling_service_needs_only_its_minimum():
@@ -214,7 +214,7 @@ def test_only_a_queue_explains_timeouts_under_a_fault(latency, error, is_congest
         events += [Event(at, "asked", "", details), failed if number % 10 == 5 else answered]
     events.append(Event(70, "over", "", {"work": "a"}))
     judgement = evaluate_history(build_history(sorted(events, key=lambda event: event.at)))
-    assert len(judgement.broken) == 1
+    assert len(judgement.violations) == 1
     assert ("rate=2" in describe_congestion(judgement, 10)) == is_congestion
 
 
@@ -226,7 +226,7 @@ def test_a_queue_explains_gaps_between_answers_but_does_not_excuse_latency(promi
         events += [Event(at, "asked", "", details), Event(4 * at + 0.1, "answered", "", details)]
     events.append(Event(130, "over", "", {"work": "a"}))
     judgement = evaluate_history(build_history(sorted(events, key=lambda event: event.at)))
-    assert (len(judgement.broken), bool(describe_congestion(judgement, 1))) == (1, is_congestion)
+    assert (len(judgement.violations), bool(describe_congestion(judgement, 1))) == (1, is_congestion)
 
 
 def test_a_kuberay_manifest_is_a_service(project):

@@ -52,22 +52,22 @@ def asked(written: Written, *promises: str) -> history.History:
 def test_what_ray_may_execute_again_has_to_be_answered() -> None:
     written = begun(20)
     written.add(103, "failed", request=written.ask(100, 102), error="NodeDiedError", by_ray=True, said="gone")
-    assert evaluate_history(asked(written, "fail as documented")).broken == []
-    (broken,) = evaluate_history(asked(written, "lose nothing")).broken
+    assert evaluate_history(asked(written, "fail as documented")).violations == []
+    (broken,) = evaluate_history(asked(written, "lose nothing")).violations
     assert broken.message == "tasks 100 was lost: NodeDiedError gone"
 
 
 def test_what_ray_may_not_execute_again_may_fail_by_an_error_of_rays() -> None:
     written = begun(20)
     written.add(103, "failed", request=written.ask(100, 102, again=False), error="NodeDiedError", by_ray=True)
-    assert evaluate_history(asked(written, "lose nothing", "fail as documented")).broken == []
+    assert evaluate_history(asked(written, "lose nothing", "fail as documented")).violations == []
 
 
 def test_an_error_that_is_not_rays_and_no_answer_at_all_are_not_as_documented() -> None:
     written = begun(20)
     written.add(103, "failed", request=written.ask(100, 102, again=False), error="KeyError", by_ray=False, said="'x'")
     written.ask(101, 102, again=False)
-    assert [broken.message for broken in evaluate_history(asked(written, "fail as documented")).broken] == [
+    assert [broken.message for broken in evaluate_history(asked(written, "fail as documented")).violations] == [
         "tasks 100 failed by KeyError, which is no error of Ray's: 'x'",
         "tasks 101 had no answer after 1 s, and no error",
     ]
@@ -76,8 +76,8 @@ def test_an_error_that_is_not_rays_and_no_answer_at_all_are_not_as_documented() 
 def test_a_share_of_answers_counts_whatever_became_of_the_rest() -> None:
     written = begun(20)
     written.add(103, "failed", request=written.ask(100, 102, again=False), error="NodeDiedError", by_ray=True)
-    assert evaluate_history(asked(written, "answer at least 95 %")).broken == []
-    (broken,) = evaluate_history(asked(written, "answer at least 99 %")).broken
+    assert evaluate_history(asked(written, "answer at least 95 %")).violations == []
+    (broken,) = evaluate_history(asked(written, "answer at least 99 %")).violations
     assert broken.message == "tasks answered 20 of 21 requests, should be 99 % at least; 1 ended with: NodeDiedError"
 
 

@@ -68,7 +68,7 @@ def test_the_driver_records_a_call_that_never_asks_and_an_answer_that_is_no_json
     (tmp_path / "work.jsonl").write_text(capsys.readouterr().out)
     (request,) = history.read(tmp_path / "work.jsonl").requests
     assert request.answer == "PosixPath('x')"
-    assert request.ended - request.asked >= 0.02
+    assert request.ended_at - request.sent_at >= 0.02
 
 
 @pytest.mark.parametrize("answer", [{"count": 3}, {"count": [], "incarnation": "a"}, {"count": 1, "incarnation": {}}])

@@ -51,7 +51,7 @@ def check_failed(written: Written) -> None:
 
 
 SPOILT = {
-    checks.failed_checks: check_failed,
+    checks.find_failed_custom_checks: check_failed,
     checks.find_early_exits: driver_died,
     checks.find_wrong_answers: wrong_answer,
     checks.find_duplicate_executions: second_execution,
@@ -68,12 +68,14 @@ def test_each_check_has_a_history_that_it_must_find() -> None:
 
 @given(good())
 def test_nothing_is_found_in_a_good_history(written: Written) -> None:
-    assert evaluate_history(written.as_history()).broken == []
+    assert evaluate_history(written.as_history()).violations == []
 
 
 @pytest.mark.parametrize(("check", "spoil"), SPOILT.items(), ids=lambda one: one.__name__)
 @given(written=good())
-def test_what_was_spoilt_is_found_by_its_check_alone(check: checks.Check, spoil: Spoil, written: Written) -> None:
+def test_what_was_spoilt_is_found_by_its_check_alone(
+    check: checks.ArgumentCheck, spoil: Spoil, written: Written
+) -> None:
     spoil(written)
     history = written.as_history()
     assert list(check(history))
