@@ -20,7 +20,7 @@ from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.config.schema import Config, DeployConfig
 from sage_cluster.environment.lock import Platform
 from sage_cluster.environment.packages import PackageCache
-from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
+from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
 from sage_lab import Lab
 
 MANUAL_VARIANT = "by hand"
@@ -38,10 +38,8 @@ INSTALL_COMMAND = (
 def measure_bare_nodes(name: str, workers: int, repeat: int) -> dict[str, Any]:
     """Install Ray, start the cluster and run a task on every node, ``repeat`` times for each variant."""
     package_cache = PackageCache(DeployConfig(), log)
-    package_files, samples = (
-        list(package_cache.files(package_cache.lock(PYTHON_VERSION, RAY_VERSION, PLATFORM), PLATFORM)),
-        [],
-    )
+    package_files = list(package_cache.files(package_cache.lock(PYTHON_VERSION, RAY_VERSION, PLATFORM), PLATFORM))
+    samples = []
     with temporary_lab(name, workers) as lab:
         config = ConfigManager(lab.config_path)
         for section in ("head", "remote"):
@@ -85,7 +83,7 @@ def _set_up_with_manager(lab: Lab) -> dict[str, Any]:
 
 def _set_up_manually(starter: ClusterStarter, package_files: list[Path]) -> dict[str, Any]:
     config = starter.config
-    head, workers = head_node(config), worker_nodes(config)
+    head, workers = get_head_node(config), get_worker_nodes(config)
 
     def install(node: RayNode) -> None:
         _run_openssh(config, "ssh", node.name, f"mkdir -p {ENVIRONMENTS_DIRECTORY}")

@@ -132,7 +132,7 @@ def _cut_power_during_task(
 ) -> Future[float]:
     marker_path = f"/home/sage/started-{time.monotonic_ns()}"
     job = pool.submit(_measure_with_driver, lab, TASK_DELAY_SCRIPT, worker, marker_path)
-    if not wait_until(lambda: lab.run(worker, ["test", "-e", marker_path]).returncode == 0, 60, every=0.2):
+    if not wait_until(lambda: lab.run(worker, ["test", "-e", marker_path]).returncode == 0, 60, interval_seconds=0.2):
         raise BenchmarkError(f"the task did not start: {job.exception()}", where=worker, fix="see Ray's logs")
     lab.node(worker).power_off()
     if outage_seconds:

@@ -13,7 +13,7 @@ from pssh.clients import ParallelSSHClient  # type: ignore[import-untyped]
 
 from sage_cluster import SageError
 from sage_cluster.config.schema import SshConfig
-from sage_cluster.ssh.pool import SshPool, fan_out
+from sage_cluster.ssh.pool import SshPool, map_in_parallel
 from sage_cluster.ssh.target import Target
 
 CONCURRENCY = 50
@@ -68,9 +68,9 @@ def run_with_ssh_pool(
                 pool.close()
 
     if reuse_connections:
-        fan_out(connections, run, CONCURRENCY)
+        map_in_parallel(connections, run, CONCURRENCY)
     with measure_time() as timing:
-        answers = fan_out(connections, run, CONCURRENCY)
+        answers = map_in_parallel(connections, run, CONCURRENCY)
     for pool, _ in connections:
         pool.close()
     for _, answer in answers:

@@ -111,7 +111,9 @@ def _power_on_and_wait(lab: Lab, manager: ClusterManager, variant: str) -> dict[
         serve_command = f"{manager.config.get('head.python_path')} -c 'from ray.serve.scripts import cli; cli()'"
         environ = f"PYTHONPATH={release_directory}/site RAY_AUTH_MODE=disabled"
         _run_on_node(lab, "head", ["sh", "-c", f"{environ} {serve_command} deploy {APP_DIRECTORY}/serve.yaml"])
-    if not wait_until(partial(_service_responds, lab.node("head").control_address), TIMEOUT_SECONDS, every=0.25):
+    if not wait_until(
+        partial(_service_responds, lab.node("head").control_address), TIMEOUT_SECONDS, interval_seconds=0.25
+    ):
         raise BenchmarkError(
             f"no answer within {TIMEOUT_SECONDS:g} s", where=variant, fix="run robot/team.robot on such a lab"
         )

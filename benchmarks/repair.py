@@ -15,7 +15,7 @@ from benchmarks.ray_cluster import wait_for_all_nodes_alive
 from benchmarks.samples import measure, order_variants_for_round
 from benchmarks.start import BASELINE_VARIANT, MANAGER_VARIANT, ClusterStarter
 from sage_cluster import ClusterManager, ConfigManager
-from sage_cluster.nodes.spec import worker_nodes
+from sage_cluster.nodes.spec import get_worker_nodes
 from sage_cluster.waiting import wait_until
 from sage_lab import Lab
 from sage_results.recording.recording import ALIVE
@@ -33,7 +33,7 @@ def measure_repair(name: str, repeat: int) -> dict[str, Any]:
     samples = []
     with temporary_lab(name, WORKER_COUNT) as lab, closing(ClusterManager(ConfigManager(lab.config_path))) as manager:
         starter = ClusterStarter(lab)
-        worker = worker_nodes(starter.config)[-1]
+        worker = get_worker_nodes(starter.config)[-1]
 
         try:
             for round_index in range(repeat):
@@ -80,6 +80,6 @@ def _run_until_node_rejoins(
             for row in query_nodes(address, port, seconds=TIMEOUT_SECONDS)
         )
 
-    if not wait_until(has_rejoined, TIMEOUT_SECONDS, every=0.1):
+    if not wait_until(has_rejoined, TIMEOUT_SECONDS, interval_seconds=0.1):
         raise BenchmarkError(f"not ALIVE within {TIMEOUT_SECONDS:g} s", where=lab.name, fix="see the journal")
     return {}

@@ -20,7 +20,7 @@ from benchmarks.errors import BenchmarkError
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.model import SupervisorView
-from sage_cluster.nodes.spec import worker_nodes
+from sage_cluster.nodes.spec import get_worker_nodes
 from sage_cluster.supervision.supervisor import Supervisor
 
 POLL_SECONDS = 0.05
@@ -161,7 +161,7 @@ def _measure_supervisor(config: ConfigManager) -> dict[str, Any]:
     supervisor = Supervisor(ClusterContext.of(config), state_tracker.update_states)
     thread = threading.Thread(target=supervisor.run, name="supervisor")
     fault_injection_context = ClusterContext.of(config)
-    workers = worker_nodes(config.load())
+    workers = get_worker_nodes(config.load())
     names = [config.load().head.host, *(node.name for node in workers)]
     with record_metrics(metrics) as peak_sampler:
         started_at, cpu_start = time.monotonic(), time.process_time()

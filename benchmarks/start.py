@@ -19,7 +19,7 @@ from benchmarks.ray_cluster import check_no_ray_leftovers, get_last_registration
 from benchmarks.samples import Sample, count_rounds_without_background_load, measure, order_variants_for_round
 from sage_cli.data import find_data_path
 from sage_cluster import ClusterManager, ConfigManager
-from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
+from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.protocol import NodeSpec
 from sage_cluster.on_node.ray_arguments import OTHER_AGENT_PORT_OPTIONS
@@ -47,8 +47,8 @@ class ClusterStarter:
         self._lab = lab
         self._taskset_prefixes = _pin_nodes_to_cores(lab) if pin_cores else {}
         self.config = ConfigManager(lab.config_path).load()
-        self._head = head_node(self.config)
-        self._workers = worker_nodes(self.config)
+        self._head = get_head_node(self.config)
+        self._workers = get_worker_nodes(self.config)
         self.variants: dict[str, Callable[[], dict[str, Any]]] = {
             MANAGER_VARIANT: self._start_with_manager,
             BASELINE_VARIANT: self._start_manually,
@@ -221,8 +221,8 @@ def measure_start(
 ) -> dict[str, Any]:
     """Time each way of starting a cluster ``repeat`` times, in alternating order.
 
-    Rounds affected by background load are repeated, up to a total of ``MAX_ROUNDS_FACTOR * repeat`` rounds. The result
-    includes the samples of all rounds.
+    Rounds affected by background load are repeated, up to a total of ``MAX_ROUNDS_MULTIPLIER * repeat`` rounds. The
+    result includes the samples of all rounds.
     """
     variants = (
         [MANAGER_VARIANT, BASELINE_VARIANT, SAGE_SEQUENTIAL_VARIANT]

@@ -10,8 +10,8 @@ from benchmarks.errors import BenchmarkError
 from benchmarks.lab import log, temporary_lab
 from benchmarks.samples import Sample, measure
 from sage_cluster import ClusterManager, ConfigManager, SageError
-from sage_cluster.nodes.spec import head_node, worker_nodes
-from sage_cluster.ssh.pool import SshPool, fan_out
+from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
+from sage_cluster.ssh.pool import SshPool, map_in_parallel
 from sage_lab import Lab
 
 FIRST_CALL_VARIANT = "first call"
@@ -68,7 +68,7 @@ def _measure_baseline_commands(lab: Lab, round_index: int) -> list[Sample]:
     This gives a lower bound for any status query that has to start Python.
     """
     config = ConfigManager(lab.config_path).load()
-    nodes = [head_node(config), *worker_nodes(config)]
+    nodes = [get_head_node(config), *get_worker_nodes(config)]
     samples = []
     with SshPool(lambda: config.ssh) as pool:
         for variant, build_argv in (
@@ -77,7 +77,7 @@ def _measure_baseline_commands(lab: Lab, round_index: int) -> list[Sample]:
         ):
 
             def run(build_argv: Any = build_argv) -> dict[str, Any]:  # noqa: ANN401
-                answers = fan_out(
+                answers = map_in_parallel(
                     nodes,
                     lambda node: pool.run(node.target, build_argv(node.spec["pythons"][0])),
                     config.ssh.max_connections,

@@ -137,7 +137,7 @@ def _format_event_table(descriptions: dict[str, str]) -> str:
 
 
 def _format_controller_table(descriptions: dict[str, str]) -> str:
-    state = StatePaths.beside(EXAMPLE_CONFIG_PATH)
+    state = StatePaths.for_config(EXAMPLE_CONFIG_PATH)
     paths = {name: path for name, path in vars(state).items() if path}
     paths |= {"rotated_journal": state.rotated_journal, "config_lock": get_lock_path(EXAMPLE_CONFIG_PATH)}
     return "\n".join(

@@ -18,7 +18,7 @@ from benchmarks.errors import BenchmarkError
 from sage_cluster import ConfigManager
 from sage_cluster.cli import main
 from sage_cluster.operations.journal import JournalEvent
-from sage_cluster.operations.operations import Operations
+from sage_cluster.operations.operations import OperationRunner
 from sage_cluster.state.paths import StatePaths
 from sage_cluster.supervision.process import SupervisorProcess
 
@@ -40,7 +40,7 @@ class ControllerHarness:
 
     def __init__(self, config: Path, output: Path, spare: str) -> None:
         self.config = ConfigManager(config)
-        self.paths = StatePaths.beside(config)
+        self.paths = StatePaths.for_config(config)
         self.spare = spare
         self.supervision = SupervisorProcess(config)
         self._output = output
@@ -110,7 +110,7 @@ class ControllerHarness:
 
     def read_events(self) -> list[JournalEvent]:
         """Return the most recent events in the cluster's journal."""
-        return Operations(self.config.path).journal.last(1000)
+        return OperationRunner(self.config.path).journal.last(1000)
 
     def check_no_data_lost(self, last_fault: str) -> None:
         """Raise BenchmarkError if any data was lost. ``last_fault`` is included in the error message."""

@@ -13,7 +13,7 @@ from robot.api import SkipExecution, logger
 from robot.libraries.BuiltIn import BuiltIn, RobotNotRunningError
 
 from sage_cluster import ClusterManager, ClusterStatus, ConfigManager, DeploymentManager, OperationResult
-from sage_cluster.operations.operations import Operations
+from sage_cluster.operations.operations import OperationRunner
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_lab import Lab
 from SageLibrary.application.dependency_server import DependencyServer
@@ -89,8 +89,8 @@ class Context:
         return self.cluster.deployment
 
     @property
-    def operations(self) -> Operations:
-        """Return the `Operations` object, which runs cluster operations and keeps their journal.
+    def operations(self) -> OperationRunner:
+        """Return the `OperationRunner` object, which runs cluster operations and keeps their journal.
 
         The test is skipped if the cluster manager has no such object.
         """

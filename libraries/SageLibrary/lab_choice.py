@@ -8,7 +8,7 @@ from dataclasses import replace
 import psutil
 from robot.api import logger
 
-from sage_cli.data import bundled_path, project_root
+from sage_cli.data import find_project_root, get_bundled_path
 from sage_lab import Lab, Topology
 from sage_lab.errors import LabError, LabExistsError, UnsupportedError
 from sage_lab.provider_names import AUTO_VM_PROVIDER, UML_PROVIDER, VAGRANT_PROVIDER
@@ -31,8 +31,8 @@ def choose_topology(workers: int) -> Topology:
     if file := os.environ.get("SAGE_LAB_TOPOLOGY"):
         return Topology.load(file)
     spares = () if os.environ.get("SAGE_LAB_PROVIDER") == "static" else (SPARE,)
-    project_file = project_root() / DEFAULT_TOPOLOGY_PATH
-    if project_file.is_file() and project_file != bundled_path(DEFAULT_TOPOLOGY_PATH):
+    project_file = find_project_root() / DEFAULT_TOPOLOGY_PATH
+    if project_file.is_file() and project_file != get_bundled_path(DEFAULT_TOPOLOGY_PATH):
         project_topology = Topology.load(project_file)
         return replace(
             project_topology, workers=workers, spares=tuple(dict.fromkeys((*project_topology.spares, *spares)))

@@ -65,7 +65,9 @@ def wait_until(
             logger.info(f"{description}: {format_for_message(value)} (after {elapsed:.1f} s)")
         return value
 
-    if is_acceptable(last_value := poll(observe_and_log, Deadline(seconds), is_acceptable, every=POLL_SECONDS)):
+    if is_acceptable(
+        last_value := poll(observe_and_log, Deadline(seconds), is_acceptable, interval_seconds=POLL_SECONDS)
+    ):
         return last_value
     history = ", then ".join(
         f"'{format_for_message(state)}' from {change_time:.1f} s on" for change_time, state in changes
@@ -89,7 +91,9 @@ def assert_value_stays(
     The value is polled at least once. Raises AssertionError as soon as it differs.
     """
     start_time = time.monotonic()
-    actual = poll(observe, Deadline(hold_duration.total_seconds()), lambda value: value != expected, every=POLL_SECONDS)
+    actual = poll(
+        observe, Deadline(hold_duration.total_seconds()), lambda value: value != expected, interval_seconds=POLL_SECONDS
+    )
     if actual != expected:
         raise AssertionError(
             f"{description} was '{format_for_message(actual)}' after {time.monotonic() - start_time:.1f} s, "

@@ -25,7 +25,9 @@ def start_host_network_thread() -> None:
     Call this before entering a lab's network namespace. Without root privileges, a thread cannot switch back.
     """
     _host_network_executor.submit(int).result()
-    tools.launch = lambda argv, **options: run_in_host_network(lambda: subprocess.run(argv, check=False, **options))
+    tools.run_subprocess = lambda argv, **options: run_in_host_network(
+        lambda: subprocess.run(argv, check=False, **options)
+    )
 
 
 def run_in_host_network(function: Callable[[], Result]) -> Result:

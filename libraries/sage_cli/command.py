@@ -21,7 +21,7 @@ MAX_HELP_WIDTH = 110
 DEFAULT_SECTION_HEADING = "Other"
 """The help heading for commands that are not assigned to a section."""
 
-Handler = Callable[..., Any]
+CommandFunction = Callable[..., Any]
 
 
 def is_flag_set(option: str) -> bool:
@@ -30,7 +30,9 @@ def is_flag_set(option: str) -> bool:
     return bool(context and context.meta.get(f"sage_cli{option}"))
 
 
-def make_global_flag(option: str, *aliases: str, help: str, hidden: bool = False) -> Callable[[Handler], Handler]:
+def make_global_flag(
+    option: str, *aliases: str, help: str, hidden: bool = False
+) -> Callable[[CommandFunction], CommandFunction]:
     """Define a flag that may come before or after a subcommand. Use `is_flag_set` to read its value."""
 
     def store_flag(context: click.Context, _: click.Parameter, is_set: bool) -> None:
@@ -47,7 +49,7 @@ def wants_json() -> bool:
     return is_flag_set("--json")
 
 
-def json_option(*, hidden: bool = False) -> Callable[[Handler], Handler]:
+def json_option(*, hidden: bool = False) -> Callable[[CommandFunction], CommandFunction]:
     """Return a decorator that adds the `--json` flag to a command. Use `wants_json` to read its value."""
     return make_global_flag("--json", hidden=hidden, help="Print JSON.")
 
@@ -125,7 +127,7 @@ class CommandLine(Group):
         except self.failures as error:
             notes = getattr(error, "__notes__", [])
             if wants_json():
-                message = "\n".join([_format_without_fix(error), *notes])
+                message = "\n".join([_format_error_without_advice(error), *notes])
                 print_json({"success": False, "error": message, "fix": getattr(error, "fix", "")})
             else:
                 click.secho("\n".join([_format_error(error), *notes]), fg="red", err=True)
@@ -137,7 +139,7 @@ def _get_first_sentence(command: click.Command) -> str:
     return text.partition(". ")[0].removesuffix(".")
 
 
-def _format_without_fix(error: Exception) -> str:
+def _format_error_without_advice(error: Exception) -> str:
     """Format an error's location and message, leaving out the suggested fix."""
     message, location = getattr(error, "what", ""), getattr(error, "where", "")
     return f"{location}: {message}" if message and location else message or _format_error(error)

@@ -20,7 +20,7 @@ def find_checkout_root() -> Path | None:
     return None if _INSTALLED_DATA_DIRECTORY.is_dir() else _PACKAGE_DIRECTORY.parents[1]
 
 
-def bundled_path(path: str = "") -> Path:
+def get_bundled_path(path: str = "") -> Path:
     """Return the location of a bundled file or directory, which may be read-only.
 
     ``path`` is relative to the root of the repository.
@@ -28,7 +28,7 @@ def bundled_path(path: str = "") -> Path:
     return (find_checkout_root() or _INSTALLED_DATA_DIRECTORY) / path
 
 
-def project_root() -> Path:
+def find_project_root() -> Path:
     """Return the root directory of the user's project.
 
     Search upwards from the working directory for one of `PROJECT_MARKERS`. If there is none, return the working
@@ -37,7 +37,7 @@ def project_root() -> Path:
     try:
         working_directory = Path.cwd()
     except FileNotFoundError:  # the working directory was removed
-        return bundled_path()
+        return get_bundled_path()
     directories = (working_directory, *working_directory.parents)
     return next(
         (directory for directory in directories if any(os.path.lexists(directory / name) for name in PROJECT_MARKERS)),
@@ -50,7 +50,11 @@ def list_data_files(directory: str, suffix: str) -> dict[str, Path]:
 
     A file in the user's project overrides a bundled file of the same name.
     """
-    paths = [path for root in (bundled_path(), project_root()) for path in (root / directory).glob(f"[!._]*{suffix}")]
+    paths = [
+        path
+        for root in (get_bundled_path(), find_project_root())
+        for path in (root / directory).glob(f"[!._]*{suffix}")
+    ]
     return dict(sorted({path.stem: path for path in paths}.items()))
 
 
@@ -63,17 +67,17 @@ def find_data_path(directory: str, name: str | Path, suffix: str = "") -> Path:
     continues in the data bundled with this package, first in ``directory`` and then at the top level. If nothing is
     found, raises DataNotFoundError with a list of the available names.
     """
-    for base_directory in (project_root() / directory, Path(), bundled_path(directory), bundled_path()):
+    for base_directory in (find_project_root() / directory, Path(), get_bundled_path(directory), get_bundled_path()):
         for path in (base_directory / name, base_directory / f"{name}{suffix}"):
             if os.path.isfile(path) if suffix else os.path.isdir(path):  # noqa: PTH112, PTH113 - Path's can raise
                 return path.absolute()
     raise DataNotFoundError(
-        f"'{name}' does not exist here, in {project_root() / directory} or among the standard ones; "
+        f"'{name}' does not exist here, in {find_project_root() / directory} or among the standard ones; "
         f"there are: {', '.join(list_data_files(directory, suffix))}"
     )
 
 
-def cache_directory() -> Path:
+def get_cache_directory() -> Path:
     """Return the directory for large files that can be rebuilt.
 
     In a source checkout, this is ``results``. An installed package uses the user's cache directory.

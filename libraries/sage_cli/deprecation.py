@@ -16,9 +16,9 @@ ArgumentConverter = Callable[[list[Any], dict[str, Any]], None]
 """A function that converts deprecated arguments to the current signature by modifying args and kwargs in place."""
 
 
-def warn_deprecated(deprecated_name: str, replacement: str, *, depth: int = 1) -> None:
-    """Issue a DeprecationWarning, attributed to the code ``depth`` stack frames above the caller."""
-    warnings.warn(f"{deprecated_name} is deprecated: use {replacement}", DeprecationWarning, stacklevel=2 + depth)
+def warn_deprecated(deprecated_name: str, replacement: str, *, stack_depth: int = 1) -> None:
+    """Issue a DeprecationWarning, attributed to the code ``stack_depth`` stack frames above the caller."""
+    warnings.warn(f"{deprecated_name} is deprecated: use {replacement}", DeprecationWarning, stacklevel=2 + stack_depth)
 
 
 def accept_deprecated_positional(*names: str) -> Callable[[Callable[Parameters, Result]], Callable[Parameters, Result]]:
@@ -63,7 +63,7 @@ def accept_deprecated_positional(*names: str) -> Callable[[Callable[Parameters, 
 
 
 def accept_deprecated_arguments(
-    translate: ArgumentConverter, *, optional_parameter: str = ""
+    convert_arguments: ArgumentConverter, *, optional_parameter: str = ""
 ) -> Callable[[Class], Class]:
     """Return a class decorator that makes the constructor accept deprecated arguments.
 
@@ -78,7 +78,7 @@ def accept_deprecated_arguments(
         @functools.wraps(original_init)
         def wrapper(self: object, *args: Any, **kwargs: Any) -> None:  # noqa: ANN401 - the class's own
             positional_args = list(args)
-            translate(positional_args, kwargs)
+            convert_arguments(positional_args, kwargs)
             original_init(self, *positional_args, **kwargs)
 
         signature = inspect.signature(original_init)
@@ -104,7 +104,7 @@ def rename_deprecated_kwargs(kwargs: dict[str, Any], **names: str) -> None:
     """
     for old_name, new_name in names.items():
         if old_name in kwargs and new_name not in kwargs:
-            warn_deprecated(f"the argument {old_name}", new_name, depth=3)
+            warn_deprecated(f"the argument {old_name}", new_name, stack_depth=3)
             kwargs[new_name] = kwargs.pop(old_name)
 
 
@@ -113,5 +113,5 @@ def resolve_deprecated_name(deprecated_name: str, new_location: str) -> object:
 
     ``new_location`` has the form ``module:name``. Call this from a module's ``__getattr__``.
     """
-    warn_deprecated(deprecated_name, new_location.replace(":", "."), depth=2)
+    warn_deprecated(deprecated_name, new_location.replace(":", "."), stack_depth=2)
     return resolve_name(new_location)

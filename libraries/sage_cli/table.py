@@ -12,22 +12,22 @@ MIN_WRAPPED_COLUMN_WIDTH = 30
 """The minimum width of the last column when its text is wrapped."""
 
 
-def print_table(headings: Sequence[str], rows: Sequence[Sequence[str]], *, text: bool = False) -> None:
+def print_table(headings: Sequence[str], rows: Sequence[Sequence[str]], *, wrap_last_column: bool = False) -> None:
     """Print a table. Cells may be coloured with `click.style`.
 
-    If the terminal is too narrow, columns are dropped from the right. If ``text`` is true, the last column is wrapped
-    instead. Output to a pipe or file has no width limit.
+    If the terminal is too narrow, columns are dropped from the right. If ``wrap_last_column`` is true, the last column
+    is wrapped instead. Output to a pipe or file has no width limit.
     """
     import shutil
 
     terminal_width = shutil.get_terminal_size().columns if sys.stdout.isatty() else 0
-    for line in _format_table([list(headings), *map(list, rows)], terminal_width, text=text):
+    for line in _format_table([list(headings), *map(list, rows)], terminal_width, wrap_last_column=wrap_last_column):
         click.echo(line)
 
 
-def _format_table(rows: list[list[str]], terminal_width: int, *, text: bool) -> list[str]:
+def _format_table(rows: list[list[str]], terminal_width: int, *, wrap_last_column: bool) -> list[str]:
     widths = [max(map(_cell_width, column)) for column in zip(*rows, strict=True)]
-    if text:
+    if wrap_last_column:
         width = (
             max(MIN_WRAPPED_COLUMN_WIDTH, terminal_width - sum(widths[:-1]) - len(COLUMN_SEPARATOR) * (len(widths) - 1))
             if terminal_width
@@ -41,11 +41,15 @@ def _format_table(rows: list[list[str]], terminal_width: int, *, text: bool) -> 
     return [_format_row(row[: len(widths)], widths) for row in rows]
 
 
-def _wrap_row(row: list[str], widths: list[int], width: int) -> list[str]:
+def _wrap_row(row: list[str], widths: list[int], wrap_width: int) -> list[str]:
     """Format a row with its last cell wrapped, keeping existing line breaks."""
     import textwrap
 
-    lines = [part for line in row[-1].split("\n") for part in (textwrap.wrap(line, width) if width else [line]) or [""]]
+    lines = [
+        part
+        for line in row[-1].split("\n")
+        for part in (textwrap.wrap(line, wrap_width) if wrap_width else [line]) or [""]
+    ]
     leading_cells = [row[:-1], *([""] * (len(row) - 1) for _ in lines[1:])]
     return [_format_row([*cells, line], widths) for cells, line in zip(leading_cells, lines, strict=True)]
 

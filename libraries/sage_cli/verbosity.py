@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import click
 
-from sage_cli.command import Handler, is_flag_set, make_global_flag
+from sage_cli.command import CommandFunction, is_flag_set, make_global_flag
 
 LOG_FORMAT = "%(asctime)s  %(name)s  %(message)s"
 
@@ -16,15 +16,16 @@ def wants_quiet() -> bool:
     return is_flag_set("--quiet")
 
 
-def quiet_option() -> Callable[[Handler], Handler]:
+def quiet_option() -> Callable[[CommandFunction], CommandFunction]:
     """Return a decorator that adds the `--quiet` flag to a command. Use `wants_quiet` to read its value."""
     return make_global_flag("--quiet", "-q", help="Print only failures.")
 
 
-def log_options(package: str, more: str) -> Callable[[Handler], Handler]:
+def log_options(package: str, extra_debug_logger: str) -> Callable[[CommandFunction], CommandFunction]:
     """Return a decorator that adds the `--verbose` and `--debug` options to a command.
 
-    Both options enable the logger named by ``package``. `--debug` also enables the logger named by ``more``.
+    Both options enable the logger named by ``package``. `--debug` also enables the logger named by
+    ``extra_debug_logger``.
     """
 
     def enable_verbose_output(_: click.Context, __: click.Parameter, is_set: bool) -> None:
@@ -33,7 +34,7 @@ def log_options(package: str, more: str) -> Callable[[Handler], Handler]:
 
     def enable_debug_log(_: click.Context, __: click.Parameter, path: str | None) -> None:
         if path:
-            _enable_loggers(path, package, more)
+            _enable_loggers(path, package, extra_debug_logger)
 
     verbose_option = click.option(
         "--verbose", "-v", is_flag=True, expose_value=False, callback=enable_verbose_output, help="Print every step."
@@ -44,7 +45,7 @@ def log_options(package: str, more: str) -> Callable[[Handler], Handler]:
         metavar="FILE",
         expose_value=False,
         callback=enable_debug_log,
-        help=f"Write a debug log, including that of {more}, to FILE.",
+        help=f"Write a debug log, including that of {extra_debug_logger}, to FILE.",
     )
     return lambda command: verbose_option(debug_option(command))
 

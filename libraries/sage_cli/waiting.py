@@ -17,35 +17,36 @@ class Deadline:
     def __init__(self, seconds: float) -> None:
         self._expires_at = time.monotonic() + seconds
 
-    def left(self) -> float:
+    def remaining_seconds(self) -> float:
         """Return the number of seconds remaining, or 0 if the deadline has passed."""
         return max(0.0, self._expires_at - time.monotonic())
 
-    def passed(self) -> bool:
-        return not self.left()
+    def has_expired(self) -> bool:
+        return not self.remaining_seconds()
 
 
 def poll(
     observe: Callable[[], Value],
     deadline: Deadline,
-    until: Callable[[Value], bool] = bool,
+    is_done: Callable[[Value], bool] = bool,
     *,
-    every: float,
+    interval_seconds: float,
     jitter: float = 0.0,
 ) -> Value:
     """Call ``observe`` repeatedly until a condition holds or the deadline passes. Return the last result.
 
-    ``until`` is the condition, and is called with each result. The first call is immediate, and the last is at the
-    deadline. ``every`` is the interval in seconds, and ``jitter`` is the fraction by which it varies randomly.
+    ``is_done`` is the condition, and is called with each result. The first call is immediate, and the last is at the
+    deadline. ``interval_seconds`` is the interval in seconds, and ``jitter`` is the fraction by which it varies
+    randomly.
     """
-    while not until(value := observe()) and (seconds_left := deadline.left()):
-        time.sleep(min(seconds_left, every * random.uniform(1 - jitter, 1 + jitter)))  # noqa: S311 - not a secret
+    while not is_done(value := observe()) and (seconds_left := deadline.remaining_seconds()):
+        time.sleep(min(seconds_left, interval_seconds * random.uniform(1 - jitter, 1 + jitter)))  # noqa: S311 - not a secret
     return value
 
 
-def wait_while(observe: Callable[[], Value], deadline: Deadline, *, every: float = 0.02) -> Value:
+def wait_while(observe: Callable[[], Value], deadline: Deadline, *, interval_seconds: float = 0.02) -> Value:
     """Call ``observe`` repeatedly until it returns a false value or the deadline passes.
 
     Return the last value. If that value is true, the wait timed out.
     """
-    return poll(observe, deadline, operator.not_, every=every)
+    return poll(observe, deadline, operator.not_, interval_seconds=interval_seconds)

@@ -21,9 +21,9 @@ from sage_cli.errors import ExplainedError
 from sage_cli.scalars import MAX_NUMBER_LENGTH
 from sage_cli.yaml_typos import find_typo
 
-MAX_BYTES = 1 << 20
+MAX_YAML_BYTES = 1 << 20
 DEFAULT_YAML_ERROR_ADVICE = "correct the file at that line"
-_PLAIN_TAGS = {"!!str", "!!int", "!!float", "!!bool", "!!null", "!!seq", "!!map", "!!merge", "!!timestamp"}
+_ALLOWED_YAML_TAGS = {"!!str", "!!int", "!!float", "!!bool", "!!null", "!!seq", "!!map", "!!merge", "!!timestamp"}
 
 
 class YamlError(ExplainedError, ValueError):
@@ -117,9 +117,9 @@ def _read_text(path: Path) -> str:
     with open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NONBLOCK)) as file:
         if not stat.S_ISREG(os.fstat(file.fileno()).st_mode):
             raise YamlError("is not a regular file, expected a YAML file", fix="name a file instead")
-        raw_bytes = file.read(MAX_BYTES + 1)
-    if len(raw_bytes) > MAX_BYTES:
-        raise YamlError(f"is larger than {MAX_BYTES} bytes", fix="check that the path names the right file")
+        raw_bytes = file.read(MAX_YAML_BYTES + 1)
+    if len(raw_bytes) > MAX_YAML_BYTES:
+        raise YamlError(f"is larger than {MAX_YAML_BYTES} bytes", fix="check that the path names the right file")
     try:
         return raw_bytes.decode("utf-8")
     except UnicodeDecodeError as error:
@@ -167,7 +167,7 @@ def _validate_node(node: Node, sizes: dict[Node, tuple[int, int] | None]) -> tup
         return size
     if node in sizes:
         raise YamlError("has an alias inside the value that it stands for", node.start_mark.line + 1)
-    if get_short_tag(node) not in _PLAIN_TAGS:
+    if get_short_tag(node) not in _ALLOWED_YAML_TAGS:
         raise YamlError(f"has the tag {get_short_tag(node)}; expected plain values only", node.start_mark.line + 1)
     sizes[node] = None
     children: list[Node] = []
@@ -183,7 +183,7 @@ def _validate_node(node: Node, sizes: dict[Node, tuple[int, int] | None]) -> tup
     child_sizes = [_validate_node(child, sizes) for child in children]
     sizes[node] = size = (
         1 + sum(nodes for nodes, _ in child_sizes),
-        1 + max((levels for _, levels in child_sizes), default=0),
+        1 + max((child_depth for _, child_depth in child_sizes), default=0),
     )
     return size
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from sage_cli.deprecation import accept_deprecated_arguments, accept_deprecated_positional
 from sage_cluster import compat
 from sage_cluster.cluster_report import ClusterReport
-from sage_cluster.config.definition import AUTH_TOKEN_KEY, WORKER_ENTRY_SECTION, Key
+from sage_cluster.config.definition import AUTH_TOKEN_KEY, WORKER_ENTRY_SECTION, SettingKey
 from sage_cluster.config.schema import parse_worker, parse_workers
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
@@ -27,11 +27,11 @@ from sage_cluster.on_node.ports import join_host_port
 from sage_cluster.operation import Kind, Operation, format_flags, get_operation_kind
 from sage_cluster.operations.operations import OperationBody, collect_results
 from sage_cluster.options import check_options
-from sage_cluster.progress import Report, log_progress
+from sage_cluster.progress import ProgressCallback, log_progress
 from sage_cluster.state.holder import current_timestamp
 from sage_cluster.steps.addresses import make_scale_operation, resolve_nodes_to_add, resolve_nodes_to_remove
 from sage_cluster.steps.former_heads import FormerHeads
-from sage_cluster.steps.plan import Plans
+from sage_cluster.steps.plan import DryRunPlanner
 from sage_cluster.steps.start import ClusterStart
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_cluster.work_manager import WorkManager, prepare_work
@@ -39,7 +39,7 @@ from sage_cluster.worker_manager import WorkerManager
 
 if TYPE_CHECKING:
     from sage_cluster.deployment_manager import DeploymentManager
-    from sage_cluster.environment_rollout import Rollout
+    from sage_cluster.environment_rollout import EnvironmentRollout
     from sage_cluster.supervision.service import HeadService
 
 
@@ -50,14 +50,14 @@ class ClusterManager:
     A failure on a node is returned in that node's result. Cluster-wide problems raise ConfigError or ClusterBusyError.
 
     Most methods accept ``wait``, the number of seconds to wait for another operation to end. With ``dry_run``, a method
-    changes nothing and returns the planned steps (see `Plans`).
+    changes nothing and returns the planned steps (see `DryRunPlanner`).
     """
 
     def __init__(
         self,
         config_manager: ConfigManager | None = None,
         *,
-        report: Report = log_progress,
+        report: ProgressCallback = log_progress,
         context: ClusterContext | None = None,
     ) -> None:
         self._context = context or ClusterContext.of(config_manager, report)
@@ -67,7 +67,7 @@ class ClusterManager:
         self.supervision = SupervisorProcess(self.config.path)
         self.head = HeadManager(context=self._context)
         self.workers = WorkerManager(context=self._context)
-        self._plans = Plans(self._context)
+        self._plans = DryRunPlanner(self._context)
         self._coordinator = self._context.coordinator
 
     @cached_property
@@ -88,7 +88,7 @@ class ClusterManager:
         prepare_work(self._shared_config)  # a wrong Serve config is reported before anything starts
         if dry_run:
             return self._dry_run("start cluster", lambda: self._plan_start(self._plans.start))
-        return self._operate(_make_cluster_operation("start"), wait, self._start)
+        return self._run_operation(_make_cluster_operation("start"), wait, self._start)
 
     @accept_deprecated_positional("force", "wait")
     def stop_cluster(self, *, force: bool = False, wait: float = 0.0, dry_run: bool = False) -> OperationResult:
@@ -105,7 +105,7 @@ class ClusterManager:
             current_operation is not None and get_operation_kind(current_operation) is Kind.REPAIR
         ):  # a hung repair would never yield
             _run_step("end the supervisor", self.supervision.end)
-        return self._operate(_make_cluster_operation("stop", force=force), wait, lambda: self._stop(force))
+        return self._run_operation(_make_cluster_operation("stop", force=force), wait, lambda: self._stop(force))
 
     @accept_deprecated_positional("wait")
     def restart_cluster(
@@ -130,13 +130,15 @@ class ClusterManager:
         prepare_work(self._shared_config)
         if dry_run:
             plan = partial(self._plan_start, partial(self._plans.start, restart=True), is_restart=True)
-            return self._dry_run("restart cluster", self._plans.roll if rolling else plan)
+            return self._dry_run("restart cluster", self._plans.plan_rolling_restart if rolling else plan)
         if rolling:
             operation = Operation(
                 Kind.NODES, "restart workers", ("restart", *format_flags(rolling=True, no_check=not check))
             )
-            roll_workers = partial(self.workers.restart_workers, rolling=True, check=check)
-            return self.supervised(self._operate(operation, wait, lambda: [self._add_version_warnings(roll_workers())]))
+            run_rolling_restart = partial(self.workers.restart_workers, rolling=True, check=check)
+            return self.supervised(
+                self._run_operation(operation, wait, lambda: [self._add_version_warnings(run_rolling_restart())])
+            )
 
         def restart() -> list[OperationResult]:
             self._shared_config.check()
@@ -154,7 +156,7 @@ class ClusterManager:
             stop_results = self._stop_for_restart()
             return self._start(rollout) if stop_results[-1].success else [*stop_results, self._start_supervisor()]
 
-        return self._operate(_make_cluster_operation("restart", auth=auth, no_check=not check), wait, restart)
+        return self._run_operation(_make_cluster_operation("restart", auth=auth, no_check=not check), wait, restart)
 
     def reconcile_cluster(
         self, *, wait: float = 0.0, dry_run: bool = False, from_file: bool = False
@@ -169,7 +171,7 @@ class ClusterManager:
         check_options(wait=wait, dry_run=dry_run, from_file=from_file)
         prepare_work(self._shared_config)
 
-        def get_keys_to_override() -> list[Key]:
+        def get_keys_to_override() -> list[SettingKey]:
             return (
                 list(self._shared_config.compare().newer_cluster_settings)
                 if from_file
@@ -194,7 +196,7 @@ class ClusterManager:
             results[0] = _with_warnings(results[0], warnings)
             return [*results, self.workers.drain_unknown()] if _any_node_succeeded(results[0]) else results
 
-        return self._operate(_make_cluster_operation("reconcile", from_file=from_file), wait, reconcile)
+        return self._run_operation(_make_cluster_operation("reconcile", from_file=from_file), wait, reconcile)
 
     def status_cluster(self) -> ClusterStatus:
         """Return the cluster's status, by querying Ray and all nodes in parallel.
@@ -247,7 +249,7 @@ class ClusterManager:
             return [*stop_results, _with_warnings(head, head_move.warnings), *other_results]
 
         arguments = ("head", "move", address, *format_flags(no_check=not check))
-        return self._operate(Operation(Kind.MOVE, f"move head to {target.host}", arguments), wait, move)
+        return self._run_operation(Operation(Kind.MOVE, f"move head to {target.host}", arguments), wait, move)
 
     def install_supervisor(self, *, on_head: bool = False, wait: float = 0.0) -> OperationResult:
         """Install or upgrade the supervisor as a systemd service.
@@ -315,27 +317,27 @@ class ClusterManager:
         The configured project is deployed to a new worker before it starts. A worker is drained before it is removed.
         The configuration is updated only after the worker has joined or left.
         """
-        actions: dict[str, Callable[[str], OperationResult]] = {
+        handler_by_action: dict[str, Callable[[str], OperationResult]] = {
             "add": self._add_worker,
             "remove": self.workers.remove_worker,
         }
-        if action not in actions:
+        if action not in handler_by_action:
             raise ValueError(f"scale_cluster: action was {action!r}, should be 'add' or 'remove'")
         check_options(wait=wait, dry_run=dry_run)
         if dry_run:
-            plan = {"add": self._plan_to_add, "remove": self.workers.plan_to_remove}[action]
+            plan = {"add": self._plan_adding_workers, "remove": self.workers.plan_to_remove}[action]
             return self._dry_run(f"{action} workers", lambda: plan(address))
         if action == "remove" and self._is_former_head(address):
-            return self._operate(f"forget former head {address}", wait, lambda: self._forget_former_head(address))
+            return self._run_operation(f"forget former head {address}", wait, lambda: self._forget_former_head(address))
 
         def scale() -> list[OperationResult]:
             requested_nodes = resolve_nodes_to_remove(self._shared_config, address) if action == "remove" else []
-            result = actions[action](address)
+            result = handler_by_action[action](address)
             worker_names = set(self.workers.list_workers())
             removed_nodes = [node for node in requested_nodes if node.name not in worker_names]
             return [result, self._update_supervisor_on_head(removed_nodes)] if _any_node_succeeded(result) else [result]
 
-        result = self._operate(make_scale_operation(self._shared_config, action, address), wait, scale)
+        result = self._run_operation(make_scale_operation(self._shared_config, action, address), wait, scale)
         return self.supervised(result) if self.supervision.died() else result
 
     def supervised(self, result: OperationResult) -> OperationResult:
@@ -382,16 +384,16 @@ class ClusterManager:
 
     def _dry_run(self, operation: str, plan: OperationBody) -> OperationResult:
         """Call ``plan`` and return its result as a dry run. No lock is taken and the journal is not written."""
-        self._coordinator.refresh()
+        self._coordinator.fetch_shared_config()
         return collect_results(operation, plan, dry_run=True)
 
-    def _operate(self, operation: Operation | str, wait: float, work: OperationBody) -> OperationResult:
+    def _run_operation(self, operation: Operation | str, wait: float, work: OperationBody) -> OperationResult:
         self._shared_config.load()  # a wrong configuration is reported at once, not after the wait
         return self.operations.run(operation, work, wait=wait)
 
     def _add_worker(self, address: str) -> OperationResult:
         if not self._shared_config.load().deploy.content:
-            return self._add_without_deploying(address)
+            return self._add_workers_without_deploy(address)
         workers = parse_workers(address)
 
         def work() -> list[NodeResult | OperationResult]:
@@ -405,7 +407,7 @@ class ClusterManager:
 
         return collect_results("add workers", work)
 
-    def _add_without_deploying(self, address: str) -> OperationResult:
+    def _add_workers_without_deploy(self, address: str) -> OperationResult:
         failures = {
             result.name: result
             for result in self._install_environment(resolve_nodes_to_add(self._shared_config, address))
@@ -413,13 +415,13 @@ class ClusterManager:
         result = self.workers.add_worker(address)
         return replace(result, nodes=tuple(failures.get(node.name, node) for node in result.nodes))
 
-    def _make_rollout(self, *, is_restart: bool = False, check: bool = True) -> Rollout | None:
-        """Create a `Rollout` that installs Python and Ray. Return None if the nodes provide their own."""
-        if not self._shared_config.load().is_managed:
+    def _make_rollout(self, *, is_restart: bool = False, check: bool = True) -> EnvironmentRollout | None:
+        """Create a `EnvironmentRollout` that installs Python and Ray. Return None if the nodes provide their own."""
+        if not self._shared_config.load().uses_managed_environment:
             return None
-        from sage_cluster.environment_rollout import Rollout  # noqa: PLC0415 - it loads the deployment
+        from sage_cluster.environment_rollout import EnvironmentRollout  # noqa: PLC0415 - it loads the deployment
 
-        return Rollout(self._context, is_restart=is_restart, check=check)
+        return EnvironmentRollout(self._context, is_restart=is_restart, check=check)
 
     def _install_environment(self, nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
         """Install the cluster's Python and Ray versions on new nodes, and return the failed results.
@@ -435,14 +437,16 @@ class ClusterManager:
         rollout = self._make_rollout(is_restart=is_restart)
         return rollout.plan(plan, added_nodes) if rollout else plan()
 
-    def _plan_to_add(self, address: str) -> Sequence[NodeResult]:
+    def _plan_adding_workers(self, address: str) -> Sequence[NodeResult]:
         return self._plan_start(
             partial(self.workers.plan_to_add, address), resolve_nodes_to_add(self._shared_config, address)
         )
 
     def _add_version_warnings(self, result: OperationResult) -> OperationResult:
         return (
-            _with_warnings(result, self._shared_config.warnings()) if self._shared_config.load().is_managed else result
+            _with_warnings(result, self._shared_config.warnings())
+            if self._shared_config.load().uses_managed_environment
+            else result
         )
 
     def _is_former_head(self, host: str) -> bool:
@@ -455,11 +459,11 @@ class ClusterManager:
         FormerHeads(self._context).forget(host)
         return [OperationResult("forget former head", (NodeResult(host, True, "forgotten"),))]
 
-    def _set_paused(self, operation: str, pause_time: str, wait: float) -> OperationResult:
+    def _set_paused(self, operation: str, pause_timestamp: str, wait: float) -> OperationResult:
         check_options(wait=wait)
 
         def record() -> list[OperationResult]:
-            if not self._coordinator.record_decisions({PAUSED_KEY: pause_time}, send_immediately=True):
+            if not self._coordinator.record_intent({PAUSED_KEY: pause_timestamp}, send_immediately=True):
                 raise NodeError(
                     "neither the head nor one of the first two workers has recorded it, so only this controller knows",
                     where=self._shared_config.load().head.host,
@@ -467,7 +471,7 @@ class ClusterManager:
                 )
             return []
 
-        return self._operate(operation, wait, record)
+        return self._run_operation(operation, wait, record)
 
     def _update_supervisor_on_head(self, removed_workers: Sequence[RayNode] = ()) -> OperationResult:
         """Send the current configuration to the supervisor service on the head, if that service is installed.
@@ -499,7 +503,11 @@ class ClusterManager:
         return [*warnings, *self._shared_config.warnings()]
 
     def _start(
-        self, prepared_rollout: Rollout | None = None, *, is_reconcile: bool = False, may_upgrade: bool = True
+        self,
+        prepared_rollout: EnvironmentRollout | None = None,
+        *,
+        is_reconcile: bool = False,
+        may_upgrade: bool = True,
     ) -> list[OperationResult]:
         start = partial(self._start_nodes_and_work, is_reconcile=is_reconcile)
         if not (rollout := prepared_rollout or self._make_rollout()):
@@ -524,17 +532,17 @@ class ClusterManager:
                 supervisor_processes.append(self.supervision.begin())
 
         cluster_start = ClusterStart(self._context, set(self.workers.list_workers()), StartRequest())
-        head_start, workers_result = cluster_start.run(before_workers=launch_supervisor)
+        head_outcome, workers_result = cluster_start.run(before_starting_workers=launch_supervisor)
         error = "the workers were not started, because the head did not start"
         results = [
-            _with_warnings(head_start.result, self._collect_start_warnings()),
+            _with_warnings(head_outcome.result, self._collect_start_warnings()),
             workers_result or OperationResult("start workers", error=error),
         ]
-        if head_start.runs:
+        if head_outcome.runs:
             members = set(self.workers.list_workers())
             self._coordinator.record_applied_edits(lambda key: key[0] == WORKER_ENTRY_SECTION and key[1] not in members)
             results += [
-                WorkManager(self._context).apply(remove_if_empty=is_reconcile or head_start.is_new),
+                WorkManager(self._context).apply(remove_if_empty=is_reconcile or head_outcome.is_new),
                 self._update_supervisor_on_head(),
             ]
         if supervisor_processes:

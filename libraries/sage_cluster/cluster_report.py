@@ -14,14 +14,14 @@ from sage_cluster.coordination.lease import (
     OPERATION_LEASE_NAME,
     SUPERVISOR_LEASE_NAME,
     describe_holder,
-    get_author,
     get_controller_id,
+    get_user_at_host,
     has_holder_exited,
 )
 from sage_cluster.coordination.unfinished import list_unfinished_operations
 from sage_cluster.coordination.witnesses import find_latest_lease, merge_record_entries
 from sage_cluster.errors import ConfigError, SageError
-from sage_cluster.model import ClusterStatus, NodeState, SupervisedBy, SupervisorView, WorkStatus
+from sage_cluster.model import ClusterStatus, NodeState, SupervisorInfo, SupervisorView, WorkStatus
 from sage_cluster.nodes.fingerprint import find_changed_settings
 from sage_cluster.nodes.status import build_statuses, unknown_nodes
 from sage_cluster.on_node.intent import ALL_NODES_KEY, merge_entries
@@ -40,10 +40,10 @@ MAX_LISTED_NODES = 5
 class ClusterReport:
     """Builds the cluster's status from a single query of all nodes. It takes no lock and changes no node."""
 
-    def __init__(self, context: ClusterContext, supervision: SupervisorProcess) -> None:
+    def __init__(self, context: ClusterContext, supervisor_process: SupervisorProcess) -> None:
         self._start_time = time.monotonic()
         self._context = context
-        self._supervision = supervision
+        self._supervision = supervisor_process
         self._probe_results = probe_cluster(context)
         self._config = context.config.load()
         self._probes = [(node, probe) for node, probe in self._probe_results if not isinstance(probe, SageError)]
@@ -54,7 +54,7 @@ class ClusterReport:
 
     def status(self) -> ClusterStatus:
         head, workers, rows = build_statuses(self._probe_results)
-        pause_time = self._intent.value(PAUSED_KEY)
+        pause_timestamp = self._intent.value(PAUSED_KEY)
         return ClusterStatus(
             head=head,
             workers=workers,
@@ -66,7 +66,7 @@ class ClusterReport:
                 self._collect_warnings({node.name for node in (head, *workers) if node.state is NodeState.STOPPED})
             ),
             supervised_by=self._get_active_supervisor(),
-            paused=f"by {self._intent.author(PAUSED_KEY)} since {pause_time}" if pause_time else "",
+            paused=f"by {self._intent.author(PAUSED_KEY)} since {pause_timestamp}" if pause_timestamp else "",
             work=self._get_work_statuses(),
             elapsed=time.monotonic() - self._start_time,
         )
@@ -79,47 +79,47 @@ class ClusterReport:
         lease = find_latest_lease(self._records, name)
         return None if lease is None or lease["is_released"] or has_holder_exited(lease["holder"]) else lease
 
-    def _is_held_elsewhere(self, lease: LeaseState | None) -> bool:
+    def _is_held_by_other_controller(self, lease: LeaseState | None) -> bool:
         return lease is not None and lease["is_live"] and lease["holder"]["controller"] != self._controller
 
-    def _get_wanted_node_names(self) -> set[str]:
+    def _get_desired_node_names(self) -> set[str]:
         """Return the names of the nodes that should be running.
 
         A running node that was started from this machine is included even if the cluster's shared state says that it is
         stopped. It may have been started by an older sage-cluster, which does not update that state.
         """
         running_names = {node.name for node, probe in self._probes if probe["raylet"]}
-        locally_wanted_names = {
+        locally_desired_nodes = {
             name
             for name in self._context.membership.wanted()
             if name in running_names or not self._intent.is_stopped(name)
         }
-        return locally_wanted_names | self._intent.wanted
+        return locally_desired_nodes | self._intent.wanted
 
-    def _get_active_supervisor(self) -> SupervisedBy | None:
+    def _get_active_supervisor(self) -> SupervisorInfo | None:
         if self._leader_lease is None:
             return None
         holder, lease_age = self._leader_lease["holder"], round(self._leader_lease["age"], 1)
         is_service = get_operation_kind(holder) is Kind.SERVICE
-        return SupervisedBy(
+        return SupervisorInfo(
             holder["user"], holder["host"], holder["pid"], is_service, lease_age, self._leader_lease["is_live"]
         )
 
     def _get_supervisor_views(self) -> dict[str, SupervisorView]:
         """Return each node's state as seen by the active supervisor. The result is empty if that data is stale."""
-        if self._leader_lease is None or not self._is_held_elsewhere(self._leader_lease):
+        if self._leader_lease is None or not self._is_held_by_other_controller(self._leader_lease):
             return {} if self._leader_lease and not self._leader_lease["is_live"] else self._supervision.states()
-        views: dict[str, SupervisorView] = {
-            node_name: {"state": "running", "reason": "", "tried": []} for node_name in self._get_wanted_node_names()
+        view_by_node: dict[str, SupervisorView] = {
+            node_name: {"state": "running", "reason": "", "tried": []} for node_name in self._get_desired_node_names()
         }
         with suppress(ValueError, TypeError, AttributeError):  # the supervisor has not published any state yet
             for name, (state, reason) in json.loads(self._leader_lease["note"]).items():
-                views[name] = {
+                view_by_node[name] = {
                     "state": escape_control_characters(str(state)),
                     "reason": escape_control_characters(str(reason)),
                     "tried": [],
                 }
-            return views
+            return view_by_node
         return {}
 
     def _get_work_statuses(self) -> tuple[WorkStatus, ...]:
@@ -143,7 +143,7 @@ class ClusterReport:
             )
         return ()
 
-    def _collect_warnings(self, stopped_names: set[str]) -> Iterator[str]:
+    def _collect_warnings(self, stopped_node_names: set[str]) -> Iterator[str]:
         """Yield warnings about interrupted operations, the supervisor and the configuration.
 
         Most warnings are omitted while an operation runs on this machine, because that operation may resolve them.
@@ -155,13 +155,13 @@ class ClusterReport:
             return
         if holder:
             yield f"{describe(holder)} counts as running, as far as can be seen from here"
-        elif (lease := self._find_lease(OPERATION_LEASE_NAME)) and self._is_held_elsewhere(lease):
+        elif (lease := self._find_lease(OPERATION_LEASE_NAME)) and self._is_held_by_other_controller(lease):
             holder = lease["holder"]
             yield f"'{holder['operation']}' by {describe_holder(lease['holder'])} is under way"
         if not holder or get_operation_kind(holder) is Kind.REPAIR:
             yield from self._iter_interruption_warnings()
         yield from self._iter_supervisor_warnings()
-        yield from self._iter_desired_state_warnings(stopped_names)
+        yield from self._iter_desired_state_warnings(stopped_node_names)
         yield from self._context.config.warnings()
         yield from self._iter_config_drift_warnings()
 
@@ -181,12 +181,15 @@ class ClusterReport:
     def _iter_supervisor_warnings(self) -> Iterator[str]:
         if (
             self._leader_lease
-            and self._is_held_elsewhere(self._leader_lease)
+            and self._is_held_by_other_controller(self._leader_lease)
             and is_running_older_version(self._leader_lease["holder"])
         ):
-            leader = describe_holder(self._leader_lease["holder"])
-            yield f"the supervisor, {leader}, is of an earlier release and repairs only workers in its file: upgrade it"
-        if not (self._get_wanted_node_names() and self._config.recovery.enabled) or self._is_held_elsewhere(
+            leader_description = describe_holder(self._leader_lease["holder"])
+            yield (
+                f"the supervisor, {leader_description}, is of an earlier release "
+                "and repairs only workers in its file: upgrade it"
+            )
+        if not (self._get_desired_node_names() and self._config.recovery.enabled) or self._is_held_by_other_controller(
             self._leader_lease
         ):
             return
@@ -200,7 +203,7 @@ class ClusterReport:
         elif self._supervision.is_outdated():
             yield "the supervisor is of an earlier release: sage-cluster start replaces it; Ray runs on"
 
-    def _iter_desired_state_warnings(self, stopped_names: set[str]) -> Iterator[str]:
+    def _iter_desired_state_warnings(self, stopped_node_names: set[str]) -> Iterator[str]:
         intent = self._intent
         if new_head_host := intent.value(NEW_HEAD_KEY):
             yield (
@@ -210,21 +213,22 @@ class ClusterReport:
         for host in intent.values_with_prefix(FORMER_HEAD_PREFIX):
             fix = f"if it is gone for good: sage-cluster scale remove {host}"
             yield f"the former head {host} may still run, and is stopped when it answers; {fix}"
-        names_by_author: dict[str, list[str]] = {}
-        for name in sorted(filter(intent.is_stopped, stopped_names)):
-            names_by_author.setdefault(intent.get_node_entry(name)[3], []).append(name)
-        for author, names in names_by_author.items():
-            if author != get_author():
-                is_full_stop = intent.value(ALL_NODES_KEY) and not intent.wanted
-                yield f"{author} stopped or removed {'all nodes' if is_full_stop else _abbreviate_names(names)}"
+        stopped_nodes_by_operator: dict[str, list[str]] = {}
+        for name in sorted(filter(intent.is_stopped, stopped_node_names)):
+            stopped_nodes_by_operator.setdefault(intent.get_node_entry(name)[3], []).append(name)
+        for author, names in stopped_nodes_by_operator.items():
+            if author != get_user_at_host():
+                is_cluster_stopped = intent.value(ALL_NODES_KEY) and not intent.wanted
+                stopped_nodes = "all nodes" if is_cluster_stopped else _format_truncated_list(names)
+                yield f"{author} stopped or removed {stopped_nodes}"
 
     def _iter_config_drift_warnings(self) -> Iterator[str]:
-        names_by_changed_settings: dict[str, list[str]] = {}
+        nodes_by_changed_settings: dict[str, list[str]] = {}
         for node, probe in self._probes:
             if changes := find_changed_settings(node, probe.get("fingerprint", "")):
-                names_by_changed_settings.setdefault(", ".join(changes), []).append(node.name)
-        for settings, names in names_by_changed_settings.items():
-            nodes = _abbreviate_names(names)
+                nodes_by_changed_settings.setdefault(", ".join(changes), []).append(node.name)
+        for settings, names in nodes_by_changed_settings.items():
+            nodes = _format_truncated_list(names)
             yield f"this configuration differs from the running one in {settings} ({nodes}): restart applies it"
         try:
             digest = compute_work_digest(load_declared_work(self._context.config))
@@ -232,14 +236,14 @@ class ClusterReport:
             yield str(error)
             return
         comparison = self._context.config.compare()
-        if any(key[0] in WORK_SECTIONS for key in comparison.newer_cluster_settings) and not comparison.edits(
-            lambda key: key[0] in WORK_SECTIONS
-        ):
+        if any(
+            key[0] in WORK_SECTIONS for key in comparison.newer_cluster_settings
+        ) and not comparison.get_unrecorded_edits(lambda key: key[0] in WORK_SECTIONS):
             return  # the recorded work is in effect, though its digest depends on the order of its applications
-        if self._config.head.host in self._get_wanted_node_names() and digest != self._intent.value(WORK_DIGEST_KEY):
+        if self._config.head.host in self._get_desired_node_names() and digest != self._intent.value(WORK_DIGEST_KEY):
             yield "the work in this configuration differs from the cluster's: sage-cluster reconcile applies it"
 
 
-def _abbreviate_names(names: list[str]) -> str:
+def _format_truncated_list(names: list[str]) -> str:
     suffix = f" and {len(names) - MAX_LISTED_NODES} more" if len(names) > MAX_LISTED_NODES else ""
     return ", ".join(names[:MAX_LISTED_NODES]) + suffix

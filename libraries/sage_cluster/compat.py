@@ -36,7 +36,7 @@ def convert_node_status_arguments(args: list[Any], _: dict[str, Any]) -> None:
     Such callers pass ``load`` directly after ``ports``.
     """
     if len(args) > _RESOURCES_INDEX and not isinstance(args[_RESOURCES_INDEX], Mapping):
-        warn_deprecated("passing load to NodeStatus by position", "keyword arguments", depth=2)
+        warn_deprecated("passing load to NodeStatus by position", "keyword arguments", stack_depth=2)
         args.insert(_RESOURCES_INDEX, {})
 
 
@@ -52,7 +52,7 @@ class CallableJournal:
 
 def _convert_to_context(args: list[Any], kwargs: dict[str, Any]) -> None:
     warn_deprecated(
-        "passing pool, operations or report to a manager", "context=, or the parts of one ClusterManager", depth=3
+        "passing pool, operations or report to a manager", "context=, or the parts of one ClusterManager", stack_depth=3
     )
     config_manager = args[0] if args else kwargs.get("config_manager")
     options = {name: value for name in ("pool", "report") if (value := kwargs.pop(name, None))}

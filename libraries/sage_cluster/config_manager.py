@@ -15,7 +15,7 @@ import sage_cluster.config
 from sage_cli.formats import UPGRADE_ADVICE, describe_unsupported_format
 from sage_cluster.config.check import check, format_value, reject_ignored_entries
 from sage_cluster.config.document import Document, parse, read_text
-from sage_cluster.config.edit import edit_yaml, strictly_equal, to_plain_data
+from sage_cluster.config.edit import are_strictly_equal, edit_yaml, to_plain_data
 from sage_cluster.config.exposure import generate_token_path
 from sage_cluster.config.foreign import convert_foreign_file, make_import_required_error, read_foreign_file
 from sage_cluster.config.importers.ansible_ini import is_ini_inventory
@@ -30,7 +30,7 @@ from sage_cluster.config.workers import (
     remove_from_worker_list,
 )
 from sage_cluster.errors import ConfigError, NewerFormatError
-from sage_cluster.state.writing import ConcurrentWriteError, get_file_identity, lock_for_writing, replace_text
+from sage_cluster.state.writing import ConcurrentWriteError, get_file_version, lock_for_writing, write_text_atomically
 
 LOCK_TIMEOUT_SECONDS = 10.0
 DEFAULT_PATHS = ("~/.sage/config.yaml", "~/.sage/cluster.yaml")
@@ -38,7 +38,7 @@ DEFAULT_PATHS = ("~/.sage/config.yaml", "~/.sage/cluster.yaml")
 
 If neither file exists, the first path is used. The second path is the default of newer SAGE releases.
 """
-TOKEN_EXAMPLE_LINE = "# auth_token_path: ~/.sage/token"  # noqa: S105 - a comment of the first file
+TOKEN_PATH_PLACEHOLDER_LINE = "# auth_token_path: ~/.sage/token"  # noqa: S105 - a comment of the first file
 AUTH_FALLBACK_LINE = "auth_fallback: true         # a Ray before 2.52, which has no tokens, starts without one"
 
 ConfigData = dict[str, Any]
@@ -61,7 +61,7 @@ class ConfigManager:
     ) -> None:
         if config_path is not None and not os.fspath(config_path):
             raise ConfigError("the path of the configuration file is empty", fix="name a file, or leave it out")
-        selected_path = config_path or os.environ.get("SAGE_CONFIG") or _default_path()
+        selected_path = config_path or os.environ.get("SAGE_CONFIG") or _find_default_path()
         self._path = Path(os.path.abspath(os.path.expanduser(selected_path)))  # noqa: PTH100, PTH111 - keeps symbolic links
         self._lock_timeout = lock_timeout
         self._cache_entry: tuple[tuple[int, ...], Document, Config] | None = None
@@ -82,7 +82,7 @@ class ConfigManager:
 
     def load(self) -> Config:
         """Load and validate the configuration, and fill in defaults. The result is cached until the file changes."""
-        return self._read()[1]
+        return self._read_cached()[1]
 
     def validate(self) -> Config:
         """Load the configuration, and raise ConfigError if any hosts or setup commands in it would be ignored.
@@ -90,13 +90,13 @@ class ConfigManager:
         Hosts are ignored if they are listed under an unknown key, and setup commands are ignored if they are unsafe.
         `load` tolerates both.
         """
-        document, config = self._read()
+        document, config = self._read_cached()
         reject_ignored_entries(self._path, document, config)
         return config
 
     def load_config(self) -> ConfigData:
         """Load and validate the configuration file. Defaults are not filled in."""
-        return self._copy_data(self._read()[0])
+        return self._copy_data(self._read_cached()[0])
 
     def get_head_config(self) -> ConfigData:
         """Return the ``head`` section with defaults filled in."""
@@ -120,13 +120,13 @@ class ConfigManager:
 
     def get(self, key: str, default: Any = None) -> Any:  # noqa: ANN401 - a value of the file
         """Look up a dotted key such as ``head.head_port``. Falls back to the built-in value, then to ``default``."""
-        document, config = self._read()
+        document, config = self._read_cached()
         for source in (document.data, config.model_dump(mode="json")):
             value: Any = source
             for part in _split_key(key):
-                if (subscript := _find_key_or_index(value, part)) is None:
+                if (key_or_index := _find_key_or_index(value, part)) is None:
                     break
-                value = value[subscript]
+                value = value[key_or_index]
             else:
                 return copy.deepcopy(value)
         return default
@@ -135,15 +135,15 @@ class ConfigManager:
         """Set a dotted key, creating missing sections. This can also replace an invalid value."""
         parts = _split_key(key)
 
-        def change(data: ConfigData, _: Document) -> None:
+        def set_value(data: ConfigData, _: Document) -> None:
             parent: Any = data
             for depth, part in enumerate(parts[:-1], start=1):
                 if isinstance(parent, dict):
                     parent[part] = _expand_to_mapping(parent.get(part), parts[:depth])
                 parent = parent[_require_key_or_index(parent, part, key, self._path)]
-            parent[_require_key_or_index(parent, _get_key_spelling(parent, parts), key, self._path)] = value
+            parent[_require_key_or_index(parent, _get_key_name_in_file(parent, parts), key, self._path)] = value
 
-        self._update(change)
+        self._update_file(set_value)
 
     def unset(self, key: str) -> bool:
         """Remove a dotted key from the file, so that its default applies. Returns False if the key was not set."""
@@ -153,12 +153,12 @@ class ConfigManager:
             parent: Any = data
             for part in parts[:-1]:
                 parent = None if (subscript := _find_key_or_index(parent, part)) is None else parent[subscript]
-            is_present = isinstance(parent, dict) and (name := _get_key_spelling(parent, parts)) in parent
+            is_present = isinstance(parent, dict) and (name := _get_key_name_in_file(parent, parts)) in parent
             if is_present:
                 del parent[name]
             return is_present
 
-        return self._update(change)
+        return self._update_file(change)
 
     def add_worker_ssh_host(
         self, host: str, port: int = SSH_PORT, *, name: str | None = None, user: str | None = None
@@ -173,27 +173,27 @@ class ConfigManager:
         def change(data: ConfigData, document: Document) -> bool:
             config = check(self._path, document)
             worker, unnamed_worker = make_worker(host, port, name=name), make_worker(host, port, user=user)
-            if config.configured(worker) is not worker:
+            if config.resolve_worker(worker) is not worker:
                 return False
-            config.name_of(worker)  # raises if the name is taken
-            default_name = config.worker_names([unnamed_worker])[unnamed_worker.place]
+            config.resolve_worker_name(worker)  # raises if the name is taken
+            default_name = config.compute_worker_names([unnamed_worker])[unnamed_worker.identity]
             section, key = _find_worker_lists(data)[0]
             entry = unnamed_worker if name in (None, default_name) else unnamed_worker.model_copy(update={"name": name})
             section[key] = add_to_worker_list(section.get(key), entry)
             return True
 
-        return self._update(change)
+        return self._update_file(change)
 
     def remove_worker_ssh_host(self, host: str, port: int = SSH_PORT, *, name: str | None = None) -> bool:
         """Remove a worker, keeping the other workers' names. Returns False if it is not listed.
 
         ``name`` is required if several workers share the host and port.
         """
-        worker = self.load().configured(make_worker(host, port, name=name))
+        worker = self.load().resolve_worker(make_worker(host, port, name=name))
         self._pin_names_before_removal(worker)
 
         def change(data: ConfigData, document: Document) -> bool:
-            if worker.place not in check(self._path, document).worker_names():
+            if worker.identity not in check(self._path, document).compute_worker_names():
                 return False
             worker_lists = _find_worker_lists(data)
             for section, key in worker_lists:
@@ -205,7 +205,7 @@ class ConfigManager:
                 data["workers_ssh_hosts"] = type(ignored_hosts)()
             return True
 
-        return self._update(change)
+        return self._update_file(change)
 
     def save_config(self, config: Mapping[str, Any]) -> None:
         """Write ``config`` to the file, creating it if needed. Comments on remaining keys are kept.
@@ -217,7 +217,7 @@ class ConfigManager:
             data.clear()
             data.update(config)
 
-        self._update(change, create_if_missing=True)
+        self._update_file(change, create_if_missing=True)
 
     def create_default_config(self, *, auth: bool = False) -> Path:
         """Create a commented, owner-only configuration file and return its path. Raises ConfigError if one exists.
@@ -226,7 +226,7 @@ class ConfigManager:
         """
         text = resources.files(sage_cluster.config).joinpath("default.yaml").read_text("utf-8")
         setting = f"{AUTH_FALLBACK_LINE}\n  auth_token_path: {generate_token_path()}"
-        return self._create(text.replace(TOKEN_EXAMPLE_LINE, setting) if auth else text)
+        return self._create_file(text.replace(TOKEN_PATH_PLACEHOLDER_LINE, setting) if auth else text)
 
     def import_config(self, source: str | os.PathLike[str], *, pool: str = "", auth: bool = False) -> Path:
         """Convert another tool's cluster file to a new configuration file, and return the new file's path.
@@ -241,7 +241,7 @@ class ConfigManager:
         cluster = {"auth_token_path": generate_token_path(), "auth_fallback": True} if auth else None
         text = convert_foreign_file(str(path), read_foreign_file(path), pool, cluster)
         try:
-            return self._create(text)
+            return self._create_file(text)
         except ConfigError as error:
             error.add_note(f"{path} was not imported")
             raise
@@ -253,18 +253,18 @@ class ConfigManager:
         self.set("cluster.auth_token_path", generate_token_path())
         return True
 
-    def _create(self, text: str) -> Path:
+    def _create_file(self, text: str) -> Path:
         with lock_for_writing(self._path, self._lock_timeout) as target:
             if os.path.lexists(target):
                 raise ConfigError("is there already", where=str(self._path), fix="edit it, or move it away first")
             check(self._path, parse(self._path, text))
-            replace_text(target, text)
+            write_text_atomically(target, text)
         return self._path
 
-    def _read(self) -> tuple[Document, Config]:
+    def _read_cached(self) -> tuple[Document, Config]:
         with self._cache_lock:
             # Stat before reading: a change in between then causes a second read, never a stale result.
-            file_identity = get_file_identity(self._path)
+            file_identity = get_file_version(self._path)
             if self._cache_entry is None or not file_identity or self._cache_entry[0] != file_identity:
                 text = read_text(self._path)
                 if is_ini_inventory(text):
@@ -278,10 +278,10 @@ class ConfigManager:
 
         def change(data: ConfigData, document: Document) -> None:
             config = check(self._path, document)
-            names = config.worker_names()
+            names = config.compute_worker_names()
             names_after_removal = choose_node_names(
                 config.head.host,
-                (other_worker for other_worker in config.workers if other_worker.place != worker.place),
+                (other_worker for other_worker in config.workers if other_worker.identity != worker.identity),
             )
             if names_to_keep := {
                 worker_identity: names[worker_identity]
@@ -291,16 +291,18 @@ class ConfigManager:
                 for section, key in _find_worker_lists(data):
                     section[key] = assign_worker_names(section.get(key), names_to_keep)
 
-        self._update(change)
+        self._update_file(change)
 
-    def _update(self, change: Callable[[ConfigData, Document], ResultT], *, create_if_missing: bool = False) -> ResultT:
+    def _update_file(
+        self, change: Callable[[ConfigData, Document], ResultT], *, create_if_missing: bool = False
+    ) -> ResultT:
         """Edit the configuration file under its lock by calling ``change``, and return the result of that call."""
         if not create_if_missing:
             # Fail before locking, which would create a directory and a lock file for a missing configuration.
             read_text(self._path)
         with lock_for_writing(self._path, self._lock_timeout) as target:
             while True:
-                file_identity = get_file_identity(target)
+                file_identity = get_file_version(target)
                 is_missing = create_if_missing and not os.path.lexists(target)
                 old_document = parse(self._path, "" if is_missing else read_text(self._path))
                 if problem := describe_unsupported_format(old_document.data):
@@ -308,12 +310,12 @@ class ConfigManager:
                 data = self._copy_data(old_document)
                 result = change(data, old_document)
                 new_data = to_plain_data(data, self._path)
-                if strictly_equal(new_data, old_document.data) and not is_missing:
+                if are_strictly_equal(new_data, old_document.data) and not is_missing:
                     return result
                 new_document = self._edit_document(old_document, new_data)
                 self._check_edit(old_document, new_document)
                 try:
-                    replace_text(target, new_document.text, expected_identity=file_identity)
+                    write_text_atomically(target, new_document.text, expected_file_version=file_identity)
                 except ConcurrentWriteError:
                     continue  # redo the change on the text that an editor has just saved
                 return result
@@ -333,7 +335,7 @@ class ConfigManager:
             new_document = parse(
                 self._path, edit_yaml(old_document.text, old_document.root, old_document.data, new_data)
             )
-            if strictly_equal(new_document.data, new_data):
+            if are_strictly_equal(new_document.data, new_data):
                 return new_document
         except ConfigError as error:
             reason = error
@@ -349,7 +351,7 @@ class ConfigManager:
         return data
 
 
-def _default_path() -> str:
+def _find_default_path() -> str:
     return next((path for path in DEFAULT_PATHS if os.path.exists(os.path.expanduser(path))), DEFAULT_PATHS[0])  # noqa: PTH110, PTH111 - as above
 
 
@@ -387,7 +389,7 @@ def _expand_to_mapping(value: object, parts: list[str]) -> object:
     return {} if value is None else value
 
 
-def _get_key_spelling(container: object, parts: list[str]) -> str:
+def _get_key_name_in_file(container: object, parts: list[str]) -> str:
     """Return the last part of a dotted key. If the file uses the key's deprecated name, return that name instead."""
     former_name = next(
         (old_key.split(".")[-1] for old_key, new_key in RENAMED_KEYS.items() if new_key == ".".join(parts)), None

@@ -12,8 +12,8 @@ from sage_cluster.coordination.shared_config import SharedConfig
 from sage_cluster.coordination.shared_membership import SharedMembership
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.operations.journal import Journal
-from sage_cluster.operations.operations import Operations
-from sage_cluster.progress import Report, log_progress
+from sage_cluster.operations.operations import OperationRunner
+from sage_cluster.progress import ProgressCallback, log_progress
 from sage_cluster.ssh.pool import SshPool
 
 
@@ -25,17 +25,20 @@ class ClusterContext:
     """
 
     pool: SshPool
-    operations: Operations
-    report: Report
+    operations: OperationRunner
+    report: ProgressCallback
 
     @classmethod
     def of(
-        cls, config_manager: ConfigManager | None = None, report: Report = log_progress, pool: SshPool | None = None
+        cls,
+        config_manager: ConfigManager | None = None,
+        report: ProgressCallback = log_progress,
+        pool: SshPool | None = None,
     ) -> Self:
         """Create a context. Without ``config_manager``, the default configuration file is used."""
         config = config_manager or ConfigManager()
         coordinator = Coordinator(config, report, pool)
-        return cls(coordinator.pool, Operations(config.path, report, coordinator), report)
+        return cls(coordinator.pool, OperationRunner(config.path, report, coordinator), report)
 
     @property
     def coordinator(self) -> Coordinator:
@@ -57,7 +60,7 @@ class ClusterContext:
     def journal(self) -> Journal:
         return self.operations.journal
 
-    def with_own_connections(self) -> Self:
+    def with_new_ssh_pool(self) -> Self:
         """Return a copy of the context that has its own SSH connections."""
         return replace(self, pool=SshPool(lambda: self.config.file.load().ssh))
 

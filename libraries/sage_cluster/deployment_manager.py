@@ -18,8 +18,8 @@ from sage_cluster.config.workers import make_worker
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.deployment.package import Package, make_package, render_node_config
-from sage_cluster.deployment.plain_directory import directory_as_wheel, is_plain_directory
-from sage_cluster.deployment.platform import NodePlatform, check_versions
+from sage_cluster.deployment.plain_directory import is_plain_directory, wrap_directory_as_wheel
+from sage_cluster.deployment.platform import NodePlatform, check_versions_match_head
 from sage_cluster.deployment.requirements import read_requirements
 from sage_cluster.deployment.session import NodeDeployer, NodeSession
 from sage_cluster.deployment.source_tree import EXCLUDED_REASON, OmittedPath, read_source_tree, summarize_omitted_paths
@@ -29,13 +29,13 @@ from sage_cluster.deployment.wheel_index import read_cached_wheel
 from sage_cluster.environment.installer import Installer
 from sage_cluster.errors import DeploymentError, NodeError, SageError
 from sage_cluster.model import NodeResult, OperationResult
-from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
+from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
 from sage_cluster.on_node.protocol import DeployResponse
 from sage_cluster.operation import Kind, Operation
 from sage_cluster.options import check_options
-from sage_cluster.ssh.pool import fan_out
+from sage_cluster.ssh.pool import map_in_parallel
 from sage_cluster.steps.addresses import resolve_worker_nodes
-from sage_cluster.steps.parallel import on_all
+from sage_cluster.steps.parallel import run_on_nodes
 
 CONFIG_FILE_NAME = "config.yaml"
 CONTROLLER_LABEL = "controller"
@@ -67,7 +67,7 @@ class DeploymentManager:
         head has to be queried and does not respond.
         """
         wheel, left_out = self._build_project_wheel(project)
-        head = head_node(self._context.config.load())
+        head = get_head_node(self._context.config.load())
         return self._build_package(wheel, left_out, platform or NodePlatform.of(self._nodes.facts(head)))
 
     def platforms(self) -> set[NodePlatform]:
@@ -139,7 +139,7 @@ class DeploymentManager:
             roll_back_node = partial(
                 self._nodes.rollback, timeout=timeout, operation_id=self._context.coordinator.operation_id
             )
-            results = on_all(
+            results = run_on_nodes(
                 self._context,
                 self._select_nodes(names),
                 roll_back_node,
@@ -169,7 +169,7 @@ class DeploymentManager:
         names: Sequence[str] = (),
     ) -> OperationResult:
         if dry_run:
-            self._context.coordinator.refresh()
+            self._context.coordinator.fetch_shared_config()
         arguments = ("deploy", *(("--project", str(Path(project).absolute())) if project else ()), *names)
         operation = Operation(Kind.DEPLOY, "plan deployment" if dry_run else "deploy", arguments)
         return self._context.operations.run(
@@ -180,13 +180,17 @@ class DeploymentManager:
         self, nodes: Callable[[], list[RayNode]], project: str | Path | None, dry_run: bool
     ) -> tuple[NodeResult, ...]:
         shared_config = self._context.config
-        if dry_run or not shared_config.load().is_managed or shared_config.candidate_environment is not None:
+        if (
+            dry_run
+            or not shared_config.load().uses_managed_environment
+            or shared_config.candidate_environment is not None
+        ):
             return self._deploy_to_nodes(nodes(), project, dry_run)
         installer = Installer(self._context)
         results = {result.name: result for result in installer.install_current_environment(nodes())}
         ready_nodes = [node for node in nodes() if node.name not in results]
         results |= {result.name: result for result in self._deploy_to_nodes(ready_nodes, project, dry_run)}
-        installer.activate(ready_nodes)
+        installer.activate_environment(ready_nodes)
         return tuple(results[node.name] for node in nodes())
 
     def _deploy_to_nodes(
@@ -200,21 +204,22 @@ class DeploymentManager:
         omitted_paths_summary = list(
             summarize_omitted_paths(entry for entry in left_out if entry.reason != EXCLUDED_REASON)
         )
-        head = head_node(config)
+        head = get_head_node(config)
         targets = {node.name: node for node in (head, *nodes)}
         timeout = config.deploy.timeout
         with ExitStack() as session_stack:
 
             def open_session(node: RayNode) -> tuple[NodeSession[DeployResponse], NodePlatform]:
-                session = self._nodes.begin(node, keep=config.deploy.keep, timeout=timeout, dry_run=dry_run)
+                session = self._nodes.begin(node, releases_to_keep=config.deploy.keep, timeout=timeout, dry_run=dry_run)
                 return session_stack.enter_context(session), NodePlatform.of(session.facts())
 
             sessions_by_node = {
-                node.name: item for node, item in fan_out(targets.values(), open_session, config.ssh.max_connections)
+                node.name: item
+                for node, item in map_in_parallel(targets.values(), open_session, config.ssh.max_connections)
             }
             platforms = {item[1] for item in sessions_by_node.values() if not isinstance(item, SageError)}
             packages = {platform: self._try_build_package(wheel, left_out, platform) for platform in platforms}
-            config_data = self._context.config.load_config()
+            config_data = self._context.config.load_as_dict()
 
             def work(node: RayNode) -> Mapping[str, object]:
                 node_session, head_session = sessions_by_node[node.name], sessions_by_node[head.name]
@@ -222,7 +227,7 @@ class DeploymentManager:
                     raise node_session
                 session, node_platform = node_session
                 if not isinstance(head_session, SageError):
-                    check_versions(node.name, node_platform, head.name, head_session[1])
+                    check_versions_match_head(node.name, node_platform, head.name, head_session[1])
                 package = packages[node_platform]
                 if isinstance(package, DeploymentError):
                     raise NodeError(package.what, where=f"{node.name}: {package.where}", fix=package.fix)
@@ -235,7 +240,7 @@ class DeploymentManager:
                 )
                 return {**result, "left_out": omitted_paths_summary}
 
-            return on_all(
+            return run_on_nodes(
                 self._context,
                 nodes,
                 work,
@@ -266,7 +271,7 @@ class DeploymentManager:
         if path.suffix == ".whl":
             return read_wheel(path), ()
         tree = read_source_tree(path, settings.exclude, self.config)
-        return directory_as_wheel(tree) if is_plain_directory(path) else read_cached_wheel(
+        return wrap_directory_as_wheel(tree) if is_plain_directory(path) else read_cached_wheel(
             self._open_wheel_cache().build(tree)
         ), tree.left_out
 
@@ -301,7 +306,7 @@ class DeploymentManager:
 
     def _select_nodes(self, names: Sequence[str] | None) -> list[RayNode]:
         config = self._context.config.load()
-        nodes_by_name = {node.name: node for node in (head_node(config), *worker_nodes(config))}
+        nodes_by_name = {node.name: node for node in (get_head_node(config), *get_worker_nodes(config))}
         unknown_names = [name for name in names or () if name not in nodes_by_name]
         if unknown_names:
             raise NodeError(

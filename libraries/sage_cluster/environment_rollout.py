@@ -20,13 +20,13 @@ from sage_cluster.environment.installer import Installer
 from sage_cluster.environment.node import NodeEnvironment
 from sage_cluster.errors import DeploymentError, NodeError
 from sage_cluster.model import NodeResult, OperationResult
-from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
-from sage_cluster.steps.parallel import on_all
+from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
+from sage_cluster.steps.parallel import run_on_nodes
 
 ClusterAction = Callable[[], list[OperationResult]]
 
 
-class Rollout:
+class EnvironmentRollout:
     """Installs and activates the configured Python and Ray versions during a cluster start or restart.
 
     The versions change only when a new Ray session begins. If ``check`` is false, failures on workers neither prevent
@@ -36,7 +36,7 @@ class Rollout:
     def __init__(self, context: ClusterContext, *, is_restart: bool = False, check: bool = True) -> None:
         self._context, self._is_restart, self._should_check = context, is_restart, check
         self.installer = Installer(context)
-        self._initial_selection = self.installer.selection
+        self._initial_selection = self.installer.environment_selection
         self.target = self._initial_selection.current
         self._was_running = False
         self._failures: dict[str, NodeResult] = {}
@@ -60,7 +60,7 @@ class Rollout:
                 else {"steps": [f"install {describe_environment(self.target)}", "check the node", "start Ray"]}
             )
 
-        results = on_all(
+        results = run_on_nodes(
             self._context, added_nodes or self._nodes, plan, running_phase="checking", success_phase="checked"
         )
         unready_node_results = {result.name: result for result in results if result.details or not result.success}
@@ -109,7 +109,7 @@ class Rollout:
                 previous=None if previous_environment == self.target else previous_environment,
                 is_proven=False,
             )
-            self.installer.select(selection)
+            self.installer.save_environment_selection(selection)
         results = [self._with_install_failures(result) for result in start()]
         if (
             not selection.is_proven
@@ -119,11 +119,11 @@ class Rollout:
             return self._roll_back(selection.previous, reasons, start, stop)
         if results[0].success:
             if not selection.is_proven:
-                self.installer.select(selection.model_copy(update={"is_proven": True}))
+                self.installer.save_environment_selection(selection.model_copy(update={"is_proven": True}))
                 self.installer.drop_unused_environment_locks()
             if has_requested_versions(self.target, self._context.config.load()):
                 self._context.coordinator.record_applied_edits(VERSION_KEYS.__contains__)
-            self.installer.activate(node for node in self._nodes if node.name not in self._failures)
+            self.installer.activate_environment(node for node in self._nodes if node.name not in self._failures)
         return results
 
     @property
@@ -132,11 +132,11 @@ class Rollout:
 
     @property
     def _head(self) -> RayNode:
-        return head_node(self._context.config.load())
+        return get_head_node(self._context.config.load())
 
     @property
     def _nodes(self) -> list[RayNode]:
-        return [self._head, *worker_nodes(self._context.config.load())]
+        return [self._head, *get_worker_nodes(self._context.config.load())]
 
     def _choose_target_environment(self, *, save_lock: bool = True) -> None:
         if not has_requested_versions(self.target, self._context.config.load()):
@@ -150,7 +150,7 @@ class Rollout:
         old_environment, new_environment = (
             NodeEnvironment(self._context, self._head, name) for name in (self._initial_selection.current, self.target)
         )
-        if old_environment.inspect().has_release and not new_environment.inspect().has_release:
+        if old_environment.inspect().has_deployed_release and not new_environment.inspect().has_deployed_release:
             raise NodeError(
                 f"the deployed code would be missing with {describe_environment(self.target)}; nothing was changed",
                 where=self._head.name,
@@ -183,7 +183,7 @@ class Rollout:
         self._context.report("cluster", f"returning to {describe_environment(previous_environment)}")
         self._context.journal.record("environment rolled back", failed=self.target, restored=previous_environment)
         stop()
-        self.installer.select(EnvironmentSelection(current=previous_environment))
+        self.installer.save_environment_selection(EnvironmentSelection(current=previous_environment))
         results = start()
         outcome = "runs again" if all(result.success for result in results) else "has problems too"
         problem = NodeError(

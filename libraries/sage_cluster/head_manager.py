@@ -14,10 +14,10 @@ from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError
 from sage_cluster.model import NodeResult, NodeStatus, OperationResult
 from sage_cluster.nodes.agent import StartRequest
-from sage_cluster.nodes.spec import head_node, worker_nodes
+from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
 from sage_cluster.nodes.status import build_head_status, try_probe
 from sage_cluster.on_node.authentication import AUTH_DISABLED_ENVIRON
-from sage_cluster.on_node.protocol import Dashboard
+from sage_cluster.on_node.protocol import DashboardStatus
 from sage_cluster.operation import Kind, Operation, format_flags
 from sage_cluster.operations.operations import OperationBody
 from sage_cluster.options import check_options
@@ -50,12 +50,16 @@ class HeadManager:
         ``wait`` is the number of seconds to wait for another operation to end. Raises ClusterBusyError or ConfigError.
         """
         check_options(wait=wait, fence=fence, recover=recover)
-        return self._operate("start", wait, lambda: [start_head(self._context, StartRequest(fence, recover)).result])
+        return self._run_operation(
+            "start", wait, lambda: [start_head(self._context, StartRequest(fence, recover)).result]
+        )
 
     def start_in_stages(self, *, on_stage: Callable[[str], None], fence: bool = False) -> OperationResult:
         """Deprecated: use `start`."""
         warn_deprecated("start_in_stages", "start")
-        return self._operate("start", 0.0, lambda: [start_head(self._context, StartRequest(fence), on_stage).result])
+        return self._run_operation(
+            "start", 0.0, lambda: [start_head(self._context, StartRequest(fence), on_stage).result]
+        )
 
     @accept_deprecated_positional("force", "wait")
     def stop(self, *, force: bool = False, wait: float = 0.0) -> OperationResult:
@@ -66,7 +70,7 @@ class HeadManager:
             self._context.membership.mark_unwanted([self._config.load().head.host])
             return [self._stop(force)]
 
-        return self._operate("stop", wait, stop, force=force)
+        return self._run_operation("stop", wait, stop, force=force)
 
     @accept_deprecated_positional("wait")
     def restart(self, *, wait: float = 0.0, check: bool = True) -> OperationResult:
@@ -81,7 +85,7 @@ class HeadManager:
             stop_result = self._stop(force=False)  # it stays wanted, so the supervisor retries a failed start
             return [start_head(self._context, StartRequest()).result if stop_result.success else stop_result]
 
-        return self._operate("restart", wait, restart, no_check=not check)
+        return self._run_operation("restart", wait, restart, no_check=not check)
 
     def check_restart(self, *, nodes: bool = True) -> None:
         """Raise NodeError unless the head and the running workers could start again.
@@ -89,19 +93,21 @@ class HeadManager:
         If ``nodes`` is false, only the configuration is checked. An invalid configuration raises ConfigError.
         """
         config = self._config.load()
-        prepare_restart(self._context, head_node(config), worker_nodes(config), "nothing was stopped", check=nodes)
+        prepare_restart(
+            self._context, get_head_node(config), get_worker_nodes(config), "nothing was stopped", check=nodes
+        )
 
     def status(self) -> NodeStatus:
         """Return the head's status, based on its processes and on the state that Ray reports. Raises ConfigError."""
-        head = head_node(self._config.load())
+        head = get_head_node(self._config.load())
         return build_head_status(head, try_probe(self._nodes, head))
 
-    def dashboard(self) -> Dashboard:
+    def dashboard(self) -> DashboardStatus:
         """Query the dashboard over HTTP, and return its ``url``, ``ray_version`` and ``session``.
 
         Raises NodeError or SshError.
         """
-        head = head_node(self._config.load())
+        head = get_head_node(self._config.load())
         if not head.spec["dashboard"]:
             raise NodeError(
                 "the dashboard is turned off", where=head.name, fix="set head.dashboard to true, then restart"
@@ -123,22 +129,24 @@ class HeadManager:
         config = self._config.load()
         if not config.cluster.auth_token_path:
             return dict(AUTH_DISABLED_ENVIRON)
-        return self._nodes.client_environ(head_node(config))
+        return self._nodes.client_environ(get_head_node(config))
 
     def tunnel(self, port: int = 0, answer: Callable[[bytes], bytes] = lambda _: b"") -> AbstractContextManager[int]:
         """Return a context manager that forwards a local port to the dashboard. Raises NodeError or SshError."""
-        from sage_cluster.ssh.tunnel import tunnel  # noqa: PLC0415 - few commands need one
+        from sage_cluster.ssh.tunnel import open_tunnel  # noqa: PLC0415 - few commands need one
 
-        self._context.coordinator.refresh()  # a colleague may have changed the port, or added a token
-        url, head = urlsplit(self.dashboard()["url"]), head_node(self._config.load())
-        return tunnel(self._context.pool, head.target, (str(url.hostname), head.spec["dashboard_port"]), port, answer)
+        self._context.coordinator.fetch_shared_config()  # a colleague may have changed the port, or added a token
+        url, head = urlsplit(self.dashboard()["url"]), get_head_node(self._config.load())
+        return open_tunnel(
+            self._context.pool, head.target, (str(url.hostname), head.spec["dashboard_port"]), port, answer
+        )
 
     def token(self) -> str:
         """Return the cluster's authentication token, or an empty string if there is none.
 
         The token is fetched from the head if the local token file is missing.
         """
-        head = head_node(self._config.load())
+        head = get_head_node(self._config.load())
         self._nodes.fetch_token(head)
         return read(Path(head.auth_token_path)) if head.auth_token_path else ""
 
@@ -148,7 +156,9 @@ class HeadManager:
         If ``containing`` is given, only lines with that text are returned. If the log does not exist, raises a
         NodeError that lists the available logs.
         """
-        return self._nodes.read_log(head_node(self._config.load()), name, lines, containing)["text"].removesuffix("\n")
+        return self._nodes.read_log(get_head_node(self._config.load()), name, lines, containing)["text"].removesuffix(
+            "\n"
+        )
 
     def follow_log(
         self,
@@ -160,12 +170,12 @@ class HeadManager:
         containing: str = "",
     ) -> None:
         """Pass the last ``lines`` of a head log to ``on_output``, then follow the log for ``seconds``."""
-        self._nodes.follow_log(head_node(self._config.load()), name, on_output, seconds, lines, containing)
+        self._nodes.follow_log(get_head_node(self._config.load()), name, on_output, seconds, lines, containing)
 
-    def _operate(self, action: str, wait: float, work: OperationBody, **options: bool) -> OperationResult:
+    def _run_operation(self, action: str, wait: float, work: OperationBody, **options: bool) -> OperationResult:
         self._config.load()  # a wrong configuration is reported at once, not after the wait
         operation = Operation(Kind.NODES, f"{action} head", ("head", action, *format_flags(**options)))
         return self._context.operations.run(operation, work, wait=wait)
 
     def _stop(self, force: bool) -> NodeResult:
-        return WorkerSteps(self._context).stop([head_node(self._config.load())], force)[0]
+        return WorkerSteps(self._context).stop([get_head_node(self._config.load())], force)[0]

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from sage_cluster.config.definition import WORKER_ENTRY_SECTION, Key, apply_overrides
+from sage_cluster.config.definition import WORKER_ENTRY_SECTION, SettingKey, apply_overrides
 from sage_cluster.config.schema import Config
 from sage_cluster.config.workers import Worker
 from sage_cluster.context import ClusterContext
@@ -22,7 +22,7 @@ from sage_cluster.coordination.intent import (
 from sage_cluster.coordination.unfinished import list_unfinished_operations
 from sage_cluster.coordination.witnesses import get_witnesses, is_majority, merge_record_entries
 from sage_cluster.errors import NodeError, SshError
-from sage_cluster.nodes.spec import RayNode, head_node, with_cluster_membership, worker_nodes
+from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes, with_cluster_membership
 from sage_cluster.on_node.intent import FINISHED_JOB_KEY_PREFIX
 from sage_cluster.operation import Kind
 from sage_cluster.steps.restart_check import prepare_restart
@@ -46,7 +46,7 @@ class HeadMove:
         self._coordinator = context.coordinator
         self._nodes = context.nodes
         self._config = context.config.load()
-        self._old_head = head_node(self._config)
+        self._old_head = get_head_node(self._config)
         self._settings: dict[str, object] = {"host": target.host, **({"user": target.user} if target.user else {})}
         if target.port != self._old_head.target.port:
             self._settings["ssh_port"] = target.port
@@ -63,7 +63,7 @@ class HeadMove:
 
     @property
     def new_head(self) -> RayNode:
-        return head_node(self._new_config)
+        return get_head_node(self._new_config)
 
     def is_handover_pending(self) -> bool:
         """Return whether the cluster's shared state still has to be copied to the new head.
@@ -81,14 +81,14 @@ class HeadMove:
         With ``check``, first verify that Ray could start with the new head. Raises NodeError or ConfigError.
         """
         self._coordinator.check_head_not_moved()
-        workers = [node for node in worker_nodes(self._config) if node.name != self._target.host]
-        prepare_restart(self._context, head_node(self._new_config), workers, "the head was not moved", check=check)
+        workers = [node for node in get_worker_nodes(self._config) if node.name != self._target.host]
+        prepare_restart(self._context, get_head_node(self._new_config), workers, "the head was not moved", check=check)
         has_witness = bool(self._coordinator.responding_witnesses)
         if (
-            not self._coordinator.record_decisions({NEW_HEAD_KEY: self._target.host}, send_immediately=True)
+            not self._coordinator.record_intent({NEW_HEAD_KEY: self._target.host}, send_immediately=True)
             and has_witness
         ):
-            self._coordinator.record_decisions({NEW_HEAD_KEY: ""})
+            self._coordinator.record_intent({NEW_HEAD_KEY: ""})
             raise NodeError(
                 "no node has recorded the move, so it was not made", where=self._old_head.name, fix=CHECK_STATUS_ADVICE
             )
@@ -98,7 +98,7 @@ class HeadMove:
         old_head = self._old_head
         self._context.membership.mark_all_unwanted()
         nodes = [
-            *worker_nodes(self._config),
+            *get_worker_nodes(self._config),
             *([old_head] if old_head.name in self._coordinator.responding_witnesses else []),
         ]
         stop_results = WorkerSteps(self._context).stop(
@@ -106,7 +106,10 @@ class HeadMove:
         )
         self._is_old_head_stopped = any(result.success and result.name == old_head.name for result in stop_results)
         self._coordinator.check_lease_held()
-        changes: dict[Key, object] = {(WORKER_ENTRY_SECTION, self._target.host): None, ("head", "bind_host"): None}
+        changes: dict[SettingKey, object] = {
+            (WORKER_ENTRY_SECTION, self._target.host): None,
+            ("head", "bind_host"): None,
+        }
         if "dashboard_host" in self._settings:
             changes["head", "dashboard_host"] = self._target.host
         self._coordinator.update_shared_config(changes)
@@ -120,7 +123,7 @@ class HeadMove:
         coordinator.move_lease_to_new_head(self._new_config)
         if coordinator.intent.version(self._former_head_key) < old_intent.version(NEW_HEAD_KEY):
             with suppress(NodeError, SshError):  # it may run as a former head; the start reports any error
-                self._nodes.stop(with_cluster_membership(head_node(self._new_config), self._target.host), grace=0.0)
+                self._nodes.stop(with_cluster_membership(get_head_node(self._new_config), self._target.host), grace=0.0)
             inherited_keys = (
                 key for key in old_intent.entries if key.startswith((FINISHED_JOB_KEY_PREFIX, FORMER_HEAD_PREFIX))
             )
@@ -143,15 +146,19 @@ class HeadMove:
         )
 
     def _build_new_config(self) -> Config:
-        data = apply_overrides(self._config, {}, {(WORKER_ENTRY_SECTION, self._target.host): None}, flags=False)
+        data = apply_overrides(
+            self._config, {}, {(WORKER_ENTRY_SECTION, self._target.host): None}, mark_cluster_logins=False
+        )
         head = self._config.head.model_copy(update={**self._settings, "bind_host": None})
         return (
-            Config.model_validate(data).model_copy(update={"head": head}).in_environment(self._config.environment_name)
+            Config.model_validate(data)
+            .model_copy(update={"head": head})
+            .with_environment_name(self._config.environment_name)
         )
 
     def _update_config_file(self) -> None:
         file = self._context.config.file
-        for worker in worker_nodes(file.load()):
+        for worker in get_worker_nodes(file.load()):
             if worker.name == self._target.host:
                 file.remove_worker_ssh_host(worker.target.host, worker.target.port, name=worker.name)
         data = file.load_config()

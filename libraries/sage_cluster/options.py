@@ -6,7 +6,7 @@ import math
 from collections.abc import Sequence
 
 
-def check_options(*, wait: float = 0.0, names: Sequence[str] | None = None, **switches: bool) -> None:
+def check_options(*, wait: float = 0.0, names: Sequence[str] | None = None, **boolean_options: bool) -> None:
     """Raise TypeError if an option has the wrong type, or ValueError if ``wait`` is negative or not finite.
 
     ``wait`` must be a number of seconds. ``names`` must be a list of strings. All other options must be booleans.
@@ -17,6 +17,6 @@ def check_options(*, wait: float = 0.0, names: Sequence[str] | None = None, **sw
         raise ValueError(f"wait was {wait!r}, should be seconds from 0")
     if names is not None and (isinstance(names, str) or not all(isinstance(name, str) for name in names)):
         raise TypeError(f"names was {names!r}, should be a list of workers' names")
-    for option, value in switches.items():
+    for option, value in boolean_options.items():
         if not isinstance(value, bool):
             raise TypeError(f"{option} was {value!r}, should be True or False")

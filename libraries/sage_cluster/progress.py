@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 
-Report = Callable[[str, str], None]
+ProgressCallback = Callable[[str, str], None]
 """A callback that receives a node's name and the phase that the node has reached. Any thread may call it."""
 
 

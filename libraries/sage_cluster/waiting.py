@@ -13,12 +13,12 @@ POLL_SECONDS = 0.05
 SIGNAL_POLL_SECONDS = 0.5
 
 
-def wait_until(check: Callable[[], Value], seconds: float, *, every: float = POLL_SECONDS) -> Value:
+def wait_until(check: Callable[[], Value], seconds: float, *, interval_seconds: float = POLL_SECONDS) -> Value:
     """Call ``check`` until it returns a true value or ``seconds`` have passed, and return its last result.
 
     The interval has random jitter, so that concurrent callers do not all poll at the same moment.
     """
-    return poll(check, Deadline(seconds), every=every, jitter=0.5)
+    return poll(check, Deadline(seconds), interval_seconds=interval_seconds, jitter=0.5)
 
 
 def join_threads(threads: Iterable[threading.Thread]) -> None:

@@ -18,10 +18,10 @@ from sage_cluster.coordination.intent import WORK_DIGEST_KEY
 from sage_cluster.coordination.shared_config import SharedConfig
 from sage_cluster.errors import ConfigError, DeploymentError, NodeError, SshError
 from sage_cluster.model import NodeResult, OperationResult, WorkStatus
-from sage_cluster.nodes.spec import head_node
+from sage_cluster.nodes.spec import get_head_node
 from sage_cluster.on_node.job_retries import record_and_retry_failed_jobs
-from sage_cluster.on_node.protocol import FailedJob, JobsSpec, PackageSpec, WorkSpec
-from sage_cluster.on_node.work import RECORDED_WORK_KEY, WORK_FILE_NAME, apply_work
+from sage_cluster.on_node.protocol import ApplyWorkSpec, FailedJob, JobRetrySpec, PackageUploadSpec
+from sage_cluster.on_node.work import FALLBACK_WORK_KEY, WORK_FILE_NAME, apply_work
 from sage_cluster.on_node.work_packages import CHUNK_DATA_KEY, store_package
 
 if TYPE_CHECKING:
@@ -93,9 +93,9 @@ class WorkManager:
         except (ConfigError, DeploymentError, NodeError, SshError) as error:
             self._context.report("work", "starting failed")
             return OperationResult(OPERATION_LABEL, error=str(error))
-        self._coordinator.record_decisions({WORK_DIGEST_KEY: digest})
+        self._coordinator.record_intent({WORK_DIGEST_KEY: digest})
         self._coordinator.record_applied_edits(lambda key: key[0] in WORK_SECTIONS)
-        self._context.report("work", "running" if all(status.is_well for status in statuses) else "starting failed")
+        self._context.report("work", "running" if all(status.is_healthy for status in statuses) else "starting failed")
         return OperationResult(
             OPERATION_LABEL, tuple(_to_node_result(status, time.monotonic() - start_time) for status in statuses)
         )
@@ -111,19 +111,27 @@ class WorkManager:
             fallback_work = {"serve": None, "jobs": {}}
         return self._apply(fallback_work, is_restore=True)
 
-    def check_failed_jobs(self, *, reported: Sequence[str] = (), retry: Sequence[str] = ()) -> list[FailedJob]:
+    def check_failed_jobs(
+        self, *, reported_run_ids: Sequence[str] = (), run_ids_to_retry: Sequence[str] = ()
+    ) -> list[FailedJob]:
         """Return the configured jobs whose latest run failed.
 
-        The runs listed in ``retry`` are resubmitted, for which the caller must hold the cluster's lock. The runs listed
-        in ``reported`` are marked as already reported. Raises NodeError or SshError.
+        The runs listed in ``run_ids_to_retry`` are resubmitted, for which the caller must hold the cluster's lock. The
+        runs listed in ``reported_run_ids`` are marked as already reported. Raises NodeError or SshError.
         """
         config, work = self._context.config.load(), self._get_recorded_work()
         if work and not work["jobs"]:
             return []
         retry_limits = {name: job.get("retries", 0) for name, job in work["jobs"].items()} if work else {}
-        head = head_node(config)
-        spec: JobsSpec = {**head.spec, "env": {}, "limits": retry_limits, "reported": [*reported], "retry": [*retry]}
-        if retry:
+        head = get_head_node(config)
+        spec: JobRetrySpec = {
+            **head.spec,
+            "env": {},
+            "limits": retry_limits,
+            "reported": [*reported_run_ids],
+            "retry": [*run_ids_to_retry],
+        }
+        if run_ids_to_retry:
             self._coordinator.check_lease_held()
         return self._nodes.call(head, record_and_retry_failed_jobs, spec, 4 * config.cluster.answer_timeout)["failed"]
 
@@ -137,12 +145,18 @@ class WorkManager:
             for line in archive.left_out:
                 log.warning("not uploaded from %s: %s", path, line)
             self._send_archive(archive)
-        return packed_work.declared
+        return packed_work.work_settings
 
     def _send_archive(self, archive: Archive) -> None:
         config = self._context.config.load()
-        head, timeout = head_node(config), config.deploy.timeout
-        spec: PackageSpec = {**head.spec, "env": {}, "package": archive.name, "size": len(archive.data), "offset": 0}
+        head, timeout = get_head_node(config), config.deploy.timeout
+        spec: PackageUploadSpec = {
+            **head.spec,
+            "env": {},
+            "package": archive.name,
+            "size": len(archive.data),
+            "offset": 0,
+        }
         if self._nodes.call(head, store_package, spec, timeout)["is_complete"]:
             return
         for offset in range(0, len(archive.data), CHUNK_BYTES):
@@ -162,12 +176,12 @@ class WorkManager:
 
     def _apply(self, declared_work: dict[str, Any], *, is_restore: bool) -> list[WorkStatus]:
         config = self._context.config.load()
-        head, timeout = head_node(config), config.work.timeout
+        head, timeout = get_head_node(config), config.work.timeout
         private_env = {
             WORK_FILE_NAME: _serialise_for_head(declared_work),
-            RECORDED_WORK_KEY: _serialise_for_head(self._get_recorded_work()),
+            FALLBACK_WORK_KEY: _serialise_for_head(self._get_recorded_work()),
         }
-        spec: WorkSpec = {**head.spec, "env": private_env, "timeout": timeout, "restores": is_restore}
+        spec: ApplyWorkSpec = {**head.spec, "env": private_env, "timeout": timeout, "restores": is_restore}
         self._coordinator.check_lease_held()
         num_waits = 1 if is_restore else 3  # for old jobs to stop, for the work, and for a rollback
         answer = self._nodes.call(head, apply_work, spec, num_waits * timeout + 2 * config.cluster.answer_timeout)
@@ -187,7 +201,7 @@ def _serialise_for_head(work: dict[str, Any] | None) -> str:
 
 def _to_node_result(status: WorkStatus, seconds: float) -> NodeResult:
     name = f"{status.kind} {status.name}"
-    if status.is_well:
+    if status.is_healthy:
         return NodeResult(name, True, status.state.lower(), seconds)
     problem = NodeError(
         f"Ray calls it {status.state}: {status.message or 'no reason given'}",

@@ -12,15 +12,15 @@ from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError, SshError
 from sage_cluster.model import NodeResult, NodeStatus, OperationResult
-from sage_cluster.nodes.spec import RayNode, get_worker_nodes_by_name, head_node, worker_nodes
+from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes, get_worker_nodes_by_name
 from sage_cluster.nodes.status import build_statuses
 from sage_cluster.operation import Kind, Operation, format_flags
 from sage_cluster.options import check_options
 from sage_cluster.ssh.connection import CommandResult
 from sage_cluster.ssh.target import Target
 from sage_cluster.steps.addresses import make_scale_operation, resolve_nodes_to_add, resolve_nodes_to_remove
-from sage_cluster.steps.parallel import on_all
-from sage_cluster.steps.plan import Plans
+from sage_cluster.steps.parallel import run_on_nodes
+from sage_cluster.steps.plan import DryRunPlanner
 from sage_cluster.steps.rolling_restart import WAITING_PHASE, RollingRestart
 from sage_cluster.steps.survey import probe_cluster
 from sage_cluster.steps.worker_steps import WorkerSteps
@@ -34,13 +34,13 @@ class WorkerManager:
         self._context = context or ClusterContext.of(config_manager)
         self._config = self._context.config
         self._membership = self._context.membership
-        self._operate = self._context.operations.run
+        self._run_operation = self._context.operations.run
         self._nodes = self._context.nodes
         self._steps = WorkerSteps(self._context)
 
     def list_workers(self) -> list[str]:
         """Return the names of the workers in configuration order. Raises ConfigError."""
-        return list(self._config.load().names_by_place.values())
+        return list(self._config.load().worker_names_by_identity.values())
 
     @accept_deprecated_positional("names", "wait")
     def start_workers(
@@ -81,24 +81,24 @@ class WorkerManager:
         they are listed in ``names``.
         """
         check_options(names=names, wait=wait, rolling=rolling, check=check)
-        plans = Plans(self._context)
+        planner = DryRunPlanner(self._context)
 
-        def roll(nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
+        def run_rolling_restart(nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
             self._config.check()
-            plan_results = plans.roll(nodes) if check else ()
+            plan_results = planner.plan_rolling_restart(nodes) if check else ()
             if not all(result.success for result in plan_results):
                 return plan_results
             wanted_names = self._membership.wanted() | {node.name for node in nodes}
             optional_names = set() if check else wanted_names.difference(names or ())
             results = RollingRestart(self._context).run(
-                nodes, wanted_names & set(self.list_workers()), optional_names=optional_names
+                nodes, wanted_names & set(self.list_workers()), names_to_skip_if_down=optional_names
             )
             self._membership.mark_wanted(result.name for result in results if result.phase != WAITING_PHASE)
             return results
 
         def restart(nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
             self._config.check()
-            results = {result.name: result for result in plans.join(nodes, restart=True)} if check else {}
+            results = {result.name: result for result in planner.join(nodes, restart=True)} if check else {}
 
             def get_ready_nodes() -> list[RayNode]:
                 return [node for node in nodes if node.name not in results or results[node.name].success]
@@ -109,7 +109,7 @@ class WorkerManager:
             return tuple(results.values())
 
         return self._run_worker_operation(
-            names, "restart", roll if rolling else restart, wait, rolling=rolling, no_check=not check
+            names, "restart", run_rolling_restart if rolling else restart, wait, rolling=rolling, no_check=not check
         )
 
     def status_workers(self) -> list[NodeStatus]:
@@ -142,14 +142,14 @@ class WorkerManager:
             try:
                 for worker, node, result in zip(new_workers, nodes, results, strict=True):
                     if result.success:
-                        self._add_to_config(worker, node.name, is_member=node.name in members)
+                        self._add_to_config(worker, node.name, was_cluster_member=node.name in members)
                         self._membership.mark_wanted([node.name])
             finally:  # an unconfigured worker would keep running unsupervised
                 unconfigured_names = started_names - set(self.list_workers())
                 self._steps.stop([node for node in nodes if node.name in unconfigured_names], force=True)
             return results
 
-        return self._operate(operation, add, wait=wait)
+        return self._run_operation(operation, add, wait=wait)
 
     @accept_deprecated_positional("wait")
     def remove_worker(self, address: str, *, wait: float = 0.0) -> OperationResult:
@@ -172,7 +172,7 @@ class WorkerManager:
                 }
             wanted_names = self._membership.wanted()
             self._membership.mark_unwanted(node.name for node in nodes)
-            results = on_all(
+            results = run_on_nodes(
                 self._context,
                 nodes,
                 lambda node: self._steps.remove(node, node.name in configured_names),
@@ -187,7 +187,7 @@ class WorkerManager:
                     self._membership.mark_wanted([node.name])
             return results
 
-        return self._operate(operation, remove, wait=wait)
+        return self._run_operation(operation, remove, wait=wait)
 
     def drain_unknown(self, *, wait: float = 0.0) -> OperationResult:
         """Drain the workers that are ALIVE in Ray but not in the configuration, and stop supervising them.
@@ -198,26 +198,28 @@ class WorkerManager:
 
         def drain() -> tuple[NodeResult, ...]:
             # Otherwise the supervisor would start a machine of that name as soon as the file names one again.
-            configured_names = {head_node(self._config.load()).name, *self.list_workers()}
+            configured_names = {get_head_node(self._config.load()).name, *self.list_workers()}
             self._membership.mark_unwanted(self._membership.wanted() - configured_names)
             unknown_nodes = self._steps.find_unknown_nodes()
-            return on_all(
+            return run_on_nodes(
                 self._context,
                 unknown_nodes,
-                self._steps.drain_unknown,
+                self._steps.drain_unknown_node,
                 running_phase="draining",
                 success_phase="drained",
             )
 
-        return self._operate("drain unknown workers", drain, wait=wait)
+        return self._run_operation("drain unknown workers", drain, wait=wait)
 
     def plan_to_add(self, address: str) -> tuple[NodeResult, ...]:
         """Return the steps that `add_worker` would take. Raises NodeError or SshError if the head is not running."""
-        return Plans(self._context).add(resolve_nodes_to_add(self._config, address), self.list_workers())
+        return DryRunPlanner(self._context).add(resolve_nodes_to_add(self._config, address), self.list_workers())
 
     def plan_to_remove(self, address: str) -> tuple[NodeResult, ...]:
         """Return the steps that `remove_worker` would take."""
-        return Plans(self._context).remove(resolve_nodes_to_remove(self._config, address), self._get_removable_names())
+        return DryRunPlanner(self._context).remove(
+            resolve_nodes_to_remove(self._config, address), self._get_removable_names()
+        )
 
     def execute_remote_command(self, host: str, port: int, command: str, timeout: float = 60.0) -> bool:
         """Run a shell command on a node, and return whether it exited with status 0 within ``timeout`` seconds.
@@ -240,7 +242,7 @@ class WorkerManager:
         The login uses the node's own SSH user and key if they are configured. Raises a subclass of SshError.
         """
         config = self._config.load()
-        targets = (node.target for node in (head_node(config), *worker_nodes(config)))
+        targets = (node.target for node in (get_head_node(config), *get_worker_nodes(config)))
         target = next(
             (candidate for candidate in targets if (candidate.host, candidate.port) == (host, port)), Target(host, port)
         )
@@ -293,7 +295,7 @@ class WorkerManager:
         operation = Operation(
             Kind.NODES, f"{action} workers", ("worker", action, *format_flags(**options), *(names or ()))
         )
-        return self._operate(operation, lambda: work(self._select_workers(names)), wait=wait)
+        return self._run_operation(operation, lambda: work(self._select_workers(names)), wait=wait)
 
     def _start(self, nodes: Sequence[RayNode], fence: bool) -> tuple[NodeResult, ...]:
         """Start the workers, and mark them as nodes that the supervisor should keep running.
@@ -308,15 +310,18 @@ class WorkerManager:
         self._membership.mark_unwanted(node.name for node in nodes)
         return self._steps.stop(nodes, force)
 
-    def _add_to_config(self, worker: Worker, name: str, *, is_member: bool) -> None:
+    def _add_to_config(self, worker: Worker, name: str, *, was_cluster_member: bool) -> None:
         """Add a worker that has joined to the configuration file and to the cluster's shared state.
 
         A worker that was already a member of the cluster keeps its recorded settings.
         """
         key = WORKER_ENTRY_SECTION, name
-        if self._config.file.add_worker_ssh_host(worker.host, worker.port, name=name, user=worker.user) and is_member:
+        if (
+            self._config.file.add_worker_ssh_host(worker.host, worker.port, name=name, user=worker.user)
+            and was_cluster_member
+        ):
             self._config.mark_unedited([key])
-        elif not is_member:
+        elif not was_cluster_member:
             self._context.coordinator.update_shared_config({key: self._config.compare().file_settings[key]})
 
     def _get_removable_names(self) -> set[str]:
@@ -324,17 +329,17 @@ class WorkerManager:
 
         This includes workers that another operator has already removed but that are still in the local file.
         """
-        return {*self.list_workers(), *self._config.file.load().names_by_place.values()}
+        return {*self.list_workers(), *self._config.file.load().worker_names_by_identity.values()}
 
     def _select_workers(self, names: Sequence[str] | None) -> list[RayNode]:
         """Return the named workers, or all workers if ``names`` is None. Raises NodeError for an unknown name."""
         if names and not set(names) <= set(self.list_workers()):
-            self._context.coordinator.refresh()
+            self._context.coordinator.fetch_shared_config()
         config = self._config.load()
         if names is None:
-            return worker_nodes(config)
+            return get_worker_nodes(config)
         names = tuple(dict.fromkeys(names))  # drop duplicates: two commands on one node would kill each other
-        known_names = dict.fromkeys(config.names_by_place.values())
+        known_names = dict.fromkeys(config.worker_names_by_identity.values())
         if unknown_names := [name for name in names if name not in known_names]:
             raise NodeError(
                 f"no worker {', '.join(unknown_names)} in the configuration",

@@ -21,7 +21,7 @@ def convert_deprecated_lab_arguments(args: list[Any], kwargs: dict[str, Any]) ->
     rename_deprecated_kwargs(kwargs, made_of="choice")
     args += [kwargs.pop(name) for name in ("name", "directory", "choice")[len(args) :] if name in kwargs]
     if args and isinstance(args[-1], resolve_name("sage_lab:Topology")):
-        warn_deprecated("constructing a Lab from a topology", "Lab.up or Lab.attach", depth=2)
+        warn_deprecated("constructing a Lab from a topology", "Lab.up or Lab.attach", stack_depth=2)
         args[-1] = resolve_name("sage_lab.providers.registry:Choice")(args[-1])
 
 
@@ -33,7 +33,7 @@ def convert_deprecated_kind_arguments(args: list[Any], kwargs: dict[str, Any]) -
     """
     rename_deprecated_kwargs(kwargs, kind="name")
     if len(args) > _OLD_BESIDES_ARGUMENT_INDEX and callable(args[_OLD_BESIDES_ARGUMENT_INDEX]):
-        warn_deprecated("passing besides to Kind by position", "keyword arguments", depth=2)
+        warn_deprecated("passing besides to Kind by position", "keyword arguments", stack_depth=2)
         args.insert(_OLD_BESIDES_ARGUMENT_INDEX, None)
 
 
@@ -99,7 +99,7 @@ class DeprecatedLabMixin:
         return Hypervisor(self)
 
     def _warn_and_get_node(self: Any, name: str, method: str) -> Any:  # noqa: ANN401 - a Machine
-        warn_deprecated(f"Lab.{method}(name)", f"Lab.node(name).{method}", depth=2)
+        warn_deprecated(f"Lab.{method}(name)", f"Lab.node(name).{method}", stack_depth=2)
         return self.node(name)
 
 
@@ -137,7 +137,7 @@ class DeprecatedNodeHealthMixin:
 class DeprecatedInventoryMixin:
     """Deprecated members of Inventory."""
 
-    def machine(self: Any, name: str) -> Any:  # noqa: ANN401 - a ListedMachine
+    def machine(self: Any, name: str) -> Any:  # noqa: ANN401 - an InventoryMachine
         """Return the machine with this name. Deprecated: search ``machines`` instead."""
         warn_deprecated("Inventory.machine", "Inventory.machines")
         return next(machine for machine in self.machines if machine.name == name)

@@ -68,8 +68,8 @@ def write_lab_config_files(
 ) -> None:
     """Write the hosts files, known_hosts, and the SSH and SAGE configurations into the lab's directory.
 
-    ``host_keys`` has the public host key of each node in ``nodes``. ``controller_addresses`` maps this machine's host names to
-    its addresses. ``python_prefix`` is the Python environment in which Ray is installed on the nodes. If
+    ``host_keys`` has the public host key of each node in ``nodes``. ``controller_addresses`` maps this machine's host
+    names to its addresses. ``python_prefix`` is the Python environment in which Ray is installed on the nodes. If
     ``dashboard`` is false, Ray starts only its essential processes.
     """
     public_keys = {node.name: key for node, key in zip(nodes, host_keys, strict=True)}

@@ -13,7 +13,7 @@ import yaml
 
 from sage_cli import sizes
 from sage_cli.scalars import coerce_to_number, format_yaml_scalar
-from sage_cli.yaml_reader import MAX_BYTES
+from sage_cli.yaml_reader import MAX_YAML_BYTES
 from sage_lab.errors import InventoryError, YamlFileError
 from sage_lab.yaml_file import VerbatimScalarConstructor, read_yaml
 
@@ -44,7 +44,7 @@ def _is_ansible_ini(path: Path) -> bool:
     if not path.is_file():
         return False
     with path.open("rb") as file:
-        return bool(_ANSIBLE_INI_PATTERN.search(file.read(MAX_BYTES).removeprefix(codecs.BOM_UTF8)))
+        return bool(_ANSIBLE_INI_PATTERN.search(file.read(MAX_YAML_BYTES).removeprefix(codecs.BOM_UTF8)))
 
 
 def _make_ansible_format_error(path: Path) -> InventoryError:

@@ -167,8 +167,8 @@
   subtle: true
 - name: a head that is localhost does not look for the address that leads to its workers
   file: steps/head.py
-  find: "peers=select_peer_hosts(config)"
-  put: peers=[]
+  find: "peer_hosts=select_peer_hosts(config)"
+  put: peer_hosts=[]
   harm: Started on the head itself, without a way to the internet, the cluster has an address that no worker reaches.
   caught_by: field / Cluster Can Be Managed From The Head Node
   subtle: true

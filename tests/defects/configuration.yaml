@@ -1,7 +1,7 @@
 # The configuration file. Its suite needs no machine and takes seconds.
 - name: a worker takes its neighbour along
   file: config/workers.py
-  find: "if _identify_entry(entry) != worker.place] if value else value"
+  find: "if _identify_entry(entry) != worker.identity] if value else value"
   put: "if _identify_entry(entry)[0] != worker.host] if value else value"
   harm: Of two workers behind one address, the removal of one loses both.
   caught_by: configuration / Removing A Worker Keeps The Names Of Other Workers On The Same Host
@@ -22,7 +22,7 @@
   subtle: true
 - name: writers do not wait for each other
   file: state/writing.py
-  find: "            stack.enter_context(lock.held(f\"write {target.name}\", timeout))"
+  find: "            stack.enter_context(lock.hold(f\"write {target.name}\", timeout))"
   put: ""
   harm: Of two workers that are added at once, one is lost.
   caught_by: configuration / Parallel Config Changes Are All Saved
@@ -40,14 +40,14 @@
   caught_by: configuration / Invalid Settings Leave The File Unchanged
 - name: $SAGE_CONFIG goes before --config
   file: config_manager.py
-  find: "config_path or os.environ.get(\"SAGE_CONFIG\") or _default_path()"
-  put: "os.environ.get(\"SAGE_CONFIG\") or config_path or _default_path()"
+  find: "config_path or os.environ.get(\"SAGE_CONFIG\") or _find_default_path()"
+  put: "os.environ.get(\"SAGE_CONFIG\") or config_path or _find_default_path()"
   harm: "`sage-cluster --config other.yaml stop` stops the cluster that the environment names, not the one asked for."
   caught_by: configuration / Commands Handle Unusual Configuration Files
 - name: what an editor saved during an update is overwritten
   file: config_manager.py
-  find: "replace_text(target, new_document.text, expected_identity=file_identity)"
-  put: "replace_text(target, new_document.text)"
+  find: "write_text_atomically(target, new_document.text, expected_file_version=file_identity)"
+  put: "write_text_atomically(target, new_document.text)"
   harm: "A worker joins while somebody saves the file in an editor: what was saved is gone, without a word."
   caught_by: configuration / Concurrent Edit In A Text Editor Is Not Lost
   subtle: true
@@ -87,7 +87,7 @@
   caught_by: configuration / Ray Cluster Launcher YAML Is Imported
 - name: a new worker loses its login name in a list of texts
   file: config/workers.py
-  find: return [*entries, worker.login]
+  find: return [*entries, worker.full_address]
   put: return [*entries, str(worker)]
   harm: '`scale add admin@node7` works once; the next start logs in as another user.'
   caught_by: configuration / Adding A Worker Preserves The List Format
@@ -121,7 +121,7 @@
   subtle: true
 - name: a value behind an alias is changed everywhere
   file: config_manager.py
-  find: "            if strictly_equal(new_document.data, new_data):\n                return new_document\n"
+  find: "            if are_strictly_equal(new_document.data, new_data):\n                return new_document\n"
   put: "            return new_document\n"
   harm: "`config set worker.num_cpus 2` changes the head too, where both have one text."
   caught_by: configuration / Commands Show The Effective Settings

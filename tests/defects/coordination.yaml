@@ -32,7 +32,7 @@
   subtle: true
 - name: a node ignores its stop mark
   file: on_node/stop_mark.py
-  find: "any(stop_version > version for stop_version in list_stop_versions(spec))"
+  find: "any(stop_timestamp > version for stop_timestamp in list_stop_timestamps(spec))"
   put: 'False'
   harm: a controller that slept through a stop starts the node again
   caught_by: team / Pending Start Is Refused After A Colleague Stops The Cluster
@@ -46,7 +46,7 @@
   subtle: false
 - name: an added worker is not recorded
   file: worker_manager.py
-  find: '        elif not is_member:'
+  find: '        elif not was_cluster_member:'
   put: '        elif False:'
   harm: nobody repairs a colleague's worker
   caught_by: team / Supervisor Repairs A Worker That A Colleague Added

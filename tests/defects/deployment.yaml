@@ -34,8 +34,8 @@
   subtle: true
 - name: the release that Ray runs with is removed
   file: on_node/deploy/store.py
-  find: "releases_to_keep, release = self.find_releases_in_use(), self.current()"
-  put: "releases_to_keep, release = {self.current()}, self.current()"
+  find: "releases_to_keep, release = self.find_releases_in_use(), self.get_current_release()"
+  put: "releases_to_keep, release = {self.get_current_release()}, self.get_current_release()"
   harm: After some deployments without a restart the tasks of a running cluster cannot import the project any more.
   caught_by: deployment / A New Worker Gets The Project Before It Joins
   subtle: true
@@ -55,8 +55,8 @@
   subtle: true
 - name: a damaged file on a node is taken for good
   file: on_node/deploy/store.py
-  find: "if blob_signature and (blob_signature == verified_signatures.get(digest) or file_digest(path) == digest)"
-  put: "if blob_signature"
+  find: "blob_signature == verified_signatures.get(digest) or compute_file_sha256(path) == digest"
+  put: "True"
   harm: After a bad disk or a hand edit, deploy says unchanged for ever.
   caught_by: deployment / A Second Deployment Sends Nothing
   subtle: true
@@ -76,7 +76,7 @@
   subtle: true
 - name: a node with another Ray gets the project too
   file: deployment_manager.py
-  find: "                if not isinstance(head_session, SageError):\n                    check_versions(node.name, node_platform, head.name, head_session[1])\n"
+  find: "                if not isinstance(head_session, SageError):\n                    check_versions_match_head(node.name, node_platform, head.name, head_session[1])\n"
   put: ""
   harm: The deployment succeeds on a node that can never join.
   caught_by: deployment / Deployment Uses Each Node's Own Settings
@@ -89,8 +89,8 @@
   subtle: true
 - name: the heartbeats of a deployment do not count
   file: deployment/session.py
-  find: "        if lines:\n            self._heartbeat_deadline = Deadline(HEARTBEAT_TIMEOUT_SECONDS)\n        elif self._heartbeat_deadline.passed():"
-  put: "        if not lines and self._heartbeat_deadline.passed():"
+  find: "        if lines:\n            self._heartbeat_deadline = Deadline(HEARTBEAT_TIMEOUT_SECONDS)\n        elif self._heartbeat_deadline.has_expired():"
+  put: "        if not lines and self._heartbeat_deadline.has_expired():"
   harm: A project that takes longer than 12 s to import cannot be deployed.
   caught_by: deployment / Deployment Times Out If The Project Hangs On Import
   subtle: true

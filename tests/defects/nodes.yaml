@@ -45,7 +45,7 @@
   caught_by: lifecycle / Conda Environment Is Activated Where Configured
 - name: the workers use the settings of the head
   file: nodes/spec.py
-  find: "ssh_address, config.worker_settings(worker), directory)"
+  find: "ssh_address, config.resolve_worker_settings(worker), directory)"
   put: "ssh_address, config.head, directory)"
   harm: Large workers give Ray only what the small head has.
   caught_by: lifecycle / Status Agrees With Ray And With The Running Processes
@@ -100,8 +100,8 @@
   subtle: true
 - name: a start that Ray gave up is not tried again
   file: steps/parallel.py
-  find: "        if deadline.passed():\n"
-  put: "        if not deadline.passed():\n"
+  find: "        if deadline.has_expired():\n"
+  put: "        if not deadline.has_expired():\n"
   harm: On a busy machine a start fails now and then, and each time somebody has to type it again.
   caught_by: scaling / Worker Joins Despite Stale Session Files
   subtle: true
@@ -148,8 +148,8 @@
   subtle: true
 - name: drained work has half a minute, whatever is configured
   file: steps/worker_steps.py
-  find: "        timeout = config.cluster.drain_timeout\n        self._nodes.drain(head_node(config)"
-  put: "        timeout = 30.0\n        self._nodes.drain(head_node(config)"
+  find: "        timeout = config.cluster.drain_timeout\n        self._nodes.drain(get_head_node(config)"
+  put: "        timeout = 30.0\n        self._nodes.drain(get_head_node(config)"
   harm: Work that was given an hour to end is killed, and an idle daemon on a worker holds up every removal.
   caught_by: scaling / Busy Worker Is Removed After The Drain Timeout
   subtle: true

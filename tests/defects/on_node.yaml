@@ -8,8 +8,8 @@
   subtle: true
 - name: a taken port is not seen
   file: on_node/start.py
-  find: "    preflight.check_ports(spec, preflight_result.environment)\n    address = addresses.choose_node_address(spec)\n    command = _build_command(spec, preflight_result, address)\n    # "
-  put: "    address = addresses.choose_node_address(spec)\n    command = _build_command(spec, preflight_result, address)\n    # "
+  find: "    preflight.check_ports(spec, preflight_result.environment)\n    address = addresses.choose_node_address(spec)\n    command = _build_start_command(spec, preflight_result, address)\n    # "
+  put: "    address = addresses.choose_node_address(spec)\n    command = _build_start_command(spec, preflight_result, address)\n    # "
   harm: Ray fails late, and does not say which program has its port.
   caught_by: lifecycle / A Taken Head Port Is Named
 - name: what runs is started again
@@ -107,14 +107,14 @@
   subtle: true
 - name: a stop ends the Ray of another cluster of the same user
   file: on_node/stop.py
-  find: "    _refuse_other_cluster(initial_processes, spec)\n"
+  find: "    _check_no_other_cluster(initial_processes, spec)\n"
   put: ""
   harm: Two teams share a machine and its user, and who stops one cluster ends the other team's work there.
   caught_by: field / Another Cluster Using The Same Temp Dir Is Left Alone
   subtle: true
 - name: a start ends the Ray of another cluster of the same user
   file: on_node/preflight.py
-  find: "    _refuse_other_cluster(spec, running_processes)\n"
+  find: "    _check_no_other_cluster(spec, running_processes)\n"
   put: ""
   harm: Whoever starts a cluster takes a shared machine away from the other one, with its work.
   caught_by: field / Another Cluster Using The Same Temp Dir Is Left Alone
@@ -140,7 +140,7 @@
   caught_by: command-line / Configuration May Name The Head By Its IP Address
 - name: whether a worker reaches the head's raylet is not checked
   file: on_node/addresses.py
-  find: "    problem = ports.diagnose_connection(spec[\"head_raylet\"], _find_source_address(spec)) if spec[\"head_raylet\"] else \"\"\n"
+  find: "    problem = ports.diagnose_raylet_connection(head_raylet, _find_source_address(spec)) if head_raylet else \"\"\n"
   put: '    problem = ""
 
     '
@@ -264,7 +264,7 @@
   subtle: true
 - name: an older program on a node ends a newer one
   file: on_node/node_lock.py
-  find: "_get_start_order(newest_holder) > _get_start_order(read_process(os.getpid()))"
+  find: "_get_start_order(newest_holder) > _get_start_order(read_process_stat(os.getpid()))"
   put: "False"
   harm: A start that was given up an hour ago, and hung in the network, breaks off the one that works.
   caught_by: field / Delayed Command Does Not Override A Newer Command
@@ -361,8 +361,8 @@
   subtle: true
 - name: a stop kills the raylet and does not report it
   file: on_node/stop.py
-  find: "process.role == \"raylet\" and _gcs_is_gone(process)"
-  put: "process.role == \"raylet\" and not _gcs_is_gone(process)"
+  find: "process.role == \"raylet\" and _is_gcs_unreachable(process)"
+  put: "process.role == \"raylet\" and not _is_gcs_unreachable(process)"
   harm: A stopped worker does not unregister, and Ray sends it work until its own timeout.
   caught_by: status / Slow Shutdown Is Limited By The Stop Timeout
   subtle: true

@@ -100,7 +100,7 @@
   subtle: true
 - name: a connection on which nothing is said is not looked after
   file: ssh/handshake.py
-  find: "        transport.set_keepalive(KEEPALIVE_SECONDS)\n"
+  find: "        transport.set_keepalive(KEEPALIVE_INTERVAL_SECONDS)\n"
   put: ""
   harm: "When a node loses its power during a start, the operation waits for minutes before it says so."
   caught_by: recovery / Node Can Be Added Again After It Died While Joining
@@ -170,7 +170,7 @@
   subtle: true
 - name: the first kind of host key is asked for, though another is known
   file: ssh/host_keys.py
-  find: "        if _base_key_type(all_algorithms[0]) in known_key_types:"
+  find: "        if _get_base_key_type(all_algorithms[0]) in known_key_types:"
   put: "        if known_key_types:"
   harm: A node of which only the RSA or ECDSA key is recorded is refused as a changed host, perhaps an attack.
   caught_by: connection / Login Succeeds If Only One Of A Server's Host Keys Is Known
@@ -191,7 +191,7 @@
   subtle: true
 - name: a private key that the group can read is used
   file: ssh/identities.py
-  find: "stat.S_IMODE(file_stat.st_mode) & GROUP_AND_OTHER_BITS"
+  find: "stat.S_IMODE(file_stat.st_mode) & GROUP_AND_OTHER_PERMISSIONS"
   put: "stat.S_IMODE(file_stat.st_mode) & stat.S_IRWXO"
   harm: Nobody is told that other users can log in to all nodes.
   caught_by: connection / SSH Key With Insecure Permissions Is Refused

@@ -1,21 +1,21 @@
 # The supervisor: what it notices, decides and repairs.
 - name: repairs are only reported
   file: supervision/repair.py
-  find: "self._start(\n                    {name: action for name, action in due_repairs.items() if name in wanted_names},\n                    wanted_names,\n                    initial_interruptions,\n                )"
+  find: "self._start(\n                    {name: action for name, action in due_repairs.items() if name in wanted_names},\n                    wanted_names,\n                    num_interruptions_before,\n                )"
   put: "dict.fromkeys(set(due_repairs) & wanted_names, \"started\")"
   harm: A dead worker is reported as repaired, and stays dead.
   caught_by: recovery / Failed Worker Is Repaired Automatically
 - name: a short cut ends in a restart
   file: supervision/health.py
-  find: "    return Verdict(Health.LOST, f\"silent{error}\")"
-  put: "    return Verdict(Health.LOST, f\"silent{error}\", Repair.FENCE)"
+  find: "    return HealthVerdict(Health.LOST, f\"silent{error}\")"
+  put: "    return HealthVerdict(Health.LOST, f\"silent{error}\", RepairAction.FENCE)"
   harm: Each hiccup of the network costs the work of its nodes.
   caught_by: recovery / Nothing Is Restarted After A Short Network Partition
   subtle: true
 - name: a lost login restarts Ray
   file: supervision/health.py
   find: "\"its sshd does not listen; Ray is well, so nothing is repaired\")"
-  put: "\"its sshd does not listen\", Repair.FENCE)"
+  put: "\"its sshd does not listen\", RepairAction.FENCE)"
   harm: Work is ended for a login that it does not need.
   caught_by: recovery / SSH Outage Is Reported And Nothing Is Restarted
 - name: a dead head is repaired without its workers
@@ -80,8 +80,8 @@
   subtle: true
 - name: a person's start does not forgive earlier repairs
   file: supervision/health.py
-  find: "self.attempts, self.num_dashboard_respawns, self.next_repair_time, self.tried = 0, 0, 0.0, []"
-  put: "self.num_dashboard_respawns, self.next_repair_time, self.tried = 0, 0.0, []"
+  find: "self.attempts, self.dashboard_restart_count, self.next_repair_time, self.attempted_repairs = 0, 0, 0.0, []"
+  put: "self.dashboard_restart_count, self.next_repair_time, self.attempted_repairs = 0, 0.0, []"
   harm: "A node that was mended and started again is quarantined at its first hiccup, without a repair."
   caught_by: recovery / Crash-Looping Worker Is Quarantined Until Started Manually
   subtle: true
@@ -101,8 +101,8 @@
   subtle: true
 - name: a person's start leaves the time until the next repair as it was
   file: supervision/health.py
-  find: "self.attempts, self.num_dashboard_respawns, self.next_repair_time, self.tried = 0, 0, 0.0, []"
-  put: "self.attempts, self.num_dashboard_respawns, self.tried = 0, 0, []"
+  find: "self.attempts, self.dashboard_restart_count, self.next_repair_time, self.attempted_repairs = 0, 0, 0.0, []"
+  put: "self.attempts, self.dashboard_restart_count, self.attempted_repairs = 0, 0, []"
   harm: A worker that was started by hand after some failures, and dies once more, stays dead for minutes.
   caught_by: recovery / Automatic Repairs Back Off Until An Operator Starts The Worker
   subtle: true
@@ -136,7 +136,7 @@
   subtle: true
 - name: the supervisor ends when an editor saves the configuration
   file: supervision/supervisor.py
-  find: "if self._missing_config_deadline.passed()"
+  find: "if self._missing_config_deadline.has_expired()"
   put: "if True"
   harm: After the next change of the file nothing is repaired any more.
   caught_by: recovery / Supervisor Does Not Start Newly Listed Or Removed Workers
@@ -206,8 +206,8 @@
   subtle: true
 - name: repairs are never forgotten
   file: supervision/supervisor.py
-  find: "record.attempts, record.num_dashboard_respawns, record.tried = 0, 0, []"
-  put: "record.num_dashboard_respawns, record.tried = 0, []"
+  find: "record.attempts, record.dashboard_restart_count, record.attempted_repairs = 0, 0, []"
+  put: "record.dashboard_restart_count, record.attempted_repairs = 0, []"
   harm: A node that crashes once a week is quarantined in the sixth week.
   caught_by: recovery / Repair Count Is Reset Once A Worker Is Stable
   subtle: true

@@ -67,7 +67,9 @@ def _store(release: Checkout, work: Path, target: Path) -> None:
         with ThreadPoolExecutor() as pool:  # the command returns when the fault is healed
             fault = pool.submit(release.run, *lab, "faults", "inject", "sshd down", "new-worker", **place)
             events = work / "labs" / LAB / "faults.jsonl"
-            assert not wait_while(lambda: events.read_text().count('"effective"') < 2, Deadline(30), every=0.2)
+            assert not wait_while(
+                lambda: events.read_text().count('"effective"') < 2, Deadline(30), interval_seconds=0.2
+            )
             _copy(work, target)
             fault.result()
         release.run(*lab, "exec", "--", *cluster, "stop", **place)

@@ -109,7 +109,7 @@ class Node:
     def deploy(
         self, package: Package, *, keep: int = 3, timeout: float = 60.0, dry_run: bool = False
     ) -> dict[str, Any]:
-        session = self.nodes.begin(self.node, keep=keep, timeout=timeout, dry_run=dry_run)
+        session = self.nodes.begin(self.node, releases_to_keep=keep, timeout=timeout, dry_run=dry_run)
         return self.nodes.deploy(session, package, timeout=timeout, report=lambda _: None, dry_run=dry_run)
 
     def greeting(self) -> str:

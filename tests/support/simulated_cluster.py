@@ -77,7 +77,9 @@ class SimulatedCluster:
                 name: {**{key: ray[key] for key in SETTINGS}, "joined": ray["session"] in heads}
                 for name, ray in state["ray"].items()
             }
-        releases = {home.name: ReleaseStore(str(home)).current() for home in self.directory.glob("releases/*")}
+        releases = {
+            home.name: ReleaseStore(str(home)).get_current_release() for home in self.directory.glob("releases/*")
+        }
         return {**state, "ray": rays, "releases": releases}
 
     def running(self):
@@ -139,16 +141,16 @@ class SimulatedCluster:
     def _deploy(self, node, package, **_):
         with self._state("deploy"):
             store, name = self._store(node), package.imports[0]
-            if not store.current().endswith(name):
-                (release := store.next_release_path(name)).mkdir(parents=True)
+            if not store.get_current_release().endswith(name):
+                (release := store.get_next_release_path(name)).mkdir(parents=True)
                 (release / MANIFEST_FILE_NAME).write_text("{}")
-                store.switch(release.name)
+                store.set_current_release(release.name)
         return {}
 
     def _rollback(self, node, operation_id, **_):
         with self._state("rollback"):
             store = self._store(node)
-            store.switch(store.before(store.get_release_to_roll_back(operation_id)))
+            store.set_current_release(store.get_predecessor(store.get_release_to_roll_back(operation_id)))
         return {}
 
 

@@ -14,7 +14,7 @@ import sage_lab
 from sage_cluster import ClusterManager, ClusterStatus, ConfigManager, HeadManager, NodeState, NodeStatus, WorkerManager
 from sage_cluster.cli import main as sage_cluster
 from sage_cluster.errors import NodeError
-from sage_cluster.operations.operations import Operations
+from sage_cluster.operations.operations import OperationRunner
 from sage_lab import Capability, Lab, LabError, Topology
 from sage_lab.faults import Family, FaultKind, Kind, Residue, kind_of
 from sage_lab.faults.residue import NodeSnapshot
@@ -64,7 +64,7 @@ def test_a_wrong_call_stays_an_error(config, call):
 
 
 def test_a_manager_uses_the_operations_and_the_report_that_it_is_given(config):
-    operations = Operations(config.path)
+    operations = OperationRunner(config.path)
     with warns("context="):
         cluster = ClusterManager(config, operations=operations, pool=None, report=print)
     assert cluster.operations is operations
@@ -82,7 +82,7 @@ def test_statuses_take_the_arguments_of_both_releases():
 
 
 def test_the_journal_can_be_called_and_suites_can_call_such_a_journal(config):
-    operations = Operations(config.path)
+    operations = OperationRunner(config.path)
     operations.journal.record("torn", operation="start cluster")
     with warns(r"journal\.last"):
         assert [event["event"] for event in operations.journal(5)] == ["torn"]

@@ -90,13 +90,13 @@ def test_a_journal_event_that_cannot_be_derived_is_an_error(arguments: str) -> N
 @pytest.mark.slow
 def test_every_message_has_a_cause_and_says_what_to_do(errors: ModuleType, advice: dict[str, dict[str, str]]) -> None:
     fixes = advice["fix"]
-    found = [message for package in errors.PACKAGES for message in errors.find_error_messages(package)]
+    found = [message for package in errors.SECTION_TITLES_BY_PACKAGE for message in errors.find_error_messages(package)]
     assert len(found) > 200
     undocumented = [
-        f"{m.place}: {m.error}" for m in found if not errors.read_error_descriptions(m.package).get(m.error)
+        f"{m.location}: {m.error}" for m in found if not errors.read_error_descriptions(m.package).get(m.error)
     ]
     assert not undocumented, "give the class a docstring"
-    lack = [f"{m.place}: {m.text}" for m in found if not (m.fix or fixes.get(m.text) or fixes.get(m.error))]
+    lack = [f"{m.location}: {m.text}" for m in found if not (m.fix or fixes.get(m.text) or fixes.get(m.error))]
     assert not lack, "give the error a fix=, or an entry in docs/fixes.yaml"
 
 
@@ -117,7 +117,7 @@ def test_errors_of_one_name_have_their_own_descriptions(errors: ModuleType) -> N
 
 @pytest.mark.slow
 def test_every_entry_of_the_fixes_is_used(errors: ModuleType, advice: dict[str, dict[str, str]]) -> None:
-    found = [message for package in errors.PACKAGES for message in errors.find_error_messages(package)]
+    found = [message for package in errors.SECTION_TITLES_BY_PACKAGE for message in errors.find_error_messages(package)]
     without = [message for message in found if not message.fix]
     assert not set(advice["fix"]) - {message.text for message in without} - {message.error for message in without}
     assert not set(advice["why"]) - {message.text for message in found}

@@ -77,7 +77,7 @@ def test_a_deployment_on_a_node(tmp_path):
     releases = store.ReleaseStore(str(tmp_path))
     (releases.releases / "0001-a").mkdir(parents=True)
     (releases.releases / "0001-a" / store.MANIFEST_FILE_NAME).write_text(json.dumps({"format_version": NEWER}))
-    with pytest.raises(store.DeployError, match="a newer release"), releases.locked(0):
+    with pytest.raises(store.DeployError, match="a newer release"), releases.hold_lock(0):
         pytest.fail("it may change the store")
 
 

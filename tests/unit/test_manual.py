@@ -17,7 +17,7 @@ import yaml
 from sage_cluster import ConfigManager, NodeState
 from sage_cluster.cli.main import main as sage_cluster
 from sage_cluster.config.schema import RecoveryConfig
-from sage_cluster.supervision.health import CONFIRMATION_SECONDS, Health, Repair
+from sage_cluster.supervision.health import FAILURE_CONFIRMATION_SECONDS, Health, RepairAction
 from sage_lab.cli.main import main as sage_lab
 from sage_lab.faults import catalogue
 from sage_lab.inventory import Inventory, InventoryMachine
@@ -242,9 +242,14 @@ def test_every_node_state_is_listed():
 def test_every_supervisor_state_and_repair_is_listed():
     text = section("architecture.md", "The supervisor")
     assert first_column(text, "state") == set(Health)
-    assert first_column(text, "repair") == set(Repair) - {Repair.NONE}
-    assert set(filter(str.isidentifier, spans(text))) <= {*Health, *Repair, *RecoveryConfig.model_fields, "recovery"}
-    assert f"for {CONFIRMATION_SECONDS:g} s" in text
+    assert first_column(text, "repair") == set(RepairAction) - {RepairAction.NONE}
+    assert set(filter(str.isidentifier, spans(text))) <= {
+        *Health,
+        *RepairAction,
+        *RecoveryConfig.model_fields,
+        "recovery",
+    }
+    assert f"for {FAILURE_CONFIRMATION_SECONDS:g} s" in text
 
 
 def test_the_defaults_of_stress_are_those_of_the_suite():

@@ -113,7 +113,7 @@ class DependencyServer:
             lambda: self._run_shell(script),
             Deadline(seconds),
             lambda check_result: bool(check_result.stdout),
-            every=scale_seconds(POLL_SECONDS),
+            interval_seconds=scale_seconds(POLL_SECONDS),
         )
         state = result.stdout.strip()
         if state == "ready":

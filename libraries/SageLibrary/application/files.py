@@ -7,7 +7,7 @@ from pathlib import Path
 
 from robot.api import logger
 
-from sage_cli.data import bundled_path, project_root
+from sage_cli.data import find_project_root, get_bundled_path
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.deployment import archive
 from sage_cluster.errors import DeploymentError
@@ -25,9 +25,9 @@ def locate_path(name: str, description: str, *preferred_dirs: Path) -> Path:
     search_dirs = [
         *preferred_dirs,
         Path.cwd(),
-        project_root(),
-        project_root() / APPLICATIONS_DIRECTORY,
-        bundled_path(APPLICATIONS_DIRECTORY),
+        find_project_root(),
+        find_project_root() / APPLICATIONS_DIRECTORY,
+        get_bundled_path(APPLICATIONS_DIRECTORY),
     ]
     paths = [directory / Path(name).expanduser() for directory in search_dirs]
     if existing_path := next((path for path in paths if path.exists()), None):

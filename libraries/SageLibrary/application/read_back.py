@@ -77,7 +77,7 @@ class WriteVerifier:
             wait_while(
                 read_back_pending_writes,
                 Deadline(scale_seconds(VISIBILITY_TIMEOUT_SECONDS)),
-                every=scale_seconds(POLL_SECONDS),
+                interval_seconds=scale_seconds(POLL_SECONDS),
             )
         return list(events.values())
 
@@ -96,7 +96,9 @@ class WriteVerifier:
         def read(group: list[tuple[Probe, SentWrite]]) -> None:
             nonlocal progress_deadline, failed_response
             # A service that hangs must not cost one timeout for each write.
-            response = failed_response if failed_response and progress_deadline.passed() else group[0][0].send(endpoint)
+            response = (
+                failed_response if failed_response and progress_deadline.has_expired() else group[0][0].send(endpoint)
+            )
             if _is_conclusive(response):
                 progress_deadline, failed_response = Deadline(scale_seconds(VISIBILITY_TIMEOUT_SECONDS)), None
             else:
@@ -160,7 +162,7 @@ def _measure_occurrence_counts(template: RequestTemplate, endpoint: Endpoint) ->
             lambda: read_request.send(endpoint),
             Deadline(scale_seconds(VISIBILITY_TIMEOUT_SECONDS)),
             lambda answer: _count_occurrences(write_request, answer) > count_if_absent,
-            every=scale_seconds(POLL_SECONDS / 4),
+            interval_seconds=scale_seconds(POLL_SECONDS / 4),
         )
         if (count_if_stored := _count_occurrences(write_request, response)) > count_if_absent:
             return count_if_absent, count_if_stored

@@ -68,7 +68,7 @@ class ScenarioSearch:
         for row in rows:
             if (attempt := self._run_attempt(row)).outcome is Outcome.FAILED:
                 return attempt
-            if self._deadline.passed() or (
+            if self._deadline.has_expired() or (
                 len(self.attempts) >= MAX_RUNS_WITHOUT_VERDICT and self.has_no_recent_verdict
             ):
                 break
@@ -82,7 +82,10 @@ class ScenarioSearch:
         """
         failed_attempts = [failure]
         for simplify in SIMPLIFICATIONS:
-            while not self._deadline.passed() and (row := simplify(failed_attempts[-1].row)) != failed_attempts[-1].row:
+            while (
+                not self._deadline.has_expired()
+                and (row := simplify(failed_attempts[-1].row)) != failed_attempts[-1].row
+            ):
                 if type((attempt := self._run_attempt(row)).error) is not type(failure.error):
                     break
                 failed_attempts.append(attempt)

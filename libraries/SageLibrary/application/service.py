@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Self
 
-from sage_cli.data import project_root
+from sage_cli.data import find_project_root
 from sage_cli.yaml_reader import YamlReader
 from sage_cluster.config.ray_yaml import RayYamlConstructor
 from SageLibrary.application.files import locate_path
@@ -66,7 +66,7 @@ class Service:
             directory = find_directory(working_dir) if working_dir else _find_working_directory(config, file)
         elif IMPORT_PATH_PATTERN.fullmatch(application):
             config = {"applications": [{"name": "default", "import_path": application}]}
-            directory = find_directory(working_dir) if working_dir else project_root()
+            directory = find_directory(working_dir) if working_dir else find_project_root()
             script = Script(resolve_module_path(directory, application))
             program = application if script.connects_on_import else ""
             packages += script.packages
@@ -180,7 +180,7 @@ def _find_working_directory(config: Mapping[str, Any], file: Path) -> Path:
     none, the config file's directory is used.
     """
     module = _module_path_without_suffix(config["applications"][0]["import_path"])
-    parents = [directory for directory in file.parents if directory.is_relative_to(project_root().resolve())]
+    parents = [directory for directory in file.parents if directory.is_relative_to(find_project_root().resolve())]
     return next((directory for directory in parents if _has_module(directory, module)), file.parent)
 
 

@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from sage_cli.characters import to_half_width
 
-EnumT = TypeVar("Word", bound=Enum)
+EnumT = TypeVar("EnumT", bound=Enum)
 MAX_LISTED_VALUES = 12  # the maximum number of valid values that an error lists
 
 
@@ -22,8 +22,8 @@ def normalise_name(text: str) -> str:
 def format_suggestion(text: str, candidates: Iterable[str], *, keep_separators: bool = False) -> str:
     """Return the ending of an error message about a misspelt word.
 
-    The ending is "; did you mean 'X'?" if a candidate resembles ``text``, and "." otherwise. Set ``keep_separators`` to preserve
-    hyphens and underscores when comparing names such as ``worker-1``.
+    The ending is "; did you mean 'X'?" if a candidate resembles ``text``, and "." otherwise. Set ``keep_separators`` to
+    preserve hyphens and underscores when comparing names such as ``worker-1``.
     """
     similar_words = difflib.get_close_matches(
         text.strip().lower() if keep_separators else normalise_name(text), list(candidates), n=1

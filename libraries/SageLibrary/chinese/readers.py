@@ -30,7 +30,7 @@ from SageLibrary.work.promise import (
     Promise,
 )
 
-EnumT = TypeVar("Word", bound=Enum)
+EnumT = TypeVar("EnumT", bound=Enum)
 MIN_SIMILARITY = 0.4  # low, because one typo in a two-character word is already half of it
 DURATION_EXAMPLES = "30 秒、1 分钟、1 分 30 秒、500 毫秒"
 

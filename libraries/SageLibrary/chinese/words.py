@@ -10,9 +10,9 @@ from typing import Any
 import yaml
 from robot import running
 
-from sage_cli.data import bundled_path
+from sage_cli.data import get_bundled_path
 
-TRANSLATIONS_DIRECTORY = bundled_path("resources/zh-CN")
+TRANSLATIONS_DIRECTORY = get_bundled_path("resources/zh-CN")
 PLACEHOLDER_PATTERN = re.compile(r"\\\{(\w+)\\\}")
 """Matches a ``{name}`` placeholder in a regex-escaped message."""
 

@@ -127,7 +127,7 @@ class BackgroundKeywords(Component):
         The journal gets an incomplete last line. The lock file gets the PID of a live process, as if the PID had been
         reused.
         """
-        state = StatePaths.beside(self.context.lab.config_path)
+        state = StatePaths.for_config(self.context.lab.config_path)
         with state.journal.open("a", encoding="utf-8") as journal:
             journal.write('{"time": ')
         lock_file = state.operation_lock

@@ -30,7 +30,7 @@ from sage_cluster.config.importers.draft import NEW_CLUSTER_DEFAULTS
 from sage_cluster.config.workers import parse_worker
 from sage_cluster.errors import ClusterBusyError, ConfigError
 from sage_cluster.operations.journal import Journal
-from sage_cluster.operations.operations import Operations
+from sage_cluster.operations.operations import OperationRunner
 from sage_cluster.state.paths import StatePaths
 from sage_lab.machine.user_namespace import is_real_root
 from SageLibrary.arguments.node_name import Host
@@ -308,7 +308,7 @@ class ConfigFileKeywords(Component):
         """
         path = self._create_config_file(f"head: {{host: a}}\nworkers_ssh_hosts: b\n{text}\n").path
         expected_messages = ("waiting for 'another operation'", "the cluster is busy")
-        operations = Operations(path)
+        operations = OperationRunner(path)
         with operations.exclusive("another operation", dry_run=True):
             check_command_result(self.context, path, 1, f"{command} --wait 0.1", *expected_messages)
             remote_lock_holder = {**(operations.current() or {}), "host": "another-machine"}
@@ -318,7 +318,7 @@ class ConfigFileKeywords(Component):
             raise AssertionError(
                 f"a concurrent call raised {error_type.__name__}, should report that the cluster is busy"
             )
-        StatePaths.beside(path).operation_lock.write_text(json.dumps(remote_lock_holder))
+        StatePaths.for_config(path).operation_lock.write_text(json.dumps(remote_lock_holder))
         check_command_result(self.context, path, 1, f"{command} --wait 0.1", *expected_messages, "on another-machine")
 
     @keyword
@@ -330,7 +330,7 @@ class ConfigFileKeywords(Component):
         | Command Should Prompt | head: {host: a} | stop | Stop the cluster |
         """
         path = self._create_config_file(text).path
-        StatePaths.beside(path).wanted.write_text("{")  # a truncated file must not block any command
+        StatePaths.for_config(path).wanted.write_text("{")  # a truncated file must not block any command
         argv = [sys.executable, "-m", "sage_cluster.cli", "--config", str(path), *shlex.split(command)]
         master_fd, slave_fd = pty.openpty()
         process = subprocess.Popen(argv, stdin=slave_fd, stdout=slave_fd, stderr=slave_fd, start_new_session=True)
@@ -455,7 +455,7 @@ class ConfigFileKeywords(Component):
         path.chmod(TEST_FILE_MODE)
         os.chown(path, TEST_FILE_OWNER_UID, -1)
         path.with_name(f".{path.name}.new").write_text("what a killed writer left")
-        state = StatePaths.beside(path)
+        state = StatePaths.for_config(path)
         Journal(path).record("earlier")
         state.journal.replace(state.rotated_journal)  # simulates a rotation
         Journal(path.with_suffix(".yml")).record("on another cluster")  # whose file has nearly the same name

@@ -28,7 +28,7 @@ from robot.libraries.BuiltIn import BuiltIn
 from sage_cluster import errors
 from sage_cluster.errors import SageError, SshError
 from sage_cluster.ssh.key_file import decrypt_key_file
-from sage_cluster.ssh.pool import SshPool, fan_out
+from sage_cluster.ssh.pool import SshPool, map_in_parallel
 from sage_cluster.ssh.target import Target
 from sage_lab import Capability
 from sage_results.recording.verdict import InfraError
@@ -197,7 +197,7 @@ class ConnectionKeywords(Component):
         targets = [Target(nodes[number % len(nodes)], port) for number in range(count)]
         with self._pool({}) as pool:
             start_time = time.monotonic()
-            results = fan_out(
+            results = map_in_parallel(
                 targets, lambda target: pool.run(target, ["sleep", "1"], timeout=scale_seconds(30)), count
             )
             elapsed = time.monotonic() - start_time

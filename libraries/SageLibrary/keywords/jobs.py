@@ -108,7 +108,8 @@ class JobKeywords(Component):
         if _find_last_answer_line(progress) != f"answer {answer}":
             output = progress.output[-MAX_LOGGED_CHARACTERS:] + progress.errors[-MAX_LOGGED_CHARACTERS:]
             raise AssertionError(
-                f"the job answered '{_find_last_answer_line(progress)}', should be 'answer {answer}'; its output:\n{output}"
+                f"the job answered '{_find_last_answer_line(progress)}', should be 'answer {answer}'; "
+                f"its output:\n{output}"
             )
 
     @keyword

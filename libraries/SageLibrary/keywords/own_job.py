@@ -98,7 +98,7 @@ class OwnJobKeywords(Component):
         Fails unless the job ends as `Submit Job` requires, writes the same result files as without faults, and keeps
         the promises in ``should``: ``same output``, ``finish within 60 s``. The message suggests a Ray setting if one
         is known to help. The test is inconclusive if the fault missed the job. For the other arguments, see
-        `Work Should Survive`, and for ``check`` and ``check_during_fault`` `Service Should Survive`.
+        `Work Should Survive`, and for ``check`` and ``check_during`` `Service Should Survive`.
 
         | Job Should Survive | power cut | the busiest worker | 5 s | same output | finish within 2 min |
         | Job Should Survive | rolling restart | all workers | 0 s |

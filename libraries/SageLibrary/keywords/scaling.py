@@ -80,7 +80,7 @@ class ScalingKeywords(Component):
         deadline = Deadline(seconds)
         down_workers_per_poll: list[set[str]] = []
         while self.context.operations.current():
-            if not deadline.left():
+            if not deadline.remaining_seconds():
                 raise AssertionError(f"'{begin_event['operation']}' was still running, should end within {seconds:g} s")
             try:
                 down_workers = set(workers) - query_alive_nodes(self.context.lab, self.context.cluster.config)

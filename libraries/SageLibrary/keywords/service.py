@@ -83,7 +83,7 @@ class ServiceKeywords(Component):
 
         ``requests`` is a CSV file of several weighted requests. In a request, ``{{column}}`` becomes a value from the
         CSV file ``data``, and ``{{unique}}`` becomes a new number each time. In ``headers``, ``{{env.NAME}}`` becomes a
-        secret from the environment. If the request writes data, ``read_back_call`` is a second request that reads the data
+        secret from the environment. If the request writes data, ``read_back`` is a second request that reads the data
         after each recovery. See ``docs/real-services.md``.
 
         | Serve Application | shop/serve.yaml | ask=GET /price?item=3 | field=price | expect=42 |
@@ -132,7 +132,7 @@ class ServiceKeywords(Component):
         target had no replica, or is a dependency that the service was not using. Requests go from this machine to a
         proxy that the fault does not hit.
 
-        ``check_during_fault`` and ``check`` are shell commands that must succeed during the fault and after the recovery.
+        ``check_during`` and ``check`` are shell commands that must succeed during the fault and after the recovery.
         ``upgrade`` deploys another version meanwhile. For the other arguments, see `Work Should Survive`.
 
         | Service Should Survive | power cut | a node with a replica | 10 s | answer at least 99 % | stall at most 5 s |

@@ -11,7 +11,7 @@ from packaging.version import Version
 from robot.api import logger
 from robot.api.deco import keyword
 
-from sage_cli.data import bundled_path
+from sage_cli.data import get_bundled_path
 from sage_cluster import ConfigManager
 from sage_lab import Lab, Topology
 from sage_lab.state import default_name
@@ -19,7 +19,7 @@ from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.keywords.component import Component
 from SageLibrary.lab_choice import build
 
-REPRODUCTIONS_DIRECTORY = bundled_path("resources/track-record")
+REPRODUCTIONS_DIRECTORY = get_bundled_path("resources/track-record")
 BUG_REPRODUCED_EXIT_STATUS = 42
 """The exit status with which a script signals that it has reproduced a Ray bug."""
 REPRODUCTION_TIMEOUT_SECONDS = 180.0

@@ -25,7 +25,7 @@ from robot.api import SkipExecution
 from sage_cli.waiting import Deadline, wait_while
 from sage_cluster import ClusterManager, ConfigManager, NodeResult, NodeState, OperationResult
 from sage_cluster.config.workers import parse_workers
-from sage_cluster.progress import Report
+from sage_cluster.progress import ProgressCallback
 from sage_lab.errors import YamlFileError
 from sage_lab.yaml_file import read_yaml
 from SageLibrary.waiting import POLL_SECONDS, scale_seconds
@@ -95,7 +95,7 @@ class CommandBasedManager:
     define.
     """
 
-    def __init__(self, path: Path, config: ConfigManager, report: Report) -> None:
+    def __init__(self, path: Path, config: ConfigManager, report: ProgressCallback) -> None:
         self.config = config
         self._path = path
         self._description = ManagerDefinition.read(path)
@@ -193,7 +193,7 @@ class CommandBasedManager:
         wait_while(
             has_pending_nodes,
             Deadline(0 if error else scale_seconds(self._description.settle_timeout)),
-            every=POLL_SECONDS,
+            interval_seconds=POLL_SECONDS,
         )
         seconds = time.monotonic() - start_time
         nodes = (

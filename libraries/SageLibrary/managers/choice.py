@@ -14,8 +14,8 @@ from robot.libraries.BuiltIn import BuiltIn, RobotNotRunningError
 
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.operations.journal import JournalEvent
-from sage_cluster.operations.operations import Operations
-from sage_cluster.progress import Report
+from sage_cluster.operations.operations import OperationRunner
+from sage_cluster.progress import ProgressCallback
 from SageLibrary.managers.by_command import CommandBasedManager, ManagersError
 
 DEFAULT_MANAGER_MODULE = "sage_cluster"
@@ -68,7 +68,7 @@ def create_config_manager(path: Path) -> ConfigManager:
     return manager
 
 
-def create_cluster_manager(path: Path, report: Report) -> ClusterManager:
+def create_cluster_manager(path: Path, report: ProgressCallback) -> ClusterManager:
     """Create the ClusterManager of the implementation under test.
 
     During an operation, ``report`` is called with a node's name and its new state. Raises ManagersError if the
@@ -106,7 +106,7 @@ def _require_methods(manager: object, class_name: str, method_names: tuple[str, 
         )
 
 
-def read_last_events(operations: Operations, count: int) -> list[JournalEvent]:
+def read_last_events(operations: OperationRunner, count: int) -> list[JournalEvent]:
     """Return the last ``count`` events from the cluster's journal.
 
     This also supports cluster managers written for the first release, in which ``operations.journal`` is a method.

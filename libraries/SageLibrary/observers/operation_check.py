@@ -174,7 +174,7 @@ def find_local_state_mismatches(
     return wait_while(
         lambda: list(_iter_local_state_mismatches(result, config, supervised_nodes_before)),
         Deadline(SETTLE_SECONDS),
-        every=POLL_SECONDS,
+        interval_seconds=POLL_SECONDS,
     )
 
 
@@ -239,7 +239,7 @@ def find_leftover_files(config_path: Path) -> list[str]:
 
     A file counts if it is named after the configuration file and is not a known state or lock file.
     """
-    state_files = {config_path, *StatePaths.beside(config_path).files()}
+    state_files = {config_path, *StatePaths.for_config(config_path).files()}
     expected_names = {path.name for path in state_files | {get_lock_path(path) for path in state_files}}
     actual_names = {
         path.name for path in config_path.parent.iterdir() if path.name.lstrip(".").startswith(config_path.stem)

@@ -53,4 +53,4 @@ class ResidueCheck:
                 else []
             )
 
-        return unhealed_faults + wait_while(find_leaks, Deadline(SETTLE_SECONDS), every=POLL_SECONDS)
+        return unhealed_faults + wait_while(find_leaks, Deadline(SETTLE_SECONDS), interval_seconds=POLL_SECONDS)

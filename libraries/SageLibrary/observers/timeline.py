@@ -102,8 +102,8 @@ class Timeline:
     def record_row_failure(self, begin: float) -> None:
         """Record that one row of a table-driven test has failed.
 
-        ``begin`` is the monotonic time at which the row started. The ``failed`` flag is set on every `ApplicationOutput` and
-        `FaultTimeLimits` object recorded since then.
+        ``begin`` is the monotonic time at which the row started. The ``failed`` flag is set on every
+        `ApplicationOutput` and `FaultTimeLimits` object recorded since then.
         """
         for index, output in enumerate(self._outputs):
             if output.at >= begin:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from sage_cluster.coordination.shared_config import SharedConfig
-from sage_cluster.nodes.spec import head_node
+from sage_cluster.nodes.spec import get_head_node
 from SageLibrary.context import Context
 from SageLibrary.waiting import scale_seconds
 
@@ -14,7 +14,7 @@ NO_AUTH_ENVIRON = {"RAY_AUTH_MODE": "disabled"}
 def get_driver_python_path(context: Context) -> str:
     """Return the path of the head node's Python interpreter that has Ray installed."""
     if context.cluster.config.get("cluster.ray_version"):
-        python = head_node(SharedConfig(context.cluster.config).load()).spec["python_path"]
+        python = get_head_node(SharedConfig(context.cluster.config).load()).spec["python_path"]
         return python.replace("~/", "/home/sage/", 1)
     return str(context.cluster.config.get("head.python_path"))
 

@@ -8,7 +8,7 @@ from datetime import timedelta
 from robot.api import logger
 
 from sage_cluster import ClusterStatus, NodeState
-from sage_cluster.nodes.spec import head_node, worker_nodes
+from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
 from SageLibrary.context import Context
 from SageLibrary.waiting import format_for_message, wait_for_value, wait_until
 
@@ -66,7 +66,7 @@ def await_all_reported_running(context: Context, timeout: timedelta = HEALTH_TIM
         await_all_nodes_in_state(context, NodeState.RUNNING, timeout)
         return
     config = context.cluster.config.load()
-    names = {node.name for node in (head_node(config), *worker_nodes(config))}
+    names = {node.name for node in (get_head_node(config), *get_worker_nodes(config))}
     wait_until(
         "the supervisor's view",
         lambda: read_supervised_node_states(context),

@@ -157,8 +157,10 @@ class SubmittedJob:
     def _await_job_exit(self, seconds: float, job: RunningJob) -> None:
         deadline = Deadline(seconds)
         while (
-            not deadline.passed()
-            and job.driver.watch(min(deadline.left(), scale_seconds(RESOURCE_CHECK_INTERVAL_SECONDS))).is_running
+            not deadline.has_expired()
+            and job.driver.watch(
+                min(deadline.remaining_seconds(), scale_seconds(RESOURCE_CHECK_INTERVAL_SECONDS))
+            ).is_running
         ):
             events = job.gcs.events()
             if resource_shortage := describe_persistent_shortage(events):
@@ -255,7 +257,7 @@ class SubmittedJob:
     def _inject_when_busy(self, row: ScenarioRow, injection: _FaultInjection, job: RunningJob) -> None:
         """Wait until the job is running work on the target nodes, and then inject the faults.
 
-        The injection is postponed until ``row.when`` if that is set, or by ``injection.delay`` seconds otherwise.
+        The injection is postponed until ``row.trigger`` if that is set, or by ``injection.delay`` seconds otherwise.
         """
 
         def check() -> None:
@@ -265,7 +267,11 @@ class SubmittedJob:
 
         if injection.delay and not row.during and row.trigger == Moment() and self._await_busy_target(job, injection):
             injection.was_delayed = True
-            poll(partial(job.driver.read, "status"), Deadline(injection.delay), every=scale_seconds(2 * POLL_SECONDS))
+            poll(
+                partial(job.driver.read, "status"),
+                Deadline(injection.delay),
+                interval_seconds=scale_seconds(2 * POLL_SECONDS),
+            )
             injection.find_target(job)  # discards the use of a dependency during the delay
         with TriggerWaiter(self._context).during(row.during, row.trigger, extra_seconds=self.baseline.seconds):
             if target := self._await_busy_target(job, injection):
@@ -277,7 +283,7 @@ class SubmittedJob:
         target = poll(
             lambda: injection.find_target(job) or bool(job.driver.read("status")),
             Deadline(self._timeout),
-            every=scale_seconds(POLL_SECONDS),
+            interval_seconds=scale_seconds(POLL_SECONDS),
         )
         return target if isinstance(target, Target) else None
 

@@ -46,7 +46,8 @@ PARQUET_READ_TIMEOUT_SECONDS = 300.0
 class RunningJob:
     """A job that is currently running.
 
-    ``preexisting_pids_by_node`` maps each node to the Ray worker processes that were already busy before the job started.
+    ``preexisting_pids_by_node`` maps each node to the Ray worker processes that were already busy before the job
+    started.
     """
 
     context: Context
@@ -99,7 +100,10 @@ class JobRunner:
             try:
                 on_started(RunningJob(context, driver, gcs_monitor, unrelated_pids))
                 deadline = Deadline(seconds)
-                while not deadline.passed() and driver.watch(min(deadline.left(), STDERR_POLL_SECONDS)).is_running:
+                while (
+                    not deadline.has_expired()
+                    and driver.watch(min(deadline.remaining_seconds(), STDERR_POLL_SECONDS)).is_running
+                ):
                     pass
             finally:
                 end_time, result = time.monotonic(), self._collect_results(driver)

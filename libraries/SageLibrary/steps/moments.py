@@ -50,7 +50,7 @@ class TriggerWaiter:
         if operation:
             self._operations.begin(*shlex.split(operation))
         try:
-            if not poll(has_trigger_occurred, deadline, every=POLL_SECONDS):
+            if not poll(has_trigger_occurred, deadline, interval_seconds=POLL_SECONDS):
                 raise InconclusiveError(f"'{trigger}' did not come within {limit:.0f} s")
             yield time.monotonic() - start_time
             if operation:

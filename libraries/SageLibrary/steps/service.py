@@ -244,7 +244,7 @@ class ServedApplication:
                 time.sleep(scale_seconds(max(BASELINE_SECONDS, MIN_BASELINE_REQUESTS / self._request_mix.rate)))
             finally:
                 baseline = history.build_history(traffic_generator.end())
-            if not describe_overload(baseline, self._request_mix.rate) or deadline.passed():
+            if not describe_overload(baseline, self._request_mix.rate) or deadline.has_expired():
                 return baseline
 
     def _check_baseline(self, should: Sequence[Promise]) -> None:
@@ -417,7 +417,9 @@ class ServedApplication:
             )
             return next(filter(None, problems), "")
 
-        return wait_while(find_problem, Deadline(scale_seconds(seconds)), every=scale_seconds(POLL_SECONDS / 4))
+        return wait_while(
+            find_problem, Deadline(scale_seconds(seconds)), interval_seconds=scale_seconds(POLL_SECONDS / 4)
+        )
 
     def _await_replicas(self, seconds: float, gcs: GcsMonitor | None = None) -> bool:
         """Wait until all replicas are running. Return whether that happened within ``seconds``.
@@ -437,7 +439,7 @@ class ServedApplication:
                 and num_replica_processes >= status.running_replica_count
             ):
                 return True
-            if not self._progress.is_running or status.has_failed or deadline.passed():
+            if not self._progress.is_running or status.has_failed or deadline.has_expired():
                 break
             if gcs and (resource_shortage := describe_persistent_shortage(gcs.events(), is_service=True)):
                 raise InconclusiveError(

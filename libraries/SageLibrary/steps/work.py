@@ -97,7 +97,7 @@ class WorkloadRunner:
 
         # The head runs the work's driver, and a dependency's node runs no Ray.
         if {"head", *(server.node.name for server in context.dependencies.values())}.isdisjoint(nodes):
-            wait_while(targets_are_idle, deadline, every=scale_seconds(POLL_SECONDS))
+            wait_while(targets_are_idle, deadline, interval_seconds=scale_seconds(POLL_SECONDS))
 
     def _launch_workload(self, workload: Workload) -> RequestSource:
         context = self._context
@@ -181,7 +181,7 @@ class WorkloadRunner:
             if servers and not poll(
                 make_traffic_detector(servers),
                 Deadline(scale_seconds(ACTIVITY_TIMEOUT_SECONDS)),
-                every=scale_seconds(POLL_SECONDS),
+                interval_seconds=scale_seconds(POLL_SECONDS),
             ):
                 raise make_unused_dependency_error(servers[0])
             self._extra_events += [

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from sage_cluster import ClusterManager
-from sage_cluster.operations.operations import Operations
+from sage_cluster.operations.operations import OperationRunner
 from SageLibrary.managers.choice import read_last_events
 from SageLibrary.stress.model import Action, ClusterModel, Operation
 from SageLibrary.stress.performer import run_cluster_operation
@@ -73,7 +73,9 @@ class ConcurrentRound:
         subprocess_actions = rng.choices(list(LABEL_AND_ARGS_BY_ACTION), k=caller_count - len(threads))
         return cls(threads, tuple(_make_random_operation(kind, model, rng) for kind in subprocess_actions), wait)
 
-    def apply_results(self, model: ClusterModel, results: Sequence[CallResult], operations: Operations) -> list[str]:
+    def apply_results(
+        self, model: ClusterModel, results: Sequence[CallResult], operations: OperationRunner
+    ) -> list[str]:
         """Apply the successful operations to the cluster model, in the order in which they finished.
 
         The order is read from the cluster's operation journal. Return a message for each unexpected failure and for

@@ -41,9 +41,9 @@ class Controller:
         archive = io.BytesIO()
         with tarfile.open(fileobj=archive, mode="w:gz", compresslevel=1) as tar:
             for file in package.files:
-                data, member = b"".join(file.chunks()), tarfile.TarInfo(file.path)
+                data, member = b"".join(file.iter_chunks()), tarfile.TarInfo(file.path)
                 member.size = file.size
-                tar.addfile(member, io.BytesIO(zlib.decompress(data, -zlib.MAX_WBITS) if file.deflated else data))
+                tar.addfile(member, io.BytesIO(zlib.decompress(data, -zlib.MAX_WBITS) if file.is_deflated else data))
             tar.add(ssh["key_path"], "key")
             tar.add(ssh["known_hosts"], "known_hosts")
         self._run_shell("base64 -d | tar xzm", base64.b64encode(archive.getvalue()).decode())

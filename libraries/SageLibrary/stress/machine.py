@@ -37,7 +37,8 @@ def run_random_operations(
         problems = []
         if outcome.success != should_succeed:
             problems.append(
-                f"it {_describe_outcome(outcome.success)}, should have {_describe_outcome(should_succeed)}: {outcome.error}"
+                f"it {_describe_outcome(outcome.success)}, should have {_describe_outcome(should_succeed)}: "
+                f"{outcome.error}"
             )
         problems += cluster.differences(model)
         report(number, operation, outcome, time.monotonic() - start_time, problems)

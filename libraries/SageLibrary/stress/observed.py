@@ -22,8 +22,8 @@ class ClusterSnapshot:
     """A snapshot of the actual state of a cluster.
 
     ``configured_workers`` and ``interval`` come from the configuration file. ``states`` comes from the cluster status.
-    ``alive_nodes`` holds the nodes that Ray lists as ALIVE, and is empty if Ray is down. ``processes`` counts the cluster's
-    processes on each node by program name.
+    ``alive_nodes`` holds the nodes that Ray lists as ALIVE, and is empty if Ray is down. ``processes`` counts the
+    cluster's processes on each node by program name.
     """
 
     configured_workers: tuple[str, ...]

@@ -73,7 +73,9 @@ class RealCluster:
     def differences(self, model: ClusterModel) -> list[str]:
         """Wait briefly for the cluster to match the model, and return any differences that remain."""
         deadline = Deadline(scale_seconds(SETTLE_SECONDS))
-        return wait_while(lambda: self._find_differences(model, time.monotonic()), deadline, every=POLL_SECONDS)
+        return wait_while(
+            lambda: self._find_differences(model, time.monotonic()), deadline, interval_seconds=POLL_SECONDS
+        )
 
     def _find_differences(self, model: ClusterModel, now: float) -> list[str]:
         try:

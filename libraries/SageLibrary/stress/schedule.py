@@ -19,10 +19,8 @@ def _get_fault_duration_ranges(role: str) -> dict[FaultKind, tuple[float, float]
     return {kind: settings.seconds for kind, settings in settings_by_kind.items() if settings and settings.role == role}
 
 
-WORKER_FAULT_DURATION_RANGES, HEAD_FAULT_DURATION_RANGES = (
-    _get_fault_duration_ranges("worker"),
-    _get_fault_duration_ranges("head"),
-)
+WORKER_FAULT_DURATION_RANGES = _get_fault_duration_ranges("worker")
+HEAD_FAULT_DURATION_RANGES = _get_fault_duration_ranges("head")
 WORKLOAD_NAMES = ("tasks", "actors", "named actor", "placement groups", "objects")
 MAX_WORKLOADS, MAX_FAULTS = 2, 2
 MAX_DELAY_SECONDS = 5.0

@@ -201,7 +201,8 @@ class MultiControllerRun:
     def _replace_unreachable_head(self, controller: Controller, other_controller: Controller) -> str:
         self._run_operation(controller, "start")
         self._lab.node(old_head := self._model.head).unplug()
-        return f"{old_head} cut off; {self._run_operation(other_controller, f'head move {self._get_other_head_candidate()}')}"
+        outcome = self._run_operation(other_controller, f"head move {self._get_other_head_candidate()}")
+        return f"{old_head} cut off; {outcome}"
 
     def _get_other_head_candidate(self) -> str:
         return next(head for head in HEAD_CANDIDATE_NODES if head != self._model.head)

@@ -112,8 +112,8 @@ class Driver:
         Return False if the program exits or the timeout expires first.
         """
         deadline, progress = Deadline(seconds), self.watch()
-        while not is_expected(progress) and progress.is_running and not deadline.passed():
-            progress = self.watch(min(deadline.left(), STDERR_POLL_SECONDS), len(progress.output))
+        while not is_expected(progress) and progress.is_running and not deadline.has_expired():
+            progress = self.watch(min(deadline.remaining_seconds(), STDERR_POLL_SECONDS), len(progress.output))
         return is_expected(progress)
 
     def wait(self, seconds: float, results: Sequence[str] = ()) -> ProgramResult:

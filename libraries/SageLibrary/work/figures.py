@@ -36,10 +36,8 @@ def measure(history: History, work: str) -> WorkloadStatistics:
         rate_before_fault = _median(rates[:fault_bucket])
         recovery_seconds = _compute_recovery_seconds(rates, fault_bucket, rate_before_fault, injected_at - start_time)
         recovery_bucket = max(int(healed_at - start_time), fault_bucket + int(recovery_seconds or 0)) + 1
-        rate_during_fault, rate_after_recovery = (
-            _median(rates[fault_bucket:recovery_bucket]),
-            _median(rates[recovery_bucket:]),
-        )
+        rate_during_fault = _median(rates[fault_bucket:recovery_bucket])
+        rate_after_recovery = _median(rates[recovery_bucket:])
     return WorkloadStatistics(
         work,
         start_time,

@@ -47,9 +47,9 @@ class Execution:
 class Request:
     """One request that a workload sent to the cluster. Times are in seconds on the monotonic clock.
 
-    ``key`` identifies what the request was sent to, such as an actor. ``expected_answer`` is the correct answer, if known.
-    ``is_retryable`` is true if Ray may retry the request, in which case the request must not be lost. ``error`` is the name of
-    the exception type, and ``is_ray_error`` is true if Ray itself raised the exception.
+    ``key`` identifies what the request was sent to, such as an actor. ``expected_answer`` is the correct answer, if
+    known. ``is_retryable`` is true if Ray may retry the request, in which case the request must not be lost. ``error``
+    is the name of the exception type, and ``is_ray_error`` is true if Ray itself raised the exception.
     """
 
     id: str

@@ -46,10 +46,10 @@ class CliInvocation:
     def nodes(self) -> dict[str, RayNode]:
         """Return the head and all known workers, keyed by name."""
         from sage_cluster.coordination.shared_config import SharedConfig
-        from sage_cluster.nodes.spec import head_node, worker_nodes
+        from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
 
         config = SharedConfig(self.config).load()
-        return {node.name: node for node in (head_node(config), *worker_nodes(config))}
+        return {node.name: node for node in (get_head_node(config), *get_worker_nodes(config))}
 
     def node(self, name: str) -> RayNode:
         """Return the node with the given name. The name "head" always refers to the head node.
@@ -60,7 +60,7 @@ class CliInvocation:
         if name == "head":
             return next(iter(nodes.values()))
         if name not in nodes:  # another operator may have added the node
-            query_cluster(self, lambda manager: manager.operations.coordination.refresh())
+            query_cluster(self, lambda manager: manager.operations.coordination.fetch_shared_config())
             nodes = self.nodes()
         if name not in nodes:
             raise NodeError(f"there is no node {name} in this cluster", fix=f"the nodes are: {', '.join(nodes)}")
@@ -74,7 +74,7 @@ class CliInvocation:
         return ClusterManager(self.config, report=report) if report else ClusterManager(self.config)
 
 
-class Seconds(click.ParamType[float]):
+class SecondsParamType(click.ParamType[float]):
     """A non-negative number of seconds. Rejects "nan" and "inf", which `float` would accept."""
 
     name = "seconds"
@@ -91,7 +91,7 @@ class Seconds(click.ParamType[float]):
 
 
 WAIT_OPTION_SETTINGS: dict[str, Any] = {
-    "type": Seconds(),
+    "type": SecondsParamType(),
     "metavar": "SECONDS",
     "help": "How long to wait if the cluster is busy.",
 }
@@ -121,7 +121,7 @@ def _store_wait_seconds(context: click.Context, _parameter: click.Parameter, sec
         context.obj = replace(context.obj, wait=seconds)
 
 
-def operation_command(command: Callable[..., None]) -> Callable[..., None]:
+def with_operation_options(command: Callable[..., None]) -> Callable[..., None]:
     """Decorate a click command that changes the cluster.
 
     The command gains the options ``--wait``, ``--quiet`` and ``--json``. Its first argument is an object that holds the
@@ -143,7 +143,7 @@ def query_cluster(call: CliInvocation, query: Callable[[ClusterManager], QueryRe
 def run_operation(
     call: CliInvocation,
     action: Callable[[ClusterManager], OperationResult],
-    show: Callable[[OperationResult], None] | None = None,
+    result_printer: Callable[[OperationResult], None] | None = None,
 ) -> None:
     """Run an operation with live progress, show its result, and exit with 0 on success or 1 on failure.
 
@@ -152,15 +152,15 @@ def run_operation(
     from rich.console import Console
 
     from sage_cluster.cli.console import print_plan, print_result
-    from sage_cluster.cli.progress import Progress
+    from sage_cluster.cli.progress import ProgressDisplay
 
     result = None
-    with Progress(Console(stderr=wants_json(), quiet=wants_quiet())) as progress:
+    with ProgressDisplay(Console(stderr=wants_json(), quiet=wants_quiet())) as progress:
         manager = call.manager(progress)
         with suppress(KeyboardInterrupt), closing(manager):
             result = action(manager)
     if result is None:
-        phases = progress.phases
+        phases = progress.phase_by_node
         summary = "; ".join(f"{node}: {phase}" for node, phase in phases.items()) or "no node was touched"
         click.echo(f"interrupted. {summary}", err=True)
         if phases.keys() - {"cluster"}:  # "cluster" only waits for another operation and touches no node
@@ -170,16 +170,16 @@ def run_operation(
     if wants_json():
         print_json(result.to_dict())
     elif not (wants_quiet() and result.success):
-        (show or (print_plan if result.dry_run else print_result))(result)
+        (result_printer or (print_plan if result.dry_run else print_result))(result)
     sys.exit(0 if result.success else 1)
 
 
-def print_json_or_text(value: object, show: Callable[[], None]) -> None:
-    """Print the value as JSON if ``--json`` was given; otherwise call ``show`` to print it as text."""
+def print_json_or_text(value: object, print_text: Callable[[], None]) -> None:
+    """Print the value as JSON if ``--json`` was given; otherwise call ``print_text`` to print it as text."""
     if wants_json():
         print_json(value)
     else:
-        show()
+        print_text()
 
 
 def print_nodes_and_exit(call: CliInvocation, query: Callable[[ClusterManager], list[NodeStatus]]) -> None:

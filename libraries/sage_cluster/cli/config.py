@@ -158,9 +158,9 @@ def config_unset(call: CliInvocation, key: str) -> None:
 
     manager = call.config
     old_value = _get_previous_value(manager, key)
-    with track_explicit_edits(manager, key) as was_overridden:
+    with track_explicit_edits(manager, key) as edited_keys:
         was_in_file = manager.unset(key)
-    if not was_overridden and not was_in_file:
+    if not edited_keys and not was_in_file:
         raise ConfigError(f"{key} is not in the file", where=str(manager.path), fix="see 'sage-cluster config list'")
     _print_change(key, old_value, manager.get(key))
 
@@ -210,7 +210,7 @@ def _validate_and_print_summary(manager: ConfigManager, *, resolve: bool = False
     from sage_cluster.config.exposure import format_open_ports_warning
 
     loaded_config = manager.validate()
-    if loaded_config.work.is_declared:
+    if loaded_config.work.has_apps_or_jobs:
         from sage_cluster.work_manager import prepare_work
 
         prepare_work(manager)
@@ -221,7 +221,7 @@ def _validate_and_print_summary(manager: ConfigManager, *, resolve: bool = False
         click.echo(f"{manager.path}: warning: {warning}", err=True)
     if note := get_keepalive_advice(loaded_config):
         click.echo(f"{manager.path}: note: {note}", err=True)
-    nodes = resolve_nodes(loaded_config, with_ssh=resolve)
+    nodes = resolve_nodes(loaded_config, include_ssh_settings=resolve)
     if wants_json():
         print_json([asdict(node) for node in nodes])
         return
@@ -300,12 +300,12 @@ def _get_previous_value(manager: ConfigManager, key: str) -> object:
 def _print_change(key: str, old_value: object, new_value: object) -> None:
     """Print the old and the new value, and when the change takes effect."""
     needs_restart = f"{key}.".startswith(tuple(f"{prefix}." for prefix in KEYS_NEEDING_RESTART))
-    effective_time_text = "when Ray starts again" if needs_restart and "health_check" not in key else "from now on"
+    activation_note = "when Ray starts again" if needs_restart and "health_check" not in key else "from now on"
     if (key == "recovery.enabled" and new_value) or key.partition(".")[0] == "work":
-        effective_time_text = "from the next 'sage-cluster start' on"
+        activation_note = "from the next 'sage-cluster start' on"
     may_be_secret = re.search(
         r"\b(env|env_vars)\b",
         f"{key} {[value for value in (old_value, new_value) if isinstance(value, dict | list)]}",
     )
     change_summary = "changed" if may_be_secret else f"{_format_value(old_value)} -> {_format_value(new_value)}"
-    click.echo(f"{key}: {change_summary}, {effective_time_text}")
+    click.echo(f"{key}: {change_summary}, {activation_note}")

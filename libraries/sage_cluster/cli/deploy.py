@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from sage_cli import print_table
-from sage_cluster.cli.call import CliInvocation, complete_node_name, operation_command, run_operation
+from sage_cluster.cli.call import CliInvocation, complete_node_name, run_operation, with_operation_options
 
 if TYPE_CHECKING:
     from sage_cluster.cluster_manager import ClusterManager
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 @click.option("--dry-run", is_flag=True, help="Show what would be sent without changing the nodes.")
 @click.option("--rollback", is_flag=True, help="Switch back to the previous release.")
 @click.argument("nodes", nargs=-1, metavar="[NODE]...", shell_complete=complete_node_name)
-@operation_command
+@with_operation_options
 def deploy(call: CliInvocation, project: Path | None, dry_run: bool, rollback: bool, nodes: tuple[str, ...]) -> None:
     """Deploy a project and its dependencies to all nodes, or to those named.
 
@@ -45,7 +45,7 @@ def deploy(call: CliInvocation, project: Path | None, dry_run: bool, rollback: b
             return manager.deployment.rollback(names=names, wait=call.wait)
         return manager.deployment.deploy(names=names, project=project, dry_run=dry_run, wait=call.wait)
 
-    run_operation(call, deploy_or_roll_back, show=print_deployment)
+    run_operation(call, deploy_or_roll_back, result_printer=print_deployment)
 
 
 def print_deployment(result: OperationResult) -> None:
@@ -53,8 +53,8 @@ def print_deployment(result: OperationResult) -> None:
     from sage_cluster.cli.console import print_result
 
     print_result(result, print_releases)
-    for omitted_files in next((node.details["left_out"] for node in result.nodes if "left_out" in node.details), ()):
-        click.secho(f"not in the package: {omitted_files}", fg="yellow")
+    for omission_summary in next((node.details["left_out"] for node in result.nodes if "left_out" in node.details), ()):
+        click.secho(f"not in the package: {omission_summary}", fg="yellow")
     nodes_to_restart = [node.name for node in result.nodes if node.details.get("restart_needed")]
     if nodes_to_restart:
         click.secho(f"Ray on {', '.join(nodes_to_restart)} uses the release after: sage-cluster restart", fg="yellow")

@@ -33,10 +33,10 @@ def register_legacy_aliases(main: click.Group) -> None:
         group, _, alias_name = former_name.rpartition(" ")
         cast(click.Group, _find_command(main, group)).add_command(alias, alias_name)
     for group_name, commands in {
-        "": (_version,),
-        "head": (_logs, _version),
-        "worker": (_make_scale_alias("add"), _make_scale_alias("remove"), _config, _version),
-        "config": (_add_to_file, _remove_from_file),
+        "": (_print_version,),
+        "head": (_print_head_logs, _print_version),
+        "worker": (_make_scale_alias("add"), _make_scale_alias("remove"), _print_worker_config, _print_version),
+        "config": (_add_workers_to_config, _remove_workers_from_config),
     }.items():
         for command in commands:
             cast(click.Group, _find_command(main, group_name)).add_command(command)
@@ -85,14 +85,14 @@ def _find_command(main: click.Group, path: str) -> click.Command:
 
 
 @click.command("version", hidden=True)
-def _version() -> None:
+def _print_version() -> None:
     """Alias of `sage-cluster --version`."""
     click.echo(f"sage-cluster, version {VERSION}")
 
 
 @click.command("config", hidden=True)
 @click.pass_obj
-def _config(call: CliInvocation) -> None:
+def _print_worker_config(call: CliInvocation) -> None:
     """Alias of `sage-cluster config get worker`."""
     print_json(call.config.get_worker_config())
 
@@ -113,7 +113,7 @@ def _make_scale_alias(action: str) -> click.Command:
 @click.option("--lines", "-n", type=click.IntRange(min=1), default=100, help="Number of lines to show.")
 @click.option("--follow", "-f", is_flag=True, help="Follow the log as it grows.")
 @click.pass_context
-def _logs(context: click.Context, log: str | None, lines: int, follow: bool) -> None:
+def _print_head_logs(context: click.Context, log: str | None, lines: int, follow: bool) -> None:
     """Alias of `sage-cluster logs head`."""
     context.invoke(logs, nodes=("head",), log=log, lines=lines, follow=follow)
 
@@ -121,7 +121,7 @@ def _logs(context: click.Context, log: str | None, lines: int, follow: bool) -> 
 @click.command("add-worker", hidden=True)
 @addresses_argument
 @click.pass_obj
-def _add_to_file(call: CliInvocation, addresses: tuple[str, ...]) -> None:
+def _add_workers_to_config(call: CliInvocation, addresses: tuple[str, ...]) -> None:
     """Add workers to the configuration file; `sage-cluster start` starts them."""
     from sage_cluster.config.workers import parse_worker
 
@@ -134,7 +134,7 @@ def _add_to_file(call: CliInvocation, addresses: tuple[str, ...]) -> None:
 @click.command("remove-worker", hidden=True)
 @addresses_argument
 @click.pass_obj
-def _remove_from_file(call: CliInvocation, addresses: tuple[str, ...]) -> None:
+def _remove_workers_from_config(call: CliInvocation, addresses: tuple[str, ...]) -> None:
     """Remove workers from the configuration file; `sage-cluster scale remove` drains and stops them first."""
     from sage_cluster.config.workers import parse_worker
 

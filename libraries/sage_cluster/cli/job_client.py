@@ -38,7 +38,7 @@ class JobClient:
         environ = {**os.environ, "RAY_ADDRESS": address, "RAY_API_SERVER_ADDRESS": address, "no_proxy": no_proxy}
         environ |= {"RAY_AUTH_MODE": "token" if self.token else "disabled", "PYTHONUNBUFFERED": "1"}
         if self.token:  # older Ray clients lack token support, so they need the explicit header
-            environ |= {"RAY_AUTH_TOKEN": self.token, "RAY_JOB_HEADERS": json.dumps(self._headers)}
+            environ |= {"RAY_AUTH_TOKEN": self.token, "RAY_JOB_HEADERS": json.dumps(self._auth_headers)}
         ray_command = [sys.executable, "-P", "-m", "ray.scripts.scripts", "job", command, "--address", address]
         return subprocess.run([*ray_command, *arguments], env=environ, check=False).returncode
 
@@ -80,13 +80,13 @@ class JobClient:
         return f"gcs://{name}"
 
     @property
-    def _headers(self) -> dict[str, str]:
+    def _auth_headers(self) -> dict[str, str]:
         return {"Authorization": f"Bearer {self.token}"} if self.token else {}
 
     def _request(self, method: str, path: str, body: bytes | None = None) -> bytes | None:
         try:
             with closing(HTTPConnection("127.0.0.1", self.port, timeout=self.timeout)) as connection:
-                connection.request(method, f"/api/{path}", body, {"User-Agent": USER_AGENT, **self._headers})
+                connection.request(method, f"/api/{path}", body, {"User-Agent": USER_AGENT, **self._auth_headers})
                 response = connection.getresponse()
                 response_body = response.read()
         except (OSError, HTTPException) as error:

@@ -38,9 +38,9 @@ def get_user_and_known_hosts(target: Target, settings: SshConfig) -> tuple[str, 
 
     Each is "" if it is not configured, so that ssh falls back on ~/.ssh/config as all other connections do.
     """
-    explicit_keys = settings.model_fields_set
-    user = target.user or (settings.user if "user" in explicit_keys else "")
-    return user, settings.known_hosts if "known_hosts" in explicit_keys else ""
+    explicit_fields = settings.model_fields_set
+    user = target.user or (settings.user if "user" in explicit_fields else "")
+    return user, settings.known_hosts if "known_hosts" in explicit_fields else ""
 
 
 def quote_ssh_value(value: str) -> str:

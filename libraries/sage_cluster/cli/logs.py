@@ -47,16 +47,16 @@ def logs(call: CliInvocation, nodes: tuple[str, ...], log: str | None, lines: in
                 thread.start()
             join_threads(threads)
         else:
-            from sage_cluster.ssh.pool import fan_out
+            from sage_cluster.ssh.pool import map_in_parallel
 
             max_connections = manager.config.load().ssh.max_connections
-            for reader, last_lines in fan_out(
+            for reader, last_lines in map_in_parallel(
                 readers, lambda reader: reader.read_last_lines(manager, lines), max_connections
             ):
                 if isinstance(last_lines, SageError):  # if a node has failed, the other nodes' logs still matter
                     reader.report_failure(last_lines)
                 else:
-                    reader.show(f"{last_lines}\n")
+                    reader.print_complete_lines(f"{last_lines}\n")
         if any(reader.failed for reader in readers):
             sys.exit(1)
 
@@ -74,7 +74,7 @@ class _LogReader:
         self._partial_line = ""
         self.failed = False
 
-    def show(self, text: str) -> None:
+    def print_complete_lines(self, text: str) -> None:
         """Print the complete lines in ``text``, and keep an incomplete last line for the next call.
 
         The lines are printed in a single write, so that they do not interleave with other threads' output.
@@ -95,9 +95,11 @@ class _LogReader:
         """
         try:
             if self._node.role == "head":
-                manager.head.follow_log(self._log, self.show, lines=lines, containing=self._grep)
+                manager.head.follow_log(self._log, self.print_complete_lines, lines=lines, containing=self._grep)
             else:
-                manager.workers.follow_log(self._node.name, self._log, self.show, lines=lines, containing=self._grep)
+                manager.workers.follow_log(
+                    self._node.name, self._log, self.print_complete_lines, lines=lines, containing=self._grep
+                )
         except SageError as error:
             self.report_failure(error)
 

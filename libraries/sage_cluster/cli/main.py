@@ -16,9 +16,9 @@ from sage_cluster.cli.call import (
     CliInvocation,
     confirm,
     no_check_option,
-    operation_command,
     query_cluster,
     run_operation,
+    with_operation_options,
     yes_option,
 )
 from sage_cluster.cli.config import config as config_group
@@ -93,7 +93,7 @@ def main(ctx: click.Context, config: Path | None, wait: float) -> None:
 
 @main.command()
 @dry_run_option
-@operation_command
+@with_operation_options
 def start(call: CliInvocation, dry_run: bool) -> None:
     """Start the head and all workers.
 
@@ -106,7 +106,7 @@ def start(call: CliInvocation, dry_run: bool) -> None:
 @click.option("--force", "-f", is_flag=True, help="Kill the processes immediately (SIGKILL).")
 @yes_option
 @dry_run_option
-@operation_command
+@with_operation_options
 def stop(call: CliInvocation, force: bool, yes: bool, dry_run: bool) -> None:
     """Stop all workers, then the head, and verify that no process is left."""
     confirm("Stop the cluster, and end its jobs?", yes or dry_run)
@@ -119,7 +119,7 @@ def stop(call: CliInvocation, force: bool, yes: bool, dry_run: bool) -> None:
 @no_check_option
 @yes_option
 @dry_run_option
-@operation_command
+@with_operation_options
 def restart(call: CliInvocation, rolling: bool, auth: bool, no_check: bool, yes: bool, dry_run: bool) -> None:
     """Stop the cluster, then start it again."""
     if auth and (rolling or dry_run):
@@ -137,7 +137,7 @@ def restart(call: CliInvocation, rolling: bool, auth: bool, no_check: bool, yes:
 @click.option("--from-file", is_flag=True, help="Also undo other operators' changes that this file lacks.")
 @yes_option
 @dry_run_option
-@operation_command
+@with_operation_options
 def reconcile(call: CliInvocation, from_file: bool, yes: bool, dry_run: bool) -> None:
     """Make the cluster match the configuration.
 
@@ -153,7 +153,7 @@ def reconcile(call: CliInvocation, from_file: bool, yes: bool, dry_run: bool) ->
 @click.argument("addresses", nargs=-1, required=True, metavar="HOST[:PORT]...")
 @yes_option
 @dry_run_option
-@operation_command
+@with_operation_options
 def scale(call: CliInvocation, action: str, addresses: tuple[str, ...], yes: bool, dry_run: bool) -> None:
     """Add workers to a running cluster, or drain and remove them.
 

@@ -10,10 +10,10 @@ from sage_cluster.cli.call import (
     CliInvocation,
     confirm,
     no_check_option,
-    operation_command,
     print_json_or_text,
     print_nodes_and_exit,
     run_operation,
+    with_operation_options,
     yes_option,
 )
 
@@ -24,7 +24,7 @@ def head() -> None:
 
 
 @head.command("start")
-@operation_command
+@with_operation_options
 def head_start(call: CliInvocation) -> None:
     """Start the head if it is not running.
 
@@ -36,7 +36,7 @@ def head_start(call: CliInvocation) -> None:
 @head.command("stop")
 @click.option("--force", "-f", is_flag=True, help="Kill the processes immediately (SIGKILL).")
 @yes_option
-@operation_command
+@with_operation_options
 def head_stop(call: CliInvocation, force: bool, yes: bool) -> None:
     """Stop the head."""
     confirm("Stop the head, and end the cluster's jobs?", yes)
@@ -46,7 +46,7 @@ def head_stop(call: CliInvocation, force: bool, yes: bool) -> None:
 @head.command("restart")
 @no_check_option
 @yes_option
-@operation_command
+@with_operation_options
 def head_restart(call: CliInvocation, no_check: bool, yes: bool) -> None:
     """Restart the head; the workers have to join the new session."""
     confirm("Restart the head, and end the cluster's jobs?", yes)
@@ -57,7 +57,7 @@ def head_restart(call: CliInvocation, no_check: bool, yes: bool) -> None:
 @click.argument("address", metavar="HOST[:PORT]")
 @no_check_option
 @yes_option
-@operation_command
+@with_operation_options
 def head_move(call: CliInvocation, address: str, no_check: bool, yes: bool) -> None:
     """Move the head to another machine.
 
@@ -92,7 +92,7 @@ def worker_list(call: CliInvocation) -> None:
 
 @worker.command("start")
 @click.argument("names", nargs=-1)
-@operation_command
+@with_operation_options
 def worker_start(call: CliInvocation, names: tuple[str, ...]) -> None:
     """Start all workers, or those named.
 
@@ -107,7 +107,7 @@ def worker_start(call: CliInvocation, names: tuple[str, ...]) -> None:
 @click.argument("names", nargs=-1)
 @click.option("--force", "-f", is_flag=True, help="Kill the processes immediately (SIGKILL).")
 @yes_option
-@operation_command
+@with_operation_options
 def worker_stop(call: CliInvocation, names: tuple[str, ...], force: bool, yes: bool) -> None:
     """Stop all workers, or those named."""
     confirm(f"Stop {', '.join(names) or 'all workers'}, and end what runs there?", yes)
@@ -119,7 +119,7 @@ def worker_stop(call: CliInvocation, names: tuple[str, ...], force: bool, yes: b
 @click.option("--rolling", is_flag=True, help="Drain and restart one worker at a time; jobs keep running.")
 @no_check_option
 @yes_option
-@operation_command
+@with_operation_options
 def worker_restart(call: CliInvocation, names: tuple[str, ...], rolling: bool, no_check: bool, yes: bool) -> None:
     """Restart all workers, or those named."""
     confirm(f"Restart {', '.join(names) or 'all workers'}, and end what runs there?", yes or rolling)

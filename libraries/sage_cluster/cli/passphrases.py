@@ -26,7 +26,7 @@ def ask_for_passphrases(call: CliInvocation) -> None:
     """
     if not sys.stdin.isatty():
         return
-    from sage_cluster.nodes.spec import head_node, worker_nodes
+    from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
     from sage_cluster.ssh.client_config import resolve_route
     from sage_cluster.ssh.identities import Identities
     from sage_cluster.ssh.target import apply_target_overrides
@@ -34,16 +34,16 @@ def ask_for_passphrases(call: CliInvocation) -> None:
     config = call.config.load()
     settings = config.ssh
     seen_key_settings = set()
-    for node in (head_node(config), *worker_nodes(config)):
+    for node in (get_head_node(config), *get_worker_nodes(config)):
         with suppress(SageError):
             route = resolve_route(node.target.host, node.target.port, apply_target_overrides(node.target, settings))
-            key_settings = replace(route, host="", port=0, user="", known_hosts=(), host_key_alias="", proxy="")
+            key_settings = replace(route, host="", port=0, user="", known_hosts=(), host_key_alias="", proxy_command="")
             if key_settings in seen_key_settings:
                 continue
             seen_key_settings.add(key_settings)
             with closing(Identities(key_settings, node.name, settings.connect_timeout)) as identities:
                 try:
-                    next(identities.each())
+                    next(identities.iter_keys())
                 except PassphraseWantedError as error:
                     _prompt_for_passphrase(error.path)
 

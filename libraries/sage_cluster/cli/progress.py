@@ -12,7 +12,7 @@ from rich.table import Table
 from rich.text import Text
 
 
-class Progress:
+class ProgressDisplay:
     """Displays each node's progress during an operation.
 
     On a terminal, a table is updated in place. Otherwise, one line is printed for each step.
@@ -45,7 +45,7 @@ class Progress:
             self._live.stop()
 
     @property
-    def phases(self) -> dict[str, str]:
+    def phase_by_node(self) -> dict[str, str]:
         """The latest phase of each node."""
         with self._lock:
             return {node: phase for node, (phase, _) in self._phases.items()}

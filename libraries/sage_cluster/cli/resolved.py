@@ -11,7 +11,7 @@ from sage_cluster.config.environment import VERSION_KEYS, get_requested_versions
 from sage_cluster.config.node_settings import merge_settings
 from sage_cluster.config.schema import Config
 from sage_cluster.errors import SshError
-from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
+from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
 from sage_cluster.ssh.client_config import resolve_route
 from sage_cluster.ssh.target import Target, apply_target_overrides
 
@@ -33,17 +33,17 @@ class ResolvedNode:
     settings: SettingsWithSources
 
 
-def resolve_nodes(config: Config, *, with_ssh: bool) -> list[ResolvedNode]:
+def resolve_nodes(config: Config, *, include_ssh_settings: bool) -> list[ResolvedNode]:
     """Return the effective settings of every node, starting with the head.
 
-    If ``with_ssh`` is true, SSH settings are included, even those that come from ~/.ssh/config.
+    If ``include_ssh_settings`` is true, SSH settings are included, even those that come from ~/.ssh/config.
     """
     sources = [merge_settings([("head", config.head)]), *(config.sources(worker) for worker in config.workers)]
     nodes = []
-    for node, settings in zip([head_node(config), *worker_nodes(config)], sources, strict=True):
+    for node, settings in zip([get_head_node(config), *get_worker_nodes(config)], sources, strict=True):
         target = node.target
         effective_settings = {
-            **(_resolve_ssh_settings(config, target, settings) if with_ssh else {}),
+            **(_resolve_ssh_settings(config, target, settings) if include_ssh_settings else {}),
             **settings,
             **_resolve_directories(node, settings),
         }
@@ -105,8 +105,8 @@ def _resolve_ssh_settings(config: Config, target: Target, settings: SettingsWith
     except SshError as error:
         return {"ssh": (str(error), SSH_DEFAULT_LABEL)}
     resolved_target = Target(route.host, route.port)
-    explicit_keys = config.ssh.model_fields_set
-    source_by_setting = {key: f"ssh.{key}" for key in ("user", "key_path", "known_hosts") if key in explicit_keys}
+    explicit_fields = config.ssh.model_fields_set
+    source_by_setting = {key: f"ssh.{key}" for key in ("user", "key_path", "known_hosts") if key in explicit_fields}
     key_paths_text = route.key_path or ", ".join(
         map(str, (*(["the agent's"] if not route.identities_only else []), *route.key_files))
     )
@@ -128,6 +128,6 @@ def _resolve_ssh_settings(config: Config, target: Target, settings: SettingsWith
             source_by_setting.get("known_hosts", SSH_DEFAULT_LABEL),
         ),
         "known as": (route.host_key_alias, SSH_DEFAULT_LABEL),
-        "proxy": (route.proxy, SSH_DEFAULT_LABEL),
+        "proxy": (route.proxy_command, SSH_DEFAULT_LABEL),
     }
     return {key: value for key, value in ssh_settings.items() if value[0]}

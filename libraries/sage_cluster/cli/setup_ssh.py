@@ -71,12 +71,12 @@ def _choose_private_key(call: CliInvocation) -> Path:
 
 def _collect_login_errors(call: CliInvocation) -> dict[str, SageError]:
     """Try to log in to all nodes in parallel, and return the error of each failed login."""
-    from sage_cluster.ssh.pool import SshPool, fan_out
+    from sage_cluster.ssh.pool import SshPool, map_in_parallel
 
     ask_for_passphrases(call)
     settings = call.config.load().ssh
     with SshPool(lambda: settings) as pool:
-        results = fan_out(
+        results = map_in_parallel(
             _get_nodes_in_config_file(call).values(),
             lambda node: pool.run(node.target, ["true"]),
             settings.max_connections,
@@ -105,19 +105,19 @@ def _ensure_public_key(key: Path) -> Path:
     """
     from sage_cluster.ssh.key_file import KEY_LOAD_ERRORS, load_private_key
 
-    public_path = Path(f"{key}.pub")
-    if key.exists() and not public_path.exists():
+    public_key_path = Path(f"{key}.pub")
+    if key.exists() and not public_key_path.exists():
         try:
             private_key = load_private_key(key, key.read_bytes())
-            public_path.write_text(f"{private_key.get_name()} {private_key.get_base64()}\n", encoding="ascii")
+            public_key_path.write_text(f"{private_key.get_name()} {private_key.get_base64()}\n", encoding="ascii")
         except KEY_LOAD_ERRORS as error:
             raise SshError(
                 f"the public key is missing and cannot be created: {error}",
-                where=str(public_path),
-                fix=f"keep the key in a writable directory, and run: ssh-keygen -y -f {key} > {public_path}",
+                where=str(public_key_path),
+                fix=f"keep the key in a writable directory, and run: ssh-keygen -y -f {key} > {public_key_path}",
             ) from error
-        click.echo(f"{public_path}: derived from the private key")
-    return public_path
+        click.echo(f"{public_key_path}: derived from the private key")
+    return public_key_path
 
 
 def _run_command(command: list[str]) -> None:

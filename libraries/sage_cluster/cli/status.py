@@ -10,7 +10,7 @@ from typing import NoReturn
 import click
 
 from sage_cli import json_option, print_json, wants_json
-from sage_cluster.cli.call import CliInvocation, Seconds, complete_node_name, query_cluster
+from sage_cluster.cli.call import CliInvocation, SecondsParamType, complete_node_name, query_cluster
 from sage_cluster.model import ClusterStatus, NodeState
 
 REFRESH_SECONDS = 2.0
@@ -29,14 +29,14 @@ def status(call: CliInvocation, watch: bool) -> None:
         call, lambda manager: _watch_status(manager.status_cluster) if watch else manager.status_cluster()
     )
     _show_status(cluster_status)
-    sys.exit(0 if cluster_status.healthy and all(work_status.is_well for work_status in cluster_status.work) else 1)
+    sys.exit(0 if cluster_status.healthy and all(work_status.is_healthy for work_status in cluster_status.work) else 1)
 
 
 @click.command("wait")
 @click.argument("node", shell_complete=complete_node_name)
 @click.argument("state", type=click.Choice([state.value for state in NodeState]), metavar="STATE")
 @click.option(
-    "--within", type=Seconds(), default=60.0, show_default=True, metavar="SECONDS", help="Timeout in seconds."
+    "--within", type=SecondsParamType(), default=60.0, show_default=True, metavar="SECONDS", help="Timeout in seconds."
 )
 @click.pass_obj
 def wait(call: CliInvocation, node: str, state: str, within: float) -> None:
@@ -60,7 +60,8 @@ def wait(call: CliInvocation, node: str, state: str, within: float) -> None:
 
     started_at = time.monotonic()
     was_state_reached = query_cluster(
-        call, lambda manager: wait_until(lambda: has_reached_state(manager.status_cluster), within, every=0.5)
+        call,
+        lambda manager: wait_until(lambda: has_reached_state(manager.status_cluster), within, interval_seconds=0.5),
     )
     click.echo(f"{node} is {observed_states[-1]} after {time.monotonic() - started_at:.1f} s")
     sys.exit(0 if was_state_reached else 1)

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.work_paths import PathReference
 
 
-def _check_json(_context: click.Context, _option: click.Parameter, text: str | None) -> str | None:
+def _validate_json_object(_context: click.Context, _option: click.Parameter, text: str | None) -> str | None:
     try:
         is_json_object = text is None or isinstance(json.loads(text), dict)
     except (ValueError, RecursionError) as error:
@@ -35,7 +35,7 @@ def _reject_option(_context: click.Context, _option: click.Parameter, value: str
         raise click.BadParameter("omit it: the job goes over SSH to the cluster of --config, with its token")
 
 
-JSON_OPTION_SETTINGS: dict[str, Any] = {"metavar": "JSON", "callback": _check_json}
+JSON_OPTION_SETTINGS: dict[str, Any] = {"metavar": "JSON", "callback": _validate_json_object}
 UNSUPPORTED_OPTION_SETTINGS: dict[str, Any] = {
     "help": "Not supported: the connection uses SSH.",
     "hidden": True,
@@ -137,7 +137,7 @@ def submit(
     # The variables go into a private file, since other users can read a command line.
     with connect(call) as client, tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
         for reference, archive in archives:
-            reference.replace(client.upload(archive))
+            reference.set_value(client.upload(archive))
         yaml.safe_dump(environment, file)
         file.flush()
         status = client.run("submit", *options, "--runtime-env", file.name, "--", *arguments)
@@ -177,7 +177,7 @@ def _pack_directories(call: CliInvocation, environment: dict[str, Any]) -> list[
                 click.secho(f"not uploaded from {path.absolute()}: {line}", fg="yellow", err=True)
             archives.append((path_reference, archive))
         elif path.is_file() and (is_module or {".zip", ".tar", ".tgz"} & set(path.suffixes)):
-            path_reference.replace(str(path))
+            path_reference.set_value(str(path))
         else:
             raise click.UsageError(
                 f"{path_reference.field} '{path}' cannot be uploaded; name a directory, an archive or a URI"

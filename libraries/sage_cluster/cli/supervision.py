@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from sage_cli.command import Group
-from sage_cluster.cli.call import CliInvocation, operation_command, run_operation
+from sage_cluster.cli.call import CliInvocation, run_operation, with_operation_options
 from sage_cluster.cli.passphrases import ask_for_passphrases
 
 if TYPE_CHECKING:
@@ -53,7 +53,7 @@ def supervisor() -> None:
     show_default=True,
     help="Where the service runs: on this machine or on the head.",
 )
-@operation_command
+@with_operation_options
 def install(call: CliInvocation, place: str) -> None:
     """Install or upgrade the service.
 
@@ -65,21 +65,21 @@ def install(call: CliInvocation, place: str) -> None:
 
 
 @supervisor.command()
-@operation_command
+@with_operation_options
 def uninstall(call: CliInvocation) -> None:
     """Remove the service from this machine and the head, and revoke its key. The cluster keeps running."""
     run_operation(call, lambda manager: manager.uninstall_supervisor(wait=call.wait))
 
 
 @click.command()
-@operation_command
+@with_operation_options
 def pause(call: CliInvocation) -> None:
     """Pause automatic repairs by all supervisors, for maintenance."""
     run_operation(call, lambda manager: manager.pause_cluster(wait=call.wait))
 
 
 @click.command()
-@operation_command
+@with_operation_options
 def resume(call: CliInvocation) -> None:
     """Resume automatic repairs after a pause."""
     run_operation(call, lambda manager: manager.resume_cluster(wait=call.wait))

@@ -54,7 +54,7 @@ def check(path: Path, document: Document) -> Config:
         raise make_import_required_error(path, foreign_format)
     if problem := describe_unsupported_format(document.data):
         raise NewerFormatError(problem, where=str(path), fix=UPGRADE_ADVICE)
-    data, notes = migrate_config(document.data)
+    data, migration_notes = migrate_config(document.data)
     try:
         config = Config.model_validate(data)
     except ValidationError as error:
@@ -66,7 +66,7 @@ def check(path: Path, document: Document) -> Config:
             where=str(path),
             fix="correct the file; nothing was changed",
         ) from error
-    for section, note in notes:
+    for section, note in migration_notes:
         _warn_once(
             path, note, f"{path}:{document.get_line_number((section, 'ray_args'))}: in {section}.ray_args, {note}"
         )
@@ -123,7 +123,10 @@ def iter_setting_warnings(config: Config) -> Iterator[str]:
     for key, port in ports.items():
         if port == head.ssh_port:
             yield f"head.{key} is {port}, as head.ssh_port is: unless SSH is port-forwarded, change one of them"
-    workers = {config.names_by_place[worker.place]: config.worker_settings(worker) for worker in config.workers}
+    workers = {
+        config.worker_names_by_identity[worker.identity]: config.resolve_worker_settings(worker)
+        for worker in config.workers
+    }
     nodes: dict[str, NodeSettings] = {head.host: head, **workers}
     nodes_by_problem: dict[str, list[str]] = {}
     for name, node in nodes.items():
@@ -165,19 +168,19 @@ def format_value(value: object) -> str:
 def _format_problem(path: Path, document: Document, key: tuple[Any, ...], validation_error: Mapping[str, Any]) -> str:
     reason = validation_error.get("ctx", {}).get("error")
     field_description = _describe_field(key)
-    expectation = (
+    expected_description = (
         str(reason) if reason else (field_description or validation_error["msg"].removeprefix("Input should be "))
     )
     key = key[:-1] if key[-1:] == (PYDANTIC_KEY_MARKER,) else key
     location = f"{path}:{document.get_line_number(key)}"
     if not key:
-        return f"{location}: expected {expectation}"
+        return f"{location}: expected {expected_description}"
     if validation_error["type"] == "missing":
         section = format_value(validation_error["input"])
-        return f"{location}: {format_key_path(key)} is missing in {section}, expected {expectation}"
+        return f"{location}: {format_key_path(key)} is missing in {section}, expected {expected_description}"
     return (
         f"{location}: {format_key_path(key)} is {format_value(validation_error['input'])}, "
-        f"expected {expectation}{_get_quoting_hint(validation_error)}"
+        f"expected {expected_description}{_get_quoting_hint(validation_error)}"
     )
 
 

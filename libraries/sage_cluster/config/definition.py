@@ -18,7 +18,7 @@ from sage_cluster.config.exposure import TOKENS_DIRECTORY
 from sage_cluster.config.node_settings import NodeSettings, Section
 from sage_cluster.config.schema import Config, HeadConfig, RemoteConfig
 
-Key = tuple[str, ...]
+SettingKey = tuple[str, ...]
 WORKER_ENTRY_SECTION = "member"
 GROUP_SECTION = "worker_groups"
 JOB_SECTION = "job"
@@ -27,12 +27,12 @@ SERVE_SECTION = "serve"
 HEAD_SECTIONS = ("head", "recovery", "cluster")
 WORKER_SECTIONS = ("worker", "remote", GROUP_SECTION)
 WORK_SECTIONS = (JOB_SECTION, APPLICATION_SECTION, SERVE_SECTION)
-AUTH_TOKEN_KEY: Key = ("cluster", "auth_token_path")
+AUTH_TOKEN_KEY: SettingKey = ("cluster", "auth_token_path")
 """The key that records whether the cluster requires a token. The path is not shared, because it differs by operator."""
-IS_LEARNED_KEY = "is_learned"
+LOGIN_FROM_CLUSTER_FLAG = "is_learned"
 """The flag for a worker whose SSH address and user were read from the cluster and are not in the local file."""
 
-_MAPPING_KEYS = ("env", "resources", "labels")
+_DICT_VALUED_SETTINGS = ("env", "resources", "labels")
 _NODE_KEYS = NodeSettings.model_fields.keys() - {"user", "key_path"}
 _SHARED_KEYS = {
     # The head's address and directory are not shared: they are needed to find the shared definition in the first place.
@@ -45,12 +45,12 @@ _SHARED_KEYS = {
 _SHARED_WORKER_KEYS = {*_NODE_KEYS, "host", "port", "user", "group"}
 
 
-def extract_shared_settings(config: Config, serve_config: Any) -> dict[Key, Any]:  # noqa: ANN401 - a Serve config, or None
+def extract_shared_settings(config: Config, serve_config: Any) -> dict[SettingKey, Any]:  # noqa: ANN401 - a Serve config, or None
     """Return the settings that are shared by everyone who manages the cluster.
 
     The result is a flat mapping with keys such as ``("head", "num_cpus")``. Default values are omitted.
     """
-    values: dict[Key, Any] = {AUTH_TOKEN_KEY: True} if config.cluster.auth_token_path else {}
+    values: dict[SettingKey, Any] = {AUTH_TOKEN_KEY: True} if config.cluster.auth_token_path else {}
     for name, keys in _SHARED_KEYS.items():
         values.update(_flatten_settings((name,), getattr(config, name).model_dump(include=keys, exclude_defaults=True)))
     for name, group in config.worker_groups.items():
@@ -75,7 +75,7 @@ def extract_shared_settings(config: Config, serve_config: Any) -> dict[Key, Any]
     return dict(zip(values, json.loads(json.dumps(list(values.values()), default=str)), strict=True))
 
 
-def extract_jobs_and_applications(values: Mapping[Key, Any]) -> dict[str, Any]:
+def extract_jobs_and_applications(values: Mapping[SettingKey, Any]) -> dict[str, Any]:
     """Extract the jobs and Serve applications from a cluster's shared settings. None values are ignored."""
     jobs, applications, options = (
         {key[1]: value for key, value in values.items() if key[0] == kind and value is not None}
@@ -85,7 +85,11 @@ def extract_jobs_and_applications(values: Mapping[Key, Any]) -> dict[str, Any]:
 
 
 def apply_overrides(
-    config: Config, file_settings: Mapping[Key, Any], changes: Mapping[Key, Any], *, flags: bool
+    config: Config,
+    file_settings: Mapping[SettingKey, Any],
+    changes: Mapping[SettingKey, Any],
+    *,
+    mark_cluster_logins: bool,
 ) -> dict[str, Any]:
     """Apply changes that were read from the cluster to a local configuration, and return the result as a dict.
 
@@ -93,8 +97,8 @@ def apply_overrides(
     because remote nodes must not control them. ``file_settings`` is the result of `extract_shared_settings` for
     ``config``.
 
-    If ``flags`` is true, workers whose SSH address or user came from the cluster rather than from ``config`` are marked
-    with ``is_learned``.
+    If ``mark_cluster_logins`` is true, workers whose SSH address or user came from the cluster rather than from
+    ``config`` are marked with ``is_learned``.
     """
     data, worker_entries = _dump_explicit_settings(config), _dump_workers_by_name(config)
     configured_logins = {_get_ssh_login(worker_entry) for worker_entry in worker_entries.values()}
@@ -120,14 +124,16 @@ def apply_overrides(
     for name, worker_entry in worker_entries.items():
         group = worker_entry.pop("group", None)
         hosts = groups.setdefault(group, {"hosts": []})["hosts"] if group else data["workers_ssh_hosts"]
-        is_learned_field = (
-            {IS_LEARNED_KEY: True} if flags and _get_ssh_login(worker_entry) not in configured_logins else {}
+        login_origin_marker = (
+            {LOGIN_FROM_CLUSTER_FLAG: True}
+            if mark_cluster_logins and _get_ssh_login(worker_entry) not in configured_logins
+            else {}
         )
-        hosts.append({**worker_entry, "name": None if name == worker_entry["host"] else name, **is_learned_field})
+        hosts.append({**worker_entry, "name": None if name == worker_entry["host"] else name, **login_origin_marker})
     return data
 
 
-def describe_key(key: Key) -> str:
+def describe_key(key: SettingKey) -> str:
     """Format a setting's key tuple for display. For example, ``("head", "num_cpus")`` becomes "head.num_cpus".
 
     The key of a worker, job or application becomes a phrase such as "worker node7".
@@ -139,13 +145,17 @@ def describe_key(key: Key) -> str:
 
 def _dump_workers_by_name(config: Config) -> dict[str, dict[str, Any]]:
     groups = {
-        worker.place: {"group": name, **({"user": group.user} if group.user else {})}
+        worker.identity: {"group": name, **({"user": group.user} if group.user else {})}
         for name, group in config.worker_groups.items()
         for worker in group.hosts or ()
     }
-    names = config.names_by_place
+    names = config.worker_names_by_identity
     return {
-        names[worker.place]: {**groups.get(worker.place, {}), **_dump_explicit_settings(worker), "port": worker.port}
+        names[worker.identity]: {
+            **groups.get(worker.identity, {}),
+            **_dump_explicit_settings(worker),
+            "port": worker.port,
+        }
         for worker in config.workers
     }
 
@@ -162,15 +172,15 @@ def _get_ssh_login(worker_entry: Mapping[str, Any]) -> tuple[object, ...]:
     return worker_entry["host"], worker_entry["port"], worker_entry.get("user")
 
 
-def _flatten_settings(prefix: Key, settings: Mapping[str, Any]) -> Iterator[tuple[Key, Any]]:
+def _flatten_settings(prefix: SettingKey, settings: Mapping[str, Any]) -> Iterator[tuple[SettingKey, Any]]:
     for key, value in settings.items():
-        if key in _MAPPING_KEYS:
+        if key in _DICT_VALUED_SETTINGS:
             yield from (((*prefix, key, name), item) for name, item in value.items())
         else:
             yield (*prefix, key), value
 
 
-def _set_nested_value(data: dict[str, Any], key: Key, value: object) -> None:
+def _set_nested_value(data: dict[str, Any], key: SettingKey, value: object) -> None:
     for part in key[:-1]:
         data = data.setdefault(part, {})
     if value is None:

@@ -23,16 +23,16 @@ _MERGE_TAG = "tag:yaml.org,2002:merge"
 _UNLIMITED_WIDTH = 1 << 30
 
 
-def strictly_equal(first_value: object, second_value: object) -> bool:
+def are_strictly_equal(first_value: object, second_value: object) -> bool:
     """Return whether two values are equal and have the same types. Unlike with ``==``, 1 does not equal True."""
     if type(first_value) is not type(second_value):
         return False
     if isinstance(first_value, dict) and isinstance(second_value, dict):
         return first_value.keys() == second_value.keys() and all(
-            strictly_equal(value, second_value[key]) for key, value in first_value.items()
+            are_strictly_equal(value, second_value[key]) for key, value in first_value.items()
         )
     if isinstance(first_value, list) and isinstance(second_value, list):
-        return len(first_value) == len(second_value) and all(map(strictly_equal, first_value, second_value))
+        return len(first_value) == len(second_value) and all(map(are_strictly_equal, first_value, second_value))
     return first_value == second_value
 
 
@@ -60,10 +60,10 @@ def edit_yaml(text: str, root: Node | None, old_data: dict[Any, Any], new_data: 
     """
     newline = "\r\n" if "\r\n" in text else "\n"
     if root is None:
-        missing_newline = newline if text and not text.endswith("\n") else ""
-        return text + missing_newline + _dump_in_block_style(new_data, newline) + newline if new_data else text
+        separator = newline if text and not text.endswith("\n") else ""
+        return text + separator + _dump_in_block_style(new_data, newline) + newline if new_data else text
     editor = _YamlEditor(text, newline)
-    editor.change_node(root, old_data, new_data, colon_end=None)
+    editor.change_node(root, old_data, new_data, offset_after_colon=None)
     return editor.apply_edits()
 
 
@@ -82,24 +82,31 @@ class _YamlEditor:
         return text
 
     def change_node(
-        self, node: Node, old_data: object, new_data: object, *, colon_end: int | None, in_flow: bool = False
+        self,
+        node: Node,
+        old_data: object,
+        new_data: object,
+        *,
+        offset_after_colon: int | None,
+        is_in_flow_collection: bool = False,
     ) -> None:
         """Record the text edits that change a YAML node's value from ``old_data`` to ``new_data``.
 
-        If the node is the value in ``key: value``, ``colon_end`` is the offset after the colon; otherwise it is None.
-        ``in_flow`` is true inside ``[...]`` or ``{...}``, where strings that contain commas need quotes.
+        If the node is the value in ``key: value``, ``offset_after_colon`` is the offset after the colon; otherwise it
+        is None. ``is_in_flow_collection`` is true inside ``[...]`` or ``{...}``, where strings that contain commas need
+        quotes.
         """
-        if strictly_equal(old_data, new_data):
+        if are_strictly_equal(old_data, new_data):
             return
         if isinstance(node, MappingNode) and isinstance(old_data, dict) and isinstance(new_data, dict):
-            self._change_mapping(node, old_data, new_data, colon_end)
+            self._change_mapping(node, old_data, new_data, offset_after_colon)
         elif isinstance(node, SequenceNode) and isinstance(old_data, list) and isinstance(new_data, list):
-            self._change_sequence(node, old_data, new_data, colon_end)
+            self._change_sequence(node, old_data, new_data, offset_after_colon)
         else:
-            self._replace_node(node, new_data, colon_end, in_flow=in_flow)
+            self._replace_node(node, new_data, offset_after_colon, is_in_flow_collection=is_in_flow_collection)
 
     def _change_mapping(
-        self, node: MappingNode, old_data: dict[Any, Any], new_data: dict[Any, Any], colon_end: int | None
+        self, node: MappingNode, old_data: dict[Any, Any], new_data: dict[Any, Any], offset_after_colon: int | None
     ) -> None:
         # Values merged by "<<" are written elsewhere; the "<<" key itself stays.
         entries = [
@@ -108,20 +115,24 @@ class _YamlEditor:
         existing_names = {name for name, key, _ in entries if key.tag != _MERGE_TAG}
         keep_mask = [key.tag == _MERGE_TAG or name in new_data for name, key, _ in entries]
         if not any(keep_mask) and not (node.value == [] and node.flow_style):
-            self._replace_node(node, new_data, colon_end)
+            self._replace_node(node, new_data, offset_after_colon)
             return
         for name, key, value in entries:
             if key.tag != _MERGE_TAG and name in new_data:
-                colon_end = self.text.find(":", key.end_mark.index) + 1
+                offset_after_colon = self.text.find(":", key.end_mark.index) + 1
                 self.change_node(
-                    value, old_data[name], new_data[name], colon_end=colon_end, in_flow=bool(node.flow_style)
+                    value,
+                    old_data[name],
+                    new_data[name],
+                    offset_after_colon=offset_after_colon,
+                    is_in_flow_collection=bool(node.flow_style),
                 )
         spans = [(key.start_mark.index, self._find_end_offset(value)) for _, key, value in entries]
         self._remove_entries(spans, keep_mask, is_flow_collection=bool(node.flow_style))
         new_entries = {
             name: value
             for name, value in new_data.items()
-            if name not in existing_names and not (name in old_data and strictly_equal(old_data[name], value))
+            if name not in existing_names and not (name in old_data and are_strictly_equal(old_data[name], value))
         }
         if new_entries and node.flow_style:
             self._append_to_flow_collection(node, spans, _dump_in_flow_style(new_entries)[1:-1])
@@ -132,20 +143,22 @@ class _YamlEditor:
             )
 
     def _change_sequence(
-        self, node: SequenceNode, old_data: list[Any], new_data: list[Any], colon_end: int | None
+        self, node: SequenceNode, old_data: list[Any], new_data: list[Any], offset_after_colon: int | None
     ) -> None:
         items: list[Node] = node.value
         if len(old_data) == len(new_data):
             for item, old_item, new_item in zip(items, old_data, new_data, strict=True):
-                self.change_node(item, old_item, new_item, colon_end=None, in_flow=bool(node.flow_style))
+                self.change_node(
+                    item, old_item, new_item, offset_after_colon=None, is_in_flow_collection=bool(node.flow_style)
+                )
             return
         # Keep the items that recur in the same order, and append the rest of the new list.
         keep_mask, next_index = [], 0
         for old_item in old_data:
-            keep_mask.append(next_index < len(new_data) and strictly_equal(old_item, new_data[next_index]))
+            keep_mask.append(next_index < len(new_data) and are_strictly_equal(old_item, new_data[next_index]))
             next_index += keep_mask[-1]
         if not any(keep_mask) and not (items == [] and node.flow_style):
-            self._replace_node(node, new_data, colon_end)
+            self._replace_node(node, new_data, offset_after_colon)
             return
         if node.flow_style:
             spans = [(item.start_mark.index, self._find_end_offset(item)) for item in items]
@@ -166,35 +179,45 @@ class _YamlEditor:
         is_flow_style = isinstance(last_item, CollectionNode) and last_item.flow_style
         for value in new_data[next_index:]:
             indented_newline = self.newline + indent + " " * (1 + len(space_after_dash))
-            block = _dump_in_flow_style(value) if is_flow_style else _dump_in_block_style(value, indented_newline)
-            self._insert_lines(self._find_end_offset(last_item), f"-{space_after_dash}{block}", indent)
+            item_yaml = _dump_in_flow_style(value) if is_flow_style else _dump_in_block_style(value, indented_newline)
+            self._insert_lines(self._find_end_offset(last_item), f"-{space_after_dash}{item_yaml}", indent)
 
-    def _replace_node(self, node: Node, new_data: object, colon_end: int | None, *, in_flow: bool = False) -> None:
+    def _replace_node(
+        self, node: Node, new_data: object, offset_after_colon: int | None, *, is_in_flow_collection: bool = False
+    ) -> None:
         start, end = node.start_mark.index, self._find_end_offset(node)
         if isinstance(node, CollectionNode) and not node.flow_style:
             is_same_collection_type = (
                 isinstance(new_data, dict) if isinstance(node, MappingNode) else isinstance(new_data, list)
             )
-            if (new_data and is_same_collection_type) or colon_end is None:
+            if (new_data and is_same_collection_type) or offset_after_colon is None:
                 indented_newline = self.newline + " " * (start - self._find_line_start(start))
                 self.text_edits.append((start, end, _dump_in_block_style(new_data, indented_newline)))
             else:
                 # The value's lines are removed; the new value follows the key, before any comment.
-                self.text_edits.append((colon_end, colon_end, " " + _dump_in_flow_style(new_data)))
+                self.text_edits.append((offset_after_colon, offset_after_colon, " " + _dump_in_flow_style(new_data)))
                 self._remove_entries([(start, end)], [False], is_flow_collection=False)
             return
-        if start == end and colon_end is not None and not in_flow and isinstance(new_data, dict) and new_data:
-            line = self.text[self._find_line_start(colon_end) : colon_end]
+        if (
+            start == end
+            and offset_after_colon is not None
+            and not is_in_flow_collection
+            and isinstance(new_data, dict)
+            and new_data
+        ):
+            line = self.text[self._find_line_start(offset_after_colon) : offset_after_colon]
             indent = " " * (len(line) - len(line.lstrip(" -")) + 2)
-            self._insert_lines(colon_end, _dump_in_block_style(new_data, self.newline + indent), indent)
+            self._insert_lines(offset_after_colon, _dump_in_block_style(new_data, self.newline + indent), indent)
             return
         style = node.style if isinstance(node, ScalarNode) and node.style in ("'", '"') else None
         new_text = (
             _dump_scalar(new_data, style)
-            if isinstance(new_data, str) and (style or not in_flow)
+            if isinstance(new_data, str) and (style or not is_in_flow_collection)
             else _dump_in_flow_style(new_data)
         )
-        self.text_edits.append((start, end, f" {new_text}" if start == end and colon_end is not None else new_text))
+        self.text_edits.append(
+            (start, end, f" {new_text}" if start == end and offset_after_colon is not None else new_text)
+        )
 
     def _remove_entries(self, spans: list[tuple[int, int]], keep_mask: list[bool], *, is_flow_collection: bool) -> None:
         for index, (start, end) in enumerate(spans):

@@ -14,7 +14,7 @@ ENVIRONMENT_SECTION = "environment"
 ENVIRONMENT_SELECTION_KEY = (ENVIRONMENT_SECTION, "selection")
 VERSION_KEYS = (("cluster", "python_version"), ("cluster", "ray_version"))
 ENVIRONMENT_NAME_PATTERN = re.compile(r"python([0-9.]+)-ray([0-9.]+)-[0-9a-f]{6}")
-UNMANAGED_ENVIRONMENT = ""
+UNMANAGED_ENVIRONMENT_NAME = ""
 """The environment name that stands for the Python and Ray already installed on the nodes."""
 EnvironmentName = Annotated[str, Field(pattern=f"^({ENVIRONMENT_NAME_PATTERN.pattern})?$")]
 
@@ -25,7 +25,7 @@ class EnvironmentSelection(BaseModel, frozen=True):
     ``is_proven`` becomes true once the cluster has started successfully in the current environment.
     """
 
-    current: EnvironmentName = UNMANAGED_ENVIRONMENT
+    current: EnvironmentName = UNMANAGED_ENVIRONMENT_NAME
     previous: EnvironmentName | None = None
     is_proven: bool = True
 

@@ -6,14 +6,14 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from sage_cluster.config.document import MAX_BYTES, parse, read_text
-from sage_cluster.config.importers.ansible import from_ansible
+from sage_cluster.config.document import MAX_YAML_BYTES, parse, read_text
+from sage_cluster.config.importers.ansible import import_ansible_inventory
 from sage_cluster.config.importers.ansible_ini import is_host_list, is_ini_inventory, parse_ini
 from sage_cluster.config.importers.ansible_inventory import is_inventory
 from sage_cluster.config.importers.limits import MAX_HOSTS, check_limit
-from sage_cluster.config.importers.ray_launcher import from_ray_launcher
-from sage_cluster.config.importers.sage import SECTIONS_UNIQUE_TO_SAGE, from_sage
-from sage_cluster.config.importers.skypilot import from_skypilot
+from sage_cluster.config.importers.ray_launcher import import_ray_launcher_config
+from sage_cluster.config.importers.sage import SECTIONS_UNIQUE_TO_SAGE, import_sage_config
+from sage_cluster.config.importers.skypilot import import_skypilot_pool
 from sage_cluster.config.schema import Config
 from sage_cluster.errors import ConfigError
 
@@ -61,7 +61,7 @@ def read_foreign_file(path: Path) -> dict[Any, Any]:
     if is_ini_inventory(text) or is_host_list(text):
         return parse_ini(str(path), text)
     data = parse(path, text, "a file of Ray, SkyPilot, SAGE or Ansible, or one [USER@]HOST[:PORT] on each line").data
-    check_limit(str(path), _count_characters(data), MAX_BYTES, "characters once its aliases are expanded")
+    check_limit(str(path), _count_characters(data), MAX_YAML_BYTES, "characters once its aliases are expanded")
     return data
 
 
@@ -83,13 +83,13 @@ def convert_foreign_file(
     """
     match detect_foreign_format(data):
         case "ray":
-            draft = from_ray_launcher(file_name, data)
+            draft = import_ray_launcher_config(file_name, data)
         case "sage":
-            draft = from_sage(file_name, data)
+            draft = import_sage_config(file_name, data)
         case "skypilot":
-            draft = from_skypilot(file_name, data, pool)
+            draft = import_skypilot_pool(file_name, data, pool)
         case "ansible":
-            draft = from_ansible(file_name, data, pool)
+            draft = import_ansible_inventory(file_name, data, pool)
         case _:
             raise ConfigError(
                 "is not a cluster file of Ray or SkyPilot, a static Ansible inventory, or in SAGE's later format",
@@ -97,7 +97,9 @@ def convert_foreign_file(
                 fix="a file with 'head:' needs no import: pass it with --config; or see 'sage-cluster config init'",
             )
     check_limit(file_name, 1 + len(draft.workers), MAX_HOSTS, "hosts")
-    check_limit(file_name, _count_characters([draft.sections, draft.workers]), MAX_BYTES, "bytes once it is converted")
+    check_limit(
+        file_name, _count_characters([draft.sections, draft.workers]), MAX_YAML_BYTES, "bytes once it is converted"
+    )
     text = draft.text(file_name, cluster)
-    check_limit(file_name, len(text.encode()), MAX_BYTES, "bytes once it is converted")
+    check_limit(file_name, len(text.encode()), MAX_YAML_BYTES, "bytes once it is converted")
     return text

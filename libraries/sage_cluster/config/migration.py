@@ -7,7 +7,7 @@ from typing import Any
 
 from sage_cli.formats import FORMAT_VERSION_KEY
 
-_COMMON_KEY_BY_OPTION = {
+_COMMON_REPLACEMENT_KEYS = {
     "--node-ip-address": "bind_host",
     "--temp-dir": "temp_dir",
     "--node-name": "",
@@ -15,13 +15,13 @@ _COMMON_KEY_BY_OPTION = {
 }
 _REPLACEMENT_KEYS_BY_SECTION = {
     "head": {
-        **_COMMON_KEY_BY_OPTION,
+        **_COMMON_REPLACEMENT_KEYS,
         "--port": "head_port",
         "--include-dashboard": "dashboard",
         "--dashboard-host": "dashboard_host",
         "--dashboard-port": "dashboard_port",
     },
-    "worker": _COMMON_KEY_BY_OPTION,
+    "worker": _COMMON_REPLACEMENT_KEYS,
 }
 """Maps each option that is no longer allowed in ``ray_args`` to the key that replaces it, or to "" if none does."""
 _TRUE_STRINGS = {"1", "true", "t", "yes", "y", "on"}
@@ -33,7 +33,7 @@ def migrate_config(data: Mapping[str, Any]) -> tuple[dict[str, Any], list[tuple[
 
     Each change is a (section name, note) pair. The note tells the user how to update the file.
     """
-    result, notes = dict(data), []
+    result, migration_notes = dict(data), []
     for name, keys in _REPLACEMENT_KEYS_BY_SECTION.items():
         section = data.get(name)
         arguments = section.get("ray_args") if isinstance(section, dict) else None
@@ -49,10 +49,10 @@ def migrate_config(data: Mapping[str, Any]) -> tuple[dict[str, Any], list[tuple[
                 new_section["ray_args"] += original_arguments
             elif key := keys[option]:
                 new_section[key] = value.lower() in _TRUE_STRINGS if key == "dashboard" else value
-                notes.append((name, f"{option} is read as {name}.{key}; set that key instead"))
+                migration_notes.append((name, f"{option} is read as {name}.{key}; set that key instead"))
             else:
-                notes.append((name, f"{option} is ignored, as the managers set it; remove it"))
-    return result, notes
+                migration_notes.append((name, f"{option} is ignored, as the managers set it; remove it"))
+    return result, migration_notes
 
 
 def _split_options(arguments: list[str], options_with_value: Mapping[str, str]) -> Iterator[tuple[str, str, list[str]]]:

@@ -30,19 +30,19 @@ class Section(BaseModel):
 class HealthCheck(Section):
     """Health check settings, for when `health_check` is a mapping instead of a command. Times are in seconds."""
 
-    command: values.OptionalLine = None
+    command: values.OptionalSingleLineText = None
     """Shell command that exits with 0 if the node is healthy. It runs on the node, in Ray's environment."""
     timeout: values.Seconds = 30.0
     """Time after which a health check is killed and counts as failed."""
     interval: values.Seconds = 30.0
     """Time between the supervisor's checks."""
-    failures: values.Count = 3
+    failures: values.PositiveInt = 3
     """Consecutive failures until a worker is drained and quarantined."""
     gpus: values.StrictBool = True
     """Also require `nvidia-smi`, if it is installed, to list at least `num_gpus` devices."""
 
 
-_COMMAND_SHORTHAND = BeforeValidator(lambda check: {"command": check} if isinstance(check, str) else check)
+_COMMAND_STRING_VALIDATOR = BeforeValidator(lambda check: {"command": check} if isinstance(check, str) else check)
 
 
 class NodeSettings(Section):
@@ -54,26 +54,26 @@ class NodeSettings(Section):
 
     user: values.OptionalUser = None
     """SSH user. Default: `ssh.user`."""
-    key_path: values.KeyPath = None
+    key_path: values.OptionalSshKeyPath = None
     """SSH private key, on this machine. Default: `ssh.key_path`."""
     bind_host: values.OptionalHost = None
     """Address that Ray uses on the node. Default: `head.host`; on a worker, the address that routes to the head."""
     temp_dir: values.OptionalTempDir = None
     """Ray's temporary directory."""
-    log_dir: values.OptionalLine = None
+    log_dir: values.OptionalSingleLineText = None
     """Directory for the logs of finished Ray sessions."""
-    sage_home: values.OptionalLine = None
+    sage_home: values.OptionalSingleLineText = None
     """Directory for deployed releases. Default: `~/.sage`. For rollback in a shared home, use `~/.sage/{name}`."""
-    conda_env: values.OptionalLine = None
+    conda_env: values.OptionalSingleLineText = None
     """Conda environment with Ray; it is activated before Ray runs."""
-    python_path: values.OptionalLine = None
+    python_path: values.OptionalSingleLineText = None
     """Python interpreter with Ray; `ray` must be in the same directory."""
-    ray_command: values.OptionalLine = None
+    ray_command: values.OptionalSingleLineText = None
     """The `ray` executable, or `uv run ray`. Default: found in `conda_env`, next to `python_path`, or on PATH."""
-    setup_commands: values.Commands = ()
+    setup_commands: values.ShellCommands = ()
     """Commands run in a bash login shell before Ray is located and run. Ray inherits `ulimit`, `umask` and `cd`."""
     health_check: Annotated[
-        HealthCheck | None, _COMMAND_SHORTHAND, Field(description="a command or a health check")
+        HealthCheck | None, _COMMAND_STRING_VALIDATOR, Field(description="a command or a health check")
     ] = None
     """Command that checks a node before Ray starts and periodically afterwards. A failing worker gets no work."""
     num_cpus: values.OptionalCpuCount = None
@@ -92,7 +92,7 @@ class NodeSettings(Section):
     """Environment variables for Ray. They never appear on a command line."""
     expand_env: Annotated[bool | None, Field(strict=True, description="true or false")] = None
     """Expand `$NAME`, `${NAME}` and `~` in `env` on the node (`$$` is a literal `$`). Default: no expansion."""
-    ray_args: values.Arguments = ()
+    ray_args: values.RayStartArgs = ()
     """Extra arguments for `ray start`."""
 
 

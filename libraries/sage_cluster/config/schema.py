@@ -18,7 +18,7 @@ from pydantic import AliasChoices, BeforeValidator, Field, ValidationInfo, field
 from sage_cli.deprecation import warn_deprecated
 from sage_cluster.config import values
 from sage_cluster.config.node_settings import NodeSettings, Section, merge_settings
-from sage_cluster.config.values import Count, Retries, StrictBool
+from sage_cluster.config.values import PositiveInt, RetryCount, StrictBool
 from sage_cluster.config.work import WorkConfig
 from sage_cluster.config.workers import (
     SSH_PORT,
@@ -63,7 +63,9 @@ def is_loopback(host: str) -> bool:
 Seconds = values.Seconds
 UnvalidatedValue = Annotated[Any, Field(description="any value (used only by SAGE)")]
 ExcludePatterns = Annotated[tuple[values.Text, ...], Field(description="a list of patterns as in .gitignore")]
-PackageSpecifiers = Annotated[tuple[values.Line, ...], Field(description="a list of packages and requirements files")]
+PackageSpecifiers = Annotated[
+    tuple[values.SingleLineText, ...], Field(description="a list of packages and requirements files")
+]
 PythonVersion = Annotated[
     Annotated[str, Field(pattern=r"^3\.(9|[1-9][0-9])(\.[0-9]+)?$"), values.COERCE_NUMBER_TO_STRING] | None,
     Field(description="a version from 3.9 on, such as 3.12 or 3.12.11"),
@@ -106,9 +108,9 @@ class HeadConfig(NodeSettings, _HeadNetworkSettings):
 
     temp_dir: values.TempDir = "/tmp/ray_{user}_{name}"  # noqa: S108 - on the node, made there with its owner checked
     """Ray's temporary directory. `{user}` is the SSH user. `{name}` is the node's name, shortened if it is long."""
-    log_dir: values.Line = DEFAULT_LOG_DIR
+    log_dir: values.SingleLineText = DEFAULT_LOG_DIR
     """Directory for the logs of finished Ray sessions, with a subdirectory per node."""
-    ray_args: Annotated[values.Arguments, _VALIDATE_DEFAULT] = ()
+    ray_args: Annotated[values.RayStartArgs, _VALIDATE_DEFAULT] = ()
     """Extra arguments for `ray start`."""
 
     @field_validator("dashboard_port")
@@ -160,7 +162,7 @@ class WorkerConfig(NodeSettings):
 
     temp_dir: values.TempDir = "/tmp/ray_{user}_{name}"  # noqa: S108 - on the node, made there with its owner checked
     """Ray's temporary directory. If a worker's name differs from its host, `-{name}` is appended unless present."""
-    log_dir: values.Line = DEFAULT_LOG_DIR
+    log_dir: values.SingleLineText = DEFAULT_LOG_DIR
     """Directory for the logs of finished Ray sessions, with a subdirectory per worker."""
 
 
@@ -169,7 +171,7 @@ class SshConfig(Section):
 
     user: values.User = Field(default_factory=getpass.getuser, description="a user's login name")
     """SSH user. Default: your user name."""
-    key_path: values.KeyPath = None
+    key_path: values.OptionalSshKeyPath = None
     """SSH private key. Default: the keys of the SSH agent."""
     connect_timeout: Seconds = 10.0
     """SSH login timeout."""
@@ -179,9 +181,9 @@ class SshConfig(Section):
     """Known hosts file."""
     host_keys: Annotated[Literal["strict", "accept-new"], Field(description="strict or accept-new")] = "strict"
     """`strict` accepts only known host keys. `accept-new` records a host's key on the first connection."""
-    max_connections: Count = 50
+    max_connections: PositiveInt = 50
     """Maximum number of open connections."""
-    retries: Retries = 3
+    retries: RetryCount = 3
     """Number of retries of a connection that failed with a transient error."""
     workers: WorkerList = None
     """The workers. Takes precedence over `workers_ssh_hosts` if both list workers."""
@@ -190,13 +192,13 @@ class SshConfig(Section):
 class RemoteConfig(Section):
     """Paths on the workers, for compatibility with SAGE's files. The same keys in `worker` take precedence."""
 
-    sage_home: values.OptionalLine = None
+    sage_home: values.OptionalSingleLineText = None
     """Directory for deployed releases. Default: `~/.sage`."""
-    python_path: values.OptionalLine = None
+    python_path: values.OptionalSingleLineText = None
     """Python interpreter with Ray; `ray` must be in the same directory."""
-    ray_command: values.OptionalLine = None
+    ray_command: values.OptionalSingleLineText = None
     """The `ray` executable. Default: found in `conda_env`, next to `python_path`, or on PATH."""
-    conda_env: values.OptionalLine = None
+    conda_env: values.OptionalSingleLineText = None
     """Conda environment with Ray; it is activated before Ray runs."""
 
 
@@ -207,7 +209,7 @@ class ClusterConfig(Section):
     """Python version to install on every node; requires `ray_version`. If unset, Python must already be installed."""
     ray_version: RayVersion = None
     """Ray release to install on every node. It overrides `conda_env`, `python_path` and `ray_command`."""
-    start_concurrency: Count = 8
+    start_concurrency: PositiveInt = 8
     """Number of workers that start in parallel. Lower it if nodes share a machine."""
     start_timeout: Seconds = 120.0
     """Timeout for starting a node. The node must then appear in Ray's node list within `answer_timeout`."""
@@ -219,7 +221,7 @@ class ClusterConfig(Section):
     """Time for running work to finish before its worker is removed."""
     lease_timeout: Seconds = 20.0
     """Time until an unresponsive controller loses its lock on the cluster, so that another controller can take over."""
-    keepalive: Annotated[Count | None, Field(le=3600, description="an integer from 1 to 3600, or null")] = None
+    keepalive: Annotated[PositiveInt | None, Field(le=3600, description="an integer from 1 to 3600, or null")] = None
     """Interval of the keepalive pings that detect a lost machine. Ray uses 300 if unset; `config init` writes 10."""
     auth_token_path: values.OptionalLocalPath = None
     """Local file with Ray's token. A missing file is created or fetched from the head. If unset, no token is needed."""
@@ -229,7 +231,7 @@ class ClusterConfig(Section):
     """Refuse a worker whose Ray or Python version differs from the head's, before anything starts on it."""
     log_max_size: values.OptionalByteSize = None
     """Maximum total size of old Ray session logs on each node. Unlimited if unset; `config init` writes 1 GB."""
-    log_max_days: Annotated[Count | None, Field(description="a positive integer, or null")] = None
+    log_max_days: Annotated[PositiveInt | None, Field(description="a positive integer, or null")] = None
     """Number of days to keep the logs of a finished Ray session. Unlimited if unset; `config init` writes 30."""
 
 
@@ -248,7 +250,7 @@ class RecoveryConfig(Section):
     """Time without a heartbeat until a node is lost."""
     hung_after: Seconds = 2.0
     """Time until a suspended raylet or GCS counts as hung. For a slow process, the limit is five times as long."""
-    attempts: Count = 5
+    attempts: PositiveInt = 5
     """Consecutive failed repairs until a node is quarantined and left to the operator."""
     backoff: Seconds = 2.0
     """Approximate delay between the first and second repair; it doubles with each repair."""
@@ -256,7 +258,7 @@ class RecoveryConfig(Section):
     """Maximum delay between repairs."""
     stable_after: Seconds = 60.0
     """Uptime after which a node's count of repairs is reset."""
-    on_event: values.OptionalLine = None
+    on_event: values.OptionalSingleLineText = None
     """Shell command that the supervisor runs on each incident, repair and quarantine, with the event on stdin."""
     on_event_timeout: Seconds = 30.0
     """Timeout after which the `on_event` command is killed."""
@@ -285,13 +287,13 @@ class DeployConfig(Section):
     """Directory with all wheels that the project needs. If set, no package index is used."""
     cache: values.LocalPath = Field(default="~/.cache/sage-cluster", validate_default=True, description="a path")
     """Directory of the package cache."""
-    conda_channel: values.Line = "conda-forge"
+    conda_channel: values.SingleLineText = "conda-forge"
     """Conda channel from which Python is installed: conda-forge, or the URL of a conda-forge mirror."""
     exclude: ExcludePatterns = ()
     """Files to exclude, in addition to git-ignored files, secrets, caches and data."""
     max_size: values.OptionalByteSize = 500 * 1024**2
     """Size limit for the files of a project directory; null for none."""
-    keep: Count = 3
+    keep: PositiveInt = 3
     """Number of releases that each node keeps, for `--rollback`."""
     timeout: Seconds = 300.0
     """Timeout of a deployment, per node."""
@@ -375,11 +377,11 @@ class Config(Section):
         return self._environment_name
 
     @property
-    def is_managed(self) -> bool:
+    def uses_managed_environment(self) -> bool:
         """Whether sage-cluster installs Python and Ray on the nodes, or is configured to do so."""
         return bool(self.cluster.python_version or self.cluster.ray_version or self._environment_name)
 
-    def in_environment(self, name: str) -> Self:
+    def with_environment_name(self, name: str) -> Self:
         copy = self.model_copy()
         copy._environment_name = name
         return copy
@@ -398,7 +400,7 @@ class Config(Section):
         return tuple(chain.from_iterable(self.worker_lists.values()))
 
     @cached_property
-    def settings_of_lists(self) -> dict[WorkerIdentity, list[tuple[str, Section]]]:
+    def sections_by_worker(self) -> dict[WorkerIdentity, list[tuple[str, Section]]]:
         """A mapping from each worker's (host, port, name) to the configuration sections that describe the worker.
 
         The sections are given as (dotted key, section) pairs. The worker's own entry comes first, followed by its
@@ -409,59 +411,66 @@ class Config(Section):
             for name, group in self.worker_groups.items()
         }
         return {
-            worker.place: [(f"{key}[{number}]", worker), *groups.get(key, [])]
+            worker.identity: [(f"{key}[{number}]", worker), *groups.get(key, [])]
             for key, workers in self.worker_lists.items()
             for number, worker in enumerate(workers)
         }
 
-    def worker_settings(self, worker: Worker) -> WorkerConfig:
+    def resolve_worker_settings(self, worker: Worker) -> WorkerConfig:
         return WorkerConfig.model_construct(**{key: value for key, (value, _) in self.sources(worker).items()})
 
     def sources(self, worker: Worker) -> Mapping[str, tuple[Any, str]]:
         """Return a worker's effective settings and where each was set, as ``{name: (value, section name)}``."""
-        worker_layers = self.settings_of_lists.get(worker.place) or [(str(worker), worker)]
+        worker_layers = self.sections_by_worker.get(worker.identity) or [(str(worker), worker)]
         return merge_settings([*worker_layers, ("worker", self.worker), ("remote", self.remote)])
 
-    def configured(self, wanted: Worker) -> Worker:
+    def resolve_worker(self, requested_worker: Worker) -> Worker:
         """Look up a worker in the configuration by host, port and, if it has one, name.
 
-        Return ``wanted`` unchanged if there is no match. Raises ConfigError if several workers match.
+        Return ``requested_worker`` unchanged if there is no match. Raises ConfigError if several workers match.
         """
-        names = self.names_by_place
+        names = self.worker_names_by_identity
         workers_at_address = [
-            worker for worker in self.workers if (worker.host, worker.port) == (wanted.host, wanted.port)
+            worker
+            for worker in self.workers
+            if (worker.host, worker.port) == (requested_worker.host, requested_worker.port)
         ]
-        matching_workers = [worker for worker in workers_at_address if wanted.name in (None, names[worker.place])]
+        matching_workers = [
+            worker for worker in workers_at_address if requested_worker.name in (None, names[worker.identity])
+        ]
         if len(matching_workers) > 1:
-            matching_names = ", ".join(names[worker.place] for worker in matching_workers)
+            matching_names = ", ".join(names[worker.identity] for worker in matching_workers)
             raise ConfigError(
-                f"several workers are at {wanted}: {matching_names}", fix="give the name of the one you mean"
+                f"several workers are at {requested_worker}: {matching_names}", fix="give the name of the one you mean"
             )
-        return matching_workers[0] if matching_workers else wanted
+        return matching_workers[0] if matching_workers else requested_worker
 
     @cached_property
-    def names_by_place(self) -> dict[WorkerIdentity, str]:
+    def worker_names_by_identity(self) -> dict[WorkerIdentity, str]:
         """A mapping from each configured worker's (host, port, name) tuple to its node name."""
-        return self.worker_names()
+        return self.compute_worker_names()
 
-    def worker_names(self, more: Iterable[Worker] = ()) -> dict[WorkerIdentity, str]:
+    def compute_worker_names(self, extra_workers: Iterable[Worker] = ()) -> dict[WorkerIdentity, str]:
         """Return a mapping from each worker's (host, port, name) tuple to its node name.
 
-        ``more`` lists additional workers that are not in the configuration yet.
+        ``extra_workers`` lists additional workers that are not in the configuration yet.
         """
         workers: dict[WorkerIdentity, Worker] = {}
-        for worker in (*self.workers, *more):
-            workers.setdefault(worker.place, worker)
+        for worker in (*self.workers, *extra_workers):
+            workers.setdefault(worker.identity, worker)
         return choose_node_names(self.head.host, workers.values())
 
-    def name_of(self, worker: Worker, *, beside: Iterable[Worker] = ()) -> str:
+    def resolve_worker_name(self, worker: Worker, *, other_new_workers: Iterable[Worker] = ()) -> str:
         """Return the node name of a worker, which need not be configured yet.
 
-        ``beside`` lists other workers that are being added at the same time. Raises ConfigError if a new worker's name
-        is already taken.
+        ``other_new_workers`` lists other workers that are being added at the same time. Raises ConfigError if a new
+        worker's name is already taken.
         """
-        names = self.worker_names([*map(self.configured, beside), worker]) | self.names_by_place
-        name = names.pop(worker.place)
+        names = (
+            self.compute_worker_names([*map(self.resolve_worker, other_new_workers), worker])
+            | self.worker_names_by_identity
+        )
+        name = names.pop(worker.identity)
         if name in (self.head.host, *names.values()):
             raise ConfigError(f"another node is named {name}", where=f"worker {worker}", fix="give it another name")
         return name
@@ -469,33 +478,35 @@ class Config(Section):
     @model_validator(mode="after")
     def _check_nodes_are_distinct(self) -> Self:
         check_no_duplicate_workers(self.workers)
-        names = [self.head.host, *self.names_by_place.values()]
+        names = [self.head.host, *self.worker_names_by_identity.values()]
         duplicate_name = next((name for name, count in Counter(names).items() if count > 1), None)
         if duplicate_name:
             raise ValueError(f"unique node names, but two are named {duplicate_name}: give a worker another name")
         for worker in self.workers:
-            settings = self.worker_settings(worker)
+            settings = self.resolve_worker_settings(worker)
             try:
-                values.check_arguments(settings.ray_args, dict(settings))
+                values.check_ray_start_args(settings.ray_args, dict(settings))
             except ValueError as error:
                 raise ValueError(f"in the ray_args of worker {worker} {error}") from error
-            values.check_socket_path_length(self.worker_directory(worker), values.LONGEST_SOCKET_NAME)
+            values.check_socket_path_length(self.get_worker_temp_dir(worker), values.LONGEST_SOCKET_NAME)
         return self
 
     @model_validator(mode="after")
     def _require_dashboard_for_work(self) -> Self:
-        if self.work.is_declared and not self.head.dashboard:
+        if self.work.has_apps_or_jobs and not self.head.dashboard:
             raise ValueError("head.dashboard to be true: the section work needs Ray's Serve and Jobs APIs")
         return self
 
-    def worker_directory(self, worker: Worker) -> str:
+    def get_worker_temp_dir(self, worker: Worker) -> str:
         """Return the path of Ray's temporary directory on a worker. The worker need not be in the configuration.
 
         If the worker might share its machine with another node, the path ends with the worker's name to make it unique.
         Adding or removing other workers on that machine does not change the path.
         """
-        directory = self.worker_settings(worker).temp_dir
-        name = self.names_by_place.get(worker.place) or self.worker_names([worker])[worker.place]
+        directory = self.resolve_worker_settings(worker).temp_dir
+        name = (
+            self.worker_names_by_identity.get(worker.identity) or self.compute_worker_names([worker])[worker.identity]
+        )
         is_on_head_host = worker.host == self.head.host or (is_loopback(worker.host) and is_loopback(self.head.host))
         if "{name}" not in directory and not worker.temp_dir and (name != worker.host or is_on_head_host):
             directory = f"{directory.rstrip('/')}-{{name}}"

@@ -120,7 +120,7 @@ def check_socket_path_length(temp_dir: str, socket_name: str) -> str:
     return temp_dir
 
 
-def check_arguments(arguments: tuple[str, ...], settings: Mapping[str, object]) -> tuple[str, ...]:
+def check_ray_start_args(arguments: tuple[str, ...], settings: Mapping[str, object]) -> tuple[str, ...]:
     """Validate and return the extra arguments for `ray start`.
 
     Raises ValueError for an option that sage-cluster sets itself. This includes options that are derived from
@@ -145,7 +145,7 @@ def _check_resources(resources: dict[str, float]) -> dict[str, float]:
     return resources
 
 
-def _number_as_text(value: object) -> object:
+def _coerce_number_to_string(value: object) -> object:
     """Convert a number to a string, so that a name such as ``3.11`` needs no quotes in YAML.
 
     A boolean is probably a mistake, so it is returned unchanged and fails validation later.
@@ -160,7 +160,7 @@ def _parse_size(value: object) -> object:
 
 
 COERCE_STRING_TO_NUMBER = BeforeValidator(coerce_to_number)
-COERCE_NUMBER_TO_STRING = BeforeValidator(_number_as_text)
+COERCE_NUMBER_TO_STRING = BeforeValidator(_coerce_number_to_string)
 _COERCE_TO_STRING = BeforeValidator(format_yaml_scalar)
 
 Host = Annotated[str, COERCE_NUMBER_TO_STRING, AfterValidator(check_host), Field(description=VALID_HOST_DESCRIPTION)]
@@ -173,13 +173,13 @@ Seconds = Annotated[
 ]
 OptionalPort = Annotated[Port | None, Field(description="a port from 1 to 65535, or null")]
 Text = Annotated[str, Field(description="text")]
-Line = Annotated[str, AfterValidator(_check_single_line), Field(description=SINGLE_LINE_DESCRIPTION)]
-Name = Annotated[Line, COERCE_NUMBER_TO_STRING]
-OptionalLine = Annotated[Name | None, Field(description=SINGLE_LINE_DESCRIPTION)]
+SingleLineText = Annotated[str, AfterValidator(_check_single_line), Field(description=SINGLE_LINE_DESCRIPTION)]
+CoercedSingleLineText = Annotated[SingleLineText, COERCE_NUMBER_TO_STRING]
+OptionalSingleLineText = Annotated[CoercedSingleLineText | None, Field(description=SINGLE_LINE_DESCRIPTION)]
 TempDir = Annotated[str, AfterValidator(_check_temp_dir), Field(description=VALID_DIRECTORY_DESCRIPTION)]
 OptionalTempDir = Annotated[TempDir | None, Field(description=VALID_DIRECTORY_DESCRIPTION)]
-LocalPath = Annotated[Name, AfterValidator(os.path.expanduser), Field(description="a path")]
-KeyPath = Annotated[Name | None, Field(description="a path, or null")]
+LocalPath = Annotated[CoercedSingleLineText, AfterValidator(os.path.expanduser), Field(description="a path")]
+OptionalSshKeyPath = Annotated[CoercedSingleLineText | None, Field(description="a path, or null")]
 OptionalLocalPath = Annotated[LocalPath | None, Field(description="a path, or null")]
 User = Annotated[
     str,
@@ -200,30 +200,30 @@ ResourceAmount = Annotated[
     float, Field(strict=True, ge=0, allow_inf_nan=False, description="a non-negative number"), COERCE_STRING_TO_NUMBER
 ]
 Resources = Annotated[
-    dict[Line, ResourceAmount],
+    dict[SingleLineText, ResourceAmount],
     AfterValidator(_check_resources),
     Field(description="a mapping of names to non-negative numbers"),
 ]
 LabelName = Annotated[
     str, Field(pattern=rf"^([a-z0-9.-]{{1,253}}/)?{_LABEL_REGEX}$", description="a Kubernetes-style label name")
 ]
-Label = Annotated[
+LabelValue = Annotated[
     str,
     Field(pattern=rf"^({_LABEL_REGEX})?$", description="up to 63 letters, digits, '.', '-', '_'"),
     _COERCE_TO_STRING,
 ]
-Labels = Annotated[dict[LabelName, Label], Field(description="a mapping of names to strings")]
+Labels = Annotated[dict[LabelName, LabelValue], Field(description="a mapping of names to strings")]
 EnvVariableName = Annotated[str, Field(pattern=r"^[A-Za-z_][A-Za-z0-9_]*$", description="a variable's name")]
 EnvVariables = Annotated[
     dict[EnvVariableName, Annotated[Text, _COERCE_TO_STRING]],
     Field(description="a mapping of variable names to strings"),
 ]
-Commands = Annotated[tuple[Line, ...], Field(description="a list of one-line commands")]
-Arguments = Annotated[
+ShellCommands = Annotated[tuple[SingleLineText, ...], Field(description="a list of one-line commands")]
+RayStartArgs = Annotated[
     tuple[Text, ...],
-    AfterValidator(lambda arguments, info: check_arguments(arguments, info.data)),
+    AfterValidator(lambda arguments, info: check_ray_start_args(arguments, info.data)),
     Field(description="a list of strings, one per argument of ray start"),
 ]
 StrictBool = Annotated[bool, Field(strict=True, description="true or false")]
-Count = Annotated[int, Field(strict=True, ge=1, description="a positive integer"), COERCE_STRING_TO_NUMBER]
-Retries = Annotated[int, Field(strict=True, ge=0, description="a non-negative integer"), COERCE_STRING_TO_NUMBER]
+PositiveInt = Annotated[int, Field(strict=True, ge=1, description="a positive integer"), COERCE_STRING_TO_NUMBER]
+RetryCount = Annotated[int, Field(strict=True, ge=0, description="a non-negative integer"), COERCE_STRING_TO_NUMBER]

@@ -48,13 +48,13 @@ def read_serve_config(config_path: Path, name: str) -> object:
 class DeclaredJob(Section):
     """A job of `work.jobs`. Its driver runs on the head. A changed definition counts as a new job."""
 
-    entrypoint: values.Line
+    entrypoint: values.SingleLineText
     """The shell command, such as `python -m ingest`."""
     runtime_env: Annotated[
         dict[str, Any], AfterValidator(stringify_dates_and_env_vars), Field(description="a Ray runtime environment")
     ] = {}  # noqa: RUF012
     """The job's Ray runtime environment. Local directories are relative to the configuration file, and are uploaded."""
-    retries: values.Retries = 0
+    retries: values.RetryCount = 0
     """Number of times that the supervisor resubmits a failed job. Changing this value does not restart the job."""
 
     @property
@@ -70,7 +70,7 @@ class DeclaredJob(Section):
 JobName = Annotated[
     str, Field(pattern=r"^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$", description="up to 63 letters, digits, '.', '-', '_'")
 ]
-_COMMAND_SHORTHAND = BeforeValidator(lambda job: {"entrypoint": job} if isinstance(job, str) else job)
+_STRING_AS_JOB_ENTRYPOINT = BeforeValidator(lambda job: {"entrypoint": job} if isinstance(job, str) else job)
 
 
 class WorkConfig(Section):
@@ -81,7 +81,7 @@ class WorkConfig(Section):
     ] = None
     """Serve applications, as for `serve deploy`. A path is relative to the configuration file."""
     jobs: Annotated[
-        dict[JobName, Annotated[DeclaredJob, _COMMAND_SHORTHAND]],
+        dict[JobName, Annotated[DeclaredJob, _STRING_AS_JOB_ENTRYPOINT]],
         Field(description="a mapping of names to commands or jobs"),
     ] = {}  # noqa: RUF012 - pydantic copies it
     """Long-running jobs by name: `{ingest: python -m ingest}`. A job that has succeeded is not run again."""
@@ -89,5 +89,5 @@ class WorkConfig(Section):
     """Seconds that `start` and `reconcile` wait for the work to run. A job retry waits this long for workers."""
 
     @property
-    def is_declared(self) -> bool:
+    def has_apps_or_jobs(self) -> bool:
         return bool(self.serve or self.jobs)

@@ -16,8 +16,8 @@ from sage_cluster.config.values import (
     VALID_HOST_DESCRIPTION,
     VALID_PORT_DESCRIPTION,
     Host,
-    Line,
     Port,
+    SingleLineText,
 )
 from sage_cluster.errors import ConfigError
 
@@ -27,7 +27,7 @@ ADDRESS_FORMAT_ADVICE = "name it as host:port, such as worker-1:22, or as name=h
 NODE_NAME_DESCRIPTION = "a node's name (letters, digits, '.', '-', '_', ':')"
 WORKER_LIST_DESCRIPTION = 'a list of {host, port}, or text such as "host1:22,[::1]:2222"'
 
-_ENTRY_PATTERN = re.compile(r"[^\s,\uff0c]+")
+_WORKER_ENTRY_PATTERN = re.compile(r"[^\s,\uff0c]+")
 """Matches one worker in a list separated by whitespace or commas, including Chinese commas."""
 
 NodeName = Annotated[
@@ -48,7 +48,7 @@ class Worker(NodeSettings):
     """Node name. Default: the host, or host:port if another node already has that name."""
 
     @property
-    def place(self) -> WorkerIdentity:
+    def identity(self) -> WorkerIdentity:
         """The (host, SSH port, name) tuple that identifies this worker. The name is "" if none is configured."""
         return self.host, self.port, self.name or ""
 
@@ -56,7 +56,7 @@ class Worker(NodeSettings):
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
     @property
-    def login(self) -> str:
+    def full_address(self) -> str:
         """The worker as "name=user@host:port"; name and user appear only if set."""
         return f"{self.name}=" * bool(self.name) + f"{self.user}@" * bool(self.user) + str(self)
 
@@ -121,7 +121,7 @@ def make_worker(host: str, port: int, **settings: Any) -> Worker:  # noqa: ANN40
 
 def split_worker_addresses(value: object) -> object:
     """Convert a string or list of worker addresses to a list of dicts. Other values are returned unchanged."""
-    entries = _ENTRY_PATTERN.findall(value) if isinstance(value, str) else value
+    entries = _WORKER_ENTRY_PATTERN.findall(value) if isinstance(value, str) else value
     if not isinstance(entries, list):
         return value
     return [split_worker_address(entry.strip()) if isinstance(entry, str) else entry for entry in entries]
@@ -131,9 +131,9 @@ def check_no_duplicate_workers(workers: tuple[Worker, ...]) -> tuple[Worker, ...
     """Check that no worker is listed twice, and return the workers. Raises ValueError for a duplicate."""
     seen_workers: set[WorkerIdentity] = set()
     for worker in workers:
-        if worker.place in seen_workers:
+        if worker.identity in seen_workers:
             raise ValueError(f"each worker once, but {worker} is there twice: two on one host need names (name=host)")
-        seen_workers.add(worker.place)
+        seen_workers.add(worker.identity)
     return workers
 
 
@@ -155,8 +155,8 @@ def choose_node_names(head: str, workers: Iterable[Worker]) -> dict[WorkerIdenti
     used_names = {head, *(worker.name for worker in workers if worker.name)}
     names = {}
     for worker in workers:
-        names[worker.place] = worker.name or (str(worker) if worker.host in used_names else worker.host)
-        used_names.add(names[worker.place])
+        names[worker.identity] = worker.name or (str(worker) if worker.host in used_names else worker.host)
+        used_names.add(names[worker.identity])
     return names
 
 
@@ -180,15 +180,15 @@ def assign_worker_names(value: object, names: Mapping[WorkerIdentity, str]) -> o
 def add_to_worker_list(value: object, worker: Worker) -> object:
     """Return a worker list with one worker appended. The list keeps its format, such as a comma-separated string."""
     if isinstance(value, str):
-        entries = list(_ENTRY_PATTERN.finditer(value))
+        entries = list(_WORKER_ENTRY_PATTERN.finditer(value))
         if not entries:
-            return worker.login
+            return worker.full_address
         end = entries[-1].end()
         separator = value[entries[-2].end() : entries[-1].start()] if len(entries) > 1 else ","
-        return f"{value[:end]}{separator}{worker.login}{value[end:]}"
+        return f"{value[:end]}{separator}{worker.full_address}{value[end:]}"
     entries = value if isinstance(value, list) else []
     if entries and all(isinstance(entry, str) for entry in entries):
-        return [*entries, worker.login]
+        return [*entries, worker.full_address]
     optional_fields = {key: setting for key in ("name", "user") if (setting := getattr(worker, key))}
     return [*entries, {"host": worker.host, "port": worker.port, **optional_fields}]
 
@@ -196,10 +196,12 @@ def add_to_worker_list(value: object, worker: Worker) -> object:
 def remove_from_worker_list(value: object, worker: Worker) -> object:
     """Return a worker list with one worker removed. The list keeps its format, such as a comma-separated string."""
     if not isinstance(value, str):
-        return [entry for entry in _split_entries(value) if _identify_entry(entry) != worker.place] if value else value
-    entries = list(_ENTRY_PATTERN.finditer(value))
+        return (
+            [entry for entry in _split_entries(value) if _identify_entry(entry) != worker.identity] if value else value
+        )
+    entries = list(_WORKER_ENTRY_PATTERN.finditer(value))
     for index, entry in enumerate(entries):
-        if _identify_entry(entry[0]) == worker.place:
+        if _identify_entry(entry[0]) == worker.identity:
             start = entries[index - 1].end() if index else entry.start()
             end = entries[1].start() if index == 0 and len(entries) > 1 else entry.end()
             return value[:start] + value[end:]
@@ -208,13 +210,13 @@ def remove_from_worker_list(value: object, worker: Worker) -> object:
 
 def _split_entries(value: object) -> list[Any]:
     if isinstance(value, str):
-        return _ENTRY_PATTERN.findall(value)
+        return _WORKER_ENTRY_PATTERN.findall(value)
     return value if isinstance(value, list) else []
 
 
 def _identify_entry(entry: object) -> WorkerIdentity:
     """Return the (host, port, name) tuple that identifies an entry of a validated worker list."""
-    return Worker.model_validate(split_worker_address(entry.strip()) if isinstance(entry, str) else entry).place
+    return Worker.model_validate(split_worker_address(entry.strip()) if isinstance(entry, str) else entry).identity
 
 
 WorkerList = Annotated[
@@ -232,4 +234,4 @@ class WorkerGroup(NodeSettings):
     """The workers of this group, in the same format as `workers_ssh_hosts`."""
 
 
-WorkerGroups = Annotated[dict[Line, WorkerGroup], Field(description="a mapping of group names to settings")]
+WorkerGroups = Annotated[dict[SingleLineText, WorkerGroup], Field(description="a mapping of group names to settings")]

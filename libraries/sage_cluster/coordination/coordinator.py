@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 
-from sage_cluster.config.definition import Key
+from sage_cluster.config.definition import SettingKey
 from sage_cluster.config.schema import Config
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.coordination.intent import NEW_HEAD_KEY, PAUSED_KEY, UNFINISHED_OPERATIONS_KEY, Intent, IntentCache
@@ -19,9 +19,9 @@ from sage_cluster.coordination.lease import (
     SUPERVISOR_LEASE_NAME,
     Lease,
     describe_holder,
-    get_author,
+    get_user_at_host,
 )
-from sage_cluster.coordination.proposal import Proposal
+from sage_cluster.coordination.proposal import ConfigEditProposal
 from sage_cluster.coordination.shared_config import SharedConfig
 from sage_cluster.coordination.three_way import ORIGIN_KEY
 from sage_cluster.coordination.unfinished import (
@@ -34,9 +34,9 @@ from sage_cluster.errors import ClusterBusyError, ConfigError, NodeError, SageEr
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.spec import RayNode, with_cluster_membership
 from sage_cluster.on_node.intent import INTENT_STOPPED, NODE_KEY_PREFIX, merge_entries, pack_entries
-from sage_cluster.on_node.protocol import LeaseHolder, Record
+from sage_cluster.on_node.protocol import LeaseHolder, SharedStateRecord
 from sage_cluster.operation import Kind, Operation, get_operation_kind
-from sage_cluster.progress import Report
+from sage_cluster.progress import ProgressCallback
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.ssh.watchdog import call_on_timeout
 from sage_cluster.waiting import Deadline
@@ -46,9 +46,9 @@ KINDS_ALLOWED_AFTER_HEAD_MOVE = (Kind.MOVE, Kind.REPAIR, Kind.UNINSTALL)
 
 A repair is harmless in that case, because all nodes are marked as stopped.
 """
-RETRY_SECONDS = 0.5
+LEASE_RETRY_DELAY_SECONDS = 0.5
 PROGRESS_DELAY_SECONDS = 1.5
-MAX_TIE_RETRIES = 4
+MAX_RETRIES_AFTER_LEASE_TIE = 4
 """The maximum number of retries after two controllers tie for the lease and both back off."""
 log = logging.getLogger(__name__)
 
@@ -60,7 +60,7 @@ class Coordinator:
     at a time.
     """
 
-    def __init__(self, config: ConfigManager, report: Report, pool: SshPool | None = None) -> None:
+    def __init__(self, config: ConfigManager, report: ProgressCallback, pool: SshPool | None = None) -> None:
         self.pool = pool or SshPool(lambda: config.load().ssh)
         self.yield_to_operator: Callable[[], None] = lambda: None
         """Called when a repair must yield to another controller."""
@@ -100,8 +100,8 @@ class Coordinator:
     def create_lease(self, name: str, operation: Operation, config: Config | None = None) -> Lease:
         config = config or self.config.load()
         # An operator's requests share a connection with starts, and a timed-out request would break it.
-        is_supervisor = name == SUPERVISOR_LEASE_NAME or operation.kind is Kind.REPAIR
-        timeout = config.cluster.answer_timeout if is_supervisor else config.cluster.start_timeout
+        is_for_supervisor = name == SUPERVISOR_LEASE_NAME or operation.kind is Kind.REPAIR
+        timeout = config.cluster.answer_timeout if is_for_supervisor else config.cluster.start_timeout
         return Lease(name, operation, config, self.config, RayNodes(self.pool, self), self._cache, timeout)
 
     @contextmanager
@@ -112,7 +112,7 @@ class Coordinator:
             self._begin_operation(operation, wait)
             initial_lease, initial_unfinished_json = self._lease, self.intent.value(UNFINISHED_OPERATIONS_KEY)
             self.is_repeat = bool(find_first_attempt(self.intent, operation))
-            proposal = Proposal(self.config, operation)
+            proposal = ConfigEditProposal(self.config, operation)
             if self.is_repeat or self.intent.value(
                 NEW_HEAD_KEY
             ):  # after its handover, only the new cluster lists a move
@@ -123,7 +123,7 @@ class Coordinator:
                 with suppress(ConfigError):  # the file was broken meanwhile, and the result still stands
                     self.update_shared_config(proposal.build_update_to_delete_edits())
                     if not (comparison := self.config.compare()).has_origin_record:
-                        self.update_shared_config({ORIGIN_KEY: list(comparison.edits())})
+                        self.update_shared_config({ORIGIN_KEY: list(comparison.get_unrecorded_edits())})
             self._save_unfinished_operations_on_release(
                 initial_unfinished_json
                 if self.is_refused
@@ -143,7 +143,7 @@ class Coordinator:
         This lets another operator complete the operation if it is interrupted.
         """
         if (lease := self._lease) and lease.operation.applies_config_edits:
-            proposal = Proposal(self.config, lease.operation)
+            proposal = ConfigEditProposal(self.config, lease.operation)
             if proposed_values := proposal.build_update_to_store_edits():
                 self.read_witness_records(
                     lease.config,
@@ -152,15 +152,16 @@ class Coordinator:
                 self.update_shared_config(proposed_values)
         self.mark_operation_unfinished({})
 
-    def mark_operation_unfinished(self, decisions: Mapping[str, str]) -> None:
+    def mark_operation_unfinished(self, extra_intent_values: Mapping[str, str]) -> None:
         """Add the running operation to the cluster's list of unfinished operations.
 
-        ``decisions`` holds further keys and values to write to the cluster's shared state in the same atomic update.
+        ``extra_intent_values`` holds further keys and values to write to the cluster's shared state in the same atomic
+        update.
         """
         if (lease := self._lease) and lease.operation.arguments:
-            self.record_decisions(
+            self.record_intent(
                 {
-                    **decisions,
+                    **extra_intent_values,
                     UNFINISHED_OPERATIONS_KEY: encode_unfinished_list_with_operation(
                         self.intent, lease.operation, lease.clock
                     ),
@@ -211,7 +212,7 @@ class Coordinator:
         intent = self.intent
         return list(intent.get_node_entry(node)[:2]) if intent.is_stopped(node) else []
 
-    def record_decisions(self, values: Mapping[str, str], *, send_immediately: bool = False) -> bool:
+    def record_intent(self, values: Mapping[str, str], *, send_immediately: bool = False) -> bool:
         """Record decisions, such as stopping a node, in the cluster's shared state.
 
         The decisions are sent to the cluster by the end of the operation, or immediately if ``send_immediately`` is
@@ -220,22 +221,22 @@ class Coordinator:
         lease = self._lease
         if lease is None or not values:
             return False
-        step, author = next(self._step_counter), get_author()
+        step, author = next(self._step_counter), get_user_at_host()
         entries = {key: (lease.clock, step, value, author) for key, value in values.items()}
         self._cache.add(lease.config.head.host, entries)
         if send_immediately:
             self._renew(lease)
-        return send_immediately and lease.is_stored and not self._lease_loss_reason
+        return send_immediately and lease.is_stored_on_any_witness and not self._lease_loss_reason
 
-    def update_shared_config(self, values: Mapping[Key, object]) -> None:
+    def update_shared_config(self, values: Mapping[SettingKey, object]) -> None:
         """Record changes to the cluster's shared configuration. A value of None removes its key.
 
         Does nothing during a repair.
         """
         if values and self._lease and not self.is_repairing and not self._lease_loss_reason:
-            self.config.record(values, (self._lease.clock, next(self._step_counter)), get_author())
+            self.config.record(values, (self._lease.clock, next(self._step_counter)), get_user_at_host())
 
-    def publish(self) -> None:
+    def publish_shared_config(self) -> None:
         """Send the shared configuration immediately to the nodes that store it.
 
         This includes nodes that could not store it earlier because Python was not installed yet.
@@ -245,27 +246,27 @@ class Coordinator:
             self._renew(lease)
             self.check_lease_held()
 
-    def record_applied_edits(self, key_filter: Callable[[Key], bool]) -> None:
+    def record_applied_edits(self, key_filter: Callable[[SettingKey], bool]) -> None:
         """Copy the selected edits from the local file to the cluster's shared configuration.
 
         Call this method after the edits have taken effect.
         """
         if not self.is_repairing:
-            self.update_shared_config(self.config.compare().edits(key_filter))
+            self.update_shared_config(self.config.compare().get_unrecorded_edits(key_filter))
 
-    def refresh(self, witnesses: Sequence[RayNode] | None = None) -> None:
+    def fetch_shared_config(self, witnesses: Sequence[RayNode] | None = None) -> None:
         """Fetch the cluster's shared configuration from the given nodes, or from all nodes that store it."""
         config = self.config.load()
         records = self.read_witness_records(config, get_witnesses(config) if witnesses is None else witnesses).values()
         self.config.copy.add(config.head.host, merge_record_entries(records, "definition"))
         self.config.save_baseline(Intent(merge_entries(self.intent.entries, merge_record_entries(records))))
 
-    def read_witness_records(self, config: Config, witnesses: Sequence[RayNode]) -> dict[str, Record]:
+    def read_witness_records(self, config: Config, witnesses: Sequence[RayNode]) -> dict[str, SharedStateRecord]:
         """Read the shared state from the given nodes without taking the lease. The result is keyed by node name."""
         nodes, timeout = RayNodes(self.pool, self), config.cluster.answer_timeout
         shared_config_checksum = self.config.copy.read(config.head.host).tag
         total_timeout = config.ssh.connect_timeout + timeout
-        return WitnessClient().ask(
+        return WitnessClient().query_in_parallel(
             witnesses,
             lambda node: nodes.exchange(node, pack_entries({}), None, timeout, shared_config_checksum),
             total_timeout,
@@ -277,7 +278,7 @@ class Coordinator:
         Does nothing during a repair, because a repair only enforces earlier decisions.
         """
         if not self.is_repairing:
-            self.record_decisions(
+            self.record_intent(
                 {f"{NODE_KEY_PREFIX}{node}": value for node in nodes}, send_immediately=value == INTENT_STOPPED
             )
 
@@ -294,7 +295,7 @@ class Coordinator:
                 fix=f"follow the move: sage-cluster head move {new_head_host}",
             )
 
-    def update_quorum_timer(self, lease: Lease) -> None:
+    def update_quorum_loss_timer(self, lease: Lease) -> None:
         """Start a timer if the last lease request did not reach a majority of the nodes that store the lease.
 
         Repairs are postponed while the timer runs. It is cleared once a majority responds again.
@@ -313,7 +314,7 @@ class Coordinator:
         self._lease, self._lease_loss_reason = (lease := self.create_lease(OPERATION_LEASE_NAME, operation, config)), ""
         lease.clock = min_clock
         with call_on_timeout(PROGRESS_DELAY_SECONDS, lambda: self._report("cluster", "taking the lease")):
-            self._acquire(lease, wait)
+            self._acquire_lease(lease, wait)
         if operation.kind not in KINDS_ALLOWED_AFTER_HEAD_MOVE:
             self.check_head_not_moved()
         if self.is_repairing and (reason := self._find_repair_blocker(lease)):
@@ -326,7 +327,7 @@ class Coordinator:
     def _save_unfinished_operations_on_release(self, unfinished_json: str) -> None:
         if (lease := self._lease) and lease.operation.arguments and not self._lease_loss_reason:
             lease.entries_on_release = {
-                UNFINISHED_OPERATIONS_KEY: (lease.clock, next(self._step_counter), unfinished_json, get_author())
+                UNFINISHED_OPERATIONS_KEY: (lease.clock, next(self._step_counter), unfinished_json, get_user_at_host())
             }
 
     def _end_operation(self) -> None:
@@ -336,9 +337,9 @@ class Coordinator:
             with suppress(SageError):  # such as a state file that became unusable; the lease expires
                 lease.release()
 
-    def _acquire(self, lease: Lease, wait: float) -> None:
+    def _acquire_lease(self, lease: Lease, wait: float) -> None:
         deadline, tie_count, awaited_holder_id = Deadline(wait), 0, ""
-        while other_holder := lease.take(is_waiting=not self.is_repairing):
+        while other_holder := lease.try_acquire(is_waiting=not self.is_repairing):
             is_tie = any(record["outcome"] == "released" for record in lease.records.values())
             tie_count += is_tie
             if (
@@ -346,16 +347,18 @@ class Coordinator:
                 and get_operation_kind(other_holder) is Kind.REPAIR
                 and not self.is_repairing
             ):
-                deadline = Deadline(max(deadline.left(), 2 * lease.config.cluster.lease_timeout))  # a repair yields
-            if deadline.passed() and not (is_tie and tie_count <= MAX_TIE_RETRIES):
+                deadline = Deadline(
+                    max(deadline.remaining_seconds(), 2 * lease.config.cluster.lease_timeout)
+                )  # a repair yields
+            if deadline.has_expired() and not (is_tie and tie_count <= MAX_RETRIES_AFTER_LEASE_TIE):
                 raise _make_busy_error(lease, other_holder)
-            if other_holder["id"] != awaited_holder_id and not deadline.passed():
+            if other_holder["id"] != awaited_holder_id and not deadline.has_expired():
                 self._report("cluster", f"waiting for '{other_holder['operation']}' by {describe_holder(other_holder)}")
             awaited_holder_id = other_holder["id"]
-            time.sleep(RETRY_SECONDS * random.uniform(0.5, 1.5))  # noqa: S311 - breaks ties, no secret
+            time.sleep(LEASE_RETRY_DELAY_SECONDS * random.uniform(0.5, 1.5))  # noqa: S311 - breaks ties, no secret
 
     def _find_repair_blocker(self, lease: Lease) -> str:
-        self.update_quorum_timer(lease)
+        self.update_quorum_loss_timer(lease)
         supervisor_lease = find_latest_lease(lease.records.values(), SUPERVISOR_LEASE_NAME)
         if (
             supervisor_lease
@@ -363,12 +366,12 @@ class Coordinator:
             and supervisor_lease["holder"]["controller"] != lease.holder["controller"]
         ):
             return f"{describe_holder(supervisor_lease['holder'])} supervises"
-        if self._minority_deadline and not self._minority_deadline.passed():
+        if self._minority_deadline and not self._minority_deadline.has_expired():
             return "most witnesses are silent, and may know of a stop"
         return "repairs are paused" if self.intent.value(PAUSED_KEY) else ""
 
-    def _keep_renewing(self, lease: Lease, stop_renewing: threading.Event) -> None:
-        while not stop_renewing.wait(lease.renewal_interval):
+    def _keep_renewing(self, lease: Lease, stop_event: threading.Event) -> None:
+        while not stop_event.wait(lease.renewal_interval):
             try:
                 self._renew(lease, wait_for_all=True)
             except SageError as error:

@@ -5,27 +5,25 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
-from sage_cluster.config.definition import JOB_SECTION, Key
+from sage_cluster.config.definition import JOB_SECTION, SettingKey
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.coordination.shared_config import SharedConfig
 from sage_cluster.errors import ConfigError
 
 
 @contextmanager
-def track_explicit_edits(file: ConfigManager, dotted_key: str) -> Iterator[list[Key]]:
+def track_explicit_edits(file: ConfigManager, dotted_key: str) -> Iterator[list[SettingKey]]:
     """Mark ``dotted_key`` and every key changed in the block as deliberately edited.
 
     The local values of these keys then override those recorded on the cluster. Yields a list that is filled with the
     affected keys when the block ends.
     """
-    shared_config, name, old_file_settings = (
-        SharedConfig(file),
-        dotted_key.replace("work.jobs.", f"{JOB_SECTION}.", 1),
-        None,
-    )
+    shared_config = SharedConfig(file)
+    name = dotted_key.replace("work.jobs.", f"{JOB_SECTION}.", 1)
+    old_file_settings = None
     with suppress(ConfigError):  # the edit may repair the file
         old_file_settings = shared_config.compare().file_settings
-    keys: list[Key] = []
+    keys: list[SettingKey] = []
     yield keys
     if old_file_settings is not None:
         comparison = shared_config.compare()

@@ -28,9 +28,9 @@ from sage_cluster.on_node.intent import (
 )
 from sage_cluster.state.json_file import JsonFile
 from sage_cluster.state.paths import StatePaths
-from sage_cluster.state.writing import get_file_identity
+from sage_cluster.state.writing import get_file_version
 
-Entry = tuple[int, int, str, str]
+VersionedEntry = tuple[int, int, str, str]
 PAUSED_KEY = "paused"
 """Key for the time at which repairs were paused."""
 NEW_HEAD_KEY = "moved to"
@@ -53,7 +53,7 @@ class Intent:
     Each key has a value, a version and an author. An empty value is equivalent to a missing key.
     """
 
-    entries: Mapping[str, Entry] = field(default_factory=dict)
+    entries: Mapping[str, VersionedEntry] = field(default_factory=dict)
 
     def value(self, key: str) -> str:
         return self.entries.get(key, EMPTY_ENTRY)[2]
@@ -72,7 +72,7 @@ class Intent:
             if key.startswith(prefix) and entry[2]
         }
 
-    def get_node_entry(self, node: str) -> Entry:
+    def get_node_entry(self, node: str) -> VersionedEntry:
         return get_node_entry(self.entries, node)
 
     def is_stopped(self, node: str) -> bool:
@@ -113,15 +113,17 @@ class EntryCache:
     """
 
     def __init__(self, path: Path) -> None:
-        self._file: JsonFile[dict[str, dict[str, Entry]]] = JsonFile(path, _parse, {}, "the nodes' copies count")
-        self._unsaved_entries: dict[str, dict[str, Entry]] = {}
+        self._file: JsonFile[dict[str, dict[str, VersionedEntry]]] = JsonFile(
+            path, _parse_entries_by_cluster, {}, "the nodes' copies count"
+        )
+        self._unsaved_entries: dict[str, dict[str, VersionedEntry]] = {}
         self._change_count = 0
         self._cached_reads: dict[str, tuple[object, Intent]] = {}
         self._lock = threading.Lock()
 
     def state(self) -> object:
         """Return a value that changes whenever the cached entries change."""
-        return get_file_identity(self._file.path), self._change_count
+        return get_file_version(self._file.path), self._change_count
 
     def read(self, cluster: str) -> Intent:
         """Return the cached entries of a cluster. ``cluster`` is the host name of its head."""
@@ -132,7 +134,10 @@ class EntryCache:
         return intent
 
     def add(
-        self, cluster: str, entries: Mapping[str, Entry], on_change: Callable[[Intent, Intent], None] = lambda *_: None
+        self,
+        cluster: str,
+        entries: Mapping[str, VersionedEntry],
+        on_change: Callable[[Intent, Intent], None] = lambda *_: None,
     ) -> None:
         """Merge entries into the cache.
 
@@ -142,7 +147,9 @@ class EntryCache:
         if not entries or merge_entries(current_entries, entries) == current_entries:
             return
 
-        def change(entries_by_cluster: dict[str, dict[str, Entry]]) -> dict[str, dict[str, Entry]]:
+        def merge_into_cache(
+            entries_by_cluster: dict[str, dict[str, VersionedEntry]],
+        ) -> dict[str, dict[str, VersionedEntry]]:
             old_entries = merge_entries(entries_by_cluster.get(cluster, {}), self._unsaved_entries.get(cluster, {}))
             new_entries = merge_entries(old_entries, entries)
             on_change(Intent(old_entries), Intent(new_entries))
@@ -151,7 +158,7 @@ class EntryCache:
         with self._lock:
             self._prepare_directory()
             try:
-                self._file.change(change)
+                self._file.update(merge_into_cache)
             except NewerFormatError:
                 raise
             except ConfigError as error:
@@ -179,7 +186,7 @@ class SharedConfigCache(EntryCache):
     """
 
     def __init__(self, config_path: Path) -> None:
-        super().__init__(StatePaths.beside(config_path).definition)
+        super().__init__(StatePaths.for_config(config_path).definition)
 
     def _prepare_directory(self) -> None:
         with suppress(OSError):  # it exists, or the write that follows fails too
@@ -192,10 +199,10 @@ class IntentCache(EntryCache):
     """The local cache of the operators' decisions, such as which nodes should run."""
 
     def __init__(self, config_path: Path) -> None:
-        super().__init__(StatePaths.beside(config_path).intent)
+        super().__init__(StatePaths.for_config(config_path).intent)
         self._membership = Membership(config_path)
 
-    def merge_remote_entries(self, cluster: str, entries: Mapping[str, Entry]) -> None:
+    def merge_remote_entries(self, cluster: str, entries: Mapping[str, VersionedEntry]) -> None:
         """Merge entries received from the cluster, and update the local list of nodes that should be running."""
         self.add(cluster, entries, self._update_wanted_nodes)
 
@@ -213,7 +220,7 @@ class IntentCache(EntryCache):
             )
 
 
-def _parse(content: Any) -> dict[str, dict[str, Entry]]:  # noqa: ANN401 - whatever a file says
+def _parse_entries_by_cluster(content: Any) -> dict[str, dict[str, VersionedEntry]]:  # noqa: ANN401 - whatever a file says
     if not isinstance(content, dict):
         raise ValueError("it does not have the operators' intent")  # noqa: TRY004 - a wrong content
     return {cluster: parse_entries(entries) for cluster, entries in content.items()}

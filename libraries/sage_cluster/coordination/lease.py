@@ -17,7 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from sage_cluster.config.schema import Config
-from sage_cluster.coordination.intent import Entry, IntentCache
+from sage_cluster.coordination.intent import IntentCache, VersionedEntry
 from sage_cluster.coordination.shared_config import SharedConfig
 from sage_cluster.coordination.witnesses import (
     WitnessClient,
@@ -30,7 +30,7 @@ from sage_cluster.errors import ConfigError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node.intent import EPOCH_KEY, merge_entries, pack_entries
-from sage_cluster.on_node.protocol import LeaseHolder, LeaseRequest, Record
+from sage_cluster.on_node.protocol import LeaseHolder, LeaseRequest, SharedStateRecord
 from sage_cluster.operation import Operation
 from sage_cluster.state.holder import get_process_start_time, make_holder_for_this_process
 
@@ -61,7 +61,7 @@ def get_user_name() -> str:
     return str(os.geteuid())
 
 
-def get_author() -> str:
+def get_user_at_host() -> str:
     """Return "user@host" for the current user, to be recorded as the author of a change."""
     return f"{get_user_name()}@{socket.gethostname()}"
 
@@ -106,9 +106,9 @@ class Lease:
         """A logical timestamp, based on wall-clock time. Taking the lease advances it past all earlier timestamps."""
         self.note = ""
         """Free text that is shown to anyone who reads the lease."""
-        self.records: dict[str, Record] = {}
+        self.records: dict[str, SharedStateRecord] = {}
         """Each witness's answer to the last request, keyed by the witness's name."""
-        self.entries_on_release: dict[str, Entry] = {}
+        self.entries_on_release: dict[str, VersionedEntry] = {}
         """Entries that take effect when the lease is released. They are discarded if this process dies first."""
         self._name = name
         self._nodes = nodes
@@ -133,11 +133,11 @@ class Lease:
         return is_majority(get_witnesses(self.config), self.records)
 
     @property
-    def is_stored(self) -> bool:
+    def is_stored_on_any_witness(self) -> bool:
         """Whether at least one node saved the last lease update."""
         return any("problem" not in record for record in self.records.values())
 
-    def take(self, *, is_waiting: bool = False) -> LeaseHolder | None:
+    def try_acquire(self, *, is_waiting: bool = False) -> LeaseHolder | None:
         """Try to acquire the lease. Return None on success, or the current holder on failure.
 
         If ``is_waiting`` is true, the current holder is told that another process is waiting for the lease.
@@ -161,7 +161,7 @@ class Lease:
             )
             if latest_clock >= self.clock:  # another controller's clock is ahead
                 self.clock = latest_clock + 1
-                self._send_request(awaited_names=self._granting_witnesses)
+                self._send_request(witnesses_to_wait_for=self._granting_witnesses)
             return None
 
     def renew(self, *, wait_for_all: bool = False) -> bool:
@@ -170,7 +170,7 @@ class Lease:
         The lease is lost if most responding nodes have granted it to another process since the last renewal.
         """
         with self._request_lock:
-            self._send_request(awaited_names=None if wait_for_all else set(self.records))
+            self._send_request(witnesses_to_wait_for=None if wait_for_all else set(self.records))
             supporting_witnesses = self._get_witnesses_with_outcome("kept")
             refusing_witnesses = self._get_witnesses_with_outcome("refused")
             opposing_witnesses = refusing_witnesses | (
@@ -185,14 +185,14 @@ class Lease:
     def release(self) -> None:
         """Release the lease. On a node that misses the request, the lease expires by itself."""
         self._is_released = True
-        self._send_request(awaited_names=self._granting_witnesses & set(self.records), is_release=True)
+        self._send_request(witnesses_to_wait_for=self._granting_witnesses & set(self.records), is_release=True)
         self._cache.add(self.config.head.host, self.entries_on_release)
         self._granting_witnesses = set()
 
     def _send_request(
         self,
         *,
-        awaited_names: Collection[str] | None = None,
+        witnesses_to_wait_for: Collection[str] | None = None,
         is_release: bool = False,
         dead_holder_id: str = "",
         is_waiting: bool = False,
@@ -201,12 +201,12 @@ class Lease:
         entries = pack_entries(merge_entries(self._cache.read(cluster).entries, self.entries_on_release))
         definition, witnesses = self._shared_config.copy.read(cluster), get_witnesses(config)
         if is_release and (new_witnesses := self._find_new_witnesses()):
-            witnesses, awaited_names = (
+            witnesses, witnesses_to_wait_for = (
                 [*witnesses, *new_witnesses],
-                {*(awaited_names or ()), *(node.name for node in new_witnesses)},
+                {*(witnesses_to_wait_for or ()), *(node.name for node in new_witnesses)},
             )
 
-        def query_witness(node: RayNode) -> Record:
+        def query_witness(node: RayNode) -> SharedStateRecord:
             request: LeaseRequest = {
                 "name": self._name,
                 "holder": self.holder,
@@ -228,8 +228,11 @@ class Lease:
             return record
 
         timeout = config.ssh.connect_timeout + config.cluster.answer_timeout
-        self.records = self._witness_client.ask(
-            witnesses, query_witness, min(timeout, RELEASE_TIMEOUT_SECONDS) if is_release else timeout, awaited_names
+        self.records = self._witness_client.query_in_parallel(
+            witnesses,
+            query_witness,
+            min(timeout, RELEASE_TIMEOUT_SECONDS) if is_release else timeout,
+            witnesses_to_wait_for,
         )
         self._merge_responses(witnesses)
 
@@ -257,7 +260,7 @@ class Lease:
                 return [node for node in get_witnesses(config) if node.name not in original_names]
         return []
 
-    def _get_granting_responses(self) -> list[Record]:
+    def _get_granting_responses(self) -> list[SharedStateRecord]:
         return [
             record
             for name, record in self.records.items()

@@ -16,14 +16,14 @@ from sage_cluster.state.json_file import JsonFile
 from sage_cluster.state.paths import StatePaths
 
 
-class NodeStart(NamedTuple):
+class NodeStartRecord(NamedTuple):
     """The pid of the process that last started a node, and the time of that start in monotonic seconds."""
 
     pid: int
     start_time: float
 
 
-StartsByNode = dict[str, NodeStart]
+StartsByNode = dict[str, NodeStartRecord]
 
 
 class Membership:
@@ -34,8 +34,10 @@ class Membership:
     """
 
     def __init__(self, config_path: Path) -> None:
-        path = StatePaths.beside(config_path).wanted
-        self._file: JsonFile[StartsByNode] = JsonFile(path, _parse, {}, "nothing is repaired until a start")
+        path = StatePaths.for_config(config_path).wanted
+        self._file: JsonFile[StartsByNode] = JsonFile(
+            path, _parse_starts_by_node, {}, "nothing is repaired until a start"
+        )
 
     def wanted(self) -> frozenset[str]:
         """Return the names of the nodes that should be running. The set is empty before the first start."""
@@ -47,13 +49,13 @@ class Membership:
 
     def mark_wanted(self, names: Iterable[str]) -> None:
         """Record that the named nodes should be running. Raises ConfigError if the state file cannot be written."""
-        new_starts = dict.fromkeys(names, NodeStart(os.getpid(), time.monotonic()))
-        self._file.change(lambda old_starts: {**old_starts, **new_starts})
+        new_starts = dict.fromkeys(names, NodeStartRecord(os.getpid(), time.monotonic()))
+        self._file.update(lambda old_starts: {**old_starts, **new_starts})
 
     def mark_unwanted(self, names: Iterable[str]) -> None:
         """Record that the named nodes should be stopped. Raises ConfigError if the state file cannot be written."""
         removed_names = set(names)
-        self._file.change(
+        self._file.update(
             lambda old_starts: {name: start for name, start in old_starts.items() if name not in removed_names}
         )
 
@@ -62,18 +64,18 @@ class Membership:
 
         Raises ConfigError if the state file cannot be written.
         """
-        new_starts = dict.fromkeys(started_names, NodeStart(0, time.monotonic()))
-        self._file.change(
+        new_starts = dict.fromkeys(started_names, NodeStartRecord(0, time.monotonic()))
+        self._file.update(
             lambda old_starts: {name: start for name, start in old_starts.items() if not is_stopped(name)} | new_starts
         )
 
     def mark_all_unwanted(self) -> None:
         """Record that all nodes should be stopped. This works even on a full disk. Raises ConfigError."""
-        self._file.change(lambda _: {})
+        self._file.update(lambda _: {})
 
 
-def _parse(content: Any) -> StartsByNode:  # noqa: ANN401 - whatever a file says
+def _parse_starts_by_node(content: Any) -> StartsByNode:  # noqa: ANN401 - whatever a file says
     try:
-        return {name: NodeStart(int(pid), float(start_time)) for name, (pid, start_time) in content.items()}
+        return {name: NodeStartRecord(int(pid), float(start_time)) for name, (pid, start_time) in content.items()}
     except (AttributeError, TypeError, ValueError, OverflowError) as error:
         raise ValueError("it does not list the wanted nodes") from error

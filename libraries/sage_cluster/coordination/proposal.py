@@ -7,16 +7,16 @@ from typing import Any
 
 from pydantic import TypeAdapter
 
-from sage_cluster.config.definition import WORKER_ENTRY_SECTION, Key
-from sage_cluster.coordination.lease import get_author
+from sage_cluster.config.definition import WORKER_ENTRY_SECTION, SettingKey
+from sage_cluster.coordination.lease import get_user_at_host
 from sage_cluster.coordination.shared_config import PROPOSAL_SECTION, SharedConfig
-from sage_cluster.nodes.spec import RayNode, worker_nodes
+from sage_cluster.nodes.spec import RayNode, get_worker_nodes
 from sage_cluster.operation import Operation
 
-_PROPOSAL_ADAPTER = TypeAdapter(tuple[str, list[tuple[Key, Any]]])
+_PROPOSAL_ADAPTER = TypeAdapter(tuple[str, list[tuple[SettingKey, Any]]])
 
 
-class Proposal:
+class ConfigEditProposal:
     """The configuration edits that a command is about to apply.
 
     The edits may contain secrets, so they are stored in the same private place as the cluster's shared configuration.
@@ -24,10 +24,10 @@ class Proposal:
 
     def __init__(self, shared_config: SharedConfig, operation: Operation) -> None:
         self._shared_config = shared_config
-        self._key: Key = (PROPOSAL_SECTION, operation.command)
-        self._owner = f"{get_author()} {shared_config.path.resolve()}"
+        self._key: SettingKey = (PROPOSAL_SECTION, operation.command)
+        self._owner = f"{get_user_at_host()} {shared_config.path.resolve()}"
 
-    def get_other_operators_edits(self, min_clock: int) -> dict[Key, Any]:
+    def get_other_operators_edits(self, min_clock: int) -> dict[SettingKey, Any]:
         """Return the configuration edits that another operator left pending when running the same command.
 
         Edits are omitted if they are older than the logical timestamp ``min_clock``, or if the setting has changed
@@ -35,11 +35,11 @@ class Proposal:
         the command to correct them.
         """
         comparison = self._shared_config.compare()
-        if (entry := comparison.proposals.get(self._key)) and entry.clock >= min_clock:
+        if (entry := comparison.edit_proposals.get(self._key)) and entry.clock >= min_clock:
             with suppress(ValueError):  # withdrawn, or damaged
                 owner, edits = _PROPOSAL_ADAPTER.validate_python(entry.value)
                 superseded_keys = {
-                    *comparison.edits(),
+                    *comparison.get_unrecorded_edits(),
                     *(
                         key
                         for key, recorded_entry in comparison.recorded_settings.items()
@@ -53,7 +53,7 @@ class Proposal:
                 }
         return {}
 
-    def build_update_to_store_edits(self) -> dict[Key, object]:
+    def build_update_to_store_edits(self) -> dict[SettingKey, object]:
         """Build an update that stores the local file's pending edits in the cluster's shared configuration.
 
         A cluster that has never been started has no pending edits.
@@ -61,15 +61,17 @@ class Proposal:
         comparison = self._shared_config.compare()
         if comparison.adopted_edits:
             return {}
-        edits = comparison.edits() if comparison.recorded_settings else {}
+        edits = comparison.get_unrecorded_edits() if comparison.recorded_settings else {}
         return {self._key: [self._owner, list(edits.items())]} if edits else self.build_update_to_delete_edits()
 
-    def build_update_to_delete_edits(self) -> dict[Key, object]:
+    def build_update_to_delete_edits(self) -> dict[SettingKey, object]:
         """Build an update that deletes a finished command's pending edits from the cluster's shared configuration."""
-        entry = self._shared_config.compare().proposals.get(self._key)
+        entry = self._shared_config.compare().edit_proposals.get(self._key)
         return {self._key: None} if entry and entry.value else {}
 
     def get_edited_workers(self) -> list[RayNode]:
         """Return the workers that were added or changed in the local configuration file."""
-        edits = self._shared_config.compare().edits()
-        return [node for node in worker_nodes(self._shared_config.load()) if (WORKER_ENTRY_SECTION, node.name) in edits]
+        edits = self._shared_config.compare().get_unrecorded_edits()
+        return [
+            node for node in get_worker_nodes(self._shared_config.load()) if (WORKER_ENTRY_SECTION, node.name) in edits
+        ]

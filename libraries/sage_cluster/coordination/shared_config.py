@@ -19,7 +19,7 @@ from sage_cluster.config import environment
 from sage_cluster.config.definition import (
     WORK_SECTIONS,
     WORKER_ENTRY_SECTION,
-    Key,
+    SettingKey,
     apply_overrides,
     describe_key,
     extract_shared_settings,
@@ -39,7 +39,7 @@ from sage_cluster.coordination.three_way import (
 )
 from sage_cluster.errors import ConfigError
 from sage_cluster.on_node.intent import with_epoch
-from sage_cluster.state.writing import get_file_identity
+from sage_cluster.state.writing import get_file_version
 
 OUTDATED_FILE_ADVICE = "get a current copy, or make this file count with 'sage-cluster reconcile --from-file'"
 MAX_KEYS_IN_WARNING = 8
@@ -52,39 +52,39 @@ class ConfigComparison:
 
     config: Config
     """The merged configuration. If the merge fails, the local file's settings are kept."""
-    file_settings: dict[Key, Any]
-    recorded_settings: dict[Key, RecordedSetting]
+    file_settings: dict[SettingKey, Any]
+    recorded_settings: dict[SettingKey, RecordedSetting]
     file_mtime_ms: int
-    newer_cluster_settings: dict[Key, Any] = field(default_factory=dict)
+    newer_cluster_settings: dict[SettingKey, Any] = field(default_factory=dict)
     """The cluster's values for the settings that are out of date in the local file."""
-    possibly_removed_keys: list[Key] = field(default_factory=list)
+    possibly_removed_keys: list[SettingKey] = field(default_factory=list)
     """The keys that are missing from the local file and may have been removed on purpose."""
-    base_digests: dict[Key, str] = field(default_factory=dict)
+    base_digests: dict[SettingKey, str] = field(default_factory=dict)
     """Digests of the local file's values, to be saved for detecting later edits."""
-    proposals: dict[Key, RecordedSetting] = field(default_factory=dict)
+    edit_proposals: dict[SettingKey, RecordedSetting] = field(default_factory=dict)
     """The pending configuration edits of unfinished operations."""
-    adopted_edits: dict[Key, Any] = field(default_factory=dict)
+    adopted_edits: dict[SettingKey, Any] = field(default_factory=dict)
     """The pending edits that were taken over from another operator's interrupted command."""
-    conflict: str = ""
+    conflict_message: str = ""
     """The error message if the local file could not be merged with the cluster's settings."""
-    environments: dict[Key, Any] = field(default_factory=dict)
+    environment_records: dict[SettingKey, Any] = field(default_factory=dict)
     """The lock files of the Python environments that are recorded on the cluster."""
-    selection: environment.EnvironmentSelection | None = None
+    environment_selection: environment.EnvironmentSelection | None = None
     """Identifies the Python environment that the cluster uses."""
     has_origin_record: bool = False
     """Whether the cluster has recorded which settings its first configuration file contained."""
 
-    def edits(self, select: Callable[[Key], bool] = lambda _: True) -> dict[Key, Any]:
+    def get_unrecorded_edits(self, key_filter: Callable[[SettingKey], bool] = lambda _: True) -> dict[SettingKey, Any]:
         """Return the local edits that are not recorded on the cluster yet.
 
-        ``select`` filters the keys. A removed key has the value None.
+        ``key_filter`` filters the keys. A removed key has the value None.
         """
         recorded_values = {key: entry.value for key, entry in self.recorded_settings.items()}
         desired_values = (
             dict.fromkeys(recorded_values) | self.file_settings | self.newer_cluster_settings | self.adopted_edits
         )
         return {
-            key: value for key, value in desired_values.items() if select(key) and value != recorded_values.get(key)
+            key: value for key, value in desired_values.items() if key_filter(key) and value != recorded_values.get(key)
         }
 
 
@@ -95,26 +95,26 @@ class SharedConfig:
         self.file = file
         self.path = file.path
         self.copy = SharedConfigCache(file.path)
-        self.adopted_edits: dict[Key, Any] = {}
+        self.adopted_edits: dict[SettingKey, Any] = {}
         self.candidate_environment: str | None = None
         """The name of an environment that this process is testing before the cluster switches to it."""
-        self._assumed_keys: frozenset[Key] = frozenset()
+        self._assumed_keys: frozenset[SettingKey] = frozenset()
         self._cached_comparison: tuple[object, ConfigComparison] | None = None
 
     def load(self) -> Config:
         """Return the effective configuration. Raises ConfigError."""
         return self.compare().config
 
-    def load_config(self) -> dict[str, Any]:
+    def load_as_dict(self) -> dict[str, Any]:
         """Return the effective configuration as a dictionary in the format of the configuration file."""
         comparison = self.compare()
-        if comparison.conflict or not comparison.newer_cluster_settings | comparison.adopted_edits:
+        if comparison.conflict_message or not comparison.newer_cluster_settings | comparison.adopted_edits:
             return self.file.load_config()
         return apply_overrides(
             self.file.load(),
             comparison.file_settings,
             comparison.newer_cluster_settings | comparison.adopted_edits,
-            flags=False,
+            mark_cluster_logins=False,
         )
 
     def compare(self) -> ConfigComparison:
@@ -130,7 +130,7 @@ class SharedConfig:
         cache_key = (
             id(config),
             config,
-            [get_file_identity(file) for file in files[1:]],
+            [get_file_version(file) for file in files[1:]],
             self.copy.state(),
             self._assumed_keys,
             self.adopted_edits,
@@ -142,7 +142,7 @@ class SharedConfig:
 
     def check(self) -> None:
         """Raise ConfigError if the local edits conflict with the changes that other operators have recorded."""
-        if conflict := self.compare().conflict:
+        if conflict := self.compare().conflict_message:
             raise ConfigError(
                 f"this file conflicts with changes of other operators: {conflict}",
                 where=str(self.path),
@@ -173,7 +173,7 @@ class SharedConfig:
         keys_text = ", ".join(names[:MAX_KEYS_IN_WARNING]) + (
             f" and {len(names) - MAX_KEYS_IN_WARNING} more" if names[MAX_KEYS_IN_WARNING:] else ""
         )
-        effect = "conflict with it" if comparison.conflict else "stay in effect"
+        effect = "conflict with it" if comparison.conflict_message else "stay in effect"
         return [f"this file predates changes by {authors}, which {effect} ({keys_text}); {OUTDATED_FILE_ADVICE}"]
 
     def save_baseline(self, intent: Intent) -> None:
@@ -189,12 +189,12 @@ class SharedConfig:
         else:
             self._save_base_digests(comparison.base_digests)
 
-    def mark_edited(self, keys: Iterable[Key]) -> None:
+    def mark_edited(self, keys: Iterable[SettingKey]) -> None:
         """Mark the keys as deliberately edited, so that the local file overrides the values recorded on the cluster."""
         recorded_entries = self.compare().recorded_settings
         self._save_base_digests({key: recorded_entries[key].history[-1] for key in keys if key in recorded_entries})
 
-    def record_explicit_edits(self, keys: Collection[Key]) -> None:
+    def record_explicit_edits(self, keys: Collection[SettingKey]) -> None:
         """Mark keys that a command has just changed as deliberately edited.
 
         This works even if the configuration file has never been compared with the cluster's settings.
@@ -204,13 +204,13 @@ class SharedConfig:
         edits = {json.dumps(key): (clock, 0, digest(comparison.file_settings.get(key)), "") for key in keys}
         self.copy.add(_edits_cache_key(comparison.config.head.host), edits)
 
-    def mark_unedited(self, keys: Iterable[Key]) -> None:
+    def mark_unedited(self, keys: Iterable[SettingKey]) -> None:
         """Mark the keys as unedited, so that the values recorded on the cluster override the local file."""
         file_values = self.compare().file_settings
         self._save_base_digests({key: digest(file_values.get(key)) for key in keys})
 
     @contextmanager
-    def assume_edited(self, keys: Iterable[Key]) -> Iterator[None]:
+    def assume_edited(self, keys: Iterable[SettingKey]) -> Iterator[None]:
         """Let the local file override the cluster's values of these keys during the block. Dry runs use this."""
         self._assumed_keys = frozenset(keys)
         try:
@@ -227,7 +227,7 @@ class SharedConfig:
         finally:
             self.candidate_environment = None
 
-    def record(self, values: Mapping[Key, Any], version: tuple[int, int], author: str) -> None:
+    def record(self, values: Mapping[SettingKey, Any], version: tuple[int, int], author: str) -> None:
         """Add values to the local cache of the shared configuration. A value of None removes its key."""
         comparison, entries = self.compare(), {}
         has_earlier_settings = any(entry.clock < version[0] for entry in comparison.recorded_settings.values())
@@ -253,22 +253,22 @@ class SharedConfig:
         self.copy.add(new_head, with_epoch(self.copy.read(old_head).entries, move_clock))
         self.copy.add(_baseline_cache_key(new_head), self.copy.read(_baseline_cache_key(old_head)).entries)
 
-    def _save_base_digests(self, digests: Mapping[Key, str]) -> None:
+    def _save_base_digests(self, digests: Mapping[SettingKey, str]) -> None:
         if digests:
             name = _baseline_cache_key(self.file.load().head.host)
             clock = self.copy.read(name).clock + 1
             self.copy.add(name, {json.dumps(key): (clock, 0, value, "") for key, value in digests.items()})
 
     def _with_environment(self, comparison: ConfigComparison) -> ConfigComparison:
-        if recorded_selection := comparison.environments.get(environment.ENVIRONMENT_SELECTION_KEY):
+        if recorded_selection := comparison.environment_records.get(environment.ENVIRONMENT_SELECTION_KEY):
             with suppress(ValidationError):
-                comparison.selection = environment.EnvironmentSelection.model_validate(recorded_selection)
+                comparison.environment_selection = environment.EnvironmentSelection.model_validate(recorded_selection)
         if (
-            name := comparison.selection.current
-            if comparison.selection and self.candidate_environment is None
+            name := comparison.environment_selection.current
+            if comparison.environment_selection and self.candidate_environment is None
             else self.candidate_environment
         ):
-            comparison.config = comparison.config.in_environment(name)
+            comparison.config = comparison.config.with_environment_name(name)
         return comparison
 
     def _compare(self, config: Config, files: list[Path]) -> ConfigComparison:
@@ -300,9 +300,9 @@ class SharedConfig:
             extract_shared_settings(config, serve_config),
             recorded_entries,
             file_mtime_ms,
-            proposals=proposals,
+            edit_proposals=proposals,
             adopted_edits=self.adopted_edits,
-            environments=environments,
+            environment_records=environments,
             has_origin_record=origin is not None,
         )
         for key, entry in recorded_entries.items():
@@ -326,13 +326,15 @@ class SharedConfig:
         for changes in filter(None, (comparison.newer_cluster_settings | comparison.adopted_edits, members)):
             try:
                 comparison.config = Config.model_validate(
-                    apply_overrides(config, comparison.file_settings, changes, flags=True)
+                    apply_overrides(config, comparison.file_settings, changes, mark_cluster_logins=True)
                 )
                 break
             except ValidationError as error:
-                comparison.conflict = ascii(error.errors()[0]["msg"].replace("Value error, ", "expected "))[1:-1]
+                comparison.conflict_message = ascii(error.errors()[0]["msg"].replace("Value error, ", "expected "))[
+                    1:-1
+                ]
             except (AttributeError, LookupError, TypeError):
-                comparison.conflict = "the cluster's record is damaged"
+                comparison.conflict_message = "the cluster's record is damaged"
         return comparison
 
 

@@ -30,4 +30,4 @@ class SharedMembership(Membership):
 
     def mark_all_unwanted(self) -> None:
         super().mark_all_unwanted()
-        self._coordinator.record_decisions({ALL_NODES_KEY: INTENT_STOPPED}, send_immediately=True)
+        self._coordinator.record_intent({ALL_NODES_KEY: INTENT_STOPPED}, send_immediately=True)

@@ -11,15 +11,15 @@ from typing import Any
 
 from pydantic import TypeAdapter
 
-from sage_cluster.config.definition import Key
-from sage_cluster.coordination.intent import Entry, Intent
+from sage_cluster.config.definition import SettingKey
+from sage_cluster.coordination.intent import Intent, VersionedEntry
 
 MAX_HISTORY_LENGTH = 50
 """The maximum number of earlier values that are remembered for each key."""
-ORIGIN_KEY: Key = ("origin", "unapplied")
+ORIGIN_KEY: SettingKey = ("origin", "unapplied")
 """Key for the settings that the cluster's first configuration file had, and that its first operation did not apply."""
-_KEY_ADAPTER = TypeAdapter(Key)
-_KEY_SET_ADAPTER = TypeAdapter(set[Key])
+_KEY_ADAPTER = TypeAdapter(SettingKey)
+_KEY_SET_ADAPTER = TypeAdapter(set[SettingKey])
 _VALUE_AND_HISTORY_ADAPTER = TypeAdapter(tuple[Any, list[str]])
 
 
@@ -67,8 +67,8 @@ class RecordedSetting:
 
 
 def infer_removals(
-    origin: RecordedSetting, recorded_keys: Collection[Key], baseline: Intent
-) -> dict[Key, RecordedSetting]:
+    origin: RecordedSetting, recorded_keys: Collection[SettingKey], baseline: Intent
+) -> dict[SettingKey, RecordedSetting]:
     """Return the settings that were dropped when the cluster was rebuilt, each with the value None.
 
     ``baseline`` holds the settings that the local file had when it was last used. A cluster keeps every key that it has
@@ -90,15 +90,13 @@ def encode_setting(value: object, earlier_digests: list[str]) -> str:
     return json.dumps([value, earlier_digests[-MAX_HISTORY_LENGTH:]])
 
 
-def decode_settings(entries: Mapping[str, Entry]) -> dict[Key, RecordedSetting]:
+def decode_settings(entries: Mapping[str, VersionedEntry]) -> dict[SettingKey, RecordedSetting]:
     """Decode cache entries into `RecordedSetting` objects, skipping entries that are malformed."""
     values = {}
     for name, (clock, _, text, author) in entries.items():
         with suppress(ValueError):
-            key, (value, earlier_digests) = (
-                _KEY_ADAPTER.validate_json(name),
-                _VALUE_AND_HISTORY_ADAPTER.validate_json(text),
-            )
+            key = _KEY_ADAPTER.validate_json(name)
+            (value, earlier_digests) = _VALUE_AND_HISTORY_ADAPTER.validate_json(text)
             if len(key) > 1 and "".join(key).isprintable():
                 values[key] = RecordedSetting(value, [*earlier_digests, digest(value)], clock, author)
     return values

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from pydantic import TypeAdapter
 
 from sage_cluster.coordination.intent import UNFINISHED_OPERATIONS_KEY, Intent
-from sage_cluster.coordination.lease import get_author
+from sage_cluster.coordination.lease import get_user_at_host
 from sage_cluster.operation import Kind, Operation
 
 MAX_UNFINISHED_OPERATIONS = 10
@@ -52,7 +52,9 @@ def find_first_attempt(intent: Intent, operation: Operation) -> UnfinishedOperat
 def encode_unfinished_list_with_operation(intent: Intent, operation: Operation, clock: int) -> str:
     """Return the list of unfinished operations as JSON, with ``operation`` added."""
     new_entries = (
-        [] if find_first_attempt(intent, operation) else [(operation.kind, operation.command, get_author(), clock)]
+        []
+        if find_first_attempt(intent, operation)
+        else [(operation.kind, operation.command, get_user_at_host(), clock)]
     )
     return json.dumps([*list_unfinished_operations(intent), *new_entries][-MAX_UNFINISHED_OPERATIONS:])
 

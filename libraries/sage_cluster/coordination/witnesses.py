@@ -13,11 +13,11 @@ from contextlib import suppress
 from typing import Literal
 
 from sage_cluster.config.schema import Config
-from sage_cluster.coordination.intent import Entry
+from sage_cluster.coordination.intent import VersionedEntry
 from sage_cluster.errors import SageError
-from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
+from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
 from sage_cluster.on_node.intent import merge_entries, unpack_entries
-from sage_cluster.on_node.protocol import LeaseState, Record
+from sage_cluster.on_node.protocol import LeaseState, SharedStateRecord
 from sage_cluster.waiting import SIGNAL_POLL_SECONDS, Deadline
 
 WITNESS_WORKER_COUNT = 2
@@ -26,7 +26,7 @@ GRACE_SECONDS = 0.3
 
 
 def get_witnesses(config: Config) -> list[RayNode]:
-    return [head_node(config), *worker_nodes(config, WITNESS_WORKER_COUNT)]
+    return [get_head_node(config), *get_worker_nodes(config, WITNESS_WORKER_COUNT)]
 
 
 def sum_voting_weights(nodes: Iterable[RayNode]) -> int:
@@ -35,8 +35,8 @@ def sum_voting_weights(nodes: Iterable[RayNode]) -> int:
 
 
 def merge_record_entries(
-    records: Iterable[Record], part: Literal["entries", "definition"] = "entries"
-) -> dict[str, Entry]:
+    records: Iterable[SharedStateRecord], part: Literal["entries", "definition"] = "entries"
+) -> dict[str, VersionedEntry]:
     """Merge the copies of the cluster's shared state that several nodes returned. Malformed copies are skipped."""
     copies = []
     for record in records:
@@ -45,7 +45,7 @@ def merge_record_entries(
     return merge_entries(*copies)
 
 
-def find_latest_lease(records: Iterable[Record], name: str) -> LeaseState | None:
+def find_latest_lease(records: Iterable[SharedStateRecord], name: str) -> LeaseState | None:
     """Return the most recently renewed copy of the named lease, preferring copies that have not expired."""
     leases = [record["leases"][name] for record in records if name in record["leases"]]
     return min(leases, key=lambda lease: (not lease["is_live"], lease["age"]), default=None)
@@ -61,35 +61,35 @@ class WitnessClient:
     def __init__(self) -> None:
         self._witness_locks: Mapping[str, threading.Lock] = defaultdict(threading.Lock)
 
-    def ask(
+    def query_in_parallel(
         self,
         witnesses: Sequence[RayNode],
-        send_request: Callable[[RayNode], Record],
+        send_request: Callable[[RayNode], SharedStateRecord],
         seconds: float,
         awaited_names: Collection[str] | None = None,
-    ) -> dict[str, Record]:
+    ) -> dict[str, SharedStateRecord]:
         """Query the given nodes in parallel, and return their responses keyed by node name.
 
         Waits up to ``seconds`` for the nodes in ``awaited_names``, which defaults to all nodes. Once a majority has
         responded, the others get only a short grace period.
         """
-        response_queue: queue.SimpleQueue[tuple[RayNode, Record | None]] = queue.SimpleQueue()
+        response_queue: queue.SimpleQueue[tuple[RayNode, SharedStateRecord | None]] = queue.SimpleQueue()
         deadline = Deadline(seconds)
         for node in witnesses:
             arguments = (node, self._witness_locks[node.name], send_request, deadline, response_queue)
             threading.Thread(target=_query_witness, args=arguments, name=f"witness-{node.name}", daemon=True).start()
         pending_names = {node.name for node in witnesses if awaited_names is None or node.name in awaited_names}
-        records: dict[str, Record] = {}
-        while pending_names and not deadline.passed():
+        records: dict[str, SharedStateRecord] = {}
+        while pending_names and not deadline.has_expired():
             try:
-                node, record = response_queue.get(timeout=min(SIGNAL_POLL_SECONDS, deadline.left()))
+                node, record = response_queue.get(timeout=min(SIGNAL_POLL_SECONDS, deadline.remaining_seconds()))
             except queue.Empty:
                 continue
             pending_names.discard(node.name)
             if record is not None:
                 records[node.name] = record
             if is_majority(witnesses, records):
-                deadline = Deadline(min(deadline.left(), GRACE_SECONDS))
+                deadline = Deadline(min(deadline.remaining_seconds(), GRACE_SECONDS))
         return records
 
 
@@ -100,13 +100,13 @@ def is_majority(witnesses: Sequence[RayNode], names: Collection[str]) -> bool:
 def _query_witness(
     node: RayNode,
     witness_lock: threading.Lock,
-    send_request: Callable[[RayNode], Record],
+    send_request: Callable[[RayNode], SharedStateRecord],
     deadline: Deadline,
-    response_queue: queue.SimpleQueue[tuple[RayNode, Record | None]],
+    response_queue: queue.SimpleQueue[tuple[RayNode, SharedStateRecord | None]],
 ) -> None:
     record = None
     try:
-        if witness_lock.acquire(timeout=deadline.left()):
+        if witness_lock.acquire(timeout=deadline.remaining_seconds()):
             try:
                 with suppress(SageError):  # the operation's own step on this node reports the error
                     record = send_request(node)

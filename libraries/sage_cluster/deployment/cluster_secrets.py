@@ -34,7 +34,7 @@ class ClusterSecrets:
         """
         token_files, paths, tokens = list(Path(TOKENS_DIRECTORY).expanduser().glob("*")), [], []
         if config:
-            paths = [config.path, *StatePaths.beside(config.path).files()]
+            paths = [config.path, *StatePaths.for_config(config.path).files()]
             paths += config.path.parent.glob(f".{config.path.name}.*")
             if token_path := config.load().cluster.auth_token_path:
                 token_files.append(Path(token_path).expanduser())

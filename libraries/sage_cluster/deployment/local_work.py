@@ -19,11 +19,11 @@ from sage_cluster.on_node.work_paths import PACKAGE_URI_PREFIX, PathReference, f
 class PackedWorkloads:
     """The settings of jobs and Serve applications, together with the zipped directories that they need.
 
-    ``declared`` holds the settings. They refer to each directory by URI, and list packages instead of naming a
+    ``work_settings`` holds the settings. They refer to each directory by URI, and list packages instead of naming a
     requirements file. ``archives`` holds the zip files, keyed by source directory and packing options.
     """
 
-    declared: dict[str, Any]
+    work_settings: dict[str, Any]
     archives: dict[tuple[Path, str, bool], Archive] = field(default_factory=dict)
 
 
@@ -39,17 +39,15 @@ def pack_workload_files(
 
     Raises ConfigError or DeploymentError.
     """
-    packed_work, local_references = (
-        PackedWorkloads(deepcopy(declared_work_settings)),
-        find_path_references(local_work_settings),
-    )
-    for key, reference in find_path_references(packed_work.declared).items():
+    packed_work = PackedWorkloads(deepcopy(declared_work_settings))
+    local_references = find_path_references(local_work_settings)
+    for key, reference in find_path_references(packed_work.work_settings).items():
         local_reference = local_references.get(key)
         if not (local_reference and local_reference.is_local and local_reference.value == reference.value):
             continue
         base_dir = _get_base_directory(config, key[0])
         if not local_reference.is_code:
-            reference.replace(_read_requirements_file(base_dir, local_reference))
+            reference.set_value(_read_requirements_file(base_dir, local_reference))
             continue
         path = base_dir / Path(local_reference.value).expanduser()
         excludes = local_reference.environment.get("excludes") or []
@@ -62,7 +60,7 @@ def pack_workload_files(
         is_module = local_reference.field == "py_modules"
         if (archive_key := (path, json.dumps(excludes), is_module)) not in packed_work.archives:
             packed_work.archives[archive_key] = pack_archive(path, config, excludes, is_module=is_module)
-        reference.replace(PACKAGE_URI_PREFIX + packed_work.archives[archive_key].name)
+        reference.set_value(PACKAGE_URI_PREFIX + packed_work.archives[archive_key].name)
     return packed_work
 
 

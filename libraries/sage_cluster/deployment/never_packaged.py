@@ -12,14 +12,14 @@ from pathlib import Path
 
 from pathspec import GitIgnoreSpec
 
-DENIED_DIRECTORIES = """
+DENYLISTED_DIR_PATTERNS = """
     .git/ .hg/ .svn/ .bzr/
     .env/ .aws/ .azure/ .gcloud/ **/.config/gcloud/ .ssh/ .kube/ .docker/ .gnupg/ .password-store/ .terraform/ .vault/
     .chef/ .fly/ .huggingface/ .kaggle/ .ngrok2/ .oci/ .rclone/ .snowsql/ .secrets/ .credentials/ *.agilekeychain/
     __pycache__/ .venv/ venv/ node_modules/ *.egg-info/ .eggs/ .tox/ .nox/ .cache/ .*_cache/
     /build/ /dist/ /results/ /logs/ .idea/ .vscode/ .sage/ .ray/ .*.private/ .vagrant/ **/.config/gh/
 """.split()
-DENIED_FILES = """
+DENYLISTED_FILE_PATTERNS = """
     .env .env.* .env~ *.env .envrc
     *.pem *.pem.* *.key *.key.* *.p8 *.p12 *.pfx *.pkcs12 *.pk8 *.ppk *.der *.jks *.jceks *.keystore *.truststore *.bks
     *.kdb *.kdbx *.psafe3 *.keychain *.keychain-db *.gpg *.pgp *.asc *.agekey *.jwk *.jwks *.keytab *.ovpn
@@ -71,7 +71,7 @@ The content of source files is still checked.
 
 _ENV_FILE_SUFFIXES = ["", ".local", ".txt", ".sh", ".bak"]
 _FILE_NAME_PATTERNS = [
-    *DENIED_FILES,
+    *DENYLISTED_FILE_PATTERNS,
     *(f"{keyword}{suffix}" for keyword, suffix in product(SECRET_KEYWORDS + SECRET_FILE_STEMS, CONFIG_SUFFIXES)),
     *(f"*[-_.]{keyword}{suffix}" for keyword, suffix in product(SECRET_KEYWORDS, ["", *CONFIG_SUFFIXES])),
     *(f"{keyword}[-_.]*{suffix}" for keyword, suffix in product(SECRET_KEYWORDS, CONFIG_SUFFIXES)),
@@ -128,7 +128,7 @@ def _compile_patterns(for_directories: bool) -> GitIgnoreSpec:
     The two sets differ: a file named app_secrets is excluded, but a directory of that name may be a Python package.
     """
     # Compiled on first use, because compiling at import took a quarter of the import time.
-    return GitIgnoreSpec.from_lines(DENIED_DIRECTORIES if for_directories else _FILE_NAME_PATTERNS)
+    return GitIgnoreSpec.from_lines(DENYLISTED_DIR_PATTERNS if for_directories else _FILE_NAME_PATTERNS)
 
 
 def is_secret_or_cache_path(path: str) -> bool:

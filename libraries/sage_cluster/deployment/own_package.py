@@ -14,7 +14,7 @@ import sage_cli
 import sage_cluster
 from sage_cluster.config.schema import DeployConfig
 from sage_cluster.deployment.package import Package, make_package
-from sage_cluster.deployment.platform import NodePlatform, normalize_name
+from sage_cluster.deployment.platform import NodePlatform, normalize_package_name
 from sage_cluster.deployment.requirements import Requirements
 from sage_cluster.deployment.wheel import PackageFile, Wheel, read_wheel
 from sage_cluster.deployment.wheel_cache import WheelCache
@@ -66,7 +66,7 @@ def fetch_dependency_wheels(platform: NodePlatform, settings: DeployConfig) -> l
     packages in the node's Ray environment.
     """
     metadata_by_name = {
-        normalize_name(requirement.name): requirement
+        normalize_package_name(requirement.name): requirement
         for requirement in map(Requirement, requires(sage_cli.DISTRIBUTION) or ())
         if not requirement.marker
     }
@@ -75,8 +75,8 @@ def fetch_dependency_wheels(platform: NodePlatform, settings: DeployConfig) -> l
     ]  # a checkout's metadata may be old
     installed_versions = dict(platform.installed)
     if all(
-        normalize_name(requirement.name) in installed_versions
-        and requirement.specifier.contains(installed_versions[normalize_name(requirement.name)])
+        normalize_package_name(requirement.name) in installed_versions
+        and requirement.specifier.contains(installed_versions[normalize_package_name(requirement.name)])
         for requirement in dependencies
     ):
         return []

@@ -32,7 +32,7 @@ def is_plain_directory(root: Path) -> bool:
     return "project" not in content or (len(modules) > 1 and not has_package)
 
 
-def directory_as_wheel(tree: SourceTree) -> Wheel:
+def wrap_directory_as_wheel(tree: SourceTree) -> Wheel:
     """Wrap a directory of plain files in a `Wheel` object, without building anything.
 
     The wheel's ``requires`` attribute holds the path of the directory's requirements file, to be passed to

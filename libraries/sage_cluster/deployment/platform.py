@@ -7,7 +7,7 @@ import re
 from dataclasses import dataclass
 
 from sage_cluster.errors import DeploymentError, NodeError
-from sage_cluster.on_node.protocol import PythonFacts
+from sage_cluster.on_node.protocol import PythonInfo
 
 MIN_GLIBC_MINOR = 5  # manylinux1, see https://peps.python.org/pep-0600/
 UV_GLIBC_MINORS = (17, 28, *range(31, 41))
@@ -30,9 +30,9 @@ class NodePlatform:
     installed: tuple[tuple[str, str], ...]
 
     @classmethod
-    def of(cls, facts: PythonFacts) -> NodePlatform:
+    def of(cls, facts: PythonInfo) -> NodePlatform:
         """Create a platform from the Python and system details that a node has reported."""
-        installed_versions = {normalize_name(name): version for name, version in facts["installed"]}
+        installed_versions = {normalize_package_name(name): version for name, version in facts["installed"]}
         return cls(
             facts["python"],
             facts["implementation"],
@@ -103,7 +103,7 @@ class NodePlatform:
         return [*tags, f"linux_{self.machine}"]
 
 
-def check_versions(node: str, node_platform: NodePlatform, head: str, head_platform: NodePlatform) -> None:
+def check_versions_match_head(node: str, node_platform: NodePlatform, head: str, head_platform: NodePlatform) -> None:
     """Raise NodeError if a node's Python or Ray version differs from the head's. Ray requires an exact match."""
     for name, node_version, head_version in (
         ("Python", node_platform.python, head_platform.python),
@@ -119,6 +119,6 @@ def check_versions(node: str, node_platform: NodePlatform, head: str, head_platf
             )
 
 
-def normalize_name(name: str) -> str:
+def normalize_package_name(name: str) -> str:
     """Normalise a Python package name as specified by PEP 503."""
     return re.sub(r"[-_.]+", "-", name).lower()

@@ -14,7 +14,7 @@ from packaging.version import Version
 from sage_cluster.deployment.project_files import PROJECT_FILE_SUFFIXES, PYPROJECT_FILE_NAME, read_project_requirements
 from sage_cluster.errors import DeploymentError
 
-FILE_SUFFIXES = (".txt", ".in", *PROJECT_FILE_SUFFIXES)
+REQUIREMENTS_FILE_SUFFIXES = (".txt", ".in", *PROJECT_FILE_SUFFIXES)
 UNSUPPORTED_FILES = ("setup.py", "setup.cfg", "pipfile", "environment.yml", "environment.yaml")
 """Dependency files that cannot be read.
 
@@ -49,7 +49,7 @@ def get_ray_serve_constraints(ray_version: str) -> tuple[str, ...]:
 
 def is_requirements_file_name(entry: str) -> bool:
     """Return whether a requirements entry is a file name rather than a package specifier."""
-    return entry.lower().endswith(FILE_SUFFIXES) or Path(entry).name.lower() in UNSUPPORTED_FILES
+    return entry.lower().endswith(REQUIREMENTS_FILE_SUFFIXES) or Path(entry).name.lower() in UNSUPPORTED_FILES
 
 
 def read_requirements(entries: Iterable[str]) -> Requirements:

@@ -17,7 +17,7 @@ from urllib.parse import unquote, urlsplit
 from packaging.requirements import Requirement
 from packaging.version import VERSION_PATTERN
 
-from sage_cluster.deployment.platform import NodePlatform, normalize_name
+from sage_cluster.deployment.platform import NodePlatform, normalize_package_name
 from sage_cluster.deployment.requirements import Requirements
 from sage_cluster.deployment.tools import read_pip_settings, run_tool
 from sage_cluster.errors import DeploymentError
@@ -65,7 +65,7 @@ def resolve_requirements(
         if _PACKAGE_NAME_PATTERN.fullmatch(name) and _PACKAGE_VERSION_PATTERN.fullmatch(version)
     }
     packages_with_extras = {
-        normalize_name(requirement.name)
+        normalize_package_name(requirement.name)
         for requirement in map(Requirement, requirements.specifiers)
         if requirement.extras
     }

@@ -23,7 +23,7 @@ from sage_cluster.on_node.protocol import (
     DeployMessage,
     DeployResponse,
     DeploySpec,
-    PythonFacts,
+    PythonInfo,
     RollbackSpec,
 )
 from sage_cluster.ssh.pool import SshPool
@@ -50,17 +50,19 @@ class NodeDeployer:
     def __init__(self, pool: SshPool) -> None:
         self._pool = pool
 
-    def facts(self, node: RayNode) -> PythonFacts:
+    def facts(self, node: RayNode) -> PythonInfo:
         """Return details of the Python installation that Ray uses on a node."""
-        with self.begin(node, keep=0, timeout=QUERY_TIMEOUT_SECONDS, dry_run=True) as session:
+        with self.begin(node, releases_to_keep=0, timeout=QUERY_TIMEOUT_SECONDS, dry_run=True) as session:
             return session.facts()
 
-    def begin(self, node: RayNode, *, keep: int, timeout: float, dry_run: bool = False) -> NodeSession[DeployResponse]:
+    def begin(
+        self, node: RayNode, *, releases_to_keep: int, timeout: float, dry_run: bool = False
+    ) -> NodeSession[DeployResponse]:
         """Open a deployment session, and wait for the node to report details of its Python installation.
 
         The node then waits for a package. The caller must pass the session to `deploy` or close it.
         """
-        spec: DeploySpec = {**node.spec, "keep": keep, "dry_run": dry_run, "timeout": timeout}
+        spec: DeploySpec = {**node.spec, "keep": releases_to_keep, "dry_run": dry_run, "timeout": timeout}
         with ExitStack() as cleanup_on_error:
             session = cleanup_on_error.enter_context(NodeSession(self._pool, node, deploy, spec, QUERY_TIMEOUT_SECONDS))
             session.facts()
@@ -74,7 +76,7 @@ class NodeDeployer:
         """
         spec: RollbackSpec = {**node.spec, "timeout": timeout, "operation_id": operation_id}
         with NodeSession(self._pool, node, rollback, spec, timeout) as session:
-            return session.switch()
+            return session.activate_release()
 
     def deploy(
         self,
@@ -115,7 +117,7 @@ class NodeDeployer:
                 _send_files(session, list(missing_files.values()), report)
             transfer_details["bytes_sent"] = session.bytes_sent
             report("installing" if missing_files else "checking")
-            return {**session.switch(), **transfer_details}
+            return {**session.activate_release(), **transfer_details}
 
 
 class NodeSession(Generic[ResponseT]):
@@ -132,7 +134,7 @@ class NodeSession(Generic[ResponseT]):
         self._node = node
         self.reset_timeout(timeout)
         self._heartbeat_deadline = Deadline(HEARTBEAT_TIMEOUT_SECONDS)
-        self._facts: PythonFacts | None = None
+        self._facts: PythonInfo | None = None
         self._missing_digests: list[str] | None = None
         self._needs_manifest = False
         self._ready = False
@@ -152,7 +154,7 @@ class NodeSession(Generic[ResponseT]):
     def __exit__(self, _exc_type: object, error: object, _traceback: object) -> None:
         self._stream.close()
         if isinstance(error, ConnectionLostError):
-            self._pool.drop(self._node.target)
+            self._pool.disconnect(self._node.target)
 
     def reset_timeout(self, timeout: float) -> None:
         """Reset the deadline to ``timeout`` seconds from now."""
@@ -170,7 +172,7 @@ class NodeSession(Generic[ResponseT]):
         if len(self._send_buffer) >= SEND_BUFFER_BYTES:
             self.flush()
 
-    def facts(self) -> PythonFacts:
+    def facts(self) -> PythonInfo:
         """Wait for the node to report details of its Python installation, and return them."""
         while self._facts is None:
             self._read_messages()
@@ -192,7 +194,7 @@ class NodeSession(Generic[ResponseT]):
             self._read_messages()
         return self._missing_digests
 
-    def is_ready(self) -> bool:
+    def wait_until_ready(self) -> bool:
         """Wait until the node has tested the release and is ready to activate it.
 
         Return False if the remote command ends before that.
@@ -201,12 +203,12 @@ class NodeSession(Generic[ResponseT]):
             self._read_messages()
         return self._ready
 
-    def switch(self) -> ResponseT:
+    def activate_release(self) -> ResponseT:
         """Wait until the node has tested the release, tell it to activate the release, and return its final response.
 
         If the node finishes without a release to activate, just return its response.
         """
-        if self.is_ready():
+        if self.wait_until_ready():
             self.send({"switch": True})
         return self.answer()
 
@@ -219,7 +221,7 @@ class NodeSession(Generic[ResponseT]):
         """Send all buffered data. Raises CommandTimeoutError, ConnectionLostError, NodeError."""
         if not self._send_buffer:
             return
-        if self._deadline.passed():
+        if self._deadline.has_expired():
             raise self._make_timeout_error()
         data, self._send_buffer = bytes(self._send_buffer), bytearray()
         try:
@@ -234,13 +236,13 @@ class NodeSession(Generic[ResponseT]):
         lines = self._stream.lines(POLL_SECONDS)
         if lines:
             self._heartbeat_deadline = Deadline(HEARTBEAT_TIMEOUT_SECONDS)
-        elif self._heartbeat_deadline.passed():
+        elif self._heartbeat_deadline.has_expired():
             raise ConnectionLostError(
                 f"the node sent no heartbeat for {HEARTBEAT_TIMEOUT_SECONDS:g} s",
                 where=self._node.name,
                 fix="check that the node is up and reachable, then try again: what arrived is kept",
             )
-        elif self._deadline.passed():
+        elif self._deadline.has_expired():
             raise self._make_timeout_error()
         for line in lines:
             if (answer := find_answer(line, self._answer_nonce)) is not None:
@@ -257,7 +259,7 @@ class NodeSession(Generic[ResponseT]):
     def _read_final_output(self) -> None:
         """Read the last messages after the node's command has ended. Raises NodeError if they report an error."""
         deadline = Deadline(FINAL_OUTPUT_TIMEOUT_SECONDS)
-        while not deadline.passed():
+        while not deadline.has_expired():
             try:
                 self._read_messages()
             except ConnectionLostError:
@@ -275,16 +277,16 @@ def _send_files(
     session: NodeSession[DeployResponse], files: Sequence[PackageFile], report: Callable[[str], None]
 ) -> None:
     """Send files to a node and report progress. Files from wheels are sent without being decompressed."""
-    total_bytes = sum(file.packed for file in files)
+    total_bytes = sum(file.transfer_size for file in files)
     files_sent, bytes_sent, next_report_deadline = 0, 0, Deadline(PROGRESS_INTERVAL_SECONDS)
     report(f"sending {len(files)} files, {total_bytes:,} bytes")
     try:
         for file in files:
-            session.send({"blob": file.digest, "deflated": file.deflated, "length": file.packed})
-            for chunk in file.chunks():
+            session.send({"blob": file.digest, "deflated": file.is_deflated, "length": file.transfer_size})
+            for chunk in file.iter_chunks():
                 session.write(chunk)
                 bytes_sent += len(chunk)
-                if next_report_deadline.passed():
+                if next_report_deadline.has_expired():
                     next_report_deadline = Deadline(PROGRESS_INTERVAL_SECONDS)
                     report(f"sent {bytes_sent * 100 // total_bytes} %")
             files_sent += 1

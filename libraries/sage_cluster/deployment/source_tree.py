@@ -48,7 +48,7 @@ class UploadOptions:
 
     ``exclude`` holds the patterns from the deploy.exclude setting, and ``ray_excludes`` holds those from a Ray runtime
     environment. ``config`` identifies the cluster whose secrets must not be uploaded. If the upload exceeds
-    ``max_bytes``, the error refers the user to the setting named by ``size_limit_setting``.
+    ``max_bytes``, the error refers the user to the setting named by ``size_limit_config_key``.
     """
 
     exclude: Sequence[str] = ()
@@ -56,7 +56,7 @@ class UploadOptions:
     include_data_files: bool = False
     config: ConfigManager | None = None
     max_bytes: int | None = DEFAULT_MAX_UPLOAD_BYTES
-    size_limit_setting: str = ""
+    size_limit_config_key: str = ""
 
 
 @dataclass(frozen=True, order=True)
@@ -113,7 +113,7 @@ def read_source_tree(root: Path, exclude: Sequence[str] = (), config: ConfigMana
         )
     limit = config.load().deploy.max_size if config else DEFAULT_MAX_UPLOAD_BYTES
     return select_upload_files(
-        root, UploadOptions(exclude, config=config, max_bytes=limit, size_limit_setting="deploy.max_size")
+        root, UploadOptions(exclude, config=config, max_bytes=limit, size_limit_config_key="deploy.max_size")
     )
 
 
@@ -134,7 +134,7 @@ def select_upload_files(root: Path, options: UploadOptions) -> SourceTree:
     omission_reasons |= dict.fromkeys(external_symlinks, EXTERNAL_LINK_REASON)
     files -= external_symlinks
     if options.max_bytes and sum((root / name).stat().st_size for name in files) > options.max_bytes:
-        setting = f" ({options.size_limit_setting})" if options.size_limit_setting else ""
+        setting = f" ({options.size_limit_config_key})" if options.size_limit_config_key else ""
         raise make_upload_too_large_error(root, files, _format_mib(options.max_bytes) + setting)
     omission_reasons |= {name: scanner.find_secret_omission_reason(name) for name in files}
     left_out = sorted(OmittedPath(name, reason) for name, reason in omission_reasons.items() if reason)
@@ -225,13 +225,13 @@ class _TreeScanner:
         for path in sorted(directory.iterdir()):
             is_directory = os.path.isdir(path)  # noqa: PTH112 - Path.is_dir raises for a link into a closed directory
             pattern = ray_rules.match(path, is_directory=is_directory)
-            is_explicit = _is_explicitly_included(pattern, path.name)
+            is_explicitly_included = _is_explicitly_included(pattern, path.name)
             if is_directory and path.is_symlink():
-                is_directory = is_explicit and not any(
+                is_directory = is_explicitly_included and not any(
                     ancestor.resolve().is_relative_to(path.resolve()) for ancestor in path.parents
                 )
             name = relative_dir + path.name + "/" * is_directory
-            if is_explicit:
+            if is_explicitly_included:
                 self.explicit_paths.add(name)
             reason = self._find_omission_reason(name, resolved_dir / path.name, pattern)
             if not reason and not pattern.startswith("!"):

@@ -15,7 +15,7 @@ from sage_cluster.errors import DeploymentError
 TIMEOUT_SECONDS = 900.0
 MAX_ERROR_OUTPUT_LINES = 15
 PIP_COMMAND = (sys.executable, "-m", "pip", "--no-input", "--disable-pip-version-check")
-launch: Callable[..., subprocess.CompletedProcess[str]] = subprocess.run
+run_subprocess: Callable[..., subprocess.CompletedProcess[str]] = subprocess.run
 """The function used to run external tools.
 
 Test labs replace it, because package indexes cannot be reached from inside a lab's network.
@@ -28,7 +28,7 @@ def run_tool(argv: Sequence[str], environ: Mapping[str, str], task: str, fix: st
     Raises DeploymentError if the program fails. The error includes the last lines of output.
     """
     try:
-        result = launch(
+        result = run_subprocess(
             argv,
             env={**os.environ, **environ},
             stdin=subprocess.DEVNULL,

@@ -68,17 +68,17 @@ class PackageFile:
     """One file in a deployment package.
 
     ``path`` is relative to the directory in which the node installs the package. ``digest`` (SHA-256) and ``size``
-    describe the uncompressed content. ``chunks()`` yields the bytes to send, and ``packed`` is their total length. They
-    are compressed if ``deflated`` is true.
+    describe the uncompressed content. ``iter_chunks()`` yields the bytes to send, and ``transfer_size`` is their total
+    length. They are compressed if ``is_deflated`` is true.
     """
 
     path: str
     digest: str
     size: int
     executable: bool
-    packed: int = field(compare=False)
-    deflated: bool = field(compare=False)
-    chunks: Callable[[], Iterable[bytes]] = field(compare=False)
+    transfer_size: int = field(compare=False)
+    is_deflated: bool = field(compare=False)
+    iter_chunks: Callable[[], Iterable[bytes]] = field(compare=False)
 
     @classmethod
     def of(cls, path: str, data: bytes) -> PackageFile:

@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from sage_cluster.deployment.platform import NodePlatform, normalize_name
+from sage_cluster.deployment.platform import NodePlatform, normalize_package_name
 from sage_cluster.deployment.requirements import Requirements
 from sage_cluster.deployment.resolver import DEPENDENCY_ADVICE, resolve_requirements, write_lines
 from sage_cluster.deployment.source_tree import SourceTree
@@ -33,8 +33,8 @@ class WheelCache:
     that are downloaded even if a node already has a version of them.
     """
 
-    def __init__(self, directory: Path, wheels: Path | None = None, replaceable: Sequence[str] = ()) -> None:
-        self._replaceable = set(map(normalize_name, replaceable)) - {"ray"}
+    def __init__(self, directory: Path, wheels: Path | None = None, replaceable_packages: Sequence[str] = ()) -> None:
+        self._replaceable = set(map(normalize_package_name, replaceable_packages)) - {"ray"}
         self._directory = directory
         self._wheels = wheels
         if wheels and not wheels.is_dir():
@@ -74,7 +74,7 @@ class WheelCache:
         Packages that the node already has keep their versions, because changing them could break Ray. Raises
         DeploymentError if a different version is required. The result is cached until the requirements change.
         """
-        project = normalize_name(wheel.name) if wheel else ""
+        project = normalize_package_name(wheel.name) if wheel else ""
         pinned_packages = tuple(
             package for package in platform.installed if package[0] not in {*self._replaceable, project}
         )

@@ -40,8 +40,10 @@ def read_cached_wheel(path: Path) -> Wheel:
 def _serialize_wheel(wheel: Wheel) -> dict[str, Any]:
     members = []
     for file in wheel.members:
-        offset = cast(FileRange, file.chunks).offset
-        members.append((file.path, file.digest, file.size, file.executable, file.packed, file.deflated, offset))
+        offset = cast(FileRange, file.iter_chunks).offset
+        members.append(
+            (file.path, file.digest, file.size, file.executable, file.transfer_size, file.is_deflated, offset)
+        )
     return {**vars(wheel), "path": wheel.path.name, "members": members}
 
 

@@ -19,7 +19,7 @@ import rattler
 from rattler import package_streaming
 
 
-async def solve(channel: str, offline_dir: str, specs: list[str], subdir: str, glibc: str) -> dict[str, str]:
+async def solve(channel: str, offline_dir: str, specs: list[str], subdir: str, glibc_version: str) -> dict[str, str]:
     """Resolve conda package specs, and return each package's SHA-256, keyed by its path in the channel.
 
     If ``offline_dir`` is not empty, packages come from that directory instead of the channel.
@@ -37,7 +37,7 @@ async def solve(channel: str, offline_dir: str, specs: list[str], subdir: str, g
         additional_packages=[record for record in local_records if record.subdir in {subdir, "noarch"}],
         virtual_packages=[
             rattler.GenericVirtualPackage(rattler.PackageName(name), rattler.Version(version), rattler.BuildString("0"))
-            for name, version in {"__glibc": glibc, "__linux": "3.10", "__unix": "0"}.items()
+            for name, version in {"__glibc": glibc_version, "__linux": "3.10", "__unix": "0"}.items()
         ],
     )
     records_by_name = {record.name.normalized: record for record in records}

@@ -12,7 +12,7 @@ from sage_cluster.config.environment import (
     ENVIRONMENT_NAME_PATTERN,
     ENVIRONMENT_SECTION,
     ENVIRONMENT_SELECTION_KEY,
-    UNMANAGED_ENVIRONMENT,
+    UNMANAGED_ENVIRONMENT_NAME,
     EnvironmentSelection,
     get_requested_versions,
     has_requested_versions,
@@ -23,9 +23,9 @@ from sage_cluster.environment.node import NodeEnvironment
 from sage_cluster.environment.packages import PackageCache
 from sage_cluster.errors import DeploymentError, NodeError
 from sage_cluster.model import NodeResult
-from sage_cluster.nodes.spec import RayNode, head_node
-from sage_cluster.ssh.pool import fan_out
-from sage_cluster.steps.parallel import on_all
+from sage_cluster.nodes.spec import RayNode, get_head_node
+from sage_cluster.ssh.pool import map_in_parallel
+from sage_cluster.steps.parallel import run_on_nodes
 
 
 class Installer:
@@ -40,17 +40,17 @@ class Installer:
         self._files: dict[tuple[str, Platform], dict[Path, str] | DeploymentError] = {}
 
     @property
-    def selection(self) -> EnvironmentSelection:
-        return self._context.config.compare().selection or EnvironmentSelection()
+    def environment_selection(self) -> EnvironmentSelection:
+        return self._context.config.compare().environment_selection or EnvironmentSelection()
 
-    def select(self, selection: EnvironmentSelection) -> None:
+    def save_environment_selection(self, selection: EnvironmentSelection) -> None:
         """Save the choice of environment, so that all later node starts and repairs use it."""
         self._context.coordinator.update_shared_config({ENVIRONMENT_SELECTION_KEY: selection.model_dump()})
-        self._context.coordinator.publish()
+        self._context.coordinator.publish_shared_config()
 
     def is_head_running(self) -> bool:
         with suppress(NodeError):  # the head may not have Python yet
-            return bool(self._context.nodes.probe(head_node(self._context.config.load()))["raylet"])
+            return bool(self._context.nodes.probe(get_head_node(self._context.config.load()))["raylet"])
         return False
 
     def resolve_requested_environment(self, *, save_lock: bool = True) -> str:
@@ -60,15 +60,15 @@ class Installer:
         """
         config = self._context.config.load()
         if not (versions := get_requested_versions(config)):
-            return UNMANAGED_ENVIRONMENT
+            return UNMANAGED_ENVIRONMENT_NAME
         for name in (
-            self.selection.current,
-            self.selection.previous or "",
+            self.environment_selection.current,
+            self.environment_selection.previous or "",
             *(key[1] for key in self._environment_locks),
         ):
             if has_requested_versions(name, config):
                 return name
-        platform = NodeEnvironment(self._context, head_node(config), UNMANAGED_ENVIRONMENT).inspect().platform
+        platform = NodeEnvironment(self._context, get_head_node(config), UNMANAGED_ENVIRONMENT_NAME).inspect().platform
         lock = self._package_cache.lock(*versions, platform)
         if save_lock:
             self._save_lock(lock.name, platform, lock)
@@ -83,12 +83,12 @@ class Installer:
         def install(node: RayNode) -> Mapping[str, object]:
             environment = NodeEnvironment(self._context, node, name)
             state = environment.inspect()
-            if name != UNMANAGED_ENVIRONMENT and not state.is_installed:
+            if name != UNMANAGED_ENVIRONMENT_NAME and not state.is_installed:
                 environment.install(self._get_package_files(name, state.platform, node), state)
-            return {"has_release": state.has_release}
+            return {"has_release": state.has_deployed_release}
 
         limit = self._context.config.load().cluster.start_concurrency
-        return on_all(
+        return run_on_nodes(
             self._context,
             nodes,
             install,
@@ -103,25 +103,27 @@ class Installer:
         A new cluster has no environment yet, so one is first chosen from the versions in the configuration.
         """
         shared_config = self._context.config
-        if not shared_config.compare().selection and not self.is_head_running():
-            self.select(EnvironmentSelection(current=self.resolve_requested_environment(), is_proven=False))
+        if not shared_config.compare().environment_selection and not self.is_head_running():
+            self.save_environment_selection(
+                EnvironmentSelection(current=self.resolve_requested_environment(), is_proven=False)
+            )
         return [result for result in self.install(shared_config.load().environment_name, nodes) if not result.success]
 
-    def activate(self, nodes: Iterable[RayNode]) -> None:
+    def activate_environment(self, nodes: Iterable[RayNode]) -> None:
         """Point each node's ``current`` symlink at the selected environment, and delete unused environments.
 
         Failures are ignored, because the next start repeats this step.
         """
-        current_name, previous_name = self.selection.current, self.selection.previous or ""
+        current_name, previous_name = self.environment_selection.current, self.environment_selection.previous or ""
         limit = self._context.config.load().ssh.max_connections
         list(
-            fan_out(
+            map_in_parallel(
                 nodes, lambda node: NodeEnvironment(self._context, node, current_name).activate(previous_name), limit
             )
         )
 
     def drop_unused_environment_locks(self) -> None:
-        names_in_use = self.selection.current, self.selection.previous
+        names_in_use = self.environment_selection.current, self.environment_selection.previous
         self._context.coordinator.update_shared_config(
             {key: None for key in self._environment_locks if key[1] not in names_in_use}
         )
@@ -133,7 +135,7 @@ class Installer:
     @property
     def _environment_locks(self) -> dict[tuple[str, ...], EnvironmentLock]:
         locks = {}
-        for key, value in self._context.config.compare().environments.items():
+        for key, value in self._context.config.compare().environment_records.items():
             with suppress(ValueError):  # the entry was removed, or is not a lock
                 locks[key] = EnvironmentLock.model_validate(value)
         return locks

@@ -25,7 +25,7 @@ class Platform(NamedTuple):
     """A CPU architecture and the newest glibc minor version that packages may require."""
 
     machine: str
-    glibc: int
+    glibc_minor: int
 
     @classmethod
     def of(cls, node: str, machine: str, libc: str) -> Platform:
@@ -40,10 +40,10 @@ class Platform(NamedTuple):
         return cls(machine, next(minor for minor in GLIBC_MINOR_VERSIONS if minor <= int(match[1])))
 
     def __str__(self) -> str:
-        return f"{self.machine}-glibc2.{self.glibc}"
+        return f"{self.machine}-glibc2.{self.glibc_minor}"
 
     def with_python(self, python: str) -> NodePlatform:
-        return NodePlatform(python, "cp", self.machine, f"glibc 2.{self.glibc}", ())
+        return NodePlatform(python, "cp", self.machine, f"glibc 2.{self.glibc_minor}", ())
 
 
 class EnvironmentLock(BaseModel, frozen=True):

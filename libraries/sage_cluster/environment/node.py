@@ -38,7 +38,7 @@ class InstallationState:
 
     platform: Platform
     is_installed: bool
-    has_release: bool
+    has_deployed_release: bool
     received_files: frozenset[str]
     free_bytes: int
 
@@ -64,10 +64,8 @@ class NodeEnvironment:
                 fix="give each node its own directory: sage_home: ~/.sage/{name}",
             )
         free_space_match = re.fullmatch(r"(\d{1,20}) (\d{1,20})", facts.get("free", ""))
-        free_bytes, received_files = (
-            int(free_space_match[1]) * int(free_space_match[2]) if free_space_match else 0,
-            frozenset(facts.get("received", "").split()),
-        )
+        free_bytes = int(free_space_match[1]) * int(free_space_match[2]) if free_space_match else 0
+        received_files = frozenset(facts.get("received", "").split())
         return InstallationState(platform, "installed" in facts, "deployed" in facts, received_files, free_bytes)
 
     def install(self, packages: Mapping[Path, str], state: InstallationState) -> None:
@@ -76,10 +74,13 @@ class NodeEnvironment:
         Raises NodeError if the node does not have enough disk space.
         """
         missing_packages = {path: digest for path, digest in packages.items() if path.name not in state.received_files}
-        min_bytes = (PEAK_DISK_USAGE_FACTOR - 1) * _sum_file_sizes(packages) + _sum_file_sizes(missing_packages)
-        if state.free_bytes < min_bytes:
+        required_free_bytes = (PEAK_DISK_USAGE_FACTOR - 1) * _sum_file_sizes(packages) + _sum_file_sizes(
+            missing_packages
+        )
+        if state.free_bytes < required_free_bytes:
             raise NodeError(
-                f"Python and Ray need {min_bytes >> 20} MiB in {self._home}, but {state.free_bytes >> 20} MiB are free",
+                f"Python and Ray need {required_free_bytes >> 20} MiB in {self._home}, "
+                f"but {state.free_bytes >> 20} MiB are free",
                 where=self._node.name,
                 fix="make room, or name another directory in sage_home",
             )
@@ -104,7 +105,7 @@ class NodeEnvironment:
             yield f"{path.stat().st_size} {digest} {path.name}\n".encode()
             with path.open("rb") as file:
                 while chunk := file.read(CHUNK_BYTES):
-                    if next_report_deadline.passed():
+                    if next_report_deadline.has_expired():
                         next_report_deadline = Deadline(PROGRESS_INTERVAL_SECONDS)
                         self._context.report(
                             self._node.name, f"sending {total_bytes >> 20} MiB: {100 * bytes_sent // total_bytes} %"

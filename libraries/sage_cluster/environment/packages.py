@@ -56,7 +56,7 @@ class PackageCache:
             *sources,
             specs,
             CONDA_SUBDIR_BY_ARCH[platform.machine],
-            f"2.{platform.glibc}",
+            f"2.{platform.glibc_minor}",
         )
         python_version = next(
             name.rsplit("-", 2)[1] for name in conda_packages if name.rsplit("-", 2)[0].endswith("/python")

@@ -26,10 +26,10 @@ from sage_cluster.nodes.answers import (
     parse_answer,
 )
 from sage_cluster.nodes.clock import warn_on_clock_skew
-from sage_cluster.nodes.fingerprint import fingerprint
+from sage_cluster.nodes.fingerprint import compute_settings_fingerprint
 from sage_cluster.nodes.program import ANSWER_PREFIX, NO_PYTHON_MESSAGE, build_command_line
-from sage_cluster.nodes.prompted import PromptedCall
-from sage_cluster.nodes.spec import RayNode, health_check_timeout
+from sage_cluster.nodes.prompted import InteractiveRemoteCall
+from sage_cluster.nodes.spec import RayNode, get_health_check_timeout
 from sage_cluster.on_node import private_input, protocol, ray_view
 from sage_cluster.on_node.authentication import DRY_RUN_PLACEHOLDER, client_environ
 from sage_cluster.on_node.held_start import held_start
@@ -93,12 +93,12 @@ class StartRequest:
     fence: bool = False
     recover: bool = False
     session: str = ""
-    peers: Sequence[str] = ()
+    peer_hosts: Sequence[str] = ()
     head_address: str = ""
     head_raylet: protocol.RayletEndpoint | None = None
-    head_versions: protocol.Versions | None = None
-    alive: Sequence[protocol.RayNodeInfo] = ()
-    head_network: str = ""
+    head_versions: protocol.RayAndPythonVersions | None = None
+    alive_nodes: Sequence[protocol.RayNodeInfo] = ()
+    head_network_namespace: str = ""
 
     @classmethod
     def from_head_plan(cls, head: protocol.StartPlan, *, fence: bool, session: str = "") -> StartRequest:
@@ -107,7 +107,7 @@ class StartRequest:
         That result supplies the head's address and its Ray and Python versions.
         """
         address, versions, network = head["address"], head.get("versions"), head.get("network", "")
-        return cls(fence, session=session, head_address=address, head_versions=versions, head_network=network)
+        return cls(fence, session=session, head_address=address, head_versions=versions, head_network_namespace=network)
 
 
 class RayNodes:
@@ -126,7 +126,7 @@ class RayNodes:
         node: RayNode,
         request: StartRequest,
         timeout: float,
-        prepared_start: PromptedCall[protocol.StartResponse] | None = None,
+        prepared_start: InteractiveRemoteCall[protocol.StartResponse] | None = None,
     ) -> protocol.StartResponse:
         """Start Ray within ``timeout`` seconds, unless it is already running.
 
@@ -139,13 +139,13 @@ class RayNodes:
             return prepared_start.answer(_get_total_start_timeout(spec))
         return self._call_with_env_on_stdin(node, start, spec, _get_total_start_timeout(spec), _load_auth_token(node))
 
-    def prepare_worker_start(self, node: RayNode, timeout: float) -> PromptedCall[protocol.StartResponse]:
+    def prepare_worker_start(self, node: RayNode, timeout: float) -> InteractiveRemoteCall[protocol.StartResponse]:
         """Prepare to start Ray on a worker, and leave the remote process waiting until `start` is called.
 
         ``timeout`` applies separately to the wait and to the start.
         """
         spec = self._build_start_spec(node, StartRequest(), timeout)
-        prepared_start = PromptedCall(self._pool, node, held_start, spec, 2 * _get_total_start_timeout(spec))
+        prepared_start = InteractiveRemoteCall(self._pool, node, held_start, spec, 2 * _get_total_start_timeout(spec))
         prepared_start.send(f"{json.dumps(spec['env'])}\n")
         return prepared_start
 
@@ -155,7 +155,7 @@ class RayNodes:
         timeout = node.spec["answer_timeout"]
         spec = self._build_start_spec(node, request, timeout)
         token = (read(Path(node.auth_token_path)) or DRY_RUN_PLACEHOLDER) if node.auth_token_path else ""
-        return self._call_with_env_on_stdin(node, plan_start, spec, 3 * timeout + health_check_timeout(spec), token)
+        return self._call_with_env_on_stdin(node, plan_start, spec, 3 * timeout + get_health_check_timeout(spec), token)
 
     def plan_stop(self, node: RayNode) -> protocol.StopPlan:
         return self._call(node, plan_stop, node.spec, node.spec["answer_timeout"])
@@ -193,7 +193,7 @@ class RayNodes:
         return answer
 
     @warn_on_clock_skew
-    def probe(self, node: RayNode, *, versions: bool = False) -> protocol.Probe:
+    def probe(self, node: RayNode, *, versions: bool = False) -> protocol.ProbeResponse:
         """Query the state of a node. If ``versions`` is true, include its Python and Ray versions."""
         spec: protocol.ProbeSpec = {**node.spec, "versions": versions}
         if not versions:
@@ -210,19 +210,19 @@ class RayNodes:
         return self._call(node, probe, spec, node.spec["answer_timeout"])
 
     def ray_view(
-        self, head: RayNode, *, address: str, joined: Sequence[protocol.RayletEndpoint] = (), timeout: float = 0.0
-    ) -> protocol.RayView:
+        self, head: RayNode, *, address: str, new_raylets: Sequence[protocol.RayletEndpoint] = (), timeout: float = 0.0
+    ) -> protocol.RayNodeListResponse:
         """Fetch Ray's node table from the head, whose IP address is ``address``.
 
-        ``joined`` lists newly started raylets. The call waits up to ``timeout`` seconds for them to become ALIVE, and
-        then returns the table even if some have not. The result also names any that the head cannot reach. If
-        ``joined`` is long, it is split into batches, each with its own timeout.
+        ``new_raylets`` lists newly started raylets. The call waits up to ``timeout`` seconds for them to become ALIVE,
+        and then returns the table even if some have not. The result also names any that the head cannot reach. If
+        ``new_raylets`` is long, it is split into batches, each with its own timeout.
         """
         nodes: list[protocol.RayNodeInfo] = []
         unreachable_raylets: dict[str, str] = {}
-        for offset in range(0, len(joined) or 1, MAX_RAYLETS_PER_QUERY):
-            batch = joined[offset : offset + MAX_RAYLETS_PER_QUERY]
-            spec: protocol.RayViewSpec = {
+        for offset in range(0, len(new_raylets) or 1, MAX_RAYLETS_PER_QUERY):
+            batch = new_raylets[offset : offset + MAX_RAYLETS_PER_QUERY]
+            spec: protocol.RayNodeListSpec = {
                 **head.spec,
                 "address": address,
                 "await_alive": [raylet["node_id"] for raylet in batch],
@@ -233,7 +233,7 @@ class RayNodes:
             nodes, unreachable_raylets = view["nodes"], unreachable_raylets | view["blocked"]
         return {"nodes": nodes, "blocked": unreachable_raylets}
 
-    def dashboard(self, head: RayNode, *, address: str) -> protocol.Dashboard:
+    def dashboard(self, head: RayNode, *, address: str) -> protocol.DashboardStatus:
         spec: protocol.HeadSpec = {**head.spec, "address": address}
         return self._call(head, ray_view.dashboard, spec, head.spec["answer_timeout"])
 
@@ -270,9 +270,9 @@ class RayNodes:
         entries: str,
         lease: protocol.LeaseRequest | None,
         timeout: float,
-        definition_tag: str = "",
+        shared_config_checksum: str = "",
         definition: str = "",
-    ) -> protocol.Record:
+    ) -> protocol.SharedStateRecord:
         """Update the shared cluster record that a node stores, and return the resulting record.
 
         ``entries`` holds the serialized entries to merge. If ``lease`` is given, that lease is requested too.
@@ -282,7 +282,7 @@ class RayNodes:
             **node.spec,
             "entries": entries,
             "lease": lease,
-            "definition_tag": definition_tag,
+            "definition_tag": shared_config_checksum,
             "env": private_env,
         }
         return self.call(node, exchange, spec, timeout)
@@ -295,7 +295,7 @@ class RayNodes:
         """Simulate a crash by sending SIGKILL to the node's raylet. Return its pid, or None if none was running."""
         return self._call(node, kill_raylet, node.spec, node.spec["answer_timeout"])["pid"]
 
-    def read_log(self, node: RayNode, log: str, lines: int, filter_text: str = "") -> protocol.LogText:
+    def read_log(self, node: RayNode, log: str, lines: int, filter_text: str = "") -> protocol.LogTailResponse:
         spec: protocol.LogSpec = {**node.spec, "log": log, "lines": lines, "containing": filter_text}
         return self._call(node, read_log, spec, node.spec["answer_timeout"])
 
@@ -334,7 +334,7 @@ class RayNodes:
 
     def forget(self, node: RayNode) -> None:
         """Drop the connection to a node, so that the next call makes a new one."""
-        self._pool.drop(node.target)
+        self._pool.disconnect(node.target)
 
     def sshd_refuses(self, node: RayNode, timeout: float) -> bool:
         """Return whether the node's sshd refuses a new connection. Wait at most ``timeout`` seconds."""
@@ -362,13 +362,15 @@ class RayNodes:
             "ssh_address": self._pool.connection(node.target).peer_address,
             "head_host": request.head_address or node.spec["head_host"],
             "head_versions": request.head_versions or {},
-            "head_network": request.head_network,
-            "peers": list(request.peers),
+            "head_network": request.head_network_namespace,
+            "peers": list(request.peer_hosts),
             "head_raylet": request.head_raylet,
-            "counts_on": {row["node_id"]: row["node_ip"] for row in request.alive if row["node_name"] == node.name},
+            "counts_on": {
+                row["node_id"]: row["node_ip"] for row in request.alive_nodes if row["node_name"] == node.name
+            },
             "token_authentication": node.auth_token_path is not None,
-            "token_fallback": node.auth_fallback,
-            "fingerprint": fingerprint(node),
+            "token_fallback": node.allows_auth_fallback,
+            "fingerprint": compute_settings_fingerprint(node),
             "stage_frame": "",
             "version": self._versions.get_start_request_version(node.name),
         }
@@ -395,7 +397,7 @@ class RayNodes:
                 node, command, spec, timeout, stdin_with_env, {private_input.ENV_PROMPT_KEY: ""}, on_output
             )
         except RemoteStdinConsumedError:
-            with closing(PromptedCall(self._pool, node, command, spec, timeout)) as call:
+            with closing(InteractiveRemoteCall(self._pool, node, command, spec, timeout)) as call:
                 call.send(stdin_with_env)
                 return call.answer(timeout)
 
@@ -440,10 +442,10 @@ class RayNodes:
 
 
 def _get_total_start_timeout(spec: protocol.StartSpec) -> float:
-    return spec["timeout"] + 3 * spec["answer_timeout"] + health_check_timeout(spec)
+    return spec["timeout"] + 3 * spec["answer_timeout"] + get_health_check_timeout(spec)
 
 
-def _try_send(call: PromptedCall[protocol.StartResponse], lines: str) -> bool:
+def _try_send(call: InteractiveRemoteCall[protocol.StartResponse], lines: str) -> bool:
     try:
         call.send(lines)
     except ConnectionLostError:

@@ -133,8 +133,8 @@ class WatchStream:
         self._stream.send(lines)
 
     def listen(self, listener: Callable[[], float]) -> threading.Thread:
-        """Register a listener; see `SshStream.listen`."""
-        return self._stream.listen(listener)
+        """Register a listener; see `SshStream.add_listener`."""
+        return self._stream.add_listener(listener)
 
     def messages(self) -> Iterator[protocol.WatchMessage]:
         """Yield the messages received so far, skipping any output of login scripts.

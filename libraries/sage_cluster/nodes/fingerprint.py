@@ -16,7 +16,7 @@ NODE_SETTING_NAMES = (
 HEAD_SETTING_NAMES = ("head_port", "ray_client_server_port", "dashboard", "dashboard_host", "dashboard_port")
 
 
-def fingerprint(node: RayNode) -> str:
+def compute_settings_fingerprint(node: RayNode) -> str:
     """Return a string with a short hash of each of the node's start settings.
 
     Each hash has 16 bits. That is enough to detect a change, but too short to reveal a secret in ``env``.
@@ -33,7 +33,8 @@ def fingerprint(node: RayNode) -> str:
 def find_changed_settings(node: RayNode, start_fingerprint: str) -> list[str]:
     """Return the names of the settings that have changed since Ray was started on the node."""
     old_digests, new_digests = (
-        dict(part.partition(":")[::2] for part in text.split(",")) for text in (start_fingerprint, fingerprint(node))
+        dict(part.partition(":")[::2] for part in text.split(","))
+        for text in (start_fingerprint, compute_settings_fingerprint(node))
     )
     return [key for key, digest in new_digests.items() if old_digests.get(key, digest) != digest]
 

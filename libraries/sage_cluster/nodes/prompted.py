@@ -20,7 +20,7 @@ from sage_cluster.waiting import Deadline
 Answer = TypeVar("Answer")
 
 
-class PromptedCall(Generic[Answer]):
+class InteractiveRemoteCall(Generic[Answer]):
     """A remote command that has started and is waiting for its environment variables on standard input.
 
     The node kills the command if it exceeds ``timeout``. Call `close` when done.
@@ -51,8 +51,8 @@ class PromptedCall(Generic[Answer]):
     def answer(self, timeout: float) -> Answer:
         """Wait for the command's reply and return it. Raises CommandTimeoutError, ConnectionLostError or NodeError."""
         deadline = Deadline(timeout)
-        while not deadline.passed():
-            for line in self._stream.lines(deadline.left()):
+        while not deadline.has_expired():
+            for line in self._stream.lines(deadline.remaining_seconds()):
                 if (answer := find_answer(line, self._nonce)) is not None:
                     return parse_answer(self._command, answer, self._node.name)
         raise CommandTimeoutError(

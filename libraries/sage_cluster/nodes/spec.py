@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from sage_cluster.config.definition import IS_LEARNED_KEY
+from sage_cluster.config.definition import LOGIN_FROM_CLUSTER_FLAG
 from sage_cluster.config.node_settings import HealthCheck, NodeSettings
 from sage_cluster.config.schema import Config, HeadConfig, Worker, WorkerConfig, is_loopback
 from sage_cluster.config.workers import to_path_safe_name
@@ -38,20 +38,20 @@ class RayNode:
     target: Target
     spec: NodeSpec
     auth_token_path: str | None = None
-    auth_fallback: bool = False
-    is_managed: bool = False
+    allows_auth_fallback: bool = False
+    uses_managed_environment: bool = False
 
 
-def head_node(config: Config) -> RayNode:
+def get_head_node(config: Config) -> RayNode:
     head = config.head
     directory = head.temp_dir.replace("{name}", to_path_safe_name(head.host))
     return _build_node(config, "head", head.host, (head.host, head.ssh_port), head, directory)
 
 
-def head_node_at_address(config: Config, host: str, port: int) -> RayNode:
+def get_head_node_at_address(config: Config, host: str, port: int) -> RayNode:
     """Return the head node with its SSH address replaced by ``host`` and ``port``."""
     head = config.head.model_copy(update={"host": host, "ssh_port": port, "bind_host": None})
-    return head_node(config.model_copy(update={"head": head}))
+    return get_head_node(config.model_copy(update={"head": head}))
 
 
 def with_cluster_membership(node: RayNode, head: str) -> RayNode:
@@ -67,34 +67,34 @@ def select_peer_hosts(config: Config) -> list[str]:
     return [worker.host for worker in config.workers if not is_loopback(worker.host)][:MAX_PEER_HOSTS]
 
 
-def worker_node(config: Config, worker: Worker, *, beside: Sequence[Worker] = ()) -> RayNode:
+def get_worker_node(config: Config, worker: Worker, *, other_new_workers: Sequence[Worker] = ()) -> RayNode:
     """Build the `RayNode` for a worker, which need not be in the configuration yet.
 
-    ``beside`` lists other workers that are being added at the same time. The node's name comes from
-    `Config.worker_names`; adding workers later does not change it.
+    ``other_new_workers`` lists other workers that are being added at the same time. The node's name comes from
+    `Config.compute_worker_names`; adding workers later does not change it.
 
     Raises ConfigError if ``worker`` matches several configured workers, or if it is new and its name is taken.
     """
-    worker = config.configured(worker)
-    return _build_worker_node(config, worker, config.name_of(worker, beside=beside))
+    worker = config.resolve_worker(worker)
+    return _build_worker_node(config, worker, config.resolve_worker_name(worker, other_new_workers=other_new_workers))
 
 
-def worker_nodes(config: Config, limit: int | None = None) -> list[RayNode]:
+def get_worker_nodes(config: Config, limit: int | None = None) -> list[RayNode]:
     """Return the worker nodes in configuration order. If ``limit`` is given, return at most that many."""
-    names = config.names_by_place
-    return [_build_worker_node(config, worker, names[worker.place]) for worker in config.workers[:limit]]
+    names = config.worker_names_by_identity
+    return [_build_worker_node(config, worker, names[worker.identity]) for worker in config.workers[:limit]]
 
 
 def get_worker_nodes_by_name(config: Config, names: Iterable[str]) -> list[RayNode]:
     """Return the named workers in the given order, without building the others. Raises KeyError for an unknown name."""
-    workers = {config.names_by_place[worker.place]: worker for worker in config.workers}
+    workers = {config.worker_names_by_identity[worker.identity]: worker for worker in config.workers}
     return [_build_worker_node(config, workers[name], name) for name in names]
 
 
 def _build_worker_node(config: Config, worker: Worker, name: str) -> RayNode:
-    ssh_address, directory = (worker.host, worker.port), config.worker_directory(worker)
-    node = _build_node(config, "worker", name, ssh_address, config.worker_settings(worker), directory)
-    if IS_LEARNED_KEY in (worker.model_extra or ()):
+    ssh_address, directory = (worker.host, worker.port), config.get_worker_temp_dir(worker)
+    node = _build_node(config, "worker", name, ssh_address, config.resolve_worker_settings(worker), directory)
+    if LOGIN_FROM_CLUSTER_FLAG in (worker.model_extra or ()):
         node.spec["needs_mark"] = True
     return node
 
@@ -147,12 +147,18 @@ def _build_node(
     if role == "head" and config.cluster.keepalive:
         spec["keepalive"] = config.cluster.keepalive
     _add_health_check(spec, settings.health_check or DEFAULT_HEALTH_CHECK)
-    if config.is_managed:
+    if config.uses_managed_environment:
         _set_managed_environment(spec, config.environment_name)
     custom_name = "" if name == ssh_address[0] else name
     target = Target(*ssh_address, user=settings.user, key_path=settings.key_path, node=custom_name)
     return RayNode(
-        name, role, target, spec, config.cluster.auth_token_path, config.cluster.auth_fallback, config.is_managed
+        name,
+        role,
+        target,
+        spec,
+        config.cluster.auth_token_path,
+        config.cluster.auth_fallback,
+        config.uses_managed_environment,
     )
 
 
@@ -168,7 +174,7 @@ def _add_health_check(spec: NodeSpec, check: HealthCheck) -> None:
         }
 
 
-def health_check_timeout(spec: NodeSpec) -> float:
+def get_health_check_timeout(spec: NodeSpec) -> float:
     """Return the timeout of the node's health check in seconds, or 0 if it has no health check."""
     return spec["health_check"]["timeout"] if "health_check" in spec else 0.0
 

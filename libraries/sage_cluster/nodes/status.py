@@ -11,15 +11,15 @@ from sage_cluster.errors import SageError
 from sage_cluster.model import NodeState, NodeStatus
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.answers import NoPythonError
-from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
-from sage_cluster.on_node.conditions import HEALTH_FILES_MISSING
-from sage_cluster.on_node.protocol import Probe, RayNodeInfo
-from sage_cluster.ssh.pool import fan_out
+from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
+from sage_cluster.on_node.conditions import FILES_MISSING_STATUS
+from sage_cluster.on_node.protocol import ProbeResponse, RayNodeInfo
+from sage_cluster.ssh.pool import map_in_parallel
 
-ProbeResults = list[tuple[RayNode, Probe | SageError]]
+ProbeResults = list[tuple[RayNode, ProbeResponse | SageError]]
 
 
-def try_probe(nodes: RayNodes, node: RayNode) -> Probe | SageError:
+def try_probe(nodes: RayNodes, node: RayNode) -> ProbeResponse | SageError:
     """Probe a node, and return the error instead of raising it if the probe fails."""
     try:
         return nodes.probe(node)
@@ -37,7 +37,7 @@ def query_all_nodes(nodes: RayNodes, config: Config) -> tuple[NodeStatus, tuple[
 
 def probe_all(nodes: RayNodes, config: Config) -> ProbeResults:
     """Probe all nodes in parallel. The results list the head first, then the workers in configuration order."""
-    return fan_out([head_node(config), *worker_nodes(config)], nodes.probe, config.ssh.max_connections)
+    return map_in_parallel([get_head_node(config), *get_worker_nodes(config)], nodes.probe, config.ssh.max_connections)
 
 
 def build_statuses(probe_results: ProbeResults) -> tuple[NodeStatus, tuple[NodeStatus, ...], list[RayNodeInfo]]:
@@ -63,13 +63,13 @@ class NodeTableIndex:
         self.alive_by_name = {row["node_name"]: row for row in reversed(rows) if row["state"] == "ALIVE"}
 
 
-def build_head_status(head: RayNode, probe: Probe | SageError) -> NodeStatus:
+def build_head_status(head: RayNode, probe: ProbeResponse | SageError) -> NodeStatus:
     """Build the head's status from its probe, which also contains Ray's node table."""
     rows = [] if isinstance(probe, SageError) else probe.get("nodes", [])
     return build_node_status(head, probe, NodeTableIndex(rows))
 
 
-def build_node_status(node: RayNode, probe: Probe | SageError, rows: NodeTableIndex) -> NodeStatus:
+def build_node_status(node: RayNode, probe: ProbeResponse | SageError, rows: NodeTableIndex) -> NodeStatus:
     """Build a node's status from its probe and Ray's node table.
 
     The raylet is looked up by node id, so that it is not confused with the node's earlier, dead entries.
@@ -77,7 +77,7 @@ def build_node_status(node: RayNode, probe: Probe | SageError, rows: NodeTableIn
     make_status = partial(NodeStatus, node.name, node.target.host, node.target.port, node.role)
     if isinstance(probe, SageError):
         row = rows.alive_by_name.get(node.name)
-        if isinstance(probe, NoPythonError) and node.is_managed and not row:
+        if isinstance(probe, NoPythonError) and node.uses_managed_environment and not row:
             return make_status(state=NodeState.STOPPED)  # its first start installs Python
         return make_status(
             state=NodeState.CUT_OFF if row else NodeState.UNREACHABLE,
@@ -137,8 +137,8 @@ def unknown_nodes(rows: Sequence[RayNodeInfo], statuses: Sequence[NodeStatus]) -
     return tuple(unconfigured_nodes)
 
 
-def _describe_missing_files(node: RayNode, probe: Probe) -> str:
-    if probe["health"] != HEALTH_FILES_MISSING:
+def _describe_missing_files(node: RayNode, probe: ProbeResponse) -> str:
+    if probe["health"] != FILES_MISSING_STATUS:
         return ""
     return (
         f"{node.name}: Ray's sockets or logs were deleted from temp_dir, so no new task can run there; "
@@ -146,12 +146,12 @@ def _describe_missing_files(node: RayNode, probe: Probe) -> str:
     )
 
 
-def _determine_state(role: str, probe: Probe, ray_state: str) -> NodeState:
+def _determine_state(role: str, probe: ProbeResponse, ray_state: str) -> NodeState:
     if not probe["processes"]:
         return NodeState.STOPPED
     if not probe["raylet"] or (role == "head" and not probe["gcs_running"]):
         return NodeState.INCOMPLETE
-    if probe["health"] == HEALTH_FILES_MISSING:
+    if probe["health"] == FILES_MISSING_STATUS:
         return NodeState.INCOMPLETE
     if probe["health"] == "hung":
         return NodeState.HUNG

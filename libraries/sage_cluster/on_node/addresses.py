@@ -52,7 +52,8 @@ def check_route_to_head(spec: StartSpec) -> None:
     gcs_address = ports.join_host_port(spec["head_host"], spec["head_port"])
     if problem := ports.get_connection_error(spec["head_host"], spec["head_port"], ports.CONNECT_TIMEOUT_SECONDS):
         raise _make_unreachable_error(gcs_address, problem)
-    problem = ports.diagnose_connection(spec["head_raylet"], _find_source_address(spec)) if spec["head_raylet"] else ""
+    head_raylet = spec["head_raylet"]
+    problem = ports.diagnose_raylet_connection(head_raylet, _find_source_address(spec)) if head_raylet else ""
     if problem:
         raise StartError(problem)
 
@@ -114,7 +115,7 @@ def _resolve_routable_address(host: str) -> str:
     Returns "" if the name does not resolve, or if it resolves to a local-only address such as 127.0.1.1.
     """
     with suppress(OSError):
-        if ports.is_routable(address := ports.resolve(host)):
+        if ports.is_routable(address := ports.resolve_host(host)):
             return address
     return ""
 
@@ -133,7 +134,7 @@ def _choose_head_address(spec: StartSpec) -> str:
         return ssh_address
     for peer in (*spec["peers"], ports.DEFAULT_ROUTE_PROBE_ADDRESS):
         with suppress(OSError):
-            if ports.is_routable(address := ports.get_source_address(ports.resolve(peer), spec["head_port"])):
+            if ports.is_routable(address := ports.get_source_address(ports.resolve_host(peer), spec["head_port"])):
                 return address
     return "127.0.0.1" if ports.is_routable(ssh_address) else ssh_address
 
@@ -141,7 +142,7 @@ def _choose_head_address(spec: StartSpec) -> str:
 def _choose_worker_address(spec: StartSpec) -> str:
     source_address = _find_source_address(spec)
     try:
-        address = ports.resolve(spec["bind_host"]) if spec["bind_host"] else source_address
+        address = ports.resolve_host(spec["bind_host"]) if spec["bind_host"] else source_address
     except OSError as error:
         raise StartError(f"worker.bind_host '{spec['bind_host']}' does not resolve on this node: {error}") from error
     return address if ports.is_routable(address) or not ports.is_routable(spec["head_host"]) else source_address
@@ -149,7 +150,7 @@ def _choose_worker_address(spec: StartSpec) -> str:
 
 def _find_source_address(spec: StartSpec) -> str:
     try:
-        return ports.get_source_address(ports.resolve(spec["head_host"]), spec["head_port"])
+        return ports.get_source_address(ports.resolve_host(spec["head_host"]), spec["head_port"])
     except OSError as error:
         raise StartError(f"there is no route from this node to the head {spec['head_host']}: {error}") from error
 

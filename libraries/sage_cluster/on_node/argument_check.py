@@ -15,7 +15,7 @@ from sage_cluster.on_node.environment import RayEnvironment, run
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.launcher import get_launcher_prefix
 from sage_cluster.on_node.ray_arguments import get_option_value
-from sage_cluster.on_node.versions import why_option_unsupported
+from sage_cluster.on_node.versions import get_unsupported_option_reason
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -119,6 +119,6 @@ def _describe_unknown_config_key(spec: StartSpec, environment: RayEnvironment) -
     """
     with suppress(ValueError, TypeError):
         for key in json.loads(get_option_value(spec["ray_args"], "--system-config") or "{}"):
-            if why_option_unsupported(environment, key).endswith(" has not"):
+            if get_unsupported_option_reason(environment, key).endswith(" has not"):
                 return f"--system-config has the unknown key {key}"
     return ""

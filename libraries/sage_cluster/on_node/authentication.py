@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from sage_cluster.on_node.environment import RayEnvironment
-    from sage_cluster.on_node.protocol import NodeSpec, Variables
+    from sage_cluster.on_node.protocol import EnvironResponse, NodeSpec
 
 TOKEN_FILE_NAME = "sage_cluster_auth_token"  # noqa: S105
 AUTH_MODE_VARIABLE = "RAY_AUTH_MODE"
@@ -49,12 +49,12 @@ def receive_token() -> str:
 
 def get_token_if_supported(environment: RayEnvironment, temp_dir: str, token: str) -> str:
     """Return ``token``, or "" if the installed Ray is known not to support token authentication."""
-    from sage_cluster.on_node.versions import why_option_unsupported
+    from sage_cluster.on_node.versions import get_unsupported_option_reason
 
     is_unsupported = (
         token
         and not read_stored_token(temp_dir)
-        and why_option_unsupported(environment, AUTH_MODE_VARIABLE).endswith(" has not")
+        and get_unsupported_option_reason(environment, AUTH_MODE_VARIABLE).endswith(" has not")
     )
     return "" if is_unsupported else token
 
@@ -65,9 +65,9 @@ def check_auth_environment(environment: RayEnvironment, environ: Mapping[str, st
     Raises TokenError if a token is given but Ray does not support tokens. Also raises it if ``environ`` enables token
     authentication but no token is given.
     """
-    from sage_cluster.on_node.versions import why_option_unsupported
+    from sage_cluster.on_node.versions import get_unsupported_option_reason
 
-    if token and (unsupported_reason := why_option_unsupported(environment, AUTH_MODE_VARIABLE)):
+    if token and (unsupported_reason := get_unsupported_option_reason(environment, AUTH_MODE_VARIABLE)):
         raise TokenError(
             f"{AUTH_SETTING} needs Ray's token authentication, which {unsupported_reason}; install Ray 2.52 or newer"
         )
@@ -144,7 +144,7 @@ def get_driver_auth_hint(temp_dir: str, ray_version: str) -> str:
     return f"ray.init() on the head needs {assignments}; 'sage-cluster ssh' sets that"
 
 
-def client_environ(spec: NodeSpec) -> Variables:
+def client_environ(spec: NodeSpec) -> EnvironResponse:
     """Return the environment variables that a Ray client on the head needs for token authentication.
 
     Raises TokenError if the head was stopped, because stopping it removes the token.

@@ -76,7 +76,11 @@ def _iter_search_stages(name: str, environ: Mapping[str, str]) -> Iterator[tuple
 
 def _list_install_roots(environ: Mapping[str, str]) -> list[Path]:
     """Return the directories in which conda, mamba or micromamba may be installed."""
-    active_install_dirs = [Path(conda).resolve().parent.parent] if (conda := _find_conda_executable(environ)) else []
+    active_install_dirs = (
+        [Path(conda_executable).resolve().parent.parent]
+        if (conda_executable := _find_conda_executable(environ))
+        else []
+    )
     prefixes = (environ.get("MAMBA_ROOT_PREFIX"), *CONDA_PREFIXES)
     return [*active_install_dirs, *(Path(prefix).expanduser() for prefix in prefixes if prefix)]
 

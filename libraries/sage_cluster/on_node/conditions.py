@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import NodeSpec
     from sage_cluster.on_node.sessions import Process
 
-HEALTH_FILES_MISSING = "files missing"
+FILES_MISSING_STATUS = "files missing"
 """The health of a raylet whose sockets or log directory were deleted."""
 SHARED_MEMORY_DIR = "/dev/shm"  # noqa: S108 - where Ray keeps its object store
 OOM_KILL_BASELINE_FILE = "session_latest/sage_cluster_oom_kills"

@@ -35,20 +35,20 @@ def resolve_temp_dir(spec: Spec) -> Spec:
 
 
 def _choose_temp_dir(spec: NodeSpec) -> str:
-    former_dir = spec.get("former_temp_dir")
+    legacy_temp_dir = spec.get("former_temp_dir")
     if (
-        not former_dir
-        or not is_owned_by_user(f"{former_dir}/session_latest")
+        not legacy_temp_dir
+        or not is_owned_by_user(f"{legacy_temp_dir}/session_latest")
         or os.path.lexists(f"{spec['temp_dir']}/session_latest")
     ):
         return spec["temp_dir"]
-    raylet = next((process for process in find_session_processes(former_dir) if process.role == "raylet"), None)
+    raylet = next((process for process in find_session_processes(legacy_temp_dir) if process.role == "raylet"), None)
     if raylet and not any(
         matches_node_name(text.partition("=")[2], spec) for text in raylet.argv if "--node-name=" in text
     ):
         return spec["temp_dir"]
-    gcs_address = raylet.gcs_address if raylet else _read_last_gcs_address(former_dir)
-    return former_dir if gcs_address.endswith(f":{spec['head_port']}") else spec["temp_dir"]
+    gcs_address = raylet.gcs_address if raylet else _read_last_gcs_address(legacy_temp_dir)
+    return legacy_temp_dir if gcs_address.endswith(f":{spec['head_port']}") else spec["temp_dir"]
 
 
 def matches_node_name(name: str, spec: NodeSpec) -> bool:

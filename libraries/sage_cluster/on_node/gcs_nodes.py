@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.grpc_call import Message, call, encode_field
+from sage_cluster.on_node.grpc_call import ProtobufMessage, call, encode_field
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import RayNodeInfo
 
 NODE_INFO_SERVICE = "/ray.rpc.NodeInfoGcsService"
 NODE_ID_FIELD, ADDRESS_FIELD, STATE_FIELD, RESOURCES_FIELD, NAME_FIELD, DEATH_INFO_FIELD = 1, 2, 7, 11, 12, 29
-UNEXPECTED_TERMINATION = 2
+DEATH_REASON_UNEXPECTED = 2
 
 
 def list_nodes(address: str, port: int, timeout: float, token: str) -> list[RayNodeInfo]:
@@ -29,7 +29,7 @@ def list_nodes(address: str, port: int, timeout: float, token: str) -> list[RayN
 
 def unregister_node(address: str, port: int, timeout: float, token: str, *, node_id: str, reason: str) -> None:
     """Tell the GCS that a raylet has died. Raises OSError or ValueError if the call fails."""
-    death_info = encode_field(1, UNEXPECTED_TERMINATION) + encode_field(2, reason.encode())
+    death_info = encode_field(1, DEATH_REASON_UNEXPECTED) + encode_field(2, reason.encode())
     _call_gcs(
         address,
         port,
@@ -40,23 +40,23 @@ def unregister_node(address: str, port: int, timeout: float, token: str, *, node
     )
 
 
-def _call_gcs(address: str, port: int, method: str, request: bytes, timeout: float, token: str) -> Message:
-    reply = Message(call(address, port, f"{NODE_INFO_SERVICE}/{method}", request, timeout, token))
-    status = Message(reply.raw(1))
+def _call_gcs(address: str, port: int, method: str, request: bytes, timeout: float, token: str) -> ProtobufMessage:
+    reply = ProtobufMessage(call(address, port, f"{NODE_INFO_SERVICE}/{method}", request, timeout, token))
+    status = ProtobufMessage(reply.get_bytes(1))
     if status.get_integer(1):
-        raise ValueError(f"{method} failed: {status.raw(2).decode()}")
+        raise ValueError(f"{method} failed: {status.get_bytes(2).decode()}")
     return reply
 
 
-def _parse_node(node: Message) -> RayNodeInfo:
-    if not node.raw(NODE_ID_FIELD) or not node.raw(ADDRESS_FIELD):
+def _parse_node(node: ProtobufMessage) -> RayNodeInfo:
+    if not node.get_bytes(NODE_ID_FIELD) or not node.get_bytes(ADDRESS_FIELD):
         raise ValueError("a node has no id or no address")
-    resources = {entry.raw(1).decode(): entry.get_double(2) for entry in node.get_messages(RESOURCES_FIELD)}
+    resources = {entry.get_bytes(1).decode(): entry.get_double(2) for entry in node.get_messages(RESOURCES_FIELD)}
     return {
-        "node_id": node.raw(NODE_ID_FIELD).hex(),
-        "node_ip": node.raw(ADDRESS_FIELD).decode(),
-        "node_name": node.raw(NAME_FIELD).decode(),
+        "node_id": node.get_bytes(NODE_ID_FIELD).hex(),
+        "node_ip": node.get_bytes(ADDRESS_FIELD).decode(),
+        "node_name": node.get_bytes(NAME_FIELD).decode(),
         "state": "DEAD" if node.get_integer(STATE_FIELD) else "ALIVE",
-        "state_message": Message(node.raw(DEATH_INFO_FIELD)).raw(2).decode(),
+        "state_message": ProtobufMessage(node.get_bytes(DEATH_INFO_FIELD)).get_bytes(2).decode(),
         "resources": {name: amount for name, amount in resources.items() if not name.startswith("node:")},
     }

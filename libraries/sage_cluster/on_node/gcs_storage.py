@@ -12,7 +12,7 @@ from pathlib import Path
 from sage_cluster.on_node import state_files
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.errors import CannotError
-from sage_cluster.on_node.versions import why_option_unsupported
+from sage_cluster.on_node.versions import get_unsupported_option_reason
 
 STORAGE_DIR_NAME = "sage_cluster_gcs_storage"
 STORAGE_PATH_OPTION = "gcs_storage_path"
@@ -39,7 +39,7 @@ def build_gcs_storage_environ(temp_dir: str, environment: RayEnvironment) -> dic
 
     Raises StorageNotSupportedError if the installed Ray cannot do that.
     """
-    if unsupported_reason := why_option_unsupported(environment, STORAGE_PATH_OPTION):
+    if unsupported_reason := get_unsupported_option_reason(environment, STORAGE_PATH_OPTION):
         raise StorageNotSupportedError(
             f"recovery.keep_workers needs Ray's RocksDB storage of the GCS ({STORAGE_PATH_OPTION}), "
             f"which {unsupported_reason}; "

@@ -59,14 +59,14 @@ def call(address: str, port: int, method: str, request: bytes, timeout: float, t
     return body[MESSAGE_HEADER_BYTES:]
 
 
-def encode_field(number: int, value: int | bytes) -> bytes:
+def encode_field(field_number: int, value: int | bytes) -> bytes:
     """Encode one protobuf field. Pass a string or a nested message as bytes. An integer must not be negative."""
     if isinstance(value, int):
-        return _encode_varint(number << 3 | WIRE_TYPE_VARINT) + _encode_varint(value)
-    return _encode_varint(number << 3 | WIRE_TYPE_LENGTH_DELIMITED) + _encode_varint(len(value)) + value
+        return _encode_varint(field_number << 3 | WIRE_TYPE_VARINT) + _encode_varint(value)
+    return _encode_varint(field_number << 3 | WIRE_TYPE_LENGTH_DELIMITED) + _encode_varint(len(value)) + value
 
 
-class Message:
+class ProtobufMessage:
     """A decoded protobuf message. Missing fields have their defaults. Raises ValueError for malformed input."""
 
     def __init__(self, data: bytes) -> None:
@@ -89,27 +89,27 @@ class Message:
             self._values.setdefault(number, []).append(data[offset : offset + size])
             offset += size
 
-    def get_integer(self, number: int) -> int:
+    def get_integer(self, field_number: int) -> int:
         """Return the value of an unsigned integer field or an enum field."""
-        return self._integers.get(number, 0)
+        return self._integers.get(field_number, 0)
 
-    def raw(self, number: int) -> bytes:
+    def get_bytes(self, field_number: int) -> bytes:
         """Return the undecoded content of a field that holds bytes, a string or a nested message."""
-        return self._values.get(number, [b""])[-1]
+        return self._values.get(field_number, [b""])[-1]
 
-    def get_double(self, number: int) -> float:
+    def get_double(self, field_number: int) -> float:
         """Return the value of a 64-bit floating-point field. Raises ValueError if the field has another type."""
         try:
-            return float(struct.unpack("<d", self.raw(number) or bytes(8))[0])
+            return float(struct.unpack("<d", self.get_bytes(field_number) or bytes(8))[0])
         except struct.error as error:
-            raise ValueError(f"field {number} is not a double") from error
+            raise ValueError(f"field {field_number} is not a double") from error
 
-    def get_messages(self, number: int) -> list[Message]:
+    def get_messages(self, field_number: int) -> list[ProtobufMessage]:
         """Return the nested messages of a repeated field or a map field.
 
         Each map entry is a message with the key in field 1 and the value in field 2.
         """
-        return [Message(value) for value in self._values.get(number, [])]
+        return [ProtobufMessage(value) for value in self._values.get(field_number, [])]
 
 
 def _read_body(connection: socket.socket, deadline: float) -> bytes:

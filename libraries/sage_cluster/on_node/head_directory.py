@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import preflight
 from sage_cluster.on_node.errors import StartError
-from sage_cluster.on_node.session_files import link_session
+from sage_cluster.on_node.session_files import create_session_symlinks
 from sage_cluster.on_node.versions import VersionMismatchError, parse_major_minor, query_ray_versions
 from sage_cluster.on_node.waiting import wait_until
 
@@ -49,7 +49,7 @@ def check_inherited_temp_dir(directory: str) -> None:
 
     ``directory`` is the path of the head's ``temp_dir``, which Ray before 2.55 also uses on workers.
     """
-    with _add_temp_dir_error_context(directory):
+    with _wrap_temp_dir_errors(directory):
         preflight.check_directory_creatable(directory)
 
 
@@ -67,9 +67,9 @@ def link_and_lock_session(directory: str, spec: StartSpec, deadline: float) -> I
         yield
         return
     session = os.path.join(directory, spec["session"])
-    with _add_temp_dir_error_context(directory):
-        preflight.make_directory(directory)
-        link_session(spec["temp_dir"], session)
+    with _wrap_temp_dir_errors(directory):
+        preflight.create_temp_dir(directory)
+        create_session_symlinks(spec["temp_dir"], session)
         descriptor = os.open(session, os.O_RDONLY)
     try:
         wait_until(lambda: _try_lock(descriptor), deadline)
@@ -93,7 +93,7 @@ def _try_lock(descriptor: int) -> bool:
 
 
 @contextmanager
-def _add_temp_dir_error_context(directory: str) -> Iterator[None]:
+def _wrap_temp_dir_errors(directory: str) -> Iterator[None]:
     try:
         yield
     except (StartError, OSError) as error:

@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    Entry = tuple[int, int, str, str]
-    Entries = dict[str, Entry]
+    VersionedEntry = tuple[int, int, str, str]
+    VersionedEntries = dict[str, VersionedEntry]
 
 INTENT_RUN = "run"
 INTENT_STOPPED = "stopped"
@@ -33,7 +33,7 @@ EMPTY_ENTRY = (0, 0, "", "")
 MAX_UNPACKED_BYTES = 10_000_000
 
 
-def merge_entries(*copies: Mapping[str, Entry]) -> Entries:
+def merge_entries(*replicas: Mapping[str, VersionedEntry]) -> VersionedEntries:
     """Merge several copies of the cluster's desired state, keeping the latest entry for each key.
 
     A node's entry is dropped if the whole cluster was stopped after that entry was written.
@@ -41,20 +41,22 @@ def merge_entries(*copies: Mapping[str, Entry]) -> Entries:
     A copy may date from an earlier cluster with the same name, as its creation time (epoch) shows. Entries in such a
     copy are ignored if they are older than the current cluster.
     """
-    latest_entries: Entries = {}
-    epoch = max((copy.get(EPOCH_KEY, EMPTY_ENTRY)[0] for copy in copies), default=0)
-    for copy in copies:
-        has_latest_epoch = copy.get(EPOCH_KEY, EMPTY_ENTRY)[0] == epoch
-        for key, entry in copy.items():
+    latest_entries: VersionedEntries = {}
+    epoch = max((replica.get(EPOCH_KEY, EMPTY_ENTRY)[0] for replica in replicas), default=0)
+    for replica in replicas:
+        has_latest_epoch = replica.get(EPOCH_KEY, EMPTY_ENTRY)[0] == epoch
+        for key, entry in replica.items():
             if has_latest_epoch or entry[0] >= epoch:
                 latest_entries[key] = max(entry, latest_entries.get(key, EMPTY_ENTRY))
-    last_stop = latest_entries.get(ALL_NODES_KEY, EMPTY_ENTRY)
+    cluster_stop_entry = latest_entries.get(ALL_NODES_KEY, EMPTY_ENTRY)
     return {
-        key: entry for key, entry in latest_entries.items() if not key.startswith(NODE_KEY_PREFIX) or entry > last_stop
+        key: entry
+        for key, entry in latest_entries.items()
+        if not key.startswith(NODE_KEY_PREFIX) or entry > cluster_stop_entry
     }
 
 
-def with_epoch(entries: Mapping[str, Entry], clock: int) -> Entries:
+def with_epoch(entries: Mapping[str, VersionedEntry], clock: int) -> VersionedEntries:
     """Return a copy of ``entries`` with the epoch set to ``clock``.
 
     The epoch is the logical time at which the cluster was created. Entries older than the epoch are kept.
@@ -62,7 +64,7 @@ def with_epoch(entries: Mapping[str, Entry], clock: int) -> Entries:
     return {**entries, EPOCH_KEY: (clock, 0, "", "")}
 
 
-def get_node_entry(entries: Mapping[str, Entry], node: str) -> Entry:
+def get_node_entry(entries: Mapping[str, VersionedEntry], node: str) -> VersionedEntry:
     """Return the latest entry that says whether ``node`` should be running or stopped.
 
     Returns an empty entry with clock 0 if nothing is recorded.
@@ -70,7 +72,7 @@ def get_node_entry(entries: Mapping[str, Entry], node: str) -> Entry:
     return max(entries.get(f"{NODE_KEY_PREFIX}{node}", EMPTY_ENTRY), entries.get(ALL_NODES_KEY, EMPTY_ENTRY))
 
 
-def compute_entries_checksum(entries: Mapping[str, Entry]) -> str:
+def compute_entries_checksum(entries: Mapping[str, VersionedEntry]) -> str:
     """Return a checksum for detecting whether two copies of ``entries`` differ, or "" if there are no entries.
 
     The checksum covers only keys and versions, so it reveals nothing about the values.
@@ -79,7 +81,7 @@ def compute_entries_checksum(entries: Mapping[str, Entry]) -> str:
     return f"{zlib.crc32(json.dumps(versions).encode()):08x}" if entries else ""
 
 
-def parse_entries(content: object) -> Entries:
+def parse_entries(content: object) -> VersionedEntries:
     """Convert decoded JSON to a dict of ``(clock, step, value, author)`` tuples. Raises ValueError if malformed."""
     if not isinstance(content, dict):
         raise ValueError("it is not a mapping")  # noqa: TRY004 - a wrong content, not a wrong call
@@ -90,7 +92,7 @@ def parse_entries(content: object) -> Entries:
     return {key: tuple(entry) for key, entry in content.items()}
 
 
-def pack_entries(entries: Mapping[str, Entry]) -> str:
+def pack_entries(entries: Mapping[str, VersionedEntry]) -> str:
     """Encode ``entries`` as compressed JSON in base64.
 
     Compression lets the entries of a thousand nodes fit on a command line.
@@ -98,7 +100,7 @@ def pack_entries(entries: Mapping[str, Entry]) -> str:
     return binascii.b2a_base64(zlib.compress(json.dumps(entries).encode()), newline=False).decode()
 
 
-def unpack_entries(text: str) -> Entries:
+def unpack_entries(text: str) -> VersionedEntries:
     """Decode entries from compressed JSON in base64. Raises ValueError if the text is malformed."""
     try:
         return parse_entries(json.loads(zlib.decompressobj().decompress(binascii.a2b_base64(text), MAX_UNPACKED_BYTES)))

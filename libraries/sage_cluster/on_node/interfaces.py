@@ -42,7 +42,7 @@ def get_gloo_variables(environ: Mapping[str, str]) -> dict[str, str]:
     if GLOO_INTERFACE_VARIABLE in environ or not environ.get(INTERFACE_VARIABLE):
         return {}
     with suppress(OSError, UnicodeError):
-        if ports.is_routable(ports.resolve(socket.gethostname())):
+        if ports.is_routable(ports.resolve_host(socket.gethostname())):
             return {}
     return {GLOO_INTERFACE_VARIABLE: environ[INTERFACE_VARIABLE]}
 

@@ -12,56 +12,64 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import cluster_files
-from sage_cluster.on_node.job_runs import get_job_identity, get_job_success_key, read_failures, submit, write_failures
+from sage_cluster.on_node.job_runs import (
+    get_job_identity,
+    get_job_success_key,
+    read_failures,
+    submit_job,
+    write_failures,
+)
 from sage_cluster.on_node.record import read_succeeded_job_keys
-from sage_cluster.on_node.rest_api import MAX_MESSAGE_CHARACTERS, RestApi, get_run_number, shorten_ray_message
+from sage_cluster.on_node.rest_api import MAX_MESSAGE_CHARACTERS, RayRestClient, get_run_number, shorten_ray_message
 from sage_cluster.on_node.sessions import find_session_processes
 from sage_cluster.on_node.work import WORK_FILE_NAME, lock_work_file
 
 if TYPE_CHECKING:
     from typing import Any
 
-    from sage_cluster.on_node.protocol import FailedJob, FailedJobs, JobsSpec
+    from sage_cluster.on_node.protocol import FailedJob, FailedJobs, JobRetrySpec
     from sage_cluster.on_node.sessions import Process
 
 LOG_TAIL_BYTES = 200_000
 EXCEPTION_LINE_PATTERN = re.compile(r"^[\w.]+(?:Error|Exception): .+", re.MULTILINE)
 
 
-def record_and_retry_failed_jobs(spec: JobsSpec) -> FailedJobs:
+def record_and_retry_failed_jobs(spec: JobRetrySpec) -> FailedJobs:
     """Record new job failures, and resubmit the runs listed in ``spec["retry"]``.
 
     Returns the failed jobs that were not resubmitted. Raises WorkError.
     """
     raylet = next((process for process in find_session_processes(spec["temp_dir"]) if process.role == "raylet"), None)
     failed_jobs: list[FailedJob] = []
-    with lock_work_file(spec) as stored_work:
-        if raylet is None or stored_work.get("applied_on") != raylet.node_id:
+    with lock_work_file(spec) as work_file_content:
+        if raylet is None or work_file_content.get("applied_on") != raylet.node_id:
             return {"failed": failed_jobs}
-        ray_api = RestApi(spec, raylet, spec["answer_timeout"])
+        ray_api = RayRestClient(spec, raylet, spec["answer_timeout"])
         # If the response to an earlier retry was lost, that run appears only in Ray's full job list.
-        latest_runs = ray_api.latest_runs(None if spec["retry"] else stored_work.get("runs"))
+        latest_runs = ray_api.fetch_latest_runs(None if spec["retry"] else work_file_content.get("runs"))
         succeeded_job_keys = read_succeeded_job_keys(spec)
         runs = {identity: run["submission_id"] for identity, run in latest_runs.items()}
-        jobs = stored_work["declared"]["jobs"]
+        jobs = work_file_content["declared"]["jobs"]
         for name, job in jobs.items():
             run = latest_runs.get(identity := get_job_identity(name, job))
             if not run or run["status"] != "FAILED" or get_job_success_key(name, job) in succeeded_job_keys:
                 continue
             failure = _record_failure(spec, name, identity, run, raylet)
             if failure["run"] in spec["retry"] and not failure["is_final"] and not _is_driver_running(spec, run):
-                runs[identity] = submit(spec, ray_api, name, job, get_run_number(run))
+                runs[identity] = submit_job(spec, ray_api, name, job, get_run_number(run))
             else:
                 failed_jobs.append(failure)
         if spec["retry"]:
-            declared_identities = runs.keys() & {get_job_identity(name, job) for name, job in jobs.items()}
+            declared_job_identities = runs.keys() & {get_job_identity(name, job) for name, job in jobs.items()}
             cluster_files.write(
-                spec, WORK_FILE_NAME, {**stored_work, "runs": [runs[identity] for identity in declared_identities]}
+                spec,
+                WORK_FILE_NAME,
+                {**work_file_content, "runs": [runs[identity] for identity in declared_job_identities]},
             )
     return {"failed": failed_jobs}
 
 
-def _record_failure(spec: JobsSpec, name: str, identity: str, run: dict[str, Any], raylet: Process) -> FailedJob:
+def _record_failure(spec: JobRetrySpec, name: str, identity: str, run: dict[str, Any], raylet: Process) -> FailedJob:
     failures, retry_limit, submission_id = read_failures(spec), spec["limits"].get(name, 0), run["submission_id"]
     last_failure = failures.get(identity, {})
     is_new = last_failure.get("run") != submission_id
@@ -93,13 +101,13 @@ def _get_error_message(run: dict[str, Any], raylet: Process) -> str:
     path = f"{raylet.options.get('--log-dir')}/job-driver-{run['submission_id']}.log"
     with suppress(OSError), open(path, "rb") as log:
         log.seek(max(0, os.path.getsize(path) - LOG_TAIL_BYTES))
-        exceptions = EXCEPTION_LINE_PATTERN.findall(log.read(LOG_TAIL_BYTES).decode(errors="replace"))
-        if exceptions and exceptions[-1] not in reason:
-            return f"{exceptions[-1][:MAX_MESSAGE_CHARACTERS]}\n...{reason}"
+        exception_lines = EXCEPTION_LINE_PATTERN.findall(log.read(LOG_TAIL_BYTES).decode(errors="replace"))
+        if exception_lines and exception_lines[-1] not in reason:
+            return f"{exception_lines[-1][:MAX_MESSAGE_CHARACTERS]}\n...{reason}"
     return reason
 
 
-def _is_driver_running(spec: JobsSpec, run: dict[str, Any]) -> bool:
+def _is_driver_running(spec: JobRetrySpec, run: dict[str, Any]) -> bool:
     """Return whether the shell that runs a job's entrypoint is still alive.
 
     The shell can outlive the job, because Ray marks a job as failed as soon as the job's supervisor actor dies.

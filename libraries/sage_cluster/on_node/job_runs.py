@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from typing import Any
 
     from sage_cluster.on_node.protocol import NodeSpec
-    from sage_cluster.on_node.rest_api import RestApi
+    from sage_cluster.on_node.rest_api import RayRestClient
 
 FAILURES_FILE_NAME = "job-failures"
 
@@ -38,11 +38,11 @@ def get_job_success_key(name: str, job: dict[str, Any]) -> str:
     job = json.loads(json.dumps(job))
     for reference in find_path_references({"serve": None, "jobs": {name: job}}).values():
         if reference.package:
-            reference.replace("")
+            reference.set_value("")
     return get_job_identity(name, job)
 
 
-def submit(spec: NodeSpec, ray_api: RestApi, name: str, job: dict[str, Any], last_run_number: int) -> str:
+def submit_job(spec: NodeSpec, ray_api: RayRestClient, name: str, job: dict[str, Any], last_run_number: int) -> str:
     """Submit a job to Ray as run number ``last_run_number + 1``, and return the submission id. Raises WorkError."""
     identity = get_job_identity(name, job)
     # The job itself records its success: the head may die before anybody has asked Ray.

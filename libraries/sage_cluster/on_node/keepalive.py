@@ -22,15 +22,17 @@ KEEPALIVE_TIMEOUT_MS = 75_000
 """Keepalive timeout. It exceeds Ray's five health checks of 13 s, so no caller gives up on an ALIVE node."""
 
 
-def build_keepalive_arguments(seconds: float | None, ray_args: Sequence[str], environ: Mapping[str, str]) -> list[str]:
-    """Return the extra `ray start` arguments that set the gRPC keepalive interval to ``seconds``.
+def build_keepalive_arguments(
+    interval_seconds: float | None, ray_args: Sequence[str], environ: Mapping[str, str]
+) -> list[str]:
+    """Return the extra `ray start` arguments that set the gRPC keepalive interval to ``interval_seconds``.
 
     Append the result to the head's ``ray_args``. The user's own keepalive settings take precedence.
     """
-    if not seconds or is_keepalive_interval_set(ray_args, environ):
+    if not interval_seconds or is_keepalive_interval_set(ray_args, environ):
         return []
     settings = {
-        KEEPALIVE_INTERVAL_KEY: round(seconds * 1000),
+        KEEPALIVE_INTERVAL_KEY: round(interval_seconds * 1000),
         **({} if f"RAY_{KEEPALIVE_TIMEOUT_KEY}" in environ else {KEEPALIVE_TIMEOUT_KEY: KEEPALIVE_TIMEOUT_MS}),
     }
     try:

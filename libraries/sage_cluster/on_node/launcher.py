@@ -77,7 +77,7 @@ def get_launcher_prefix(environment: RayEnvironment, environ: Mapping[str, str])
     return []
 
 
-class Launcher:
+class PreloadedRayCli:
     """A subprocess that imports Ray in advance and then waits for a `ray` command to run.
 
     The subprocess writes its standard output and standard error to the file ``output``.
@@ -99,7 +99,7 @@ class Launcher:
         )
 
     @classmethod
-    def begin(cls, environment: RayEnvironment, environ: Mapping[str, str]) -> Launcher | None:
+    def try_start(cls, environment: RayEnvironment, environ: Mapping[str, str]) -> PreloadedRayCli | None:
         """Start a subprocess that imports Ray and waits for a command.
 
         Returns None if `ray` is not the standard script that pip installs, or if the subprocess cannot be started.
@@ -109,7 +109,7 @@ class Launcher:
                 return cls(environment, prefix, environ)
         return None
 
-    def release(self, command: Sequence[str], environ: Mapping[str, str]) -> bool:
+    def try_send_command(self, command: Sequence[str], environ: Mapping[str, str]) -> bool:
         """Send ``command`` to the waiting subprocess, which then runs it.
 
         Returns False if the subprocess has exited, or if it was started with environment variables that are

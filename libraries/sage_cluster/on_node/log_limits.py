@@ -40,21 +40,21 @@ def get_log_size_warnings(directory: str, max_bytes: int | None, disk_capacity_b
     ]
 
 
-def prune(sessions: Sequence[Path], max_bytes: int | None, max_age_days: float | None) -> None:
+def prune_session_logs(session_dirs: Sequence[Path], max_bytes: int | None, max_age_days: float | None) -> None:
     """Shrink or delete the logs of finished Ray sessions to meet the size and age limits.
 
-    ``sessions`` lists the log directories, oldest first. Space is given to the newest sessions first. If a session does
-    not fit in the remaining space, its largest files are truncated. If it still does not fit, it is deleted along with
-    all older sessions. The newest session loses its largest files instead of being deleted whole.
+    ``session_dirs`` lists the log directories, oldest first. Space is given to the newest sessions first. If a session
+    does not fit in the remaining space, its largest files are truncated. If it still does not fit, it is deleted along
+    with all older sessions. The newest session loses its largest files instead of being deleted whole.
     """
     import shutil
 
     available_bytes = max_bytes
-    for session in reversed(sessions):
+    for session in reversed(session_dirs):
         with suppress(OSError):
             is_expired = max_age_days and time.time() - session.stat().st_mtime > max_age_days * SECONDS_PER_DAY
             if not is_expired and available_bytes is not None and available_bytes >= 0:
-                available_bytes -= _shrink_logs(session, available_bytes, may_delete_files=session == sessions[-1])
+                available_bytes -= _shrink_logs(session, available_bytes, may_delete_files=session == session_dirs[-1])
             if is_expired or (available_bytes or 0) < 0:
                 shutil.rmtree(session, ignore_errors=True)
 

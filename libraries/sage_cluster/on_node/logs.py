@@ -12,7 +12,7 @@ from sage_cluster.on_node.session_files import SESSION_NAME_GLOB, list_session_l
 from sage_cluster.on_node.sessions import find_session_processes
 
 if TYPE_CHECKING:
-    from sage_cluster.on_node.protocol import LogSpec, LogText
+    from sage_cluster.on_node.protocol import LogSpec, LogTailResponse
 
 RAYLET_LOG = "raylet.out"
 
@@ -21,7 +21,7 @@ class LogNotFoundError(CannotError):
     """There is no such log; the message lists the available ones."""
 
 
-def read_log(spec: LogSpec) -> LogText:
+def read_log(spec: LogSpec) -> LogTailResponse:
     """Return the last lines of a log file from this node's newest Ray session. Raises LogNotFoundError."""
     temp_dir, log_name = spec["temp_dir"], spec["log"]
     for raylet in (process for process in find_session_processes(temp_dir) if process.external_session):

@@ -27,7 +27,7 @@ from sage_cluster.on_node.processes import (
     ProcessStat,
     get_process_uid,
     list_all_processes,
-    read_process,
+    read_process_stat,
     send_signals,
     wait_for_exit,
 )
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 LOCK_TIMEOUT_SECONDS = 5.0
 STDOUT_FD = 1
 PROCESS_NAME_FILE = Path("/proc/self/comm")
-LOCK_NAME_DIR_PART_LENGTH = 12
+LOCK_NAME_PREFIX_LENGTH = 12
 NODE_PROCESS_NAME_PATTERN = re.compile("raylet|sage[0-9a-f]{11}")
 Spec = TypeVar("Spec", bound="NodeSpec")
 Answer = TypeVar("Answer")
@@ -65,7 +65,7 @@ def with_node_lock(command: Callable[[Spec], Answer]) -> Callable[[Spec], Answer
     return run_with_lock
 
 
-def with_lock_unless_stopped(command: Callable[[Spec], Answer]) -> Callable[[Spec], Answer]:
+def with_lock_and_stop_check(command: Callable[[Spec], Answer]) -> Callable[[Spec], Answer]:
     """Decorate a start command so that it takes the node lock and rejects outdated requests.
 
     A request is outdated if an operator stopped the node after the request was made. The check runs both before and
@@ -91,10 +91,8 @@ def node_lock(temp_dir: str, node: str = "") -> Iterator[None]:
     """
     if _controller_is_gone():
         raise NodeBusyError("the controller of this command is gone; nothing was done")
-    original_process_name, lock_name = (
-        PROCESS_NAME_FILE.read_text(errors="replace").strip(),
-        _make_lock_name(temp_dir, node),
-    )
+    original_process_name = PROCESS_NAME_FILE.read_text(errors="replace").strip()
+    lock_name = _make_lock_name(temp_dir, node)
     PROCESS_NAME_FILE.write_text(lock_name)
     try:
         _kill_older_holders(lock_name, temp_dir)
@@ -112,7 +110,7 @@ def _kill_older_holders(lock_name: str, temp_dir: str) -> None:
     while holders := _find_other_holders(lock_name):
         newest_holder = max(holders, key=_get_start_order)
         if (
-            _get_start_order(newest_holder) > _get_start_order(read_process(os.getpid()))
+            _get_start_order(newest_holder) > _get_start_order(read_process_stat(os.getpid()))
             or time.monotonic() >= deadline
         ):
             raise NodeBusyError(
@@ -162,7 +160,7 @@ def is_used_by_another_node(temp_dir: str, node: str) -> bool:
     """
     lock_name = _make_lock_name(temp_dir, node)
     return any(
-        process.command[:LOCK_NAME_DIR_PART_LENGTH] == lock_name[:LOCK_NAME_DIR_PART_LENGTH]
+        process.command[:LOCK_NAME_PREFIX_LENGTH] == lock_name[:LOCK_NAME_PREFIX_LENGTH]
         and process.command != lock_name
         for process in list_all_processes()
     )

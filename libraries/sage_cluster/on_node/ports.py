@@ -25,7 +25,7 @@ DEFAULT_ROUTE_PROBE_ADDRESS = "192.0.2.1"
 CONNECT_TIMEOUT_SECONDS = 3.0
 
 
-def resolve(host: str) -> str:
+def resolve_host(host: str) -> str:
     """Resolve a host name to an IP address, preferring IPv4 to IPv6. Raises OSError."""
     address_infos = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
     address_by_family = {family: str(address[0]) for family, _, _, _, address in reversed(address_infos)}
@@ -49,7 +49,7 @@ def join_host_port(address: str, port: int) -> str:
     return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 
 
-def diagnose_connection(raylet: RayletEndpoint, source: str) -> str:
+def diagnose_raylet_connection(raylet: RayletEndpoint, source: str) -> str:
     """Test the connections from this node to Ray's ports on another node.
 
     Returns an error message, or "" if all ports are reachable. ``source`` is this node's address, and appears in the
@@ -84,7 +84,7 @@ def find_unreachable_raylets(raylets: Sequence[RayletEndpoint], source: str) -> 
     problems: dict[str, str] = {}
 
     def check_raylet(raylet: RayletEndpoint) -> None:
-        if problem := diagnose_connection(raylet, source):
+        if problem := diagnose_raylet_connection(raylet, source):
             problems[raylet["node_id"]] = problem
 
     threads = [threading.Thread(target=check_raylet, args=(raylet,)) for raylet in raylets]

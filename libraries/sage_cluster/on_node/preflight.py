@@ -21,7 +21,7 @@ from sage_cluster.on_node.former_directory import matches_node_name
 from sage_cluster.on_node.gcs_storage import build_gcs_storage_environ
 from sage_cluster.on_node.health_check import run_health_check
 from sage_cluster.on_node.node_lock import is_used_by_another_node
-from sage_cluster.on_node.processes import get_process_uid, get_variable
+from sage_cluster.on_node.processes import get_environ_value, get_process_uid
 from sage_cluster.on_node.ray_arguments import (
     ALL_PORT_OPTIONS,
     CLIENT_PORT_OPTION,
@@ -36,14 +36,14 @@ from sage_cluster.on_node.sessions import (
     Process,
     check_no_foreign_ray,
     describe_user,
-    find_processes,
+    find_own_and_foreign_processes,
     is_owned_by_user,
     list_readable_processes,
 )
 from sage_cluster.on_node.versions import check_versions
 
 if TYPE_CHECKING:
-    from sage_cluster.on_node.protocol import StartSpec, Versions
+    from sage_cluster.on_node.protocol import RayAndPythonVersions, StartSpec
 
 MIN_FREE_BYTES = 100_000_000
 MIN_FREE_INODES = 100
@@ -69,7 +69,7 @@ class PreflightResult:
     running_processes: list[Process]
     environment: RayEnvironment
     gcs_storage_environ: dict[str, str]
-    versions: Versions
+    versions: RayAndPythonVersions
     token: str = ""
 
 
@@ -79,18 +79,18 @@ def run_preflight_checks(spec: StartSpec, token: str, launcher_pid: int = 0) -> 
     ``launcher_pid`` is a process that is preloading Ray for this start. It is not counted as a leftover Ray process.
     """
     temp_dir = spec["temp_dir"]
-    running_processes, other_user_processes = find_processes(temp_dir)
+    running_processes, other_user_processes = find_own_and_foreign_processes(temp_dir)
     running_processes = [process for process in running_processes if process.pid != launcher_pid]
     check_no_foreign_ray(other_user_processes, temp_dir)
     environment = environment_of(spec)
-    _refuse_shared_directory(spec, running_processes)
+    _check_temp_dir_not_shared(spec, running_processes)
     raylet = _find_healthy_raylet(spec, running_processes)
     if spec.get("token_fallback"):
         token = get_token_if_supported(environment, temp_dir, token)
     if raylet:
         check_raylet_token(temp_dir, raylet.environ, token)
         return PreflightResult(raylet, running_processes, environment, {}, {})
-    _refuse_other_cluster(spec, running_processes)
+    _check_no_other_cluster(spec, running_processes)
     _check_no_duplicate_raylet(spec, running_processes)
     # The raylet starts its agents through a shell, which splits a path that has a space (Ray 2.60).
     ray_path = os.path.realpath(environment.ray)
@@ -117,12 +117,12 @@ def get_other_cluster_warnings(spec: StartSpec) -> list[str]:
         for process in list_readable_processes(spec["temp_dir"])
         if process.role == "raylet"
         and not process.session
-        and get_variable(process.environ, HEAD_HOST_VARIABLE) != spec["cluster"]
+        and get_environ_value(process.environ, HEAD_HOST_VARIABLE) != spec["cluster"]
         and get_process_uid(process.pid) == os.geteuid()
     ]
 
 
-def make_directory(temp_dir: str) -> None:
+def create_temp_dir(temp_dir: str) -> None:
     """Create ``temp_dir`` if necessary, and check that it belongs to this user or to root. Raises StartError."""
     try:
         Path(temp_dir).mkdir(parents=True, exist_ok=True)
@@ -151,7 +151,7 @@ def check_directory_creatable(temp_dir: str) -> None:
         if not list_session_directories(temp_dir):
             check_directory_usable(temp_dir)
     else:
-        _check_space(temp_dir, str(existing_path))
+        _check_disk_space(temp_dir, str(existing_path))
 
 
 def _check_owner(temp_dir: str) -> None:
@@ -194,10 +194,10 @@ def check_directory_usable(temp_dir: str) -> None:
         raise StartError(
             f"temp_dir {temp_dir} cannot be written: {error.strerror}; fix that, or change temp_dir"
         ) from error
-    _check_space(temp_dir, temp_dir)
+    _check_disk_space(temp_dir, temp_dir)
 
 
-def _check_space(temp_dir: str, existing_ancestor: str) -> None:
+def _check_disk_space(temp_dir: str, existing_ancestor: str) -> None:
     disk_stats = os.statvfs(existing_ancestor)
     free_bytes = disk_stats.f_bavail * disk_stats.f_frsize
     if free_bytes < MIN_FREE_BYTES:
@@ -269,7 +269,7 @@ def _find_healthy_raylet(spec: StartSpec, running_processes: list[Process]) -> P
     return raylet if not spec["session"] or raylet.session == spec["session"] else None
 
 
-def _refuse_shared_directory(spec: StartSpec, running_processes: list[Process]) -> None:
+def _check_temp_dir_not_shared(spec: StartSpec, running_processes: list[Process]) -> None:
     """Raise StartError if another node on this machine uses the same ``temp_dir``.
 
     The two nodes would kill each other's Ray processes.
@@ -293,7 +293,7 @@ def _refuse_shared_directory(spec: StartSpec, running_processes: list[Process]) 
         )
 
 
-def _refuse_other_cluster(spec: StartSpec, running_processes: list[Process]) -> None:
+def _check_no_other_cluster(spec: StartSpec, running_processes: list[Process]) -> None:
     """Raise StartError if a raylet in this node's ``temp_dir`` belongs to another cluster that is still running."""
     expected_gcs_address = ports.join_host_port(spec["head_host"], spec["head_port"])
     for raylet in (

@@ -17,32 +17,32 @@ from sage_cluster.on_node.conditions import get_disk_space, get_oom_warnings, ge
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.main import handle_request, send
 from sage_cluster.on_node.ports import find_listening_ports, get_raylet_identity, read_listening_sockets
-from sage_cluster.on_node.processes import get_variable
+from sage_cluster.on_node.processes import get_environ_value
 from sage_cluster.on_node.raylet_health import raylet_health
-from sage_cluster.on_node.sessions import FINGERPRINT_VARIABLE, check_no_foreign_ray, find_processes
+from sage_cluster.on_node.sessions import FINGERPRINT_VARIABLE, check_no_foreign_ray, find_own_and_foreign_processes
 
 if TYPE_CHECKING:
-    from sage_cluster.on_node.protocol import NodeSpec, OptionalProbeFields, Probe, ProbeSpec, RepeatedProbeSpec
+    from sage_cluster.on_node.protocol import NodeSpec, OptionalProbeFields, ProbeResponse, ProbeSpec, RepeatedProbeSpec
     from sage_cluster.on_node.sessions import Process
 
 STDIN_FD = 0
 
 
-def probe(spec: ProbeSpec) -> Probe:
+def probe(spec: ProbeSpec) -> ProbeResponse:
     """Return the status of Ray on this node.
 
     On the head, the result also has Ray's list of nodes. If that list is unavailable, ``ray_problem`` gives the reason.
     """
     temp_dir = spec["temp_dir"]
-    processes, other_user_processes = find_processes(temp_dir)
+    processes, other_user_processes = find_own_and_foreign_processes(temp_dir)
     raylet = next((process for process in processes if process.role == "raylet"), None)
     gcs = next((process for process in processes if process.role == "gcs"), None)
     sockets = read_listening_sockets()
-    ray_fields = _query_ray(spec, gcs, other_user_processes)
+    ray_fields = _query_ray_fields(spec, gcs, other_user_processes)
     return {
         **ray_fields,
         **_read_cluster_wide_fields(spec, raylet if "nodes" in ray_fields else None),
-        "fingerprint": get_variable(raylet.environ, FINGERPRINT_VARIABLE) if raylet else "",
+        "fingerprint": get_environ_value(raylet.environ, FINGERPRINT_VARIABLE) if raylet else "",
         **_get_versions(spec, raylet),
         "processes": [
             {"role": process.role, "pid": process.pid, "start": process.start, "state": process.state}
@@ -78,7 +78,7 @@ def probe_repeatedly(spec: RepeatedProbeSpec) -> None:
             return
 
 
-def _query_ray(spec: NodeSpec, gcs: Process | None, other_user_processes: list[Process]) -> OptionalProbeFields:
+def _query_ray_fields(spec: NodeSpec, gcs: Process | None, other_user_processes: list[Process]) -> OptionalProbeFields:
     try:
         check_no_foreign_ray(other_user_processes, spec["temp_dir"])
         if not gcs:

@@ -34,11 +34,11 @@ class ProcessStat:
 
 def list_all_processes() -> list[ProcessStat]:
     """Return all processes on this machine except zombies."""
-    processes = (read_process(int(name)) for name in os.listdir("/proc") if name.isdigit())
+    processes = (read_process_stat(int(name)) for name in os.listdir("/proc") if name.isdigit())
     return [process for process in processes if process and process.state not in "ZX"]
 
 
-def read_process(pid: int) -> ProcessStat | None:
+def read_process_stat(pid: int) -> ProcessStat | None:
     """Read a process's status from /proc. Returns None if the pid does not exist. Zombies are included."""
     text = _read_proc_file(pid, "stat")
     if not text:
@@ -67,7 +67,7 @@ def _read_proc_file(pid: int, file: str) -> str:
         return ""
 
 
-def get_variable(environ: Iterable[str], name: str) -> str:
+def get_environ_value(environ: Iterable[str], name: str) -> str:
     """Return the value of ``name`` in a list of ``NAME=value`` strings, or "" if it is not set."""
     return next((entry.partition("=")[2] for entry in environ if entry.startswith(f"{name}=")), "")
 
@@ -96,7 +96,7 @@ def get_process_uid(pid: int) -> int:
 
 def is_alive(process: ProcessStat) -> bool:
     """Return whether a process is still running. A zombie or a new process with the same pid does not count."""
-    current_stat = read_process(process.pid)
+    current_stat = read_process_stat(process.pid)
     return current_stat is not None and current_stat.start == process.start and current_stat.state not in "ZX"
 
 

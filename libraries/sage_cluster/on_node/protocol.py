@@ -21,7 +21,7 @@ FailFastList = Annotated[list[Value], Field(fail_fast=True)]
 """A list whose validation stops at the first error. Errors cost memory, and a hostile node may send millions."""
 SizeLimitedDict = Annotated[dict[str, Value], BeforeValidator(_check_item_count)]
 Role = Literal["head", "worker"]
-Versions = SizeLimitedDict[str]
+RayAndPythonVersions = SizeLimitedDict[str]
 """The full versions of "ray" and "python", because Ray compares every part."""
 
 
@@ -147,7 +147,7 @@ class StartSpec(NodeSpec):
     recover: bool
     timeout: float
     ssh_address: str
-    head_versions: Versions
+    head_versions: RayAndPythonVersions
     token_authentication: bool
     peers: list[str]
     head_raylet: RayletEndpoint | None
@@ -189,7 +189,7 @@ class HeadSpec(NodeSpec):
     address: str
 
 
-class RayViewSpec(HeadSpec):
+class RayNodeListSpec(HeadSpec):
     """A request for Ray's list of nodes.
 
     The head waits up to ``timeout`` seconds for the node ids in ``await_alive`` to become ALIVE, and tests its
@@ -249,7 +249,7 @@ class DeploySpec(NodeSpec):
     timeout: float
 
 
-class WorkSpec(SpecWithTimeout):
+class ApplyWorkSpec(SpecWithTimeout):
     """A request to run jobs and Serve applications. Their configuration is sent in the ``env`` field.
 
     If ``restores`` is true, the head prefers the configuration that it saved earlier, if it has one.
@@ -258,7 +258,7 @@ class WorkSpec(SpecWithTimeout):
     restores: bool
 
 
-class PackageSpec(NodeSpec):
+class PackageUploadSpec(NodeSpec):
     """A request to upload one chunk of an archive to the head.
 
     ``size`` is the archive's total size in bytes, and ``offset`` is the chunk's position. ``env`` holds the chunk in
@@ -270,7 +270,7 @@ class PackageSpec(NodeSpec):
     offset: int
 
 
-class StoredPackage(TypedDict):
+class PackageUploadResponse(TypedDict):
     """The response to an archive upload, which says whether the head has received the whole archive."""
 
     is_complete: bool
@@ -291,7 +291,7 @@ class WorkStatusRow(TypedDict):
     last_error: NotRequired[str]
 
 
-class JobsSpec(NodeSpec):
+class JobRetrySpec(NodeSpec):
     """A request to check the configured jobs for failures.
 
     ``limits`` maps job names to their maximum number of retries. ``reported`` and ``retry`` hold the submission ids of
@@ -329,7 +329,7 @@ class WorkStatusResponse(TypedDict):
     work: FailFastList[WorkStatusRow]
 
 
-class Holder(TypedDict):
+class LockHolder(TypedDict):
     """The process that holds a lock or a lease. ``start`` is its start time in clock ticks since boot."""
 
     operation: str
@@ -341,7 +341,7 @@ class Holder(TypedDict):
     format_version: NotRequired[int]
 
 
-class LeaseHolder(Holder):
+class LeaseHolder(LockHolder):
     """The process that holds a lease.
 
     ``controller`` identifies the machine and configuration file that the process uses. ``id`` is different each time
@@ -398,7 +398,7 @@ class StateSyncSpec(NodeSpec):
     lease: LeaseRequest | None
 
 
-class Record(TypedDict):
+class SharedStateRecord(TypedDict):
     """One node's copy of the cluster's shared state.
 
     ``outcome`` is the result of the controller's lease request. If the node could not save the state, ``problem`` gives
@@ -433,7 +433,7 @@ class ServiceSpec(NodeSpec):
     unit: str
 
 
-class Service(TypedDict):
+class ServiceResponse(TypedDict):
     """The result of preparing or starting the supervisor's systemd service on the head.
 
     ``directory`` holds the supervisor's files, and ``key`` is its public SSH key. The ``done`` field holds either the
@@ -465,7 +465,7 @@ class RayNodeInfo(TypedDict):
     resources: NotRequired[dict[str, float]]
 
 
-class RayView(TypedDict):
+class RayNodeListResponse(TypedDict):
     """Ray's list of nodes, and the results of testing the head's connections to them.
 
     ``blocked`` holds an error message for each unreachable node, keyed by node id.
@@ -475,7 +475,7 @@ class RayView(TypedDict):
     blocked: dict[str, str]
 
 
-class Dashboard(TypedDict):
+class DashboardStatus(TypedDict):
     """The result of querying Ray's dashboard at ``url``.
 
     ``ray_version`` and ``session`` are set on success, and ``problem`` is set on failure.
@@ -544,7 +544,7 @@ class StartPlan(TypedDict):
     address: str
     ends: FailFastList[str]
     command: FailFastList[str]
-    versions: NotRequired[Versions]
+    versions: NotRequired[RayAndPythonVersions]
     network: NotRequired[str]
     clock: NotRequired[float]
     warnings: NotRequired[FailFastList[str]]
@@ -557,7 +557,7 @@ class HeadStartResponse(StartResponse):
     """
 
     nodes: FailFastList[RayNodeInfo]
-    dashboard: Dashboard | None
+    dashboard: DashboardStatus | None
     has_token: NotRequired[bool]
     driver_advice: NotRequired[str]
 
@@ -593,15 +593,15 @@ class OptionalProbeFields(TypedDict, total=False):
     nodes: FailFastList[RayNodeInfo]
     ray_problem: str
     clock: float
-    versions: Versions
+    versions: RayAndPythonVersions
     warnings: FailFastList[str]
-    record: Record
+    record: SharedStateRecord
     work: FailFastList[WorkStatusRow]
     fingerprint: str
     temp_dir: str
 
 
-class Probe(OptionalProbeFields):
+class ProbeResponse(OptionalProbeFields):
     """The status that a node reports. ``health`` is "ok", "hung", "files missing", "unknown" or "none"."""
 
     processes: FailFastList[ProcessRow]
@@ -613,7 +613,7 @@ class Probe(OptionalProbeFields):
     free_bytes: int
 
 
-class Variables(TypedDict):
+class EnvironResponse(TypedDict):
     """Environment variables."""
 
     variables: SizeLimitedDict[str]
@@ -637,7 +637,7 @@ class RayletExitResponse(TypedDict):
     ended: bool
 
 
-class LogText(TypedDict):
+class LogTailResponse(TypedDict):
     """The last lines of a log file, together with its path and size.
 
     The final line may be incomplete. ``files`` lists the names of all available logs. ``latest`` is a path that leads
@@ -718,7 +718,7 @@ class DeployHeartbeatMessage(TypedDict):
     heartbeat: bool
 
 
-class PythonFacts(TypedDict):
+class PythonInfo(TypedDict):
     """The version and platform of the Python that runs Ray on a node.
 
     ``installed`` lists the name and version of each installed package.
@@ -732,13 +732,13 @@ class PythonFacts(TypedDict):
 
 
 @final
-class PlatformFacts(TypedDict):
+class PlatformInfoMessage(TypedDict):
     """The message in which a node describes its platform, so that the controller can build a matching package."""
 
-    facts: PythonFacts
+    facts: PythonInfo
 
 
-DeployMessage = PlatformFacts | ManifestRequest | MissingFiles | ReleaseReadyMessage | DeployHeartbeatMessage
+DeployMessage = PlatformInfoMessage | ManifestRequest | MissingFiles | ReleaseReadyMessage | DeployHeartbeatMessage
 
 
 class Manifest(TypedDict):

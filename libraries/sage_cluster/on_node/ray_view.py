@@ -21,15 +21,15 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
     from sage_cluster.on_node.protocol import (
-        Dashboard,
+        DashboardStatus,
         DrainResponse,
         DrainSpec,
         HeadSpec,
         NodeSpec,
         RayletExitResponse,
         RayNodeInfo,
-        RayView,
-        RayViewSpec,
+        RayNodeListResponse,
+        RayNodeListSpec,
         SpecWithTimeout,
         StartSpec,
     )
@@ -75,25 +75,25 @@ class RayDoesNotAnswerError(CannotError):
     """Neither the dashboard's state API nor the GCS answered; the message carries both reasons."""
 
 
-def ray_view(spec: RayViewSpec) -> RayView:
+def ray_view(spec: RayNodeListSpec) -> RayNodeListResponse:
     """Return Ray's list of nodes, and an error message for each raylet that the head cannot connect to."""
-    nodes = query_ray(spec, spec["address"], await_alive=spec["await_alive"], timeout=spec["timeout"])
+    nodes = query_ray(spec, spec["address"], awaited_node_ids=spec["await_alive"], timeout=spec["timeout"])
     return {"nodes": nodes, "blocked": find_unreachable_raylets(spec["reach"], spec["address"])}
 
 
 def query_ray(
-    spec: NodeSpec, address: str, *, await_alive: Collection[str] = (), timeout: float = 0.0
+    spec: NodeSpec, address: str, *, awaited_node_ids: Collection[str] = (), timeout: float = 0.0
 ) -> list[RayNodeInfo]:
     """Query Ray's list of nodes. This runs on the head, whose own address is ``address``.
 
-    Polls until all node ids in ``await_alive`` are ALIVE or ``timeout`` seconds have passed, and returns the last
+    Polls until all node ids in ``awaited_node_ids`` are ALIVE or ``timeout`` seconds have passed, and returns the last
     answer in either case. A failed query is also repeated, because the head may only be busy. Raises
     RayDoesNotAnswerError if the last query failed.
 
     The public state API is tried first, but it needs the dashboard. The first fallback is a direct call to the GCS. The
     second is Ray's own client, which costs an import of Ray.
     """
-    awaited_ids = set(await_alive)
+    awaited_ids = set(awaited_node_ids)
 
     def try_query() -> list[RayNodeInfo] | RayDoesNotAnswerError:
         try:
@@ -112,7 +112,7 @@ def query_ray(
     return result
 
 
-def dashboard(spec: HeadSpec) -> Dashboard:
+def dashboard(spec: HeadSpec) -> DashboardStatus:
     """Query Ray's dashboard over HTTP, and return its URL, Ray version and session name.
 
     If the query fails, the result has the URL and a ``problem`` message instead.
@@ -120,12 +120,12 @@ def dashboard(spec: HeadSpec) -> Dashboard:
     return query_dashboard(spec, spec["address"])
 
 
-def query_dashboard(spec: NodeSpec, address: str) -> Dashboard:
+def query_dashboard(spec: NodeSpec, address: str) -> DashboardStatus:
     """Ask the dashboard on the head at ``address`` for its Ray version and session name.
 
     If the query fails, the result has a ``problem`` message instead.
     """
-    host, port, attempt_timeout = dashboard_host(spec, address), spec["dashboard_port"], _get_attempt_timeout(spec)
+    host, port, attempt_timeout = get_dashboard_host(spec, address), spec["dashboard_port"], _get_attempt_timeout(spec)
     url = f"http://{join_host_port(host, port)}"
     try:
         version = json.loads(http_get(host, port, "/api/version", attempt_timeout, read_stored_token(spec["temp_dir"])))
@@ -134,7 +134,7 @@ def query_dashboard(spec: NodeSpec, address: str) -> Dashboard:
         return {"url": url, "problem": f"{type(error).__name__}: {error}"}
 
 
-def dashboard_host(spec: NodeSpec, address: str) -> str:
+def get_dashboard_host(spec: NodeSpec, address: str) -> str:
     """Return the address for connecting to the dashboard. A wildcard bind address is replaced with a real one."""
     host = spec["dashboard_host"]
     if host not in LOOPBACK_BY_WILDCARD:
@@ -232,7 +232,7 @@ def _get_attempt_timeout(spec: NodeSpec) -> float:
 
 
 def _query_state_api(spec: NodeSpec, address: str) -> list[RayNodeInfo]:
-    host, token = dashboard_host(spec, address), read_stored_token(spec["temp_dir"])
+    host, token = get_dashboard_host(spec, address), read_stored_token(spec["temp_dir"])
     response = http_get(host, spec["dashboard_port"], STATE_API_PATH, _get_attempt_timeout(spec), token)
     rows = json.loads(response)["data"]["result"]["result"]
     return [

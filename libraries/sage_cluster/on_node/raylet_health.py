@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import socket
 
-from sage_cluster.on_node.conditions import HEALTH_FILES_MISSING, has_missing_session_files
+from sage_cluster.on_node.conditions import FILES_MISSING_STATUS, has_missing_session_files
 from sage_cluster.on_node.http_get import http_get
 from sage_cluster.on_node.ports import find_listening_ports
 from sage_cluster.on_node.sessions import Process, find_session_processes
@@ -22,7 +22,7 @@ def raylet_health(temp_dir: str, raylet: Process | None) -> str:
         return "none"
     if raylet.state == "T":
         return "hung"
-    return HEALTH_FILES_MISSING if has_missing_session_files(raylet) else _query_agent_health(temp_dir, raylet)
+    return FILES_MISSING_STATUS if has_missing_session_files(raylet) else _query_agent_health(temp_dir, raylet)
 
 
 def _query_agent_health(temp_dir: str, raylet: Process) -> str:

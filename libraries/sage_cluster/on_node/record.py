@@ -20,7 +20,7 @@ from sage_cluster.on_node.sessions import find_session_processes
 if TYPE_CHECKING:
     from typing import Any
 
-    from sage_cluster.on_node.protocol import LeaseRequest, LeaseState, NodeSpec, Record, StateSyncSpec
+    from sage_cluster.on_node.protocol import LeaseRequest, LeaseState, NodeSpec, SharedStateRecord, StateSyncSpec
 
 INTENT_FILE_NAME = "intent"
 DEFINITION_KEY = "definition"
@@ -33,7 +33,7 @@ class RecordError(CannotError):
     """The controller sent a malformed update to the cluster's shared state."""
 
 
-def exchange(spec: StateSyncSpec) -> Record:
+def exchange(spec: StateSyncSpec) -> SharedStateRecord:
     """Merge the controller's copy of the cluster's shared state into this node's copy, and return the result.
 
     If ``spec`` contains a lease request, it is handled together with the merge, under one file lock. If ``spec`` has no
@@ -48,7 +48,7 @@ def exchange(spec: StateSyncSpec) -> Record:
     except ValueError as error:
         raise RecordError(f"the entries for the cluster's record are damaged: {error}; try again") from error
     if not received_entries and not spec["lease"]:
-        return _attach_shared_config(spec, _build_record(_load_intent(spec), {}), spec["definition_tag"])
+        return _attach_shared_config(spec, _build_record(_load_desired_state(spec), {}), spec["definition_tag"])
     try:
         with open(f"{cluster_files.make_directory(spec)}/lock", "a") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
@@ -58,7 +58,7 @@ def exchange(spec: StateSyncSpec) -> Record:
                     DEFINITION_KEY,
                     {"entries": intent.merge_entries(_read_entries(spec, DEFINITION_KEY), definition)},
                 )
-            stored_entries = _load_intent(spec)
+            stored_entries = _load_desired_state(spec)
             if (entries := intent.merge_entries(stored_entries, received_entries)) != stored_entries:
                 cluster_files.write(spec, INTENT_FILE_NAME, {"entries": entries})
             leases = cluster_files.read(spec, LEASES_FILE_NAME)
@@ -69,15 +69,15 @@ def exchange(spec: StateSyncSpec) -> Record:
     except OSError as error:
         problem = f"{cluster_files.get_cluster_data_dir(spec)} cannot be written: {error.strerror}"
         return {
-            **_attach_shared_config(spec, _build_record(_load_intent(spec), {}), spec["definition_tag"]),
+            **_attach_shared_config(spec, _build_record(_load_desired_state(spec), {}), spec["definition_tag"]),
             "problem": problem,
         }
     return {**record, "outcome": outcome, "missed_stop": _has_missed_stop(spec, entries)}
 
 
-def read_record(spec: NodeSpec) -> Record | None:
+def read_record(spec: NodeSpec) -> SharedStateRecord | None:
     """Return this node's copy of the cluster's shared state, or None if the node does not store one."""
-    entries, leases = _load_intent(spec), cluster_files.read(spec, LEASES_FILE_NAME)
+    entries, leases = _load_desired_state(spec), cluster_files.read(spec, LEASES_FILE_NAME)
     return _attach_shared_config(spec, _build_record(entries, leases), None) if entries or leases else None
 
 
@@ -85,12 +85,14 @@ def read_succeeded_job_keys(spec: NodeSpec) -> set[str]:
     """Return the keys of the configured jobs that have succeeded, either on this head or on an earlier one."""
     return {
         key.removeprefix(intent.FINISHED_JOB_KEY_PREFIX)
-        for key in _load_intent(spec)
+        for key in _load_desired_state(spec)
         if key.startswith(intent.FINISHED_JOB_KEY_PREFIX)
     }
 
 
-def _attach_shared_config(spec: NodeSpec, record: Record, controller_checksum: str | None) -> Record:
+def _attach_shared_config(
+    spec: NodeSpec, record: SharedStateRecord, controller_checksum: str | None
+) -> SharedStateRecord:
     """Add the checksum of this node's copy of the cluster configuration to ``record``, and return ``record``.
 
     ``controller_checksum`` is the checksum of the controller's copy, or None. If the two copies differ, the
@@ -103,14 +105,14 @@ def _attach_shared_config(spec: NodeSpec, record: Record, controller_checksum: s
     return record
 
 
-def _read_entries(spec: NodeSpec, name: str) -> intent.Entries:
+def _read_entries(spec: NodeSpec, name: str) -> intent.VersionedEntries:
     try:
         return intent.parse_entries(cluster_files.read(spec, name).get("entries", {}))
     except ValueError:
         return {}  # The next merge restores the entries from another copy.
 
 
-def _load_intent(spec: NodeSpec) -> intent.Entries:
+def _load_desired_state(spec: NodeSpec) -> intent.VersionedEntries:
     job_keys = cluster_files.list_names_with_prefix(spec, FINISHED_JOB_FILE_PREFIX)
     return {
         **_read_entries(spec, INTENT_FILE_NAME),
@@ -148,7 +150,7 @@ def _apply_lease_request(leases: dict[str, Any], request: LeaseRequest) -> str:
     return "kept" if is_holder else "taken"
 
 
-def _build_record(entries: intent.Entries, leases: dict[str, Any]) -> Record:
+def _build_record(entries: intent.VersionedEntries, leases: dict[str, Any]) -> SharedStateRecord:
     return {
         "entries": intent.pack_entries(entries),
         "leases": {name: _get_lease_state(lease) for name, lease in leases.items()},
@@ -171,7 +173,7 @@ def _get_lease_state(lease: dict[str, Any]) -> LeaseState:
     }
 
 
-def _has_missed_stop(spec: NodeSpec, entries: intent.Entries) -> bool:
+def _has_missed_stop(spec: NodeSpec, entries: intent.VersionedEntries) -> bool:
     """Return whether this node is a head that is still running although it should be stopped.
 
     That happens if an operator's stop command never reached the node.
@@ -180,7 +182,7 @@ def _has_missed_stop(spec: NodeSpec, entries: intent.Entries) -> bool:
     if (
         spec["role"] != "head"
         or value != intent.INTENT_STOPPED
-        or any(version >= [clock, step] for version in stop_mark.list_stop_versions(spec))
+        or any(version >= [clock, step] for version in stop_mark.list_stop_timestamps(spec))
     ):
         return False
     return any(process.role == "gcs" for process in find_session_processes(spec["temp_dir"]))

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from sage_cluster.on_node.authentication import read_stored_token
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.http_get import HTTP_OK, USER_AGENT
-from sage_cluster.on_node.ray_view import dashboard_host
+from sage_cluster.on_node.ray_view import get_dashboard_host
 
 if TYPE_CHECKING:
     from typing import Any
@@ -29,14 +29,14 @@ class WorkError(CannotError):
     """Ray rejected a configured job or Serve application, or did not answer. The message gives the reason."""
 
 
-class RestApi:
+class RayRestClient:
     """A client for the dashboard's REST APIs on the head that runs the given raylet."""
 
     def __init__(self, spec: NodeSpec, raylet: Process, timeout: float) -> None:
         self.node_id = raylet.node_id
         self.head_id = raylet.node_id[:12]
         self.was_changed = False
-        self._endpoint = dashboard_host(spec, raylet.address), spec["dashboard_port"]
+        self._endpoint = get_dashboard_host(spec, raylet.address), spec["dashboard_port"]
         self._timeout = timeout
         self._headers = {"User-Agent": USER_AGENT, "Content-Type": "application/json"}
         if token := read_stored_token(spec["temp_dir"]):
@@ -94,7 +94,7 @@ class RestApi:
         ]
         return sorted(current_head_runs, key=get_run_number)
 
-    def latest_runs(self, runs: list[str] | None) -> dict[str, dict[str, Any]]:
+    def fetch_latest_runs(self, runs: list[str] | None) -> dict[str, dict[str, Any]]:
         """Return the latest run of each configured job, keyed by job identifier.
 
         Pass the submission ids as ``runs`` if they are known. Otherwise Ray's whole job list is fetched, which is not

@@ -42,7 +42,9 @@ def list_session_directories(temp_dir: str) -> list[Path]:
 
 def list_session_log_dirs(temp_dir: str) -> list[Path]:
     """Return the log directories of this user's Ray sessions in ``temp_dir``, newest last."""
-    links = [Path(link) for link, target in find_session_symlinks(temp_dir).items() if _is_own_directory(Path(target))]
+    links = [
+        Path(link) for link, target in find_session_symlinks(temp_dir).items() if _is_owned_directory(Path(target))
+    ]
     return [
         session / "logs"
         for session in sorted(list_session_directories(temp_dir) + links)
@@ -50,7 +52,7 @@ def list_session_log_dirs(temp_dir: str) -> list[Path]:
     ]
 
 
-def link_session(temp_dir: str, session: str) -> None:
+def create_session_symlinks(temp_dir: str, session: str) -> None:
     """Create symlinks in ``temp_dir`` to a Ray session directory that is located elsewhere.
 
     The session directory is created if it does not exist yet. Raises OSError.
@@ -72,22 +74,22 @@ def link_external_sessions(temp_dir: str, processes: Sequence[Process]) -> None:
         "",
         *find_session_symlinks(temp_dir).values(),
     }:
-        if _is_own_directory(Path(session)):
+        if _is_owned_directory(Path(session)):
             with suppress(OSError):  # a full disk must not prevent a stop
-                link_session(temp_dir, session)
+                create_session_symlinks(temp_dir, session)
 
 
 def _get_marker_path(temp_dir: str, session: Path) -> Path:
     return session / NODE_MARKERS_DIR / f"{zlib.crc32(os.fsencode(os.path.normpath(temp_dir))):08x}"
 
 
-def _is_own_directory(path: Path) -> bool:
+def _is_owned_directory(path: Path) -> bool:
     return is_owned_by_user(path) and path.is_dir() and not path.is_symlink()
 
 
 def _find_owned_directories(parent_dir: str, pattern: str) -> list[Path]:
     try:
-        return sorted(path for path in Path(parent_dir).glob(pattern) if _is_own_directory(path))
+        return sorted(path for path in Path(parent_dir).glob(pattern) if _is_owned_directory(path))
     except PermissionError:
         return []  # nothing there belongs to this user
 
@@ -102,7 +104,7 @@ def remove_sessions(temp_dir: str, log_dir: str, keep_count: int, limits: LogLim
     The logs of the newest ``keep_count`` sessions are retained. Logs that cannot be moved stay in ``temp_dir`` until
     the next call. The ``limits`` apply to the logs in both directories together.
     """
-    unarchived_logs_before = list_unarchived_logs(temp_dir)
+    initial_unarchived_logs = list_unarchived_logs(temp_dir)
     links = find_session_symlinks(temp_dir).items()
     removed_names = [
         Path(link).name for link, session in links if _unlink_session(Path(link), Path(session), bool(log_dir))
@@ -118,12 +120,12 @@ def remove_sessions(temp_dir: str, log_dir: str, keep_count: int, limits: LogLim
             removed_names.append(directory.name)
     _remove_leftovers(Path(temp_dir))
     state_files.remove(temp_dir, DASHBOARD_COMMAND_FILE)
-    for logs in set(list_unarchived_logs(temp_dir)).difference(unarchived_logs_before):
+    for logs in set(list_unarchived_logs(temp_dir)).difference(initial_unarchived_logs):
         with suppress(OSError):
             os.utime(logs)  # their age counts from now
     if log_dir and limits:  # before the move, which could fill the disk of log_dir
         log_directories = [*list_session_directories(os.path.expanduser(log_dir)), *list_unarchived_logs(temp_dir)]
-        log_limits.prune(log_directories, limits["max_bytes"], limits["max_days"])
+        log_limits.prune_session_logs(log_directories, limits["max_bytes"], limits["max_days"])
     if log_dir:
         _archive_logs(temp_dir, Path(log_dir).expanduser(), keep_count)
     return removed_names
@@ -143,7 +145,7 @@ def _unlink_session(link: Path, session: Path, should_save_logs: bool) -> bool:
     The directory is removed too, unless another node still needs it. Returns whether the directory was removed.
     """
     marker_path = _get_marker_path(str(link.parent), session)
-    session_exists = _is_own_directory(session)
+    session_exists = _is_owned_directory(session)
     if session_exists and should_save_logs:
         with suppress(OSError):
             saved_logs = _make_unique_path(link.with_name(f"{SAVED_LOGS_PREFIX}{link.name}"))
@@ -217,7 +219,7 @@ def _archive_logs(temp_dir: str, log_dir: Path, keep_count: int) -> None:
         if time.monotonic() >= deadline:
             raise TimeoutError
 
-    def copy(source: str, target: str) -> None:
+    def copy_with_deadline(source: str, target: str) -> None:
         check_deadline()  # shutil goes on with the next file after an error, and there may be thousands
         if not Path(source).is_file():
             return  # a pipe would block
@@ -232,7 +234,7 @@ def _archive_logs(temp_dir: str, log_dir: Path, keep_count: int) -> None:
             log_dir.mkdir(parents=True, exist_ok=True)
             destination = _make_unique_path(log_dir / logs.name.removeprefix(SAVED_LOGS_PREFIX))
             try:
-                shutil.move(logs, destination, copy_function=copy)
+                shutil.move(logs, destination, copy_function=copy_with_deadline)
             except OSError:
                 shutil.rmtree(destination, ignore_errors=True)
                 raise

@@ -26,8 +26,8 @@ from typing import TYPE_CHECKING
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.processes import (
     ProcessStat,
+    get_environ_value,
     get_process_uid,
-    get_variable,
     list_all_processes,
     list_open_files,
     read_proc_strings,
@@ -80,13 +80,13 @@ class Process(ProcessStat):
         self.environ = read_proc_strings(self.pid, "environ")
         self.role = _detect_role(argv)
         self.session = ""
-        self.node_temp_dir = get_variable(self.environ, TEMP_DIR_VARIABLE)
+        self.node_temp_dir = get_environ_value(self.environ, TEMP_DIR_VARIABLE)
         self.external_session = ""
         """The session path of a raylet that was started for ``temp_dir`` but keeps its session elsewhere."""
         if self.role != OTHER_ROLE:
             self.session = _find_session_name([options.get(name, "") for name in SESSION_PATH_OPTIONS], temp_dir)
         # If a task starts its own Ray, that Ray also inherits SAGE_CLUSTER_TEMP_DIR.
-        is_started_for_this_node = _is_same_path(self.node_temp_dir, temp_dir) and not get_variable(
+        is_started_for_this_node = _is_same_path(self.node_temp_dir, temp_dir) and not get_environ_value(
             self.environ, RAYLET_PID_VARIABLE
         )
         if self.role == "raylet" and not self.session and is_started_for_this_node:
@@ -109,10 +109,10 @@ class Process(ProcessStat):
 
 def find_session_processes(temp_dir: str) -> list[Process]:
     """Return all processes of this user's Ray sessions in ``temp_dir``. The raylet and the GCS come first."""
-    return find_processes(temp_dir)[0]
+    return find_own_and_foreign_processes(temp_dir)[0]
 
 
-def find_processes(temp_dir: str) -> tuple[list[Process], list[Process]]:
+def find_own_and_foreign_processes(temp_dir: str) -> tuple[list[Process], list[Process]]:
     """Find the processes of the Ray sessions in ``temp_dir``.
 
     Returns two lists: this user's processes, and the processes of other users.
@@ -148,15 +148,15 @@ def find_processes(temp_dir: str) -> tuple[list[Process], list[Process]]:
         and get_process_uid(process.pid) == uid
     }
     while True:
-        children = {
+        child_pids = {
             process.pid
             for process in process_by_pid.values()
             if process.parent in session_pids and process.pid not in session_pids
         }
-        children = {pid for pid in children if uid in (0, get_process_uid(pid))}
-        if not children:
+        child_pids = {pid for pid in child_pids if uid in (0, get_process_uid(pid))}
+        if not child_pids:
             break
-        session_pids |= children
+        session_pids |= child_pids
     session_pids -= _get_own_and_ancestor_pids(process_by_pid)
     rank_by_role = {"raylet": 0, "gcs": 1}
     return sorted(
@@ -255,11 +255,13 @@ def _find_orphaned_agents(process_by_pid: dict[int, Process], temp_dir: str) -> 
         for process in process_by_pid.values()
         if process.role == "agent" and not _find_ancestor_raylet(process, process_by_pid)
     ]
-    prefixes = tuple(f"{os.path.realpath(link)}/" for link in find_session_symlinks(temp_dir)) if orphans else ()
+    session_dir_prefixes = (
+        tuple(f"{os.path.realpath(link)}/" for link in find_session_symlinks(temp_dir)) if orphans else ()
+    )
     return [
         process
         for process in orphans
-        if prefixes and any(path.startswith(prefixes) for path in list_open_files(process.pid))
+        if session_dir_prefixes and any(path.startswith(session_dir_prefixes) for path in list_open_files(process.pid))
     ]
 
 

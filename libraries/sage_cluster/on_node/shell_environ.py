@@ -11,7 +11,7 @@ from sage_cluster.on_node.authentication import get_auth_environ
 from sage_cluster.on_node.sessions import find_session_processes
 
 if TYPE_CHECKING:
-    from sage_cluster.on_node.protocol import NodeSpec, Variables
+    from sage_cluster.on_node.protocol import EnvironResponse, NodeSpec
 
 EXPORT_FD = 3
 EXCLUDED_VARIABLE_PATTERN = re.compile(
@@ -24,7 +24,7 @@ They either belong to the login that started Ray, or would make `stop` mistake t
 """
 
 
-def export_environ(spec: NodeSpec) -> Variables:
+def export_environ(spec: NodeSpec) -> EnvironResponse:
     """Write Ray's environment variables to file descriptor 3 as shell `export` commands.
 
     The return value is sent to the controller, so it deliberately omits them. Raises EnvironmentNotFoundError.

@@ -42,12 +42,12 @@ from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.gcs_storage import RECONNECT_TIMEOUT_ENVIRON, make_storage_directory, remove_storage
 from sage_cluster.on_node.interfaces import build_network_variables, get_gloo_variables
 from sage_cluster.on_node.keepalive import build_keepalive_arguments
-from sage_cluster.on_node.launcher import Launcher, get_launcher_prefix
+from sage_cluster.on_node.launcher import PreloadedRayCli, get_launcher_prefix
 from sage_cluster.on_node.logind import get_logout_warnings
 from sage_cluster.on_node.main import send
-from sage_cluster.on_node.node_lock import has_other_local_nodes, with_lock_unless_stopped
+from sage_cluster.on_node.node_lock import has_other_local_nodes, with_lock_and_stop_check
 from sage_cluster.on_node.ports import describe_port_owner, find_listening_ports, get_raylet_identity, join_host_port
-from sage_cluster.on_node.processes import ProcessHandle, get_variable, is_alive, read_proc_strings
+from sage_cluster.on_node.processes import ProcessHandle, get_environ_value, is_alive, read_proc_strings
 from sage_cluster.on_node.ray_arguments import (
     AGENT_LISTEN_PORT_OPTION,
     DEFAULT_PORT_BY_OPTION,
@@ -75,7 +75,7 @@ if TYPE_CHECKING:
     from typing import IO
 
     from sage_cluster.on_node.protocol import (
-        Dashboard,
+        DashboardStatus,
         HeadStartResponse,
         NodeSpec,
         StartPlan,
@@ -90,12 +90,12 @@ FATAL_LINE_PATTERN = re.compile(r"^\[[^]]* C \d+ \d+\] .*", re.MULTILINE)
 DASHBOARD_FAILURE_PATTERN = re.compile(r"Failed to start the dashboard.*|Module \w+ failed to start.*")
 """Matches dashboard failures. Ray prints the dashboard's log after them, so the output's tail would miss them."""
 POLL_SECONDS = 0.5
-STARTUP_POLLS_PER_TIMEOUT = 2400
+POLLS_PER_START_TIMEOUT = 2400
 """The number of polls per start timeout until the raylet appears.
 
 Polling is fast because the raylet waits for a port file, which is written only after the raylet has been detected.
 """
-STAGE_BEGUN, STAGE_REGISTERED = "begun", "registered"
+STAGE_RAY_START_RUNNING, STAGE_ACCEPTING_WORKERS = "begun", "registered"
 """The stages of a head's start.
 
 "begun" means that `ray start` is running. "registered" means that workers can join, but the agents are not ready yet.
@@ -130,7 +130,7 @@ class RayStartFailedError(StartError):
         self.advice = get_start_failure_advice(message, cgroups.count_oom_kills() - oom_kills_before)
 
 
-@with_lock_unless_stopped
+@with_lock_and_stop_check
 def start_head(spec: StartSpec) -> HeadStartResponse:
     """Start the head, and wait until Ray reports it ALIVE and its dashboard answers, within ``timeout`` seconds.
 
@@ -141,9 +141,9 @@ def start_head(spec: StartSpec) -> HeadStartResponse:
     result = start_node(spec)
     address = result["address"]
     seconds_left = max(1.0, deadline - time.monotonic())
-    nodes = query_ray(spec, address, await_alive=[result["node_id"]], timeout=seconds_left)
+    nodes = query_ray(spec, address, awaited_node_ids=[result["node_id"]], timeout=seconds_left)
 
-    def is_finished(response: Dashboard) -> bool:
+    def is_finished(response: DashboardStatus) -> bool:
         return "problem" not in response or all(
             process.role != "dashboard" for process in find_session_processes(spec["temp_dir"])
         )
@@ -169,7 +169,7 @@ def start_head(spec: StartSpec) -> HeadStartResponse:
     }
 
 
-@with_lock_unless_stopped
+@with_lock_and_stop_check
 def start(spec: StartSpec) -> StartResponse:
     """Start Ray on this node as a head or a worker, unless it is already running.
 
@@ -179,7 +179,7 @@ def start(spec: StartSpec) -> StartResponse:
     return start_node(spec)
 
 
-def start_node(spec: StartSpec, launcher: Launcher | None = None) -> StartResponse:
+def start_node(spec: StartSpec, launcher: PreloadedRayCli | None = None) -> StartResponse:
     """Start Ray on this node. The caller must hold the node lock. Raises CannotError.
 
     ``launcher`` is a process that has already imported Ray. It is used to run `ray start` if possible.
@@ -200,12 +200,12 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> StartRespon
             "raylet_pid": pid,
             "warnings": [],
             "clock": time.time(),
-            "fingerprint": get_variable(preflight_result.raylet.environ, FINGERPRINT_VARIABLE),
+            "fingerprint": get_environ_value(preflight_result.raylet.environ, FINGERPRINT_VARIABLE),
             **identity,
         }
     if inherited_temp_dir := head_directory.get_inherited_temp_dir(spec, preflight_result.environment):
         head_directory.check_inherited_temp_dir(inherited_temp_dir)
-    preflight.make_directory(temp_dir)
+    preflight.create_temp_dir(temp_dir)
     cleanup_notes = describe_processes(preflight_result.running_processes)
     if preflight_result.running_processes:
         force_stop(temp_dir)
@@ -217,7 +217,7 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> StartRespon
         addresses.check_route_to_head(spec)
     preflight.check_ports(spec, preflight_result.environment)
     address = addresses.choose_node_address(spec)
-    command = _build_command(spec, preflight_result, address)
+    command = _build_start_command(spec, preflight_result, address)
     # A raylet at a different address is still alive, on the machine that had this node's name before.
     dead_node_ids = [node_id for node_id, node_address in spec["counts_on"].items() if node_address == address]
     oom_kills_before = cgroups.count_oom_kills()
@@ -225,9 +225,9 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> StartRespon
     with session_lock, ThreadPoolExecutor(max_workers=1) as executor:
         store_token(temp_dir, preflight_result.token)
         make_storage_directory(preflight_result.gcs_storage_environ)
-        dead_raylet_report_future = executor.submit(report_dead_raylets, spec, dead_node_ids)
+        report_future = executor.submit(report_dead_raylets, spec, dead_node_ids)
         _run_ray_start(command, preflight_result, spec, launcher, address)
-    cleanup_notes += dead_raylet_report_future.result()
+    cleanup_notes += report_future.result()
     preflight.restrict_directory_permissions(temp_dir)
     for process in find_session_processes(temp_dir):
         if process.role == "raylet":
@@ -239,7 +239,7 @@ def start_node(spec: StartSpec, launcher: Launcher | None = None) -> StartRespon
                 "cleared": cleanup_notes,
                 "command": command,
                 "raylet_pid": pid,
-                "fingerprint": get_variable(process.environ, FINGERPRINT_VARIABLE),
+                "fingerprint": get_environ_value(process.environ, FINGERPRINT_VARIABLE),
                 "warnings": _collect_warnings(spec, address, process),
                 "clock": time.time(),
                 **identity,
@@ -273,7 +273,7 @@ def plan_start(spec: StartSpec) -> StartPlan:
         addresses.check_route_to_planned_head(spec)
     preflight.check_ports(spec, preflight_result.environment, preflight_result.running_processes)
     address = addresses.choose_node_address(spec)
-    command = _build_command(
+    command = _build_start_command(
         spec, preflight_result, address, {process.pid for process in preflight_result.running_processes}
     )
     check_arguments(spec, preflight_result.environment, command, bool(preflight_result.running_processes))
@@ -335,7 +335,7 @@ def build_ray_start_argv(spec: NodeSpec, environment: RayEnvironment, address: s
     return [*command, *spec["ray_args"], *keepalive]
 
 
-def _build_command(
+def _build_start_command(
     spec: StartSpec, preflight_result: preflight.PreflightResult, address: str, stopping_pids: Collection[int] = ()
 ) -> list[str]:
     command = [
@@ -344,12 +344,12 @@ def _build_command(
     ]
     return (
         agent_ports.add_agent_port_arguments(spec, command, stopping_pids)
-        if _waits_for_port_files(spec, preflight_result)
+        if _raylet_waits_for_port_files(spec, preflight_result)
         else command
     )
 
 
-def _waits_for_port_files(spec: StartSpec, preflight_result: preflight.PreflightResult) -> bool:
+def _raylet_waits_for_port_files(spec: StartSpec, preflight_result: preflight.PreflightResult) -> bool:
     """Return whether the raylet of this Ray version waits for its agents to write their ports to files.
 
     A worker is assumed to have the head's version. Returns False if version checks are off, because the version is then
@@ -404,15 +404,15 @@ def _run_ray_start(
     command: list[str],
     preflight_result: preflight.PreflightResult,
     spec: StartSpec,
-    launcher: Launcher | None,
+    launcher: PreloadedRayCli | None,
     address: str,
 ) -> None:
     temp_dir, deadline = spec["temp_dir"], time.monotonic() + spec["timeout"]
-    waits_for_port_files = _waits_for_port_files(spec, preflight_result)
+    raylet_waits_for_port_files = _raylet_waits_for_port_files(spec, preflight_result)
     oom_kills_before = cgroups.count_oom_kills()
 
     def on_raylet_started(raylet: Process) -> None:
-        if waits_for_port_files:
+        if raylet_waits_for_port_files:
             agent_ports.write_agent_port_file(temp_dir, raylet, command)
 
     environ = build_ray_environ(
@@ -429,18 +429,18 @@ def _run_ray_start(
     existing_logs = (
         _find_server_logs(temp_dir) if find_session_symlinks(temp_dir) else {}
     )  # of other nodes on this machine
-    if launcher and not launcher.release(command, environ):
+    if launcher and not launcher.try_send_command(command, environ):
         launcher.discard()
         launcher = None
     with launcher.output if launcher else tempfile.TemporaryFile() as output:
         process = (
             launcher.process if launcher else _spawn_ray_start(command, preflight_result.environment, environ, output)
         )
-        _report_stage(spec, STAGE_BEGUN)
+        _report_stage(spec, STAGE_RAY_START_RUNNING)
         problem = _await_ray_start(process, temp_dir, float(spec["timeout"]), on_raylet_started, existing_logs)
         if not problem:
-            _report_stage(spec, STAGE_REGISTERED)
-        if waits_for_port_files and not problem:
+            _report_stage(spec, STAGE_ACCEPTING_WORKERS)
+        if raylet_waits_for_port_files and not problem:
             problem = _await_agents(temp_dir, deadline)
         if not problem:
             return
@@ -505,13 +505,13 @@ def _await_ray_start(
     """
     start_time = time.monotonic()
     servers: dict[str, Process] = {}
-    first_missing_time_by_role: dict[str, float] = {}
+    missing_since_by_role: dict[str, float] = {}
     handle = ProcessHandle(process.pid)
     try:
         while not _exits_within(
             process,
             handle,
-            POLL_SECONDS if "raylet" in servers else min(POLL_SECONDS, timeout / STARTUP_POLLS_PER_TIMEOUT),
+            POLL_SECONDS if "raylet" in servers else min(POLL_SECONDS, timeout / POLLS_PER_START_TIMEOUT),
         ):
             now = time.monotonic()
             started_roles = {role for log, role in _find_server_logs(temp_dir).items() if log not in existing_logs}
@@ -525,11 +525,9 @@ def _await_ray_start(
                 live_roles = {role for role, server in servers.items() if is_alive(server)}
                 if "raylet" in live_roles:
                     on_raylet_started(servers["raylet"])
-            first_missing_time_by_role = {
-                role: first_missing_time_by_role.get(role, now) for role in started_roles - live_roles
-            }
-            for role, first_missing_time in first_missing_time_by_role.items():
-                if now - first_missing_time >= (
+            missing_since_by_role = {role: missing_since_by_role.get(role, now) for role in started_roles - live_roles}
+            for role, missing_since in missing_since_by_role.items():
+                if now - missing_since >= (
                     SERVER_EXIT_GRACE_SECONDS if role in servers else timeout * SERVER_SPAWN_TIMEOUT_FRACTION
                 ):
                     return _abort_start(process, now - start_time, f": the {DISPLAY_NAME_BY_ROLE[role]} had ended")

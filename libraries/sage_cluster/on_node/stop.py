@@ -14,8 +14,8 @@ from sage_cluster.on_node.authentication import remove_token
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.gcs_storage import remove_storage
 from sage_cluster.on_node.node_lock import with_node_lock
-from sage_cluster.on_node.ports import CONNECT_TIMEOUT_SECONDS, get_connection_error, is_routable, resolve
-from sage_cluster.on_node.processes import ProcessStat, get_variable, send_signals, wait_for_exit
+from sage_cluster.on_node.ports import CONNECT_TIMEOUT_SECONDS, get_connection_error, is_routable, resolve_host
+from sage_cluster.on_node.processes import ProcessStat, get_environ_value, send_signals, wait_for_exit
 from sage_cluster.on_node.ray_arguments import get_option_value
 from sage_cluster.on_node.session_files import link_external_sessions, list_unarchived_logs, remove_sessions
 from sage_cluster.on_node.sessions import (
@@ -23,7 +23,7 @@ from sage_cluster.on_node.sessions import (
     Process,
     check_no_foreign_ray,
     describe_processes,
-    find_processes,
+    find_own_and_foreign_processes,
     find_session_processes,
 )
 
@@ -52,14 +52,14 @@ def stop(spec: StopSpec) -> StopResponse:
     temp_dir = spec["temp_dir"]
     deadline = time.monotonic() + float(spec["grace"])
     initial_processes = find_session_processes(temp_dir)
-    _refuse_other_cluster(initial_processes, spec)
+    _check_no_other_cluster(initial_processes, spec)
     stop_mark.write_stop_marker(spec)
     if "next_cluster" in spec:  # the stored work would be outdated if this machine became the head again
         with suppress(OSError):
             os.unlink(f"{cluster_files.get_cluster_data_dir(spec)}/work.json")
     link_external_sessions(temp_dir, initial_processes)
     orphaned_raylet_pids = {
-        process.pid for process in initial_processes if process.role == "raylet" and _gcs_is_gone(process)
+        process.pid for process in initial_processes if process.role == "raylet" and _is_gcs_unreachable(process)
     }
     for process in initial_processes:
         # An autoscaler with no nodes to stop has nothing to do, yet takes 1 s to exit (Ray 2.60).
@@ -78,7 +78,7 @@ def stop(spec: StopSpec) -> StopResponse:
     _terminate([process for process in find_session_processes(temp_dir) if process.role != "gcs"], deadline)
     _terminate(find_session_processes(temp_dir), min(deadline, time.monotonic() + GCS_GRACE_SECONDS))
     killed_pids = force_stop(temp_dir)
-    survivors, other_user_processes = find_processes(temp_dir)
+    survivors, other_user_processes = find_own_and_foreign_processes(temp_dir)
     remaining_pids = [process.pid for process in survivors]
     removed_sessions = (
         [] if remaining_pids else remove_sessions(temp_dir, spec["log_dir"], spec["keep_logs"], spec.get("log_limits"))
@@ -101,9 +101,9 @@ def stop(spec: StopSpec) -> StopResponse:
 
 def plan_stop(spec: NodeSpec) -> StopPlan:
     """List the processes that `stop` would end; nothing is changed. Raises ForeignRayError, OtherClusterError."""
-    processes, other_user_processes = find_processes(spec["temp_dir"])
+    processes, other_user_processes = find_own_and_foreign_processes(spec["temp_dir"])
     check_no_foreign_ray(other_user_processes, spec["temp_dir"])
-    _refuse_other_cluster(processes, spec)
+    _check_no_other_cluster(processes, spec)
     return {"ends": describe_processes(processes)}
 
 
@@ -112,7 +112,7 @@ def kill_raylet(spec: NodeSpec) -> KillResponse:
 
     The result has the raylet's pid, or None if no raylet was running. Raises ForeignRayError.
     """
-    processes, other_user_processes = find_processes(spec["temp_dir"])
+    processes, other_user_processes = find_own_and_foreign_processes(spec["temp_dir"])
     check_no_foreign_ray(other_user_processes, spec["temp_dir"])
     raylets = [process for process in processes if process.role == "raylet"]
     for raylet in raylets:
@@ -138,14 +138,14 @@ def force_stop(temp_dir: str) -> list[int]:
     return sorted(killed_pids)
 
 
-def _refuse_other_cluster(processes: Sequence[Process], spec: NodeSpec) -> None:
+def _check_no_other_cluster(processes: Sequence[Process], spec: NodeSpec) -> None:
     """Raise OtherClusterError if this node's raylet was started for a different head that is still running."""
     for raylet in (process for process in processes if process.role == "raylet"):
-        raylet_head_host = get_variable(raylet.environ, HEAD_HOST_VARIABLE)
+        raylet_head_host = get_environ_value(raylet.environ, HEAD_HOST_VARIABLE)
         is_head = spec["role"] == "head" and raylet.is_on_head  # whatever this machine is called now
         if is_head or raylet_head_host in ("", spec["cluster"]) or _may_be_same_host(raylet_head_host, spec["cluster"]):
             continue
-        if raylet.gcs_address and not _gcs_is_gone(raylet):
+        if raylet.gcs_address and not _is_gcs_unreachable(raylet):
             raise OtherClusterError(
                 f"Ray works here in {spec['temp_dir']} for another cluster, "
                 f"whose head is {raylet_head_host}, and was left "
@@ -153,7 +153,7 @@ def _refuse_other_cluster(processes: Sequence[Process], spec: NodeSpec) -> None:
             )
 
 
-def _gcs_is_gone(raylet: Process) -> bool:
+def _is_gcs_unreachable(raylet: Process) -> bool:
     host, _, port = raylet.gcs_address.rpartition(":")
     return bool(host and get_connection_error(host.strip("[]"), int(port), CONNECT_TIMEOUT_SECONDS))
 
@@ -164,7 +164,7 @@ def _may_be_same_host(host: str, other_host: str) -> bool:
     Returns True if that cannot be determined, for example because one of the names is "localhost".
     """
     try:
-        addresses = {resolve(host), resolve(other_host)}
+        addresses = {resolve_host(host), resolve_host(other_host)}
     except OSError:
         return True
     return len(addresses) == 1 or not all(map(is_routable, addresses))

@@ -24,7 +24,7 @@ class StoppedMeanwhileError(CannotError):
     """Ray was not started, because an operator stopped this node after the start was requested."""
 
 
-def list_stop_versions(spec: NodeSpec) -> list[list[int]]:
+def list_stop_timestamps(spec: NodeSpec) -> list[list[int]]:
     """Return the logical timestamps of the stop requests recorded on this node. There is normally at most one."""
     names = cluster_files.list_names_with_prefix(spec, MARKER_FILE_PREFIX)
     return [[int(part) for part in name.split("-")] for name in names if re.fullmatch(r"[0-9]+-[0-9]+", name)]
@@ -37,19 +37,19 @@ def write_stop_marker(spec: NodeSpec) -> None:
     are ignored, so that the node can still be stopped.
     """
     if version := spec.get("version"):
-        old_versions = [old_version for old_version in list_stop_versions(spec) if old_version != version]
+        old_timestamps = [old_timestamp for old_timestamp in list_stop_timestamps(spec) if old_timestamp != version]
         with suppress(OSError):
             directory = cluster_files.make_directory(spec)
             os.close(os.open(_get_marker_path(spec, version), os.O_WRONLY | os.O_CREAT, 0o600))
-            for old_version in old_versions:
-                os.unlink(_get_marker_path(spec, old_version))
+            for old_timestamp in old_timestamps:
+                os.unlink(_get_marker_path(spec, old_timestamp))
             cluster_files.sync_directory(directory)
 
 
 def check_not_stopped(spec: NodeSpec) -> None:
     """Raise StoppedMeanwhileError if an operator stopped this node after the start request ``spec`` was made."""
     version = spec.get("version")
-    if version and any(stop_version > version for stop_version in list_stop_versions(spec)):
+    if version and any(stop_timestamp > version for stop_timestamp in list_stop_timestamps(spec)):
         raise StoppedMeanwhileError(
             "an operator stopped this node after this start was decided, so nothing was started; to start it anyway, "
             "stop it once more, then start it"

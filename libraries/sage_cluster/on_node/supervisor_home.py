@@ -12,7 +12,7 @@ from sage_cluster.on_node.environment import run
 from sage_cluster.on_node.errors import CannotError
 
 if TYPE_CHECKING:
-    from sage_cluster.on_node.protocol import ChangeResponse, Service, ServiceSpec
+    from sage_cluster.on_node.protocol import ChangeResponse, ServiceResponse, ServiceSpec
 
 SSH_KEY_FILE_NAME = "id_ed25519"
 CONFIG_FILE_NAME = "config.yaml"
@@ -25,7 +25,7 @@ class SupervisorHomeError(CannotError):
     """The supervisor's files cannot be made on the head; the message says why."""
 
 
-def prepare_home(spec: ServiceSpec) -> Service:
+def prepare_home(spec: ServiceSpec) -> ServiceResponse:
     """Create the supervisor's directory and SSH key pair on the head, unless they already exist.
 
     This first checks that systemd can run the supervisor. The result contains the public key; the private key never
@@ -75,7 +75,7 @@ def configure_home(spec: ServiceSpec) -> ChangeResponse:
     return {"changed": True}
 
 
-def start_service(spec: ServiceSpec) -> Service:
+def start_service(spec: ServiceSpec) -> ServiceResponse:
     """Install and start the supervisor's systemd service.
 
     The ``done`` field of the result holds the command that shows the service's log.

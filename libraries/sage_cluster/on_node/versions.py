@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.environment import RayEnvironment, python_of_script, run
 from sage_cluster.on_node.errors import CannotError
-from sage_cluster.on_node.processes import get_variable
+from sage_cluster.on_node.processes import get_environ_value
 
 if TYPE_CHECKING:
-    from sage_cluster.on_node.protocol import StartSpec, Versions
+    from sage_cluster.on_node.protocol import RayAndPythonVersions, StartSpec
 
 QUERY_TIMEOUT_SECONDS = 30.0
-MATCH_LEVEL_VARIABLE, FIRST_VERSION_WITH_MATCH_LEVEL = "RAY_DEFAULT_PYTHON_VERSION_MATCH_LEVEL", (2, 51)
+PYTHON_MATCH_LEVEL_VARIABLE, MIN_RAY_VERSION_FOR_MATCH_LEVEL = "RAY_DEFAULT_PYTHON_VERSION_MATCH_LEVEL", (2, 51)
 PYTHON_VERSION_PROGRAM = "import sys; print('.'.join(map(str, sys.version_info[:3])))"
 PYTHON_AND_RAY_VERSION_PROGRAM = f"""{PYTHON_VERSION_PROGRAM}
 from importlib.util import find_spec
@@ -45,7 +45,7 @@ class VersionMismatchError(CannotError):
     """This node's Ray or Python version differs from the head's, or cannot be determined. Ray was not started."""
 
 
-def check_versions(spec: StartSpec, environment: RayEnvironment) -> Versions:
+def check_versions(spec: StartSpec, environment: RayEnvironment) -> RayAndPythonVersions:
     """Check this node's Ray and Python versions. Raises VersionMismatchError on a mismatch.
 
     A worker must match ``spec["head_versions"]``, if that is set. On the head, the `ray` executable must match the
@@ -73,17 +73,17 @@ def parse_major_minor(ray_version: str) -> tuple[int, ...]:
     return tuple(map(int, match.groups())) if match else ()
 
 
-def versions_from_environ(environ: Iterable[str]) -> Versions:
+def versions_from_environ(environ: Iterable[str]) -> RayAndPythonVersions:
     """Return the Ray and Python versions recorded in a head process's environment, or an empty dict."""
-    return dict(zip(("ray", "python"), get_variable(environ, VERSIONS_VARIABLE).split()))
+    return dict(zip(("ray", "python"), get_environ_value(environ, VERSIONS_VARIABLE).split()))
 
 
-def versions_to_environ(versions: Versions) -> dict[str, str]:
+def versions_to_environ(versions: RayAndPythonVersions) -> dict[str, str]:
     """Return an environment variable that records the given Ray and Python versions."""
     return {VERSIONS_VARIABLE: f"{versions['ray']} {versions['python']}"} if versions else {}
 
 
-def query_ray_versions(environment: RayEnvironment) -> Versions:
+def query_ray_versions(environment: RayEnvironment) -> RayAndPythonVersions:
     """Return the Ray and Python versions that the `ray` executable uses.
 
     The interpreter in the executable's shebang line is asked first, because that is fast. The fallback is `ray
@@ -99,7 +99,7 @@ def query_ray_versions(environment: RayEnvironment) -> Versions:
     return {**_query_versions(environment.python, PYTHON_VERSION_PROGRAM, environment.environ), "ray": output[-1]}
 
 
-def why_option_unsupported(environment: RayEnvironment, option: str) -> str:
+def get_unsupported_option_reason(environment: RayEnvironment, option: str) -> str:
     """Check whether the installed GCS supports a configuration option.
 
     Returns "" if it does. Otherwise returns a reason for the caller to insert into an error message. The GCS binary is
@@ -118,7 +118,10 @@ def why_option_unsupported(environment: RayEnvironment, option: str) -> str:
 
 
 def _check_versions_match(
-    local_versions: Versions, required_versions: Versions, requirement_source: str, environment: RayEnvironment
+    local_versions: RayAndPythonVersions,
+    required_versions: RayAndPythonVersions,
+    requirement_source: str,
+    environment: RayEnvironment,
 ) -> None:
     if local_versions == required_versions:
         return
@@ -126,12 +129,14 @@ def _check_versions_match(
         local_versions["python"]
     ) == parse_major_minor(required_versions["python"])
     can_allow_patch_mismatch = (
-        only_patch_differs and parse_major_minor(local_versions["ray"]) >= FIRST_VERSION_WITH_MATCH_LEVEL
+        only_patch_differs and parse_major_minor(local_versions["ray"]) >= MIN_RAY_VERSION_FOR_MATCH_LEVEL
     )
-    if can_allow_patch_mismatch and {**os.environ, **environment.environ}.get(MATCH_LEVEL_VARIABLE) == "minor":
+    if can_allow_patch_mismatch and {**os.environ, **environment.environ}.get(PYTHON_MATCH_LEVEL_VARIABLE) == "minor":
         return
     hint = (
-        f"; or allow another patch level with {MATCH_LEVEL_VARIABLE}: minor in env" if can_allow_patch_mismatch else ""
+        f"; or allow another patch level with {PYTHON_MATCH_LEVEL_VARIABLE}: minor in env"
+        if can_allow_patch_mismatch
+        else ""
     )
     raise VersionMismatchError(
         f"Ray {local_versions['ray']} on Python {local_versions['python']} would run here, "
@@ -143,7 +148,7 @@ def _check_versions_match(
     )
 
 
-def _query_versions(python: str, program: str, environ: dict[str, str]) -> Versions:
+def _query_versions(python: str, program: str, environ: dict[str, str]) -> RayAndPythonVersions:
     return dict(zip(("python", "ray"), _run_version_command([python, "-c", program], environ).split()))
 
 

@@ -13,12 +13,12 @@ if TYPE_CHECKING:
 
 
 def wait_until(
-    check: Callable[[], Result], deadline: float, accept: Callable[[Result], bool] = bool, *, interval: float = 0.1
+    check: Callable[[], Result], deadline: float, is_done: Callable[[Result], bool] = bool, *, interval: float = 0.1
 ) -> Result:
-    """Call ``check`` repeatedly until ``accept`` returns true for its result, or until ``deadline`` passes.
+    """Call ``check`` repeatedly until ``is_done`` returns true for its result, or until ``deadline`` passes.
 
     ``deadline`` is a time.monotonic() value. Returns the last result in either case.
     """
-    while not accept(value := check()) and time.monotonic() < deadline:
+    while not is_done(value := check()) and time.monotonic() < deadline:
         time.sleep(interval)
     return value

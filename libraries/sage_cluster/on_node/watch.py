@@ -27,7 +27,7 @@ from sage_cluster.on_node.cgroups import count_oom_kills
 from sage_cluster.on_node.environment import EnvironmentNotFoundError
 from sage_cluster.on_node.former_directory import resolve_temp_dir
 from sage_cluster.on_node.main import send
-from sage_cluster.on_node.processes import ProcessHandle, is_alive, read_process
+from sage_cluster.on_node.processes import ProcessHandle, is_alive, read_process_stat
 from sage_cluster.on_node.ray_view import RayDoesNotAnswerError, query_ray
 from sage_cluster.on_node.raylet_health import raylet_health
 from sage_cluster.on_node.sessions import DASHBOARD_COMMAND_FILE, Process, find_session_processes
@@ -65,7 +65,7 @@ class RayProcessMonitor:
     def run(self) -> None:
         """Send heartbeats and report the exits of Ray processes until the controller disconnects."""
         self._poller.register(STDIN_FD, select.POLLIN)
-        self._find_processes()
+        self._watch_new_processes()
         threading.Thread(target=self._run_query_loop, daemon=True).start()
         last_poll_time = time.monotonic()
         next_heartbeat_time = 0.0
@@ -73,7 +73,7 @@ class RayProcessMonitor:
         while True:
             now = time.monotonic()
             if now >= next_heartbeat_time:
-                self._send({"heartbeat": self._state()})
+                self._send({"heartbeat": self._build_heartbeat()})
                 self._recent_oom_counts = [*self._recent_oom_counts[1:], count_oom_kills()]
                 next_heartbeat_time = now + self._spec["heartbeat_interval"]
             for descriptor, _ in self._poller.poll(min(POLL_SECONDS, next_heartbeat_time - now) * 1000):
@@ -89,7 +89,7 @@ class RayProcessMonitor:
             for key in [key for key, process in self._known.items() if key < 0 and not is_alive(process)]:
                 self._report_exit(key)
             if time.monotonic() - last_poll_time >= POLL_SECONDS:
-                self._find_processes()
+                self._watch_new_processes()
                 last_poll_time = time.monotonic()
 
     def _reset_idle_timer(self) -> None:
@@ -99,7 +99,7 @@ class RayProcessMonitor:
         """
         signal.setitimer(signal.ITIMER_REAL, self._spec["silence"])
 
-    def _find_processes(self) -> None:
+    def _watch_new_processes(self) -> None:
         """Start monitoring any raylet, GCS or dashboard process that has newly appeared.
 
         The process table is scanned only while an expected process is missing.
@@ -165,14 +165,14 @@ class RayProcessMonitor:
                 stderr=subprocess.DEVNULL,
                 start_new_session=True,
             )
-            self._find_processes()
+            self._watch_new_processes()
 
-    def _state(self) -> Heartbeat:
+    def _build_heartbeat(self) -> Heartbeat:
         raylet = next((process for process in self._known.values() if process.role == "raylet"), None)
         stopped_roles = [
             process.role
             for process in self._known.values()
-            if (current_stat := read_process(process.pid)) and current_stat.state == "T"
+            if (current_stat := read_process_stat(process.pid)) and current_stat.state == "T"
         ]
         return {
             "running": sorted(process.role for process in self._known.values()),
@@ -190,13 +190,13 @@ class RayProcessMonitor:
         This runs in its own thread, so that a hung query cannot block heartbeats.
         """
         while True:
-            self._query()
+            self._refresh_health_and_nodes()
             time.sleep(max(MIN_QUERY_INTERVAL_SECONDS, self._spec["heartbeat_interval"]))
 
-    def _query(self) -> None:
+    def _refresh_health_and_nodes(self) -> None:
         processes = list(self._known.values())
         raylet = next((process for process in processes if process.role == "raylet"), None)
-        if raylet and (current_stat := read_process(raylet.pid)):
+        if raylet and (current_stat := read_process_stat(raylet.pid)):
             raylet.state = current_stat.state  # the raylet may have resumed since it was found suspended
         self._health = raylet_health(self._spec["temp_dir"], raylet)
         gcs = next((process for process in processes if process.role == "gcs"), None)

@@ -13,12 +13,18 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import cluster_files
-from sage_cluster.on_node.job_runs import get_job_identity, get_job_success_key, read_failures, submit, write_failures
+from sage_cluster.on_node.job_runs import (
+    get_job_identity,
+    get_job_success_key,
+    read_failures,
+    submit_job,
+    write_failures,
+)
 from sage_cluster.on_node.record import read_succeeded_job_keys
 from sage_cluster.on_node.rest_api import (
     JOBS_API_PATH,
     SERVE_API_PATH,
-    RestApi,
+    RayRestClient,
     WorkError,
     get_run_number,
     shorten_ray_message,
@@ -26,27 +32,27 @@ from sage_cluster.on_node.rest_api import (
 from sage_cluster.on_node.serve_options import find_changes_needing_restart
 from sage_cluster.on_node.sessions import find_session_processes
 from sage_cluster.on_node.waiting import wait_until
-from sage_cluster.on_node.work_packages import publish_packages, remove_unused_packages, reuse_uploads
+from sage_cluster.on_node.work_packages import publish_packages, remove_unused_packages, substitute_stored_uploads
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from typing import Any
 
-    from sage_cluster.on_node.protocol import NodeSpec, WorkSpec, WorkStatusResponse, WorkStatusRow
+    from sage_cluster.on_node.protocol import ApplyWorkSpec, NodeSpec, WorkStatusResponse, WorkStatusRow
     from sage_cluster.on_node.sessions import Process
 
     WorkConfig = dict[str, Any]
 
 WORK_FILE_NAME = "work"
-RECORDED_WORK_KEY = "recorded"
+FALLBACK_WORK_KEY = "recorded"
 """The ``env`` key for the work that is saved in the cluster's shared state. A new head falls back on that work."""
-PREVIOUS_WORK_NOTE = "the work that was accepted before stays in effect"
+PREVIOUS_WORK_KEPT_MESSAGE = "the work that was accepted before stays in effect"
 ACTIVE_JOB_STATES = ("PENDING", "RUNNING")
 TRANSITIONAL_STATES = ("PENDING", "NOT_STARTED", "DEPLOYING", "DELETING", "UNHEALTHY")
 POLL_SECONDS = 0.25
 
 
-def apply_work(spec: WorkSpec) -> WorkStatusResponse:
+def apply_work(spec: ApplyWorkSpec) -> WorkStatusResponse:
     """Start the configured Serve applications and jobs, and wait until they are running.
 
     Those that are running and unchanged are left alone. If Ray rejects a change or fails to start it, the previous
@@ -57,11 +63,11 @@ def apply_work(spec: WorkSpec) -> WorkStatusResponse:
     raylet = next((process for process in find_session_processes(spec["temp_dir"]) if process.role == "raylet"), None)
     if raylet is None:
         raise WorkError("the head does not run, so the declared work was not started; start the head")
-    ray_api, declared_work = RestApi(spec, raylet, spec["timeout"]), json.loads(spec["env"][WORK_FILE_NAME])
+    ray_api, declared_work = RayRestClient(spec, raylet, spec["timeout"]), json.loads(spec["env"][WORK_FILE_NAME])
     with lock_work_file(spec) as stored_state:
         is_previous_work_running = stored_state.get("applied_on") == ray_api.node_id
         declared_work = stored_state.get("declared", declared_work) if spec["restores"] else declared_work
-        if missing_uploads := reuse_uploads(declared_work, stored_state.get("declared")):
+        if missing_uploads := substitute_stored_uploads(declared_work, stored_state.get("declared")):
             raise WorkError(
                 f"this head lacks the local files of {missing_uploads[0]}; "
                 "run 'sage-cluster reconcile' with the configuration that names them"
@@ -75,9 +81,9 @@ def apply_work(spec: WorkSpec) -> WorkStatusResponse:
         previous_work = (
             stored_state["declared"]
             if is_previous_work_running
-            else json.loads(spec["env"][RECORDED_WORK_KEY]) or stored_state.get("declared")
+            else json.loads(spec["env"][FALLBACK_WORK_KEY]) or stored_state.get("declared")
         )
-        if previous_work and reuse_uploads(previous_work, stored_state.get("declared")):
+        if previous_work and substitute_stored_uploads(previous_work, stored_state.get("declared")):
             previous_work = None  # its files were lost with the former head
         last_good_work = (stored_state.get("working") if is_previous_work_running else None) or previous_work
         runs = _replace_work_or_revert(
@@ -105,12 +111,14 @@ def apply_work(spec: WorkSpec) -> WorkStatusResponse:
         runs = _replace_work(spec, ray_api, last_good_work, declared_work)
     _wait_until_settled(spec, ray_api, last_good_work, runs)
     failed_item = f"{failed_row['kind']} {failed_row['name']}"
-    raise WorkError(f"Ray could not start {failed_item}: {failed_row['message']}\ncorrect it; {PREVIOUS_WORK_NOTE}")
+    raise WorkError(
+        f"Ray could not start {failed_item}: {failed_row['message']}\ncorrect it; {PREVIOUS_WORK_KEPT_MESSAGE}"
+    )
 
 
 def _replace_work_or_revert(
-    spec: WorkSpec,
-    ray_api: RestApi,
+    spec: ApplyWorkSpec,
+    ray_api: RayRestClient,
     declared_work: WorkConfig,
     previous_work: WorkConfig | None,
     last_good_work: WorkConfig | None,
@@ -142,13 +150,13 @@ def _replace_work_or_revert(
             except WorkError as revert_error:
                 raise WorkError(f"{error}\nthe previous work was not restored either: {revert_error}") from revert_error
         if previous_work and any(previous_work.values()):
-            raise WorkError(f"{error}; {PREVIOUS_WORK_NOTE}") from error
+            raise WorkError(f"{error}; {PREVIOUS_WORK_KEPT_MESSAGE}") from error
         raise
 
 
 def _replace_work(
-    spec: WorkSpec,
-    ray_api: RestApi,
+    spec: ApplyWorkSpec,
+    ray_api: RayRestClient,
     declared_work: WorkConfig,
     current_work: WorkConfig | None,
     last_good_work: WorkConfig | None = None,
@@ -168,7 +176,7 @@ def _replace_work(
 
 
 def _check_serve_startup_options(
-    ray_api: RestApi, serve_config: dict[str, Any], previous_serve_config: dict[str, Any] | None
+    ray_api: RayRestClient, serve_config: dict[str, Any], previous_serve_config: dict[str, Any] | None
 ) -> None:
     if changed_options := find_changes_needing_restart(
         serve_config, previous_serve_config or {}, ray_api.call("GET", SERVE_API_PATH)
@@ -180,7 +188,7 @@ def _check_serve_startup_options(
 
 
 def _wait_until_settled(
-    spec: WorkSpec, ray_api: RestApi, declared_work: WorkConfig, runs: list[str]
+    spec: ApplyWorkSpec, ray_api: RayRestClient, declared_work: WorkConfig, runs: list[str]
 ) -> list[WorkStatusRow]:
     def is_settled(rows: list[WorkStatusRow]) -> bool:
         return all(row["state"] not in TRANSITIONAL_STATES for row in rows)
@@ -192,22 +200,26 @@ def _wait_until_settled(
 
 
 def _find_failed_change(
-    ray_api: RestApi, rows: list[WorkStatusRow], runs: list[str], declared_work: WorkConfig, last_good_work: WorkConfig
+    ray_api: RayRestClient,
+    rows: list[WorkStatusRow],
+    runs: list[str],
+    declared_work: WorkConfig,
+    last_good_work: WorkConfig,
 ) -> WorkStatusRow | None:
     """Return the status of a new or changed job or application that Ray could not start, or None.
 
     This check is needed because Ray accepts such a request with HTTP 200 and reports the failure only later.
     """
     new_apps, old_apps = ((work["serve"] or {}).get("applications", ()) for work in (declared_work, last_good_work))
-    failed_state_name_pairs = {("DEPLOY_FAILED", app.get("name", "default")) for app in new_apps if app not in old_apps}
-    latest_runs = ray_api.latest_runs(runs)
+    failure_keys = {("DEPLOY_FAILED", app.get("name", "default")) for app in new_apps if app not in old_apps}
+    latest_runs = ray_api.fetch_latest_runs(runs)
     for name, job in declared_work["jobs"].items():
         if (
             job != last_good_work["jobs"].get(name)
             and latest_runs.get(get_job_identity(name, job), {}).get("driver_exit_code") is None
         ):
-            failed_state_name_pairs.add(("FAILED", name))
-    return next((row for row in rows if (row["state"], row["name"]) in failed_state_name_pairs), None)
+            failure_keys.add(("FAILED", name))
+    return next((row for row in rows if (row["state"], row["name"]) in failure_keys), None)
 
 
 @contextmanager
@@ -234,12 +246,16 @@ def get_work_status_rows(spec: NodeSpec, raylet: Process) -> list[WorkStatusRow]
     """
     stored_work = cluster_files.read(spec, WORK_FILE_NAME)
     ray_api = (
-        RestApi(spec, raylet, spec["answer_timeout"] / 6) if stored_work.get("applied_on") == raylet.node_id else None
+        RayRestClient(spec, raylet, spec["answer_timeout"] / 6)
+        if stored_work.get("applied_on") == raylet.node_id
+        else None
     )
     return _build_status_rows(spec, ray_api, stored_work["declared"], stored_work.get("runs")) if stored_work else []
 
 
-def _apply_jobs(spec: WorkSpec, ray_api: RestApi, declared_jobs: dict[str, Any], deadline: float) -> list[str]:
+def _apply_jobs(
+    spec: ApplyWorkSpec, ray_api: RayRestClient, declared_jobs: dict[str, Any], deadline: float
+) -> list[str]:
     """Stop outdated jobs and submit missing ones. Returns the submission id of each declared job's latest run."""
     jobs_by_identity = {get_job_identity(name, job): job for name, job in declared_jobs.items()}
 
@@ -269,7 +285,7 @@ def _apply_jobs(spec: WorkSpec, ray_api: RestApi, declared_jobs: dict[str, Any],
             continue
         if spec["restores"] and failures.get(identity, {}).get("is_exhausted"):
             continue
-        latest_run_id_by_job[identity] = submit(
+        latest_run_id_by_job[identity] = submit_job(
             spec, ray_api, identity.rpartition("-")[0], job, get_run_number(runs[-1]) if runs else 0
         )
         if not spec["restores"] and failures.pop(identity, None):  # an operator's start renews the retries
@@ -278,7 +294,7 @@ def _apply_jobs(spec: WorkSpec, ray_api: RestApi, declared_jobs: dict[str, Any],
 
 
 def _build_status_rows(
-    spec: NodeSpec, ray_api: RestApi | None, declared_work: dict[str, Any], runs: list[str] | None
+    spec: NodeSpec, ray_api: RayRestClient | None, declared_work: dict[str, Any], runs: list[str] | None
 ) -> list[WorkStatusRow]:
     rows: list[WorkStatusRow] = []
     deployed_apps = ray_api.applications() if ray_api and declared_work["serve"] else {}
@@ -288,7 +304,7 @@ def _build_status_rows(
         rows.append(
             _build_status_row("application", name, app_status.get("status", "NOT_STARTED"), app_status.get("message"))
         )
-    latest_runs = ray_api.latest_runs(runs) if ray_api and declared_work["jobs"] else {}
+    latest_runs = ray_api.fetch_latest_runs(runs) if ray_api and declared_work["jobs"] else {}
     succeeded_job_keys, failures = read_succeeded_job_keys(spec), read_failures(spec)
     for name, job in declared_work["jobs"].items():
         run = latest_runs.get(get_job_identity(name, job), {})
@@ -315,7 +331,7 @@ def _build_status_row(kind: str, name: str, state: str, message: str | None) -> 
 
 def _save_work(
     spec: NodeSpec,
-    ray_api: RestApi,
+    ray_api: RayRestClient,
     declared_work: WorkConfig,
     runs: list[str],
     last_good_work: WorkConfig | None = None,

@@ -13,20 +13,20 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node import cluster_files, grpc_call
 from sage_cluster.on_node.authentication import read_stored_token
-from sage_cluster.on_node.rest_api import PACKAGES_API_PATH, RestApi, WorkError
+from sage_cluster.on_node.rest_api import PACKAGES_API_PATH, RayRestClient, WorkError
 from sage_cluster.on_node.work_paths import PACKAGE_URI_PREFIX, find_path_references
 
 if TYPE_CHECKING:
     from typing import Any
 
-    from sage_cluster.on_node.protocol import NodeSpec, PackageSpec, StoredPackage
+    from sage_cluster.on_node.protocol import NodeSpec, PackageUploadResponse, PackageUploadSpec
 
 PACKAGE_FILE_PREFIX = "package-"
 CHUNK_DATA_KEY = "data"
 GCS_DELETE_METHOD = "/ray.rpc.InternalKVGcsService/InternalKVDel"
 
 
-def store_package(spec: PackageSpec) -> StoredPackage:
+def store_package(spec: PackageUploadSpec) -> PackageUploadResponse:
     """Save one chunk of an uploaded archive, and report whether the whole archive has arrived.
 
     If the request contains no chunk, nothing is written. Raises WorkError.
@@ -50,7 +50,7 @@ def store_package(spec: PackageSpec) -> StoredPackage:
     return {"is_complete": os.path.exists(path)}
 
 
-def reuse_uploads(work: dict[str, Any], stored_work: dict[str, Any] | None) -> list[str]:
+def substitute_stored_uploads(work: dict[str, Any], stored_work: dict[str, Any] | None) -> list[str]:
     """Replace the local paths in ``work`` with references to archives that were uploaded earlier.
 
     ``work`` is a configuration of jobs and Serve applications, and ``stored_work`` is an earlier one that supplies the
@@ -59,13 +59,13 @@ def reuse_uploads(work: dict[str, Any], stored_work: dict[str, Any] | None) -> l
     stored_references, missing_uploads = find_path_references(stored_work) if stored_work else {}, []
     for location, reference in find_path_references(work).items():
         if reference.is_local and location in stored_references:
-            reference.replace(stored_references[location].value)
+            reference.set_value(stored_references[location].value)
         elif reference.is_local:
             missing_uploads.append(f"{location[0]} {location[1]}")
     return missing_uploads
 
 
-def publish_packages(spec: NodeSpec, ray_api: RestApi, work: dict[str, Any]) -> None:
+def publish_packages(spec: NodeSpec, ray_api: RayRestClient, work: dict[str, Any]) -> None:
     """Upload the code archives of the given jobs and Serve applications to Ray's GCS. Raises WorkError."""
     for name in _get_package_names(work):
         try:

@@ -45,7 +45,7 @@ class PathReference:
         is_uploaded = isinstance(self.value, str) and self.value.startswith(PACKAGE_URI_PREFIX)
         return self.value[len(PACKAGE_URI_PREFIX) :] if is_uploaded else ""
 
-    def replace(self, value: object) -> None:
+    def set_value(self, value: object) -> None:
         self.value = self._container[self._key] = value
 
 

@@ -24,7 +24,7 @@ from sage_cluster.state.paths import StatePaths
 MAX_JOURNAL_BYTES = 5_000_000
 READ_BLOCK_BYTES = 65536
 LOCK_TIMEOUT_SECONDS = 2.0
-TAIL_BYTES = 64
+VERSION_SEARCH_BYTES = 64
 TRAILING_VERSION_PATTERN = re.compile(rb'"%s": (\d+)}\n$' % FORMAT_VERSION_KEY.encode())
 log = logging.getLogger(__name__)
 
@@ -59,7 +59,7 @@ class Journal(CallableJournal):
     """
 
     def __init__(self, config_path: Path) -> None:
-        paths = StatePaths.beside(config_path)
+        paths = StatePaths.for_config(config_path)
         self.path = paths.journal
         self._rotated_path = paths.rotated_journal
         self._legacy_paths = [paths.legacy_journal] if paths.legacy_journal else []
@@ -118,8 +118,8 @@ class Journal(CallableJournal):
         """Return an error message if a newer sage-cluster-lab wrote the journal's last line, and "" otherwise."""
         try:
             with os.fdopen(os.open(self.path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC), "rb") as file:
-                file.seek(max(0, file.seek(0, os.SEEK_END) - TAIL_BYTES))
-                version = TRAILING_VERSION_PATTERN.search(file.read(TAIL_BYTES))
+                file.seek(max(0, file.seek(0, os.SEEK_END) - VERSION_SEARCH_BYTES))
+                version = TRAILING_VERSION_PATTERN.search(file.read(VERSION_SEARCH_BYTES))
         except OSError:  # The error is reported when the journal is read or written.
             return ""
         return describe_unsupported_format({FORMAT_VERSION_KEY: int(version[1])}) if version else ""
@@ -127,7 +127,7 @@ class Journal(CallableJournal):
     def _append(self, line: bytes) -> None:
         with ExitStack() as stack:
             try:
-                stack.enter_context(self._lock.held("write the journal", LOCK_TIMEOUT_SECONDS))
+                stack.enter_context(self._lock.hold("write the journal", LOCK_TIMEOUT_SECONDS))
                 self._rotate()
             except LockTimeoutError:
                 pass  # appending is safe without the lock; only rotation needs it

@@ -15,10 +15,10 @@ from sage_cluster.config_manager import ConfigManager
 from sage_cluster.coordination.coordinator import Coordinator
 from sage_cluster.errors import ClusterBusyError, DeploymentError, NodeError, SshError
 from sage_cluster.model import NodeResult, OperationResult
-from sage_cluster.on_node.protocol import Holder
+from sage_cluster.on_node.protocol import LockHolder
 from sage_cluster.operation import Kind, Operation, get_operation_kind
 from sage_cluster.operations.journal import Journal
-from sage_cluster.progress import Report, log_progress
+from sage_cluster.progress import ProgressCallback, log_progress
 from sage_cluster.state.holder import describe, is_local_holder, send_signal
 from sage_cluster.state.lock import Lock, LockTimeoutError, make_open_error
 from sage_cluster.state.paths import StatePaths
@@ -47,7 +47,7 @@ def collect_results(label: str, work: OperationBody, *, dry_run: bool = False) -
     return OperationResult(label, tuple(nodes), time.monotonic() - start_time, "\n".join(errors), dry_run)
 
 
-class Operations:
+class OperationRunner:
     """Runs a cluster's operations one at a time, and records them in a journal.
 
     Each operation holds a file lock, which is released if the process exits for any reason. The lock file and the
@@ -58,10 +58,10 @@ class Operations:
     """
 
     def __init__(
-        self, config_path: Path, report: Report = log_progress, coordination: Coordinator | None = None
+        self, config_path: Path, report: ProgressCallback = log_progress, coordination: Coordinator | None = None
     ) -> None:
         self.coordination = coordination or Coordinator(ConfigManager(config_path), report)
-        self._lock = Lock(StatePaths.beside(config_path).operation_lock, respect_remote_holders=True)
+        self._lock = Lock(StatePaths.for_config(config_path).operation_lock, respect_remote_holders=True)
         self.journal = Journal(config_path)
         self._report = report
         self._owner_thread_ids: set[int] = set()
@@ -84,7 +84,7 @@ class Operations:
         deadline, operation = Deadline(wait), Operation.of(operation)
         with (
             self._hold_lock(operation, wait) as interrupted_holder,
-            nullcontext() if dry_run else self.coordination.hold(operation, deadline.left()),
+            nullcontext() if dry_run else self.coordination.hold(operation, deadline.remaining_seconds()),
         ):
             start_time = time.monotonic()
             self._owner_thread_ids.add(thread_id)
@@ -130,11 +130,11 @@ class Operations:
         finally:
             self._owner_thread_ids.discard(thread_id)
 
-    def current(self) -> Holder | None:
+    def current(self) -> LockHolder | None:
         """Return the details of the running operation, or None if there is none. This does not take the lock."""
-        return self._lock.current()
+        return self._lock.get_current_holder()
 
-    def interrupted(self) -> Holder | None:
+    def interrupted(self) -> LockHolder | None:
         """Return the details of the last operation if its process died before finishing it.
 
         Returns None if that operation finished, or if another one has begun since.
@@ -142,7 +142,7 @@ class Operations:
         return self._lock.get_dead_holder()
 
     @contextmanager
-    def _hold_lock(self, operation: Operation, wait: float) -> Iterator[Holder | None]:
+    def _hold_lock(self, operation: Operation, wait: float) -> Iterator[LockHolder | None]:
         with ExitStack() as stack:
             try:
                 self._lock.path.parent.mkdir(parents=True, exist_ok=True)
@@ -152,7 +152,7 @@ class Operations:
                 awaited_holder = holder if wait else None
                 if awaited_holder:
                     self._report("cluster", f"waiting for {describe(awaited_holder)}")
-                interrupted_holder = stack.enter_context(self._lock.held(operation, wait))
+                interrupted_holder = stack.enter_context(self._lock.hold(operation, wait))
                 if awaited_holder:
                     self._report("cluster", f"{operation.label} begins")
             except LockTimeoutError as error:
@@ -161,7 +161,7 @@ class Operations:
                 raise make_open_error("cluster", self._lock.path, error) from error
             yield interrupted_holder
 
-    def _preempt_repair(self, holder: Holder | None) -> bool:
+    def _preempt_repair(self, holder: LockHolder | None) -> bool:
         """If a repair is holding the cluster's lock, ask the supervisor to abort the repair.
 
         Returns whether the caller should wait for the lock to be released.
@@ -176,7 +176,7 @@ class Operations:
             return False
         return is_local_holder(holder)
 
-    def _make_busy_error(self, operation: str, holder: Holder | None) -> ClusterBusyError:
+    def _make_busy_error(self, operation: str, holder: LockHolder | None) -> ClusterBusyError:
         description, hint = "another, unnamed operation", ""
         if holder:
             description = describe(holder)

@@ -22,7 +22,7 @@ from sage_cluster.config.workers import SSH_PORT
 from sage_cluster.errors import SshError
 from sage_cluster.ssh.text import escape_control_characters
 
-SYSTEM_CONFIG = Path("/etc/ssh/ssh_config")
+SYSTEM_SSH_CONFIG_PATH = Path("/etc/ssh/ssh_config")
 SYSTEM_KNOWN_HOSTS_FILES = (Path("/etc/ssh/ssh_known_hosts"), Path("/etc/ssh/ssh_known_hosts2"))
 DEFAULT_KEY_FILES = ("~/.ssh/id_rsa", "~/.ssh/id_ecdsa", "~/.ssh/id_ed25519")
 CONFIG_READ_TIMEOUT_SECONDS = 10.0
@@ -45,7 +45,7 @@ class Route:
 
     If ``key_path`` is set, only that key is used. Otherwise the SSH agent's keys and ``key_files`` are tried.
     ``identities_only`` corresponds to ssh's IdentitiesOnly, ``host_key_alias`` to HostKeyAlias,
-    and ``proxy`` to ProxyCommand.
+    and ``proxy_command`` to ProxyCommand.
     """
 
     host: str
@@ -55,9 +55,9 @@ class Route:
     key_path: Path | None = None
     key_files: tuple[Path, ...] = ()
     identities_only: bool = False
-    agent: str = ""
+    agent_socket_path: str = ""
     host_key_alias: str = ""
-    proxy: str = ""
+    proxy_command: str = ""
 
 
 def resolve_route(host: str, port: int, settings: SshConfig) -> Route:
@@ -100,15 +100,19 @@ def resolve_route(host: str, port: int, settings: SshConfig) -> Route:
             options["identityfile"].split("\n") if "identityfile" in options else DEFAULT_KEY_FILES, tokens
         ),
         identities_only=options.get("identitiesonly") == "yes",
-        agent=_resolve_agent_socket(options.get("identityagent", "SSH_AUTH_SOCK"), tokens),
+        agent_socket_path=_resolve_agent_socket(options.get("identityagent", "SSH_AUTH_SOCK"), tokens),
         host_key_alias=options.get("hostkeyalias", ""),
-        proxy=_build_proxy_command(options, tokens),
+        proxy_command=_build_proxy_command(options, tokens),
     )
 
 
 def _load_host_options(host: str, port: int, settings: SshConfig) -> Mapping[str, str]:
     user_config = Path("~/.ssh/config").expanduser()
-    files = [user_config, SYSTEM_CONFIG, *sorted(SYSTEM_CONFIG.with_name("ssh_config.d").glob("*.conf"))]
+    files = [
+        user_config,
+        SYSTEM_SSH_CONFIG_PATH,
+        *sorted(SYSTEM_SSH_CONFIG_PATH.with_name("ssh_config.d").glob("*.conf")),
+    ]
     file_versions = []
     for file in files:
         try:

@@ -25,21 +25,21 @@ from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, StaleC
 from sage_cluster.ssh.kept_commands import PersistentCommands
 from sage_cluster.ssh.target import Target
 from sage_cluster.ssh.text import escape_control_characters
-from sage_cluster.ssh.transport import CONNECTION_ERRORS, ClientTransport, shut_down
+from sage_cluster.ssh.transport import CONNECTION_ERRORS, ClientTransport, shut_down_socket
 from sage_cluster.ssh.watchdog import call_on_timeout
 from sage_cluster.waiting import Deadline
 
 TIMEOUT_MARGIN_SECONDS = 5.0
 TRAILING_OUTPUT_WAIT_SECONDS = 1.0
 FIRST_OUTPUT_TIMEOUT_SECONDS = 10.0
-END_OF_INPUT = "\x04"
+CTRL_D = "\x04"
 """The Ctrl-D character. It signals end of file to a program that reads a terminal, without closing the terminal."""
 RETRY_INTERVAL_SECONDS = 0.5
 MAX_SESSIONS_PER_CONNECTION = 8  # sshd allows 10 (MaxSessions in sshd_config(5))
 MAX_OUTPUT_BYTES = 10_000_000
 MAX_LINE_BYTES = 10_000_000
 KILLED_EXIT_STATUS = -1  # paramiko's exit status for a command killed by a signal, or whose connection broke
-GENERIC_CHANNEL_ERROR = "Unable to open channel."
+GENERIC_CHANNEL_ERROR_MESSAGE = "Unable to open channel."
 """The message that paramiko uses when a channel fails to open and the reason is unavailable.
 
 This also happens when another thread has already consumed the reason.
@@ -79,7 +79,7 @@ class SshConnection:
         # Use a weak reference, which the long-lived streams share. A reference cycle would keep a closed connection in
         # memory until the next full garbage collection.
         self._kept_commands = PersistentCommands(
-            partial(SshConnection._open_stream, weakref.proxy(self), terminal=False)
+            partial(SshConnection._open_stream, weakref.proxy(self), use_terminal=False)
         )
         self._needs_terminal = False
 
@@ -101,7 +101,7 @@ class SshConnection:
         key = self._transport.get_remote_server_key()
         return f"{key.get_name()} {key.get_base64()}"
 
-    def forward(self, host: str, port: int) -> paramiko.Channel:
+    def open_forwarded_channel(self, host: str, port: int) -> paramiko.Channel:
         """Open a forwarded TCP connection from the node to ``host`` and ``port``. Raises ConnectionLostError."""
         try:
             return self._transport.open_channel(
@@ -136,7 +136,7 @@ class SshConnection:
 
     def abort(self) -> None:
         """Shut down the socket immediately. Any call that is using the connection fails."""
-        shut_down(self._transport.sock)
+        shut_down_socket(self._transport.sock)
 
     def run(
         self,
@@ -154,7 +154,7 @@ class SshConnection:
         Raises CommandTimeoutError or ConnectionLostError. Raises StaleConnectionError if the command was never started.
         """
         deadline, is_only_command = Deadline(timeout), False
-        while not deadline.passed() and self._sessions.begin(deadline.left()):
+        while not deadline.has_expired() and self._sessions.begin(deadline.remaining_seconds()):
             try:
                 return self._run(argv, timeout, stdin, on_output)
             except _SessionRefusedError:
@@ -196,7 +196,7 @@ class SshConnection:
                     raise self._make_timeout_error(
                         argv, timeout, "the node did not answer the request to run it"
                     ) from error
-                raise self.lost(error) from error
+                raise self.make_connection_lost_error(error) from error
             finally:
                 with contextlib.suppress(*CONNECTION_ERRORS):
                     channel.close()
@@ -204,20 +204,20 @@ class SshConnection:
         returncode = channel.recv_exit_status() if has_exited and channel.exit_status_ready() else None
         # A command may also exit with these statuses itself.
         if not has_exited or (returncode in TIMEOUT_EXIT_STATUSES and elapsed >= timeout and self.is_open):
-            raise self._make_timeout_error(argv, timeout, f"last output: {reader.tail()}")
+            raise self._make_timeout_error(argv, timeout, f"last output: {reader.format_last_line()}")
         if returncode is None or (returncode == KILLED_EXIT_STATUS and not self.is_open):
-            raise self.lost("the connection closed before the command ended")
+            raise self.make_connection_lost_error("the connection closed before the command ended")
         return CommandResult(returncode, reader.text("stdout"), reader.text("stderr"), elapsed, reader.truncated)
 
     def query_persistent_command(self, argv: Sequence[str], marker: str) -> str | None:
-        """Request the next reply from a long-lived command. See `PersistentCommands.ask`.
+        """Request the next reply from a long-lived command. See `PersistentCommands.request_reply`.
 
         The request occupies a session slot, so other commands may have to wait for it.
         """
         if not self._sessions.begin(0):
             return None
         try:
-            return self._kept_commands.ask(argv, marker)
+            return self._kept_commands.request_reply(argv, marker)
         except StaleConnectionError:
             self.close()  # so that the next command does not wait for it too
             return None
@@ -234,8 +234,8 @@ class SshConnection:
         Raises ConnectionLostError or CommandTimeoutError.
         """
         for use_terminal in (True,) if self._needs_terminal else (False, True):
-            stream = self._open_stream(argv, terminal=use_terminal)
-            if stream.is_ready(marker, FIRST_OUTPUT_TIMEOUT_SECONDS, END_OF_INPUT if use_terminal else ""):
+            stream = self._open_stream(argv, use_terminal=use_terminal)
+            if stream.wait_for_marker(marker, FIRST_OUTPUT_TIMEOUT_SECONDS, CTRL_D if use_terminal else ""):
                 self._needs_terminal = use_terminal
                 return stream
             stream.close()
@@ -245,15 +245,15 @@ class SshConnection:
             fix="check what this user's login scripts wait for there, and the node's load",
         )
 
-    def _open_stream(self, argv: Sequence[str], *, terminal: bool) -> SshStream:
+    def _open_stream(self, argv: Sequence[str], *, use_terminal: bool) -> SshStream:
         with call_on_timeout(self.answer_timeout + 1, self.abort):
             channel = self._open_channel(self.answer_timeout)
             try:
-                if terminal:
+                if use_terminal:
                     channel.get_pty("dumb")
                 channel.exec_command(shlex.join(argv).encode())
             except CONNECTION_ERRORS as error:
-                raise self.lost(error) from error
+                raise self.make_connection_lost_error(error) from error
         return SshStream(self, channel, self._transport)
 
     def _make_timeout_error(self, argv: Sequence[str], timeout: float, problem: str) -> CommandTimeoutError:
@@ -269,11 +269,15 @@ class SshConnection:
         except CONNECTION_ERRORS as error:
             # If several channels are refused at once, paramiko gives the reason to only one.
             is_refused = isinstance(error, paramiko.ChannelException) or (
-                str(error) == GENERIC_CHANNEL_ERROR and self.is_open
+                str(error) == GENERIC_CHANNEL_ERROR_MESSAGE and self.is_open
             )
-            raise self.lost(error, _SessionRefusedError if is_refused else StaleConnectionError) from error
+            raise self.make_connection_lost_error(
+                error, _SessionRefusedError if is_refused else StaleConnectionError
+            ) from error
 
-    def lost(self, reason: object, error_class: type[ConnectionLostError] = ConnectionLostError) -> ConnectionLostError:
+    def make_connection_lost_error(
+        self, reason: object, error_class: type[ConnectionLostError] = ConnectionLostError
+    ) -> ConnectionLostError:
         problem = "the connection broke"
         if isinstance(reason, OSError) and reason.errno in UNREACHABLE_ERRNOS:
             problem = "the node does not answer"
@@ -336,23 +340,23 @@ class SshStream:
         self._partial_line_bytes = 0
         self._pending_lines: list[str] = []
 
-    def is_ready(self, marker: str, seconds: float, repeated_input: str) -> bool:
+    def wait_for_marker(self, marker: str, seconds: float, repeated_input: str) -> bool:
         """Wait for a line that contains ``marker``, and leave it unread. Returns False on timeout.
 
         ``repeated_input`` is sent to the command at intervals during the wait.
         """
         deadline = Deadline(seconds)
-        while not deadline.passed():
+        while not deadline.has_expired():
             if repeated_input:
                 self.send(repeated_input)
             self._pending_lines = [
-                line for line in self.lines(min(RETRY_INTERVAL_SECONDS, deadline.left())) if marker in line
+                line for line in self.lines(min(RETRY_INTERVAL_SECONDS, deadline.remaining_seconds())) if marker in line
             ]
             if self._pending_lines:
                 return True
         return False
 
-    def listen(self, listener: Callable[[], float]) -> threading.Thread:
+    def add_listener(self, listener: Callable[[], float]) -> threading.Thread:
         """Register a callback to run in the connection's thread, and return that thread.
 
         ``listener`` is called when data arrives and when the connection closes. It returns the maximum number of
@@ -374,7 +378,7 @@ class SshStream:
             with self._abort_on_timeout(seconds):
                 self._channel.sendall(text.encode() if isinstance(text, str) else text)
         except CONNECTION_ERRORS as error:
-            raise self._connection.lost(error) from error
+            raise self._connection.make_connection_lost_error(error) from error
 
     def upload(self, data: bytes, deadline: Deadline, idle_timeout: float) -> None:
         """Write data to a command that may be slow to read it.
@@ -390,12 +394,14 @@ class SshStream:
                 with self._abort_on_timeout(seconds):
                     bytes_sent = self._channel.send(data)
             except CONNECTION_ERRORS as error:
-                is_alive = isinstance(error, TimeoutError) and len(self._channel.in_buffer) > buffered_bytes
-                if is_alive and not deadline.passed():
+                is_still_producing_output = (
+                    isinstance(error, TimeoutError) and len(self._channel.in_buffer) > buffered_bytes
+                )
+                if is_still_producing_output and not deadline.has_expired():
                     continue
-                raise self._connection.lost(error) from error
+                raise self._connection.make_connection_lost_error(error) from error
             if not bytes_sent:
-                raise self._connection.lost("the command ended")
+                raise self._connection.make_connection_lost_error("the command ended")
             data = data[bytes_sent:]
 
     def lines(self, timeout: float) -> list[str]:
@@ -413,10 +419,12 @@ class SshStream:
         except TimeoutError:
             return []
         except CONNECTION_ERRORS as error:
-            raise self._connection.lost(error) from error
+            raise self._connection.make_connection_lost_error(error) from error
         if not chunk:
             reason = self._channel.recv_stderr(2000) if self._channel.recv_stderr_ready() else b""
-            raise self._connection.lost(reason.decode(errors="replace").strip() or "the command ended")
+            raise self._connection.make_connection_lost_error(
+                reason.decode(errors="replace").strip() or "the command ended"
+            )
         *complete_lines, remainder = chunk.split(b"\n")
         if complete_lines:
             complete_lines[0] = b"".join([*self._partial_line, complete_lines[0]])
@@ -424,7 +432,9 @@ class SshStream:
         self._partial_line.append(remainder)
         self._partial_line_bytes += len(remainder)
         if self._partial_line_bytes > MAX_LINE_BYTES:
-            raise self._connection.lost(f"the command wrote a line of more than {MAX_LINE_BYTES:,} bytes")
+            raise self._connection.make_connection_lost_error(
+                f"the command wrote a line of more than {MAX_LINE_BYTES:,} bytes"
+            )
         return [line.decode(errors="replace") for line in complete_lines]
 
     def close(self) -> None:
@@ -480,7 +490,7 @@ class _OutputReader:
     def text(self, stream: str) -> str:
         return self._buffers[stream].decode(errors="replace")
 
-    def tail(self) -> str:
+    def format_last_line(self) -> str:
         lines = (self.text("stderr") or self.text("stdout")).strip().splitlines()
         return f"'{escape_control_characters(lines[-1][-200:])}'" if lines else "none"
 

@@ -36,13 +36,13 @@ from sage_cluster.ssh.host_keys import HostKey, KnownHosts
 from sage_cluster.ssh.identities import Identities
 from sage_cluster.ssh.target import Target, apply_target_overrides
 from sage_cluster.ssh.text import escape_control_characters
-from sage_cluster.ssh.transport import CONNECTION_ERRORS, ClientTransport, shut_down
+from sage_cluster.ssh.transport import CONNECTION_ERRORS, ClientTransport, shut_down_socket
 from sage_cluster.ssh.watchdog import call_on_timeout
 from sage_cluster.waiting import POLL_SECONDS, Deadline
 
-KEEPALIVE_SECONDS = 5
-IDLE_WAKEUP_SECONDS = 1.0
-MAX_SLOT_WAIT_SECONDS = 10.0
+KEEPALIVE_INTERVAL_SECONDS = 5
+IDLE_POLL_INTERVAL_SECONDS = 1.0
+MAX_HANDSHAKE_QUEUE_SECONDS = 10.0
 CLIENT_BLOCKED_BANNER = "Not allowed at this time"
 """The message that OpenSSH 9.8 and later sends to a client that it has blocked after failed logins."""
 log = logging.getLogger(__name__)
@@ -63,7 +63,7 @@ def open_connection(
     sock = _connect(target, route, settings.connect_timeout)
     connected_at = time.monotonic()
     with handshake_slot or nullcontext():
-        if time.monotonic() - connected_at > MAX_SLOT_WAIT_SECONDS:
+        if time.monotonic() - connected_at > MAX_HANDSHAKE_QUEUE_SECONDS:
             # Reconnect, because sshd counts the wait against LoginGraceTime and could disconnect during the login.
             sock.close()
             sock = _connect(target, route, settings.connect_timeout)
@@ -95,7 +95,7 @@ class _ProxySocket(socket.socket):
     def getpeername(self) -> tuple[str, int]:
         return self._address
 
-    def error_output(self) -> str:
+    def read_stderr(self) -> str:
         if self._process.stderr is None:
             return ""
         os.set_blocking(self._process.stderr.fileno(), False)
@@ -114,15 +114,15 @@ class _ProxySocket(socket.socket):
 def _handshake(target: Target, route: Route, sock: socket.socket, settings: SshConfig) -> ClientTransport:
     known_hosts = KnownHosts(*route.known_hosts)
     host, port = (route.host_key_alias, SSH_PORT) if route.host_key_alias else (route.host, route.port)
-    transport = ClientTransport(sock, partial(known_hosts.algorithms, host, port))
-    sock.settimeout(IDLE_WAKEUP_SECONDS)  # override paramiko, which wakes idle connections ten times a second
+    transport = ClientTransport(sock, partial(known_hosts.get_preferred_algorithms, host, port))
+    sock.settimeout(IDLE_POLL_INTERVAL_SECONDS)  # override paramiko, which wakes idle connections ten times a second
     seconds = settings.connect_timeout
     try:
         _exchange_keys(target, transport, seconds)
         host_key = HostKey.of(transport.get_remote_server_key())
         known_hosts.check(host, port, host_key, accept_new=settings.host_keys == "accept-new")
         _log_in(target, route, transport, seconds)
-        transport.set_keepalive(KEEPALIVE_SECONDS)
+        transport.set_keepalive(KEEPALIVE_INTERVAL_SECONDS)
     except SshError:
         _close_transport(transport)
         raise
@@ -138,7 +138,7 @@ def _exchange_keys(target: Target, transport: ClientTransport, seconds: float) -
     transport.clear_to_send_timeout = seconds
     transport.banner_timeout = 2 * seconds  # paramiko's own error would name no cause
     failure: Exception = paramiko.SSHException("the node closed the connection")
-    with call_on_timeout(seconds, partial(shut_down, transport.sock)) as watchdog:
+    with call_on_timeout(seconds, partial(shut_down_socket, transport.sock)) as watchdog:
         try:
             transport.start_client(timeout=seconds + 1)
         except CONNECTION_ERRORS as error:
@@ -155,7 +155,7 @@ def _exchange_keys(target: Target, transport: ClientTransport, seconds: float) -
 
 
 def _close_transport(transport: paramiko.Transport) -> None:
-    shut_down(transport.sock)  # the transport thread notices this at once, but a close only when it wakes up
+    shut_down_socket(transport.sock)  # the transport thread notices this at once, but a close only when it wakes up
     transport.close()
     transport.sock.close()
 
@@ -165,8 +165,8 @@ def _connect(target: Target, route: Route, timeout: float) -> socket.socket:
     deadline = Deadline(timeout)
     try:
         sock = (
-            _ProxySocket(route.proxy, (route.host, route.port))
-            if route.proxy
+            _ProxySocket(route.proxy_command, (route.host, route.port))
+            if route.proxy_command
             else _connect_tcp(target, route, deadline)
         )
     except socket.gaierror as error:
@@ -196,10 +196,10 @@ def _connect(target: Target, route: Route, timeout: float) -> socket.socket:
     try:
         _await_banner(target, sock, timeout)
     except (OSError, SshError) as error:
-        error_output = sock.error_output() if isinstance(sock, _ProxySocket) else ""
+        error_output = sock.read_stderr() if isinstance(sock, _ProxySocket) else ""
         sock.close()
         if error_output:
-            raise _make_handshake_error(host_label, f"'{route.proxy}' says: {error_output}") from error
+            raise _make_handshake_error(host_label, f"'{route.proxy_command}' says: {error_output}") from error
         if isinstance(error, OSError) and error.errno in UNREACHABLE_ERRNOS:
             raise _make_timeout_error(host_label, error.strerror or str(error)) from error
         if isinstance(error, SshError):
@@ -219,9 +219,9 @@ def _connect_tcp(target: Target, route: Route, deadline: Deadline) -> socket.soc
     The remaining time is divided among the addresses, so that an unresponsive one cannot use it all.
     """
     last_error: OSError | None = None
-    addresses = _resolve(target, route, deadline)
+    addresses = _resolve_host(target, route, deadline)
     for index, (family, socket_type, protocol, _, address) in enumerate(addresses):
-        if not (seconds_left := deadline.left()):
+        if not (seconds_left := deadline.remaining_seconds()):
             break
         sock = socket.socket(family, socket_type, protocol)
         try:
@@ -235,15 +235,15 @@ def _connect_tcp(target: Target, route: Route, deadline: Deadline) -> socket.soc
     raise last_error or TimeoutError
 
 
-_Address = tuple[int, int, int, str, tuple[object, ...]]
+_AddressInfo = tuple[int, int, int, str, tuple[object, ...]]
 
 
-def _resolve(target: Target, route: Route, deadline: Deadline) -> list[_Address]:
+def _resolve_host(target: Target, route: Route, deadline: Deadline) -> list[_AddressInfo]:
     """Resolve the host name to socket addresses. The lookup runs in a thread, because getaddrinfo has no timeout."""
     query = partial(socket.getaddrinfo, route.host, route.port, type=socket.SOCK_STREAM)
     with suppress(socket.gaierror, UnicodeError):
         return list(query(flags=socket.AI_NUMERICHOST))
-    result_queue: queue.SimpleQueue[list[_Address] | OSError | UnicodeError] = queue.SimpleQueue()
+    result_queue: queue.SimpleQueue[list[_AddressInfo] | OSError | UnicodeError] = queue.SimpleQueue()
 
     def resolve_in_background() -> None:
         try:
@@ -253,7 +253,7 @@ def _resolve(target: Target, route: Route, deadline: Deadline) -> list[_Address]
 
     threading.Thread(target=resolve_in_background, name=f"resolve-{route.host}", daemon=True).start()
     try:
-        result = result_queue.get(timeout=deadline.left())
+        result = result_queue.get(timeout=deadline.remaining_seconds())
     except queue.Empty:
         raise _make_timeout_error(str(target), "the resolver (DNS) did not answer in time") from None
     if isinstance(result, Exception):
@@ -278,7 +278,7 @@ def _await_banner(target: Target, sock: socket.socket, seconds: float) -> None:
                 f"the server on this port does not speak SSH{detail}", where=str(target), fix="correct the port"
             )
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, len(data) + 1)  # so that poll waits for more
-        if deadline.passed() or not (events := poller.poll(deadline.left() * 1000)):
+        if deadline.has_expired() or not (events := poller.poll(deadline.remaining_seconds() * 1000)):
             raise _make_timeout_error(
                 str(target), f"it accepts connections, but sent no SSH banner within {seconds:g} s{detail}"
             )
@@ -323,11 +323,11 @@ def _log_in(target: Target, route: Route, transport: paramiko.Transport, seconds
     with closing(Identities(route, host_label, seconds)) as identities:
 
         def abort_login() -> None:
-            shut_down(transport.sock)
+            shut_down_socket(transport.sock)
             identities.close()
 
         with call_on_timeout(seconds, abort_login) as watchdog:
-            for key in identities.each():
+            for key in identities.iter_keys():
                 try:
                     required_methods = transport.auth_publickey(user, key)
                 except paramiko.BadAuthenticationType as error:

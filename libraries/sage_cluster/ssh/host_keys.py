@@ -34,23 +34,23 @@ from cryptography.hazmat.primitives.serialization import (
 
 from sage_cluster.config.workers import SSH_PORT
 from sage_cluster.errors import HostKeyChangedError, HostKeyUnknownError
-from sage_cluster.ssh.target import known_hosts_name
+from sage_cluster.ssh.target import format_known_hosts_name
 from sage_cluster.waiting import wait_until
 
 CERTIFICATE_SUFFIX = "-cert-v01@openssh.com"
-AUTHORITY_MARKER, REVOKED_MARKER = "@cert-authority", "@revoked"
+CERT_AUTHORITY_MARKER, REVOKED_MARKER = "@cert-authority", "@revoked"
 RSA_ALGORITHMS = ("rsa-sha2-512", "rsa-sha2-256")  # signature algorithms of ssh-rsa keys
 INVALID_HOST_CHARACTERS = set("@?*#[]|'\"\\")  # not valid in a host name, and special in the file
 LOCK_TIMEOUT_SECONDS = 5.0
 
 
-def _base_key_type(algorithm: str) -> str:
+def _get_base_key_type(algorithm: str) -> str:
     """Return the key type that a host key algorithm uses, ignoring any certificate suffix."""
     base_algorithm = algorithm.removesuffix(CERTIFICATE_SUFFIX)
     return "ssh-rsa" if base_algorithm in RSA_ALGORITHMS else base_algorithm
 
 
-def _fingerprint(blob: bytes) -> str:
+def _compute_fingerprint(blob: bytes) -> str:
     return "SHA256:" + base64.b64encode(hashlib.sha256(blob).digest()).decode().rstrip("=")
 
 
@@ -73,12 +73,12 @@ class HostKey:
             except (ValueError, UnsupportedAlgorithm):
                 identity = None
             certificate = identity if isinstance(identity, SSHCertificate) else None
-        return cls(_base_key_type(key.get_name()), key.asbytes(), certificate)
+        return cls(_get_base_key_type(key.get_name()), key.asbytes(), certificate)
 
     def __str__(self) -> str:
-        return f"{_fingerprint(self.blob)} ({self.type})"
+        return f"{_compute_fingerprint(self.blob)} ({self.type})"
 
-    def authority(self) -> bytes:
+    def get_ca_public_key(self) -> bytes:
         """Return the public key of the certificate's signer, or empty bytes if there is no certificate."""
         if self.certificate is None:
             return b""
@@ -140,7 +140,7 @@ class KnownHosts:
         self.user_file = user_file
         self._files = (user_file, *read_only_files)
 
-    def algorithms(self, host: str, port: int, supported_algorithms: Sequence[str]) -> tuple[str, ...]:
+    def get_preferred_algorithms(self, host: str, port: int, supported_algorithms: Sequence[str]) -> tuple[str, ...]:
         """Return the host key algorithms to request from a host, in order of preference.
 
         The result has each supported algorithm and its certificate variant. Key types already known for the host come
@@ -150,21 +150,21 @@ class KnownHosts:
             *(f"{algorithm}{CERTIFICATE_SUFFIX}" for algorithm in supported_algorithms),
             *supported_algorithms,
         )
-        entries = self._find_entries(known_hosts_name(host.lower(), port))
+        entries = self._find_entries(format_known_hosts_name(host.lower(), port))
         revoked_keys = {entry.blob for entry in entries if entry.marker == REVOKED_MARKER}
         first_key_by_type: dict[str, bytes] = {}
         for entry in entries:
             if not entry.marker:
                 first_key_by_type.setdefault(entry.type, entry.blob)
         known_key_types = {key_type for key_type, blob in first_key_by_type.items() if blob not in revoked_keys}
-        if _base_key_type(all_algorithms[0]) in known_key_types:
+        if _get_base_key_type(all_algorithms[0]) in known_key_types:
             return all_algorithms
-        has_authority = any(entry.marker == AUTHORITY_MARKER for entry in entries)
+        has_cert_authority = any(entry.marker == CERT_AUTHORITY_MARKER for entry in entries)
         preferred_algorithms = [
             algorithm_name
             for algorithm_name in all_algorithms
-            if _base_key_type(algorithm_name) in known_key_types
-            or (has_authority and algorithm_name.endswith(CERTIFICATE_SUFFIX))
+            if _get_base_key_type(algorithm_name) in known_key_types
+            or (has_cert_authority and algorithm_name.endswith(CERTIFICATE_SUFFIX))
         ]
         return (
             *preferred_algorithms,
@@ -178,7 +178,7 @@ class KnownHosts:
         HostKeyChangedError if the key has changed or is revoked.
         """
         host = host.lower()
-        name = known_hosts_name(host, port)
+        name = format_known_hosts_name(host, port)
         status = self._get_key_status(host, port, key)
         if status is _KeyStatus.OK:
             return
@@ -195,7 +195,8 @@ class KnownHosts:
         if status is _KeyStatus.CHANGED:
             old_key = next(entry for entry in self._find_entries(name) if not entry.marker)
             raise HostKeyChangedError(
-                f"it shows host key {_fingerprint(key.blob)}, but {old_key.location} has {_fingerprint(old_key.blob)}",
+                f"it shows host key {_compute_fingerprint(key.blob)}, "
+                f"but {old_key.location} has {_compute_fingerprint(old_key.blob)}",
                 where=name,
                 fix="find out why: a reinstalled machine, another machine at this address, or an attack; only then "
                 f"remove the old key (ssh-keygen -R '{name}' -f {old_key.location.rpartition(':')[0]}) and add the "
@@ -229,7 +230,7 @@ class KnownHosts:
 
         A key with an invalid certificate is treated as a plain key. A known_hosts line without a port matches any port.
         """
-        entries = self._find_entries(known_hosts_name(host, port))
+        entries = self._find_entries(format_known_hosts_name(host, port))
         plain_key = HostKey(key.type, key.blob)
         status = _KeyStatus.NEW
         for candidate in (key, plain_key) if key.certificate else (plain_key,):
@@ -276,13 +277,13 @@ class KnownHosts:
 
 
 def _classify_key(entries: Iterable[_KnownKey], key: HostKey, host: str) -> _KeyStatus:
-    authority = key.authority()
+    authority = key.get_ca_public_key()
     status = _KeyStatus.NEW
     for entry in entries:
         if entry.marker == REVOKED_MARKER and entry.blob in (key.blob, authority):
             return _KeyStatus.REVOKED
         if key.certificate is not None:
-            if entry.marker == AUTHORITY_MARKER and entry.blob == authority:
+            if entry.marker == CERT_AUTHORITY_MARKER and entry.blob == authority:
                 status = _KeyStatus.OK if key.is_certified_for(host) else _KeyStatus.CHANGED
         elif not entry.marker and status is not _KeyStatus.OK:
             status = _KeyStatus.OK if entry.blob == key.blob else _KeyStatus.CHANGED
@@ -344,7 +345,7 @@ def _parse_line(text: str, number: int) -> _KnownHostsLine | None:
     if text.startswith("@"):
         marker, _, text = text.partition(" " if " " in text else "\t")
         text = text.lstrip(" \t")
-        if marker not in (AUTHORITY_MARKER, REVOKED_MARKER) or text.startswith("@"):
+        if marker not in (CERT_AUTHORITY_MARKER, REVOKED_MARKER) or text.startswith("@"):
             return None
     fields = re.split(r"[ \t]+", text, maxsplit=1)
     return _KnownHostsLine(number, marker, *fields) if len(fields) == 2 else None  # noqa: PLR2004
@@ -388,7 +389,7 @@ def _parse_key(text: str) -> tuple[str, bytes] | None:
     fields = re.split(r"[ \t]+", text)
     if len(fields) < 2:  # noqa: PLR2004
         return None
-    key_type = _base_key_type(fields[0]) if fields[0] in RSA_ALGORITHMS else fields[0]
+    key_type = _get_base_key_type(fields[0]) if fields[0] in RSA_ALGORITHMS else fields[0]
     try:
         blob = base64.b64decode(fields[1], validate=True)
         load_ssh_public_key(f"{key_type} {fields[1]}".encode())

@@ -18,9 +18,9 @@ from paramiko.pkey import OPENSSH_AUTH_MAGIC, PublicBlob
 from sage_cluster.errors import AuthenticationError, PassphraseWantedError
 from sage_cluster.ssh.client_config import Route
 from sage_cluster.ssh.key_file import KEY_LOAD_ERRORS, load_private_key
-from sage_cluster.ssh.transport import CONNECTION_ERRORS, shut_down
+from sage_cluster.ssh.transport import CONNECTION_ERRORS, shut_down_socket
 
-GROUP_AND_OTHER_BITS = 0o077
+GROUP_AND_OTHER_PERMISSIONS = 0o077
 
 
 class Identities:
@@ -34,13 +34,13 @@ class Identities:
     def __init__(self, route: Route, host_label: str, seconds: float) -> None:
         self._route = route
         self._host_label = host_label
-        self._agent = _Agent(route.agent, seconds)
+        self._agent = _Agent(route.agent_socket_path, seconds)
         self.description = str(route.key_path or "the keys of the SSH agent and those of ~/.ssh")
 
-    def each(self) -> Iterator[paramiko.PKey]:
+    def iter_keys(self) -> Iterator[paramiko.PKey]:
         """Yield the SSH keys to try. A key that has a certificate is tried with the certificate first, then alone."""
         if self._route.key_path:
-            yield from _iter_key_variants(self._key_from_file(self._route.key_path), self._route.key_path)
+            yield from _iter_key_variants(self._load_key_file(self._route.key_path), self._route.key_path)
             return
         has_no_keys, last_error = True, None
         files = [path for path in self._route.key_files if path.exists()]
@@ -53,7 +53,7 @@ class Identities:
                 yield agent_key
         for path in files:
             try:
-                key = self._key_from_file(path)
+                key = self._load_key_file(path)
             except AuthenticationError as error:
                 last_error = error
                 continue
@@ -70,7 +70,7 @@ class Identities:
         """Close the connection to the SSH agent. Any thread that is waiting for the agent fails immediately."""
         self._agent.close()
 
-    def _key_from_file(self, path: Path) -> paramiko.PKey:
+    def _load_key_file(self, path: Path) -> paramiko.PKey:
         try:
             file_stat = path.stat()
             data = path.read_bytes()
@@ -79,7 +79,7 @@ class Identities:
         public_blob = _read_public_key(path, data)
         if (
             file_stat.st_uid == os.getuid()
-            and stat.S_IMODE(file_stat.st_mode) & GROUP_AND_OTHER_BITS
+            and stat.S_IMODE(file_stat.st_mode) & GROUP_AND_OTHER_PERMISSIONS
             and b"PRIVATE KEY" in data
         ):
             raise self._make_unusable_key_error(
@@ -139,7 +139,7 @@ class _Agent(AgentSSH):
 
     def close(self) -> None:
         if self._sock is not None:
-            shut_down(self._sock)
+            shut_down_socket(self._sock)
             self._sock.close()
 
 

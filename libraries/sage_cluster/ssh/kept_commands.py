@@ -23,7 +23,7 @@ class PersistentCommands:
         self._requested_commands: set[tuple[str, ...]] = set()
         self._is_disabled = False
 
-    def ask(self, argv: Sequence[str], marker: str) -> str | None:
+    def request_reply(self, argv: Sequence[str], marker: str) -> str | None:
         """Request a reply from a long-lived command, and return the output line that contains ``marker``.
 
         The command must print a reply when it starts, and another for each line of input. Most requests are never
@@ -44,7 +44,7 @@ class PersistentCommands:
                 stream.send("\n")
             else:
                 stream = self._open_stream(argv)
-            answer = stream.lines(0)[0] if stream.is_ready(marker, REPLY_TIMEOUT_SECONDS, "") else None
+            answer = stream.lines(0)[0] if stream.wait_for_marker(marker, REPLY_TIMEOUT_SECONDS, "") else None
         except ConnectionLostError as error:
             if type(error) is StaleConnectionError:  # the caller must reconnect instead of waiting
                 raise

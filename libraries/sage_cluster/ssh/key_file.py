@@ -45,17 +45,17 @@ def load_private_key(path: Path, data: bytes) -> paramiko.PKey:
 
 def decrypt_key_file(path: Path, passphrase: str) -> None:
     """Decrypt a key file and cache the key for `load_private_key`. Raises ValueError for a wrong passphrase."""
-    _, decrypted_keys[str(path)] = _read(path.read_bytes(), passphrase.encode())
+    _, decrypted_keys[str(path)] = _convert_to_openssh(path.read_bytes(), passphrase.encode())
 
 
 @lru_cache
 def _parse_key(data: bytes) -> paramiko.PKey:
     """Parse a key. Cached, because validating an RSA key blocks all threads for about 0.1 s."""
-    key_type, text = _read(data)
+    key_type, text = _convert_to_openssh(data)
     return key_type.from_private_key(io.StringIO(text))
 
 
-def _read(data: bytes, passphrase: bytes | None = None) -> tuple[type[paramiko.PKey], str]:
+def _convert_to_openssh(data: bytes, passphrase: bytes | None = None) -> tuple[type[paramiko.PKey], str]:
     try:
         private_key = load_ssh_private_key(data, passphrase)
     except ValueError:

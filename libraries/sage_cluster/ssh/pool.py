@@ -65,7 +65,7 @@ class SshPool:
         never retried. Raises a subclass of SshError on failure.
         """
         effective_timeout = self._settings().command_timeout if timeout is None else timeout
-        return self._with_connection(
+        return self._call_with_connection(
             target, lambda connection: connection.run(argv, timeout=effective_timeout, stdin=stdin, on_output=on_output)
         )
 
@@ -74,7 +74,7 @@ class SshPool:
 
         Raises a subclass of SshError on failure.
         """
-        return self._with_connection(target, lambda connection: connection.stream(argv, marker))
+        return self._call_with_connection(target, lambda connection: connection.stream(argv, marker))
 
     def query_persistent_command(self, target: Target, argv: Sequence[str], marker: str) -> str | None:
         """Request the next reply from a long-lived command on a node. See `SshConnection.query_persistent_command`.
@@ -84,7 +84,7 @@ class SshPool:
         connection = self._connections.get(target)
         return connection.query_persistent_command(argv, marker) if connection and connection.is_open else None
 
-    def _with_connection(self, target: Target, work: Callable[[SshConnection], Answer]) -> Answer:
+    def _call_with_connection(self, target: Target, work: Callable[[SshConnection], Answer]) -> Answer:
         connection = self.connection(target)
         try:
             return work(connection)
@@ -132,7 +132,7 @@ class SshPool:
         slots = self._failed_node_slots if attempt.error else self._handshake_slots
         return call_with_retries(lambda: open_connection(target, settings, hold_handshake_slot(slots)))
 
-    def drop(self, target: Target) -> None:
+    def disconnect(self, target: Target) -> None:
         """Close the connection to a node, so that the next command opens a new one."""
         if connection := self._connections.get(target):
             self._discard_connection(target, connection)
@@ -193,7 +193,9 @@ def hold_handshake_slot(slots: threading.BoundedSemaphore) -> Iterator[None]:
                 slots.release()
 
 
-def fan_out(nodes: Iterable[Node], work: Callable[[Node], Answer], limit: int) -> list[tuple[Node, Answer | SageError]]:
+def map_in_parallel(
+    nodes: Iterable[Node], work: Callable[[Node], Answer], limit: int
+) -> list[tuple[Node, Answer | SageError]]:
     """Call ``work`` for each node in up to ``limit`` threads. Return (node, result) pairs in the input order.
 
     If a call raises SageError, the error becomes that node's result and the other calls continue. Any other exception

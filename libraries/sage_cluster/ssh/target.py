@@ -8,7 +8,7 @@ from sage_cluster.config.schema import SshConfig
 from sage_cluster.config.workers import SSH_PORT
 
 
-def known_hosts_name(host: str, port: int) -> str:
+def format_known_hosts_name(host: str, port: int) -> str:
     """Format a host name as in a known_hosts file: ``host`` for port 22, otherwise ``[host]:port``."""
     return host if port == SSH_PORT else f"[{host}]:{port}"
 
@@ -27,7 +27,7 @@ class Target:
     node: str = ""
 
     def __str__(self) -> str:
-        return known_hosts_name(self.host, self.port)
+        return format_known_hosts_name(self.host, self.port)
 
 
 def apply_target_overrides(target: Target, settings: SshConfig) -> SshConfig:

@@ -35,7 +35,7 @@ if _log.level == logging.NOTSET:
     _log.setLevel(logging.CRITICAL)
 
 
-def shut_down(sock: socket.socket | paramiko.Channel) -> None:
+def shut_down_socket(sock: socket.socket | paramiko.Channel) -> None:
     """Shut down a socket in both directions, so that blocked reads and writes end immediately."""
     with suppress(OSError):
         sock.shutdown(socket.SHUT_RDWR)

@@ -9,7 +9,7 @@ import stat
 from pathlib import Path
 
 from sage_cluster.errors import ConfigError
-from sage_cluster.state.writing import lock_for_writing, make_file_error, replace_text
+from sage_cluster.state.writing import lock_for_writing, make_file_error, write_text_atomically
 
 LOCK_TIMEOUT_SECONDS = 10.0
 TOKEN_BYTES = 32
@@ -28,7 +28,7 @@ def read_or_create_token(path: Path, known_token: str = "") -> str:
         token = read(target)
         if not token:
             token = known_token if TOKEN_PATTERN.fullmatch(known_token) else secrets.token_hex(TOKEN_BYTES)
-            replace_text(target, token, private=True)
+            write_text_atomically(target, token, private=True)
     return token
 
 

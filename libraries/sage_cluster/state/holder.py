@@ -13,14 +13,14 @@ from pathlib import Path
 from typing import cast
 
 from sage_cli.formats import FORMAT_VERSION, FORMAT_VERSION_KEY
-from sage_cluster.on_node.processes import ProcessHandle, get_process_uid, read_process
-from sage_cluster.on_node.protocol import Holder
+from sage_cluster.on_node.processes import ProcessHandle, get_process_uid, read_process_stat
+from sage_cluster.on_node.protocol import LockHolder
 from sage_cluster.operation import Operation
 
 MAX_PID = 1 << 22
 
 
-def make_holder_for_this_process(operation: Operation) -> Holder:
+def make_holder_for_this_process(operation: Operation) -> LockHolder:
     pid = os.getpid()
     return {
         "operation": operation.label,
@@ -33,23 +33,23 @@ def make_holder_for_this_process(operation: Operation) -> Holder:
     }
 
 
-def parse_holder(text: str) -> Holder | None:
+def parse_holder(text: str) -> LockHolder | None:
     """Parse the text of a lock file, and return its holder. Return None if the text is invalid."""
     try:
         fields = json.loads(text)
     except (ValueError, RecursionError):
         return None
-    if not isinstance(fields, dict) or not fields.keys() >= Holder.__annotations__.keys() - {
+    if not isinstance(fields, dict) or not fields.keys() >= LockHolder.__annotations__.keys() - {
         FORMAT_VERSION_KEY,
         "kind",
     }:
         return None
     has_valid_numbers = all(type(fields[name]) is int for name in ("pid", "start")) and 0 < fields["pid"] <= MAX_PID
     has_valid_strings = all(isinstance(fields[name], str) for name in ("operation", "host", "since"))
-    return cast(Holder, fields) if has_valid_numbers and has_valid_strings else None
+    return cast(LockHolder, fields) if has_valid_numbers and has_valid_strings else None
 
 
-def make_holder_from_pid(pid: int, lock_stat: os.stat_result) -> Holder | None:
+def make_holder_from_pid(pid: int, lock_stat: os.stat_result) -> LockHolder | None:
     """Describe the holder of an old-style lock file, which contains only a pid.
 
     The first release of this package wrote such files. The pid may have been reused since, so the holder counts as
@@ -77,12 +77,12 @@ def _holds_lock(pid: int, lock_stat: os.stat_result) -> bool:
     return False
 
 
-def describe(holder: Holder) -> str:
+def describe(holder: LockHolder) -> str:
     """Format the lock holder's operation, pid, host and start time for use in a message."""
     return f"'{holder['operation']}' by process {holder['pid']} on {holder['host']} since {holder['since']}"
 
 
-def is_running_older_version(holder: Holder) -> bool:
+def is_running_older_version(holder: LockHolder) -> bool:
     """Return whether the process that holds the lock is running an older version of this package.
 
     The lock file's format version usually shows this. Version 0.2.0 has the same format version as today, but can be
@@ -91,29 +91,32 @@ def is_running_older_version(holder: Holder) -> bool:
     return "kind" not in holder or holder.get("format_version", 0) < FORMAT_VERSION
 
 
-def is_local_holder(holder: Holder) -> bool:
+def is_local_holder(holder: LockHolder) -> bool:
     """Return whether the lock holder is a process on this machine. Only local processes can be inspected."""
     return holder["host"] == socket.gethostname()
 
 
-def is_alive(holder: Holder) -> bool:
+def is_alive(holder: LockHolder) -> bool:
     """Return whether the lock holder is a running process on this machine."""
     return is_local_holder(holder) and holder["start"] == get_process_start_time(holder["pid"])
 
 
 def get_process_start_time(pid: int) -> int:
     """Return a process's start time in clock ticks since boot, or 0 if the process does not exist or is a zombie."""
-    process = read_process(pid)
+    process = read_process_stat(pid)
     return process.start if process and process.state not in "ZX" else 0
 
 
-def send_signal(holder: Holder, signal_number: signal.Signals, owners: set[int]) -> None:
-    """Send a signal to the lock holder if it is running. Raises PermissionError if its uid is not in ``owners``."""
+def send_signal(holder: LockHolder, signal_number: signal.Signals, allowed_uids: set[int]) -> None:
+    """Send a signal to the lock holder if it is running.
+
+    Raises PermissionError if its uid is not in ``allowed_uids``.
+    """
     with suppress(ProcessLookupError):
         handle = ProcessHandle(holder["pid"])  # from here on the pid cannot mean another process
         try:
             if is_alive(holder):
-                if get_process_uid(holder["pid"]) not in {*owners, -1}:  # -1: it has ended just now
+                if get_process_uid(holder["pid"]) not in {*allowed_uids, -1}:  # -1: it has ended just now
                     raise PermissionError(errno.EPERM, os.strerror(errno.EPERM))
                 handle.send(signal_number)
         finally:

@@ -13,10 +13,10 @@ from typing import Any, Generic, TypeVar
 
 from sage_cli.formats import FORMAT_VERSION, FORMAT_VERSION_KEY, UPGRADE_ADVICE, describe_unsupported_format
 from sage_cluster.errors import ConfigError, NewerFormatError
-from sage_cluster.state.writing import lock_for_writing, remove, replace_text
+from sage_cluster.state.writing import lock_for_writing, remove, write_text_atomically
 
 LOCK_TIMEOUT_SECONDS = 10.0
-MAX_BYTES = 1 << 24
+MAX_FILE_BYTES = 1 << 24
 VERSION_ENTRY_KEY = "format version"
 """The key under which the format version is stored. It cannot collide with a node name.
 
@@ -59,8 +59,8 @@ class JsonFile(Generic[Value]):
             log.warning("%s: it cannot be read, %s; and %s", self.path, self._data_loss_warning, error)
             return self._empty_value
 
-    def change(self, change: Callable[[Value], Value]) -> Value:
-        """Apply ``change`` to the file's content, then store and return the result. Raises ConfigError.
+    def update(self, change: Callable[[Value], Value]) -> Value:
+        """Apply ``update`` to the file's content, then store and return the result. Raises ConfigError.
 
         If the result is empty, the file is removed. This works even on a full disk.
         """
@@ -70,15 +70,15 @@ class JsonFile(Generic[Value]):
             if new_value == self._empty_value:
                 remove(target)
             elif new_value != old_value:
-                replace_text(target, json.dumps(_with_format_version(new_value), sort_keys=True), private=True)
+                write_text_atomically(target, json.dumps(_with_format_version(new_value), sort_keys=True), private=True)
         return new_value
 
-    def publish(self, value: Value) -> None:
+    def write_without_lock(self, value: Value) -> None:
         """Overwrite the file without locking it or syncing it to disk.
 
         Use this only for transient state that has a single writer. Raises ConfigError.
         """
-        replace_text(self.path, json.dumps(_with_format_version(value)), private=True, durable=False)
+        write_text_atomically(self.path, json.dumps(_with_format_version(value)), private=True, durable=False)
 
     def _read_or_move_aside(self) -> Value:
         try:
@@ -101,7 +101,7 @@ class JsonFile(Generic[Value]):
         with os.fdopen(descriptor, "rb") as file:
             if not stat.S_ISREG(os.fstat(descriptor).st_mode):
                 raise ValueError("it is not a regular file")
-            content = json.loads(file.read(MAX_BYTES))
+            content = json.loads(file.read(MAX_FILE_BYTES))
         version = content.pop(VERSION_ENTRY_KEY, None) if isinstance(content, dict) else None
         if (
             isinstance(version, list)

@@ -16,7 +16,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from sage_cluster.errors import SageError
-from sage_cluster.on_node.protocol import Holder
+from sage_cluster.on_node.protocol import LockHolder
 from sage_cluster.operation import Operation
 from sage_cluster.state.holder import (
     is_alive,
@@ -42,7 +42,7 @@ log = logging.getLogger(__name__)
 class LockTimeoutError(Exception):
     """Another process held the lock until the deadline. ``holder`` is None if that process is unknown."""
 
-    def __init__(self, holder: Holder | None) -> None:
+    def __init__(self, holder: LockHolder | None) -> None:
         super().__init__(holder)
         self.holder = holder
 
@@ -58,11 +58,11 @@ class Lock:
         self.path = path
         self._respect_remote_holders = respect_remote_holders
         self._has_warned = False
-        self._descriptor_and_holder: tuple[int, Holder] | None = None
+        self._descriptor_and_holder: tuple[int, LockHolder] | None = None
         """The file descriptor and the holder, while this object holds the lock."""
 
     @contextmanager
-    def held(self, operation: Operation | str, wait: float = 0.0) -> Iterator[Holder | None]:
+    def hold(self, operation: Operation | str, wait: float = 0.0) -> Iterator[LockHolder | None]:
         """Hold the lock during the block, waiting up to ``wait`` seconds to acquire it.
 
         Yields the previous holder if that process died without releasing the lock, and None otherwise. Raises
@@ -113,7 +113,7 @@ class Lock:
             os.close(descriptor)
         return False
 
-    def recorded_holder(self) -> Holder | None:
+    def read_recorded_holder(self) -> LockHolder | None:
         """Return the holder recorded in the lock file, even if that process has exited. The lock is not acquired."""
         descriptor = self._open_read_only()
         if descriptor is None:
@@ -123,29 +123,29 @@ class Lock:
         finally:
             os.close(descriptor)
 
-    def current(self) -> Holder | None:
+    def get_current_holder(self) -> LockHolder | None:
         """Return the current lock holder, or None if no running process is recorded. The lock is not acquired."""
-        holder = self.recorded_holder()
+        holder = self.read_recorded_holder()
         return holder if holder and self._is_valid_holder(holder) else None
 
-    def get_dead_holder(self) -> Holder | None:
+    def get_dead_holder(self) -> LockHolder | None:
         """Return the most recent holder if it exited without releasing the lock, and None otherwise."""
-        holder = self.recorded_holder()
+        holder = self.read_recorded_holder()
         return holder if holder and not self._is_valid_holder(holder) else None
 
     def owner(self) -> int:
         """Return the uid of the lock file's owner. Raises OSError."""
         return self.path.lstat().st_uid
 
-    def _is_valid_holder(self, holder: Holder) -> bool:
+    def _is_valid_holder(self, holder: LockHolder) -> bool:
         return is_alive(holder) or (self._respect_remote_holders and not is_local_holder(holder))
 
     def _acquire(self, wait: float) -> int:
         deadline, holder_lookup_deadline = Deadline(wait), Deadline(wait + HOLDER_ENTRY_WAIT_SECONDS)
         while (descriptor := self._try_acquire()) is None:
-            holder = self.current()
+            holder = self.get_current_holder()
             # A holder that is just starting has not written its name yet; one that is ending has removed it.
-            if deadline.passed() and (holder or holder_lookup_deadline.passed()):
+            if deadline.has_expired() and (holder or holder_lookup_deadline.has_expired()):
                 raise LockTimeoutError(holder)
             time.sleep(POLL_SECONDS)
         return descriptor
@@ -213,7 +213,7 @@ def make_open_error(subject: str, path: Path, error: OSError) -> SageError:
     )
 
 
-def _read_holder(descriptor: int) -> Holder | None:
+def _read_holder(descriptor: int) -> LockHolder | None:
     try:
         text = os.pread(descriptor, MAX_LOCK_FILE_BYTES, 0).decode("utf-8", "replace")
         is_pid = re.fullmatch(r"[0-9]{1,7} *", text)

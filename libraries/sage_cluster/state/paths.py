@@ -27,7 +27,7 @@ class StatePaths:
     """The journal path that the first release used, if it differs from the current path."""
 
     @classmethod
-    def beside(cls, config_path: Path) -> StatePaths:
+    def for_config(cls, config_path: Path) -> StatePaths:
         """Return the paths of the state files for a configuration file. The configuration file need not exist."""
         config = Path(os.path.realpath(config_path))
         # `config.yaml` and `config.yml` in the same directory are different clusters.

@@ -17,7 +17,7 @@ class ConcurrentWriteError(Exception):
     """The write was cancelled because another program, such as an editor, changed the file without taking the lock."""
 
 
-def get_file_identity(path: Path) -> tuple[int, ...]:
+def get_file_version(path: Path) -> tuple[int, ...]:
     """Return a fingerprint that changes whenever the file changes.
 
     The fingerprint is empty if the file is missing or inaccessible.
@@ -56,7 +56,7 @@ def lock_for_writing(path: Path, timeout: float) -> Iterator[Path]:
             target = path.resolve()
             target.parent.mkdir(parents=True, exist_ok=True)
             lock = Lock(get_lock_path(target))
-            stack.enter_context(lock.held(f"write {target.name}", timeout))
+            stack.enter_context(lock.hold(f"write {target.name}", timeout))
         except LockTimeoutError as error:
             holder = f"process {error.holder['pid']}" if error.holder else "process unknown"
             raise ConfigBusyError(
@@ -69,20 +69,21 @@ def lock_for_writing(path: Path, timeout: float) -> Iterator[Path]:
         yield target
 
 
-def replace_text(
+def write_text_atomically(
     target: Path,
     text: str,
     *,
     private: bool = False,
     durable: bool = True,
-    expected_identity: tuple[int, ...] | None = None,
+    expected_file_version: tuple[int, ...] | None = None,
 ) -> None:
     """Replace a file's content atomically. The caller must hold the file's write lock.
 
     After any failure, the file has either the old or the new content. With ``durable``, this holds even after a power
     cut. The file keeps its mode and owner, unless ``private`` restricts it to the current user.
 
-    Raises ConfigError. Raises ConcurrentWriteError if the file has changed and no longer matches ``expected_identity``.
+    Raises ConfigError. Raises ConcurrentWriteError if the file has changed and no longer matches
+    ``expected_file_version``.
     """
     # A fixed name is safe under the lock, and lets the next writer replace a killed writer's leftover.
     temp_path = target.with_name(f".{target.name}.new")
@@ -96,7 +97,7 @@ def replace_text(
             file.flush()
             if durable:
                 os.fsync(file.fileno())
-        if expected_identity is not None and get_file_identity(target) != expected_identity:
+        if expected_file_version is not None and get_file_version(target) != expected_file_version:
             temp_path.unlink()
             raise ConcurrentWriteError
         temp_path.replace(target)

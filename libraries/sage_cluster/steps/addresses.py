@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from sage_cluster.config.schema import Config, parse_workers
 from sage_cluster.config.workers import Worker
 from sage_cluster.coordination.shared_config import SharedConfig
-from sage_cluster.nodes.spec import RayNode, worker_node
+from sage_cluster.nodes.spec import RayNode, get_worker_node
 from sage_cluster.operation import Kind, Operation
 
 
@@ -16,7 +16,7 @@ def resolve_nodes_to_add(shared_config: SharedConfig, address: str) -> list[RayN
 
 
 def resolve_worker_nodes(config: Config, workers: Sequence[Worker]) -> list[RayNode]:
-    nodes = [worker_node(config, worker, beside=workers) for worker in workers]
+    nodes = [get_worker_node(config, worker, other_new_workers=workers) for worker in workers]
     for node in nodes:
         node.spec.pop("needs_mark", None)  # the operator has named this machine
     return nodes
@@ -25,13 +25,13 @@ def resolve_worker_nodes(config: Config, workers: Sequence[Worker]) -> list[RayN
 def resolve_nodes_to_remove(shared_config: SharedConfig, address: str) -> list[RayNode]:
     config = shared_config.load()
     named_workers = [
-        (source.names_by_place[entry.place], entry)
+        (source.worker_names_by_identity[entry.identity], entry)
         for source in (shared_config.file.load(), config)
         for entry in source.workers
     ]
     address_by_name = {name: f"{name}={worker}" for name, worker in named_workers}
     addresses = ",".join(dict.fromkeys(address_by_name.get(part.strip(), part.strip()) for part in address.split(",")))
-    nodes = [worker_node(config, worker) for worker in parse_workers(addresses)]
+    nodes = [get_worker_node(config, worker) for worker in parse_workers(addresses)]
     return list({node.name: node for node in nodes}.values())  # without duplicates
 
 

@@ -8,7 +8,7 @@ from sage_cluster.config.workers import make_worker
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import FORMER_HEAD_PREFIX, NEW_HEAD_KEY
 from sage_cluster.errors import NodeError, SshError
-from sage_cluster.nodes.spec import RayNode, head_node_at_address
+from sage_cluster.nodes.spec import RayNode, get_head_node_at_address
 from sage_cluster.on_node.intent import ALL_NODES_KEY, INTENT_STOPPED, pack_entries
 
 
@@ -20,14 +20,14 @@ class FormerHeads:
         self._coordinator = context.coordinator
         self._nodes = context.nodes
 
-    def list_pending_heads(self) -> list[RayNode]:
+    def list_heads_to_stop(self) -> list[RayNode]:
         """Return the former heads that have not been stopped yet."""
         config = self._context.config.load()
         heads = []
         for host, port in self._coordinator.intent.values_with_prefix(FORMER_HEAD_PREFIX).items():
             with suppress(ValueError):  # the address comes from a node, so it must be validated
                 address = make_worker(host, int(port))
-                heads.append(head_node_at_address(config, address.host, address.port))
+                heads.append(get_head_node_at_address(config, address.host, address.port))
         return heads
 
     def is_reachable(self, head: RayNode) -> bool:
@@ -43,7 +43,7 @@ class FormerHeads:
         The caller must hold the cluster's lock.
         """
         warnings = []
-        for head in self.list_pending_heads():
+        for head in self.list_heads_to_stop():
             try:
                 self.stop_head(head)
             except (NodeError, SshError) as error:
@@ -53,7 +53,7 @@ class FormerHeads:
 
     def forget(self, host: str) -> None:
         """Stop tracking a former head that is permanently gone. The caller must hold the cluster's lock."""
-        self._coordinator.record_decisions({f"{FORMER_HEAD_PREFIX}{host}": ""})
+        self._coordinator.record_intent({f"{FORMER_HEAD_PREFIX}{host}": ""})
 
     def stop_head(self, head: RayNode) -> None:
         """Stop Ray on a machine that used to be the head. The caller must hold the cluster's lock.
@@ -75,5 +75,5 @@ class FormerHeads:
         is_worker_now = raylet and raylet["gcs_address"].rpartition(":")[0].strip("[]") != raylet["address"]
         if probe["processes"] and not is_worker_now:
             self._nodes.stop(head, grace=0.0)
-        self._coordinator.record_decisions({key: ""})
+        self._coordinator.record_intent({key: ""})
         self._context.journal.record("former head stopped", node=head.name)

@@ -14,9 +14,9 @@ from sage_cluster.errors import NodeError, RayStartError
 from sage_cluster.model import OperationResult
 from sage_cluster.nodes.agent import StartRequest
 from sage_cluster.nodes.fingerprint import uses_current_settings
-from sage_cluster.nodes.spec import RayNode, head_node, select_peer_hosts
-from sage_cluster.on_node.protocol import Dashboard, HeadStartResponse
-from sage_cluster.steps.parallel import on_all, start_with_retry
+from sage_cluster.nodes.spec import RayNode, get_head_node, select_peer_hosts
+from sage_cluster.on_node.protocol import DashboardStatus, HeadStartResponse
+from sage_cluster.steps.parallel import run_on_nodes, start_with_retry
 
 StageCallback = Callable[[str], None] | None
 
@@ -41,7 +41,7 @@ def start_head(context: ClusterContext, request: StartRequest, on_stage: StageCa
     context.config.check()
     config = context.config.load()
     request = replace(
-        request, recover=request.recover and config.recovery.keep_workers, peers=select_peer_hosts(config)
+        request, recover=request.recover and config.recovery.keep_workers, peer_hosts=select_peer_hosts(config)
     )
     is_new, problem = False, ""
 
@@ -66,7 +66,7 @@ def start_head(context: ClusterContext, request: StartRequest, on_stage: StageCa
         context.membership.mark_wanted([head.name])
         return details
 
-    (result,) = on_all(context, [head_node(config)], start, running_phase="starting", success_phase="running")
+    (result,) = run_on_nodes(context, [get_head_node(config)], start, running_phase="starting", success_phase="running")
     return HeadStartResult(OperationResult("start head", (result,), error=problem), result.success, is_new)
 
 
@@ -83,7 +83,7 @@ def _start_ray(
         return _start_ray(context, head, replace(request, recover=False), None)
 
 
-def check_dashboard(head: RayNode, dashboard: Dashboard) -> Dashboard:
+def check_dashboard(head: RayNode, dashboard: DashboardStatus) -> DashboardStatus:
     """Return the dashboard status unchanged, or raise NodeError if it reports a problem."""
     if "problem" in dashboard:
         raise NodeError(

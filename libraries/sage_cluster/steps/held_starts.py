@@ -8,7 +8,7 @@ from contextlib import suppress
 
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import SageError
-from sage_cluster.nodes.prompted import PromptedCall
+from sage_cluster.nodes.prompted import InteractiveRemoteCall
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node.protocol import StartResponse
 
@@ -21,9 +21,9 @@ class PreparedWorkerStarts:
     """
 
     def __init__(self, context: ClusterContext) -> None:
-        self._context = context.with_own_connections()
+        self._context = context.with_new_ssh_pool()
         self._threads: dict[str, threading.Thread] = {}
-        self._prepared_starts: dict[str, tuple[RayNode, PromptedCall[StartResponse]]] = {}
+        self._prepared_starts: dict[str, tuple[RayNode, InteractiveRemoteCall[StartResponse]]] = {}
         self._is_closed = False
 
     def begin(self, workers: Sequence[RayNode]) -> None:
@@ -33,7 +33,7 @@ class PreparedWorkerStarts:
                 self._threads[node.name] = threading.Thread(target=self._prepare_start, args=(node,), daemon=True)
                 self._threads[node.name].start()
 
-    def take(self, node: RayNode) -> PromptedCall[StartResponse] | None:
+    def pop_prepared_start(self, node: RayNode) -> InteractiveRemoteCall[StartResponse] | None:
         """Remove and return the node's prepared start command.
 
         Returns None if the command is not ready, or if it was prepared with different settings.

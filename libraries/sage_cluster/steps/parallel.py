@@ -11,7 +11,7 @@ from sage_cluster.errors import DefectError, RayStartError, SageError
 from sage_cluster.model import NodeResult
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.nodes.status import UnknownNode
-from sage_cluster.ssh.pool import fan_out
+from sage_cluster.ssh.pool import map_in_parallel
 from sage_cluster.waiting import Deadline
 
 ResultT = TypeVar("ResultT")
@@ -20,7 +20,7 @@ ResultT = TypeVar("ResultT")
 Node = TypeVar("Node", RayNode, UnknownNode)
 
 
-def on_all(
+def run_on_nodes(
     context: ClusterContext,
     nodes: Sequence[Node],
     work: Callable[[Node], Mapping[str, object]],
@@ -52,7 +52,7 @@ def on_all(
         return NodeResult(node.name, True, success_phase, time.monotonic() - start_time, details=details)
 
     results = []
-    for _, result in fan_out(nodes, run_on_node, limit or context.config.load().ssh.max_connections):
+    for _, result in map_in_parallel(nodes, run_on_node, limit or context.config.load().ssh.max_connections):
         if isinstance(result, SageError):
             raise result
         results.append(result)
@@ -67,10 +67,10 @@ def start_with_retry(context: ClusterContext, node: RayNode, start: Callable[[fl
     """
     deadline = Deadline(context.config.load().cluster.start_timeout)
     try:
-        return start(max(1.0, deadline.left()))
+        return start(max(1.0, deadline.remaining_seconds()))
     except RayStartError as error:
-        if deadline.passed():
+        if deadline.has_expired():
             raise
         context.journal.record("retry", node=node.name, error=str(error))
         context.report(node.name, "starting again")
-    return start(max(1.0, deadline.left()))
+    return start(max(1.0, deadline.remaining_seconds()))

@@ -8,9 +8,9 @@ from dataclasses import replace
 from sage_cluster.context import ClusterContext
 from sage_cluster.model import NodeResult, NodeState
 from sage_cluster.nodes.agent import StartRequest
-from sage_cluster.nodes.spec import RayNode, head_node, select_peer_hosts, worker_nodes
+from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes, select_peer_hosts
 from sage_cluster.on_node.protocol import StartPlan
-from sage_cluster.steps.parallel import on_all
+from sage_cluster.steps.parallel import run_on_nodes
 from sage_cluster.steps.rolling_restart import make_skipped_result
 from sage_cluster.steps.worker_steps import WorkerSteps
 
@@ -19,7 +19,7 @@ NEW_SESSION_PLACEHOLDER = "a new one"
 """A placeholder for the name of a future Ray session. It never matches the session of a running raylet."""
 
 
-class Plans:
+class DryRunPlanner:
     """Computes dry-run results, which have the same form as the results of the real operations.
 
     In each result's details, ``steps`` lists the planned actions and is empty if there are none. ``command`` is the
@@ -34,9 +34,11 @@ class Plans:
     def start(self, *, restart: bool = False) -> tuple[NodeResult, ...]:
         self._context.config.check()
         config = self._context.config.load()
-        head, workers = head_node(config), worker_nodes(config)
+        head, workers = get_head_node(config), get_worker_nodes(config)
         plans: dict[str, StartPlan] = {}
-        (head_result,) = self._plan_starts([head], StartRequest(fence=restart, peers=select_peer_hosts(config)), plans)
+        (head_result,) = self._plan_starts(
+            [head], StartRequest(fence=restart, peer_hosts=select_peer_hosts(config)), plans
+        )
         if (plan := plans.get(head.name)) is None:
             error = "it would not be started, because the head would not start"
             return (
@@ -78,12 +80,12 @@ class Plans:
             results.append(replace(result, details={**result.details, "steps": steps}))
         return tuple(results)
 
-    def roll(self, workers: Sequence[RayNode] | None = None) -> tuple[NodeResult, ...]:
+    def plan_rolling_restart(self, workers: Sequence[RayNode] | None = None) -> tuple[NodeResult, ...]:
         """Plan a rolling restart of the given workers, or of all workers by default.
 
         If the checks show that a worker would fail to restart, the workers that passed are reported as skipped.
         """
-        results = self.join(worker_nodes(self._context.config.load()) if workers is None else workers, restart=True)
+        results = self.join(get_worker_nodes(self._context.config.load()) if workers is None else workers, restart=True)
         failed_names = ", ".join(result.name for result in results if not result.success)
         reason = f"{failed_names} would not start again"
         return tuple(
@@ -93,8 +95,8 @@ class Plans:
 
     def stop(self) -> tuple[NodeResult, ...]:
         config = self._context.config.load()
-        nodes = [*worker_nodes(config), head_node(config)]
-        return self._plan_on_all(nodes, lambda node: {"steps": _describe_stop(self._nodes.plan_stop(node)["ends"])})
+        nodes = [*get_worker_nodes(config), get_head_node(config)]
+        return self._plan_on_nodes(nodes, lambda node: {"steps": _describe_stop(self._nodes.plan_stop(node)["ends"])})
 
     def remove(self, workers: Sequence[RayNode], configured_names: Collection[str]) -> tuple[NodeResult, ...]:
         """Plan the removal of workers. Those in ``configured_names`` would also be removed from the configuration."""
@@ -106,20 +108,20 @@ class Plans:
                 steps += _describe_stop(self._nodes.plan_stop(node)["ends"])
             return {"steps": [*steps, *(["take it out of the configuration"] if node.name in configured_names else [])]}
 
-        return self._plan_on_all(workers, plan)
+        return self._plan_on_nodes(workers, plan)
 
     def _plan_starts(
         self, nodes: Sequence[RayNode], request: StartRequest, plans: dict[str, StartPlan]
     ) -> tuple[NodeResult, ...]:
         """Plan the start of the nodes, and store each node's plan in ``plans``."""
-        return self._plan_on_all(
+        return self._plan_on_nodes(
             nodes, lambda node: _describe_start(plans.setdefault(node.name, self._nodes.plan_start(node, request)))
         )
 
-    def _plan_on_all(
+    def _plan_on_nodes(
         self, nodes: Sequence[RayNode], plan: Callable[[RayNode], Mapping[str, object]]
     ) -> tuple[NodeResult, ...]:
-        return on_all(self._context, nodes, plan, running_phase=CHECKING_PHASE, success_phase="checked")
+        return run_on_nodes(self._context, nodes, plan, running_phase=CHECKING_PHASE, success_phase="checked")
 
 
 def _describe_start(plan: StartPlan) -> dict[str, object]:

@@ -17,8 +17,8 @@ from sage_cluster.errors import (
     SshError,
 )
 from sage_cluster.nodes.agent import StartRequest
-from sage_cluster.nodes.spec import RayNode, head_node, select_peer_hosts
-from sage_cluster.ssh.pool import fan_out
+from sage_cluster.nodes.spec import RayNode, get_head_node, select_peer_hosts
+from sage_cluster.ssh.pool import map_in_parallel
 
 ACCESS_ERRORS = (AuthenticationError, ConnectionRefusedByHostError, HostKeyChangedError, HostKeyUnknownError, NodeError)
 """The errors that mean a machine is up but cannot be managed. Ray may still be running on such a machine."""
@@ -39,7 +39,7 @@ def prepare_restart(
     config, nodes = context.config.load(), context.nodes
     if config.head.host in context.coordinator.responding_witnesses:
         with suppress(SshError):
-            nodes.fetch_token(head_node(config))
+            nodes.fetch_token(get_head_node(config))
     if not check:
         return
 
@@ -55,7 +55,9 @@ def _find_start_errors(context: ClusterContext, head: RayNode, workers: Sequence
         nodes.fetch_token(head)
         plan = nodes.plan_start(
             head,
-            StartRequest(True, session=head_raylet["session"] if head_raylet else "", peers=select_peer_hosts(config)),
+            StartRequest(
+                True, session=head_raylet["session"] if head_raylet else "", peer_hosts=select_peer_hosts(config)
+            ),
         )
     except (NodeError, SshError) as error:
         return [error]
@@ -71,11 +73,11 @@ def _find_start_errors(context: ClusterContext, head: RayNode, workers: Sequence
         if raylet:
             nodes.plan_start(worker, replace(request, session=raylet["session"]))
 
-    return [error for _, error in fan_out(workers, check_worker, config.ssh.max_connections) if error]
+    return [error for _, error in map_in_parallel(workers, check_worker, config.ssh.max_connections) if error]
 
 
 def _is_alive_in_ray(context: ClusterContext, worker: RayNode) -> bool:
     with suppress(NodeError, SshError):
-        rows = context.nodes.probe(head_node(context.config.load())).get("nodes", [])
+        rows = context.nodes.probe(get_head_node(context.config.load())).get("nodes", [])
         return any(row["node_name"] == worker.name and row["state"] == "ALIVE" for row in rows)
     return False

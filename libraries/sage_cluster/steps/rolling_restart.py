@@ -9,9 +9,9 @@ from functools import partial
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError, SageError
 from sage_cluster.model import NodeResult
-from sage_cluster.nodes.spec import RayNode, head_node
+from sage_cluster.nodes.spec import RayNode, get_head_node
 from sage_cluster.on_node.protocol import RayNodeInfo
-from sage_cluster.steps.parallel import on_all
+from sage_cluster.steps.parallel import run_on_nodes
 from sage_cluster.steps.worker_steps import WorkerSteps
 
 WAITING_PHASE = "waiting"
@@ -26,23 +26,27 @@ class RollingRestart:
         self._steps = WorkerSteps(context)
 
     def run(
-        self, workers: Sequence[RayNode], required_names: Collection[str], *, optional_names: Collection[str] = ()
+        self,
+        workers: Sequence[RayNode],
+        required_alive_names: Collection[str],
+        *,
+        names_to_skip_if_down: Collection[str] = (),
     ) -> tuple[NodeResult, ...]:
         """Drain, stop and start each worker in turn, waiting until Ray reports it as ALIVE before continuing.
 
-        Workers that are already down are started first, or skipped if they are in ``optional_names``.
+        Workers that are already down are started first, or skipped if they are in ``names_to_skip_if_down``.
 
-        ``required_names`` names the workers that must be up before another worker may be stopped. If one of them is
-        down, the remaining workers are not restarted, and their results explain why.
+        ``required_alive_names`` names the workers that must be up before another worker may be stopped. If one of them
+        is down, the remaining workers are not restarted, and their results explain why.
         """
         try:
             alive_names = {row["node_name"] for row in self._query_alive_nodes()[1]}
         except SageError as error:
             return tuple(NodeResult(node.name, False, WAITING_PHASE, error=str(error)) for node in workers)
-        skipped_names = set(optional_names) - alive_names
-        workers, required_names = (
+        skipped_names = set(names_to_skip_if_down) - alive_names
+        workers, required_alive_names = (
             [node for node in workers if node.name not in skipped_names],
-            set(required_names) - skipped_names,
+            set(required_alive_names) - skipped_names,
         )
         results: dict[str, NodeResult] = {}
         failed_node_name = ""
@@ -50,7 +54,7 @@ class RollingRestart:
             result = (
                 make_skipped_result(node.name, f"{failed_node_name} is away")
                 if failed_node_name
-                else self._restart(node, required_names)
+                else self._restart(node, required_alive_names)
             )
             results[node.name] = result
             if not result.success and not failed_node_name:
@@ -69,7 +73,9 @@ class RollingRestart:
                     return make_skipped_result(node.name, f"{', '.join(missing_names)} is away")
                 self._context.journal.record("away", node=node.name)
                 stop = partial(self._steps.drain_and_stop, head_address=address, node_id=row["node_id"])
-                stop_result = on_all(self._context, [node], stop, running_phase="draining", success_phase="stopped")[0]
+                stop_result = run_on_nodes(
+                    self._context, [node], stop, running_phase="draining", success_phase="stopped"
+                )[0]
                 if not stop_result.success:
                     return stop_result
             start_result = self._steps.start([node])[0]
@@ -85,7 +91,7 @@ class RollingRestart:
         if "nodes" not in head_probe:
             raise NodeError(
                 f"Ray did not list its nodes: {head_probe.get('ray_problem', 'no GCS runs')}",
-                where=head_node(self._context.config.load()).name,
+                where=get_head_node(self._context.config.load()).name,
                 fix="check gcs_server.out: sage-cluster logs head",
             )
         return raylet["address"], [row for row in head_probe["nodes"] if row["state"] == "ALIVE"]

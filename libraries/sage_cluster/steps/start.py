@@ -14,8 +14,8 @@ from contextlib import closing
 from sage_cluster.context import ClusterContext
 from sage_cluster.model import OperationResult
 from sage_cluster.nodes.agent import StartRequest
-from sage_cluster.nodes.spec import worker_nodes
-from sage_cluster.on_node.start import STAGE_BEGUN, STAGE_REGISTERED
+from sage_cluster.nodes.spec import get_worker_nodes
+from sage_cluster.on_node.start import STAGE_ACCEPTING_WORKERS, STAGE_RAY_START_RUNNING
 from sage_cluster.operations.operations import collect_results
 from sage_cluster.steps.head import HeadStartResult, start_head
 from sage_cluster.steps.held_starts import PreparedWorkerStarts
@@ -30,17 +30,19 @@ class ClusterStart:
         self._request = request
         self._context = context
         self._config = context.config.load()
-        self._workers = [node for node in worker_nodes(self._config) if node.name in names]
+        self._workers = [node for node in get_worker_nodes(self._config) if node.name in names]
         self._prepared_starts = PreparedWorkerStarts(context)
         self._attempts = 0
         self._may_join = threading.Event()
         self._head_future: Future[HeadStartResult] = Future()
 
-    def run(self, before_workers: Callable[[], None] = lambda: None) -> tuple[HeadStartResult, OperationResult | None]:
+    def run(
+        self, before_starting_workers: Callable[[], None] = lambda: None
+    ) -> tuple[HeadStartResult, OperationResult | None]:
         """Start the head and then the workers, and return both results.
 
-        The workers' result is None if the head did not start. ``before_workers`` is called as soon as the head accepts
-        workers or has failed. The workers are started in the calling thread, so that Ctrl-C can interrupt them.
+        The workers' result is None if the head did not start. ``before_starting_workers`` is called as soon as the head
+        accepts workers or has failed. The workers are started in the calling thread, so that Ctrl-C can interrupt them.
         """
         membership, previously_wanted_names = self._context.membership, self._context.membership.wanted()
         thread = threading.Thread(target=self._start_head, name="start-head", daemon=True)
@@ -51,7 +53,7 @@ class ClusterStart:
             attempts, is_head_starting = self._attempts, not self._head_future.done()
             if is_head_starting:  # record the head before any worker, in case this process is killed
                 membership.mark_wanted([self._config.head.host])
-            before_workers()
+            before_starting_workers()
             workers_result = (
                 self._start_workers(self._prepared_starts)
                 if is_head_starting or self._head_future.result().runs
@@ -97,8 +99,8 @@ class ClusterStart:
             self._may_join.set()
 
     def _on_stage(self, stage: str) -> None:
-        if stage == STAGE_BEGUN:
+        if stage == STAGE_RAY_START_RUNNING:
             self._attempts += 1
             self._prepared_starts.begin(self._workers[: self._config.cluster.start_concurrency])
-        elif stage == STAGE_REGISTERED:
+        elif stage == STAGE_ACCEPTING_WORKERS:
             self._may_join.set()

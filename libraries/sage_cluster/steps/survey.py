@@ -17,7 +17,7 @@ def probe_cluster(context: ClusterContext) -> ProbeResults:
         for witness, probe in probes[: 1 + WITNESS_WORKER_COUNT]
         if not isinstance(probe, SageError) and "record" in probe
     ]
-    context.coordinator.refresh(
+    context.coordinator.fetch_shared_config(
         [node for node, record in records if record.get("definition_tag", "") not in ("", local_checksum)]
     )
     new_config = context.config.load()

@@ -11,7 +11,7 @@ from sage_cluster.errors import NodeError, SageError, SshError
 from sage_cluster.model import NodeResult, NodeState, NodeStatus
 from sage_cluster.nodes.agent import StartRequest
 from sage_cluster.nodes.fingerprint import uses_current_settings
-from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
+from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
 from sage_cluster.nodes.status import (
     NodeTableIndex,
     UnknownNode,
@@ -21,7 +21,7 @@ from sage_cluster.nodes.status import (
     unknown_nodes,
 )
 from sage_cluster.on_node.protocol import (
-    Probe,
+    ProbeResponse,
     RayletEndpoint,
     RayletIdentity,
     RayNodeInfo,
@@ -30,7 +30,7 @@ from sage_cluster.on_node.protocol import (
 )
 from sage_cluster.on_node.ray_arguments import get_first_worker_port
 from sage_cluster.steps.held_starts import PreparedWorkerStarts
-from sage_cluster.steps.parallel import on_all, start_with_retry
+from sage_cluster.steps.parallel import run_on_nodes, start_with_retry
 from sage_cluster.waiting import wait_until
 
 
@@ -58,7 +58,7 @@ class WorkerSteps:
             return ()
         self._context.config.check()
         config = self._context.config.load()
-        head, request = head_node(config), self.build_join_request(fence=fence)
+        head, request = get_head_node(config), self.build_join_request(fence=fence)
         self._nodes.fetch_token(head)
         attempted_names: list[str] = []
         start_replies: dict[str, StartResponse] = {}
@@ -69,14 +69,14 @@ class WorkerSteps:
                 self._context,
                 node,
                 lambda seconds: self._nodes.start(
-                    node, request, seconds, prepared_starts.take(node) if prepared_starts else None
+                    node, request, seconds, prepared_starts.pop_prepared_start(node) if prepared_starts else None
                 ),
             )
             return start_replies[node.name]
 
         limit = config.cluster.start_concurrency
         try:
-            results = on_all(
+            results = run_on_nodes(
                 self._context, nodes, start, running_phase="starting", success_phase="running", limit=limit
             )
         except KeyboardInterrupt:
@@ -97,7 +97,7 @@ class WorkerSteps:
         ]
         timeout = config.cluster.answer_timeout
         try:
-            ray_view = self._nodes.ray_view(head, address=request.head_address, joined=endpoints, timeout=timeout)
+            ray_view = self._nodes.ray_view(head, address=request.head_address, new_raylets=endpoints, timeout=timeout)
         except (NodeError, SshError) as error:
             problem = f"the head does not say whether it joined: {error}"
             return tuple(_mark_join_failed(result, problem, head_answered=False) for result in results)
@@ -152,7 +152,7 @@ class WorkerSteps:
 
     def build_join_request(self, *, fence: bool) -> StartRequest:
         """Build the start request that makes a worker join the head. Raises NodeError if the head is not running."""
-        head = head_node(self._context.config.load())
+        head = get_head_node(self._context.config.load())
         head_probe, raylet = self.probe_running_head(versions=head.spec["version_check"])
         return StartRequest(
             fence=fence,
@@ -161,15 +161,15 @@ class WorkerSteps:
             # Workers of a Ray before 2.55 take over the head's directory.
             head_raylet={**get_raylet_endpoint(head, raylet), "temp_dir": head_probe.get("temp_dir", "")},
             head_versions=head_probe.get("versions"),
-            alive=[row for row in head_probe.get("nodes", []) if row["state"] == "ALIVE"],
+            alive_nodes=[row for row in head_probe.get("nodes", []) if row["state"] == "ALIVE"],
         )
 
-    def probe_running_head(self, *, versions: bool = False) -> tuple[Probe, RunningRaylet]:
+    def probe_running_head(self, *, versions: bool = False) -> tuple[ProbeResponse, RunningRaylet]:
         """Probe the head, and return the probe result and the head's raylet.
 
         Raises NodeError if the head is not running.
         """
-        head = head_node(self._context.config.load())
+        head = get_head_node(self._context.config.load())
         head_probe = self._nodes.probe(head, versions=versions)
         if head_probe["raylet"] is None:
             raise NodeError("the head does not run", where=head.name, fix="start it: sage-cluster head start")
@@ -177,7 +177,7 @@ class WorkerSteps:
 
     def stop(self, nodes: Sequence[RayNode], force: bool) -> tuple[NodeResult, ...]:
         grace_seconds = 0.0 if force else self._context.config.load().cluster.stop_timeout
-        return on_all(
+        return run_on_nodes(
             self._context,
             nodes,
             lambda node: self._nodes.stop(node, grace=grace_seconds),
@@ -191,7 +191,7 @@ class WorkerSteps:
         The address is empty if the worker does not need to be drained. Raises NodeError or SshError.
         """
         config = self._context.config.load()
-        head_probe = try_probe(self._nodes, head_node(config))
+        head_probe = try_probe(self._nodes, get_head_node(config))
         rows = [] if isinstance(head_probe, SageError) else head_probe.get("nodes", [])
         probe = try_probe(self._nodes, node)
         status = build_node_status(node, probe, NodeTableIndex(rows))
@@ -202,7 +202,7 @@ class WorkerSteps:
             raise NodeError(
                 f"this worker is neither in the configuration nor in the cluster{detail}",
                 where=node.name,
-                fix=f"the workers are: {', '.join(worker.name for worker in worker_nodes(config)) or 'none'}",
+                fix=f"the workers are: {', '.join(worker.name for worker in get_worker_nodes(config)) or 'none'}",
             )
         problem = head_probe.what if isinstance(head_probe, SageError) else head_probe.get("ray_problem")
         if problem and isinstance(probe, SageError):
@@ -231,7 +231,7 @@ class WorkerSteps:
         """Drain a running worker, wait for its tasks to finish, and stop it. Raises NodeError or SshError."""
         config = self._context.config.load()
         timeout = config.cluster.drain_timeout
-        self._nodes.drain(head_node(config), address=head_address, node_id=node_id, timeout=timeout)
+        self._nodes.drain(get_head_node(config), address=head_address, node_id=node_id, timeout=timeout)
         is_drained = self._nodes.await_raylet_end(node, timeout)
         self._context.report(node.name, "stopping")
         return {"drained": is_drained, **self._nodes.stop(node, grace=config.cluster.stop_timeout)}
@@ -244,13 +244,13 @@ class WorkerSteps:
         head, workers, rows = query_all_nodes(self._nodes, self._context.config.load())
         return unknown_nodes(rows, [head, *workers])
 
-    def drain_unknown(self, node: UnknownNode) -> Mapping[str, object]:
+    def drain_unknown_node(self, node: UnknownNode) -> Mapping[str, object]:
         """Drain an unconfigured worker through Ray, because its SSH address is unknown.
 
         Raises NodeError if the worker does not leave the cluster in time.
         """
         config = self._context.config.load()
-        head, timeout = head_node(config), config.cluster.drain_timeout
+        head, timeout = get_head_node(config), config.cluster.drain_timeout
         address = self.probe_running_head()[1]["address"]
         self._nodes.drain(head, address=address, node_id=node.node_id, timeout=timeout)
 
@@ -258,7 +258,7 @@ class WorkerSteps:
             rows = self._nodes.ray_view(head, address=address)["nodes"]
             return all(row["state"] != "ALIVE" for row in rows if row["node_id"] == node.node_id)
 
-        if not wait_until(has_left, timeout, every=1.0):
+        if not wait_until(has_left, timeout, interval_seconds=1.0):
             raise NodeError(
                 f"it was drained, but still has work after {timeout:g} s",
                 where=node.name,

@@ -32,7 +32,7 @@ ALERT_DELAY_HEARTBEATS = 3
 log = logging.getLogger(__name__)
 
 
-class Alerts:
+class AlertDispatcher:
     """Sends alerts to ``receivers`` from a background thread.
 
     If several supervisors are running, only the leader reports a lost node. It first checks the cluster's shared state
@@ -94,7 +94,7 @@ class Alerts:
             self._settle_deadline = Deadline(
                 ALERT_DELAY_HEARTBEATS * self._context.config.load().recovery.heartbeat_interval
             )
-        elif self._settle_deadline.passed():
+        elif self._settle_deadline.has_expired():
             for node in self._pending_incidents.keys() & self._context.membership.wanted():
                 self._announce_incident(node)
 

@@ -13,13 +13,13 @@ from typing import TypedDict, final
 
 from sage_cluster.config.schema import RecoveryConfig
 from sage_cluster.model import SupervisorView
-from sage_cluster.on_node.conditions import HEALTH_FILES_MISSING
+from sage_cluster.on_node.conditions import FILES_MISSING_STATUS
 from sage_cluster.on_node.protocol import Heartbeat, HeartbeatMessage, ProcessExitMessage
 
 SLOW_AGENT_TIMEOUT_FACTOR = 5
 MAX_BACKOFF_DOUBLINGS = 32
 REJOIN_TIMEOUT_SECONDS = 30.0  # how long a surviving worker may take to reconnect to a restarted head
-CONFIRMATION_SECONDS = 2.0  # how long Ray must disagree with a node's heartbeat before Ray is believed
+FAILURE_CONFIRMATION_SECONDS = 2.0  # how long Ray must disagree with a node's heartbeat before Ray is believed
 
 
 class Health(StrEnum):
@@ -32,7 +32,7 @@ class Health(StrEnum):
     QUARANTINED = "quarantined"  # repairs did not help, so an operator must investigate
 
 
-class Repair(StrEnum):
+class RepairAction(StrEnum):
     """The actions that can repair a node."""
 
     NONE = ""
@@ -64,7 +64,7 @@ class NodeRecord:
     last_heartbeat_time: float = 0.0
     contact_error: str = ""
     sshd_refuses: bool = False
-    oom_victims: set[str] = field(default_factory=set)  # roles that ended after an OOM kill, until they run again
+    oom_killed_roles: set[str] = field(default_factory=set)  # roles that ended after an OOM kill, until they run again
     watch_error: str = ""  # an unexpected error, kept until it is reported
     state: Health | None = None
     reason: str = ""
@@ -73,11 +73,11 @@ class NodeRecord:
     attempts: int = 0
     next_repair_time: float = 0.0
     rejoin_deadline: float = 0.0  # after a head outage, a kept worker may be missing from Ray's view until then
-    tried: list[str] = field(default_factory=list)
-    num_dashboard_respawns: int = 0  # restarts of the node's dashboard
-    next_respawn_time: float = 0.0
+    attempted_repairs: list[str] = field(default_factory=list)
+    dashboard_restart_count: int = 0  # restarts of the node's dashboard
+    next_dashboard_restart_time: float = 0.0
     health_check_error: str = ""  # why the last health check failed
-    is_unhealthy: bool = False  # quarantined by that check
+    is_quarantined_by_check: bool = False  # quarantined by that check
 
     def is_new(self, now: float, settings: RecoveryConfig) -> bool:
         """Return whether the node's first heartbeat is still expected, so that its health cannot be assessed yet."""
@@ -87,7 +87,7 @@ class NodeRecord:
     def view(self) -> SupervisorView:
         """The node's state as shown to operators. A running node whose health check failed is shown as suspect."""
         state = Health.SUSPECT if self.health_check_error and self.state is Health.RUNNING else self.state
-        return {"state": str(state), "reason": self.reason or self.health_check_error, "tried": self.tried}
+        return {"state": str(state), "reason": self.reason or self.health_check_error, "tried": self.attempted_repairs}
 
     def discard_heartbeat(self, now: float) -> None:
         """Discard the node's last heartbeat and failure time, because they describe a raylet that has been replaced."""
@@ -99,7 +99,7 @@ class NodeRecord:
         The last heartbeat is discarded unless it shows that Ray is running. In that case it is kept, so that a crash
         can be detected even before the next heartbeat arrives.
         """
-        self.attempts, self.num_dashboard_respawns, self.next_repair_time, self.tried = 0, 0, 0.0, []
+        self.attempts, self.dashboard_restart_count, self.next_repair_time, self.attempted_repairs = 0, 0, 0.0, []
         last_heartbeat, required_roles = self.heartbeat, {"raylet", "gcs"} if self.role == "head" else {"raylet"}
         self.discard_heartbeat(now)
         if last_heartbeat and required_roles <= set(last_heartbeat["running"]):
@@ -108,10 +108,10 @@ class NodeRecord:
     def update(self, event: NodeEvent, now: float) -> None:
         if "heartbeat" in event:
             self.heartbeat, self.last_heartbeat_time, self.contact_error = event["heartbeat"], now, ""
-            self.oom_victims.difference_update(self.heartbeat.get("running", ()))
+            self.oom_killed_roles.difference_update(self.heartbeat.get("running", ()))
         elif "ended" in event:
             if event.get("after_oom_kill"):
-                self.oom_victims.add(event["ended"])
+                self.oom_killed_roles.add(event["ended"])
             if self.heartbeat:
                 running_roles = [role for role in self.heartbeat["running"] if role != event["ended"]]
                 self.heartbeat = {**self.heartbeat, "running": running_roles}
@@ -122,79 +122,79 @@ class NodeRecord:
 
 
 @dataclass(frozen=True)
-class Verdict:
+class HealthVerdict:
     """The result of assessing a node's health, including the repair that the node needs."""
 
     state: Health
     reason: str = ""
-    repair: Repair = Repair.NONE
+    repair: RepairAction = RepairAction.NONE
 
 
 def assess_health(  # noqa: PLR0911, PLR0912 - one return per cause, the most severe first
     record: NodeRecord, ray_states: Mapping[str, str] | None, now: float, settings: RecoveryConfig
-) -> Verdict:
+) -> HealthVerdict:
     """Determine a node's health from its heartbeats and from the state that Ray reports.
 
     ``ray_states`` maps node ids to their states in Ray. It is None if Ray cannot be queried.
     """
     silent_seconds = now - (record.last_heartbeat_time if record.heartbeat else record.monitored_since)
     if record.heartbeat is None and record.state and silent_seconds <= settings.suspect_after:
-        return Verdict(record.state, record.reason)
+        return HealthVerdict(record.state, record.reason)
     if record.heartbeat is None or silent_seconds > settings.suspect_after:
         return _assess_silent_node(record, ray_states, silent_seconds, settings)
     heartbeat = record.heartbeat
-    cause = " after an OOM kill" if record.oom_victims - {"dashboard"} else ""
+    cause = " after an OOM kill" if record.oom_killed_roles - {"dashboard"} else ""
     if record.role == "head" and "gcs" not in heartbeat["running"]:
-        return Verdict(Health.LOST, f"its GCS ended{cause}", Repair.START)
+        return HealthVerdict(Health.LOST, f"its GCS ended{cause}", RepairAction.START)
     if "raylet" not in heartbeat["running"]:
-        return Verdict(Health.LOST, f"its raylet ended{cause}", Repair.START)
-    if heartbeat["health"] == HEALTH_FILES_MISSING:
+        return HealthVerdict(Health.LOST, f"its raylet ended{cause}", RepairAction.START)
+    if heartbeat["health"] == FILES_MISSING_STATUS:
         reason = "its sockets or logs were deleted from temp_dir"
         # A raylet that is ending removes its sockets itself.
-        if record.unhealthy_since is None or now - record.unhealthy_since < CONFIRMATION_SECONDS:
-            return Verdict(Health.SUSPECT, reason)
-        return Verdict(Health.LOST, reason, Repair.FENCE)
+        if record.unhealthy_since is None or now - record.unhealthy_since < FAILURE_CONFIRMATION_SECONDS:
+            return HealthVerdict(Health.SUSPECT, reason)
+        return HealthVerdict(Health.LOST, reason, RepairAction.FENCE)
     is_rejoining = now < record.rejoin_deadline
     stopped_roles = [role for role in heartbeat["stopped"] if role in ("raylet", "gcs")]
     if stopped_roles or heartbeat["health"] == "hung":
         reason = f"its {' and '.join(stopped_roles) or 'raylet'} hangs"
         # A suspended process certainly hangs. A slow agent may only be busy, and fencing would kill running work.
         if is_rejoining and not stopped_roles:
-            return Verdict(Health.SUSPECT, f"{reason}: it is looking for its head")
+            return HealthVerdict(Health.SUSPECT, f"{reason}: it is looking for its head")
         timeout = settings.hung_after if stopped_roles else SLOW_AGENT_TIMEOUT_FACTOR * settings.hung_after
         if record.unhealthy_since is None or now - record.unhealthy_since < timeout:
-            return Verdict(Health.SUSPECT, reason)
-        return Verdict(Health.LOST, reason, Repair.FENCE)
+            return HealthVerdict(Health.SUSPECT, reason)
+        return HealthVerdict(Health.LOST, reason, RepairAction.FENCE)
     ray_state = ray_states.get(heartbeat["node_id"], "unknown") if ray_states is not None else "ALIVE"
     grace_seconds = max(
-        CONFIRMATION_SECONDS, 2 * settings.heartbeat_interval
+        FAILURE_CONFIRMATION_SECONDS, 2 * settings.heartbeat_interval
     )  # the view may be a query and a heartbeat old
     if ray_state == "unknown" and now - record.monitored_since < grace_seconds:
-        return Verdict(record.state or Health.RUNNING, record.reason)  # it has only just joined
+        return HealthVerdict(record.state or Health.RUNNING, record.reason)  # it has only just joined
     if ray_state != "ALIVE":
         reason = f"its raylet runs, but Ray calls it {ray_state}"
         if is_rejoining:
-            return Verdict(Health.SUSPECT, f"{reason}: it is looking for its head")
+            return HealthVerdict(Health.SUSPECT, f"{reason}: it is looking for its head")
         if record.unhealthy_since is None or now - record.unhealthy_since < grace_seconds:
-            return Verdict(Health.SUSPECT, reason)
-        return Verdict(Health.LOST, reason, Repair.FENCE)
+            return HealthVerdict(Health.SUSPECT, reason)
+        return HealthVerdict(Health.LOST, reason, RepairAction.FENCE)
     if record.role == "head" and "dashboard" not in heartbeat["running"] and heartbeat["dashboard_wanted"]:
-        return Verdict(Health.SUSPECT, "its dashboard ended", Repair.DASHBOARD)
+        return HealthVerdict(Health.SUSPECT, "its dashboard ended", RepairAction.DASHBOARD)
     if record.sshd_refuses:
-        return Verdict(Health.SUSPECT, "its sshd does not listen; Ray is well, so nothing is repaired")
-    return Verdict(Health.RUNNING)
+        return HealthVerdict(Health.SUSPECT, "its sshd does not listen; Ray is well, so nothing is repaired")
+    return HealthVerdict(Health.RUNNING)
 
 
 def _assess_silent_node(
     record: NodeRecord, ray_states: Mapping[str, str] | None, silent_seconds: float, settings: RecoveryConfig
-) -> Verdict:
+) -> HealthVerdict:
     node_id = record.heartbeat["node_id"] if record.heartbeat else ""
     if record.sshd_refuses and ray_states is not None and ray_states.get(node_id) == "ALIVE":
-        return Verdict(Health.SUSPECT, "its sshd does not listen, but Ray calls it ALIVE: nothing is repaired")
+        return HealthVerdict(Health.SUSPECT, "its sshd does not listen, but Ray calls it ALIVE: nothing is repaired")
     error = f" ({record.contact_error.splitlines()[0]})" if record.contact_error else ""
     if silent_seconds < settings.silent_after:
-        return Verdict(Health.SUSPECT, f"no heartbeat for {silent_seconds:.1f} s{error}")
-    return Verdict(Health.LOST, f"silent{error}")
+        return HealthVerdict(Health.SUSPECT, f"no heartbeat for {silent_seconds:.1f} s{error}")
+    return HealthVerdict(Health.LOST, f"silent{error}")
 
 
 def compute_backoff(attempt: int, settings: RecoveryConfig) -> float:

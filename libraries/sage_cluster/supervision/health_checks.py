@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import SageError
-from sage_cluster.nodes.spec import RayNode, health_check_timeout
+from sage_cluster.nodes.spec import RayNode, get_health_check_timeout
 from sage_cluster.on_node.health_check import check_health
-from sage_cluster.ssh.pool import fan_out
+from sage_cluster.ssh.pool import map_in_parallel
 from sage_cluster.waiting import Deadline
 
 log = logging.getLogger(__name__)
@@ -51,7 +51,7 @@ class HealthChecks:
         self._checks: dict[str, _CheckState] = {}
         self._lock = threading.Lock()
 
-    def follow(self, nodes: Iterable[RayNode], started_names: Collection[str]) -> None:
+    def set_nodes(self, nodes: Iterable[RayNode], started_names: Collection[str]) -> None:
         """Set the nodes to check.
 
         Earlier failures are cleared for the nodes in ``started_names``, which an operator has just started.
@@ -76,7 +76,7 @@ class HealthChecks:
 
     def run_due_checks(self) -> list[RayNode]:
         """Run the health checks that are due, and return the unhealthy workers to drain."""
-        due_checks = [check for check in self._checks.values() if check.next_run_deadline.passed()]
+        due_checks = [check for check in self._checks.values() if check.next_run_deadline.has_expired()]
         self._run_and_evaluate_checks(due_checks)
         return [check.node for check in due_checks if check.is_unhealthy and check.has_raylet]
 
@@ -116,7 +116,9 @@ class HealthChecks:
 
     def _run_checks(self, checks: list[_CheckState]) -> None:
         if checks:
-            for check, error in fan_out(checks, self._run_check, self._context.config.load().ssh.max_connections):
+            for check, error in map_in_parallel(
+                checks, self._run_check, self._context.config.load().ssh.max_connections
+            ):
                 if isinstance(error, SageError):  # silence is judged by the node's watch
                     log.warning("%s: the health check gave no result: %s", check.node.name, error)
 
@@ -124,7 +126,7 @@ class HealthChecks:
         spec = check.node.spec
         try:
             result = self._context.nodes.call(
-                check.node, check_health, spec, health_check_timeout(spec) + spec["answer_timeout"]
+                check.node, check_health, spec, get_health_check_timeout(spec) + spec["answer_timeout"]
             )
         finally:
             check.next_run_deadline = Deadline(spec["health_check"]["interval"])

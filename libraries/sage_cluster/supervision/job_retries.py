@@ -20,11 +20,11 @@ log = logging.getLogger(__name__)
 class _RetryDeadlines:
     """The deadlines for retrying a job.
 
-    The retry is due at the ``backoff`` deadline. While workers are missing, it is postponed until
+    The retry is due at the ``backoff_deadline`` deadline. While workers are missing, it is postponed until
     ``worker_wait_deadline``.
     """
 
-    backoff: Deadline
+    backoff_deadline: Deadline
     worker_wait_deadline: Deadline
 
 
@@ -49,12 +49,13 @@ class JobRetries:
         due_runs = [
             run
             for run, deadlines in self._retry_deadlines.items()
-            if deadlines.backoff.passed() and (has_all_workers or deadlines.worker_wait_deadline.passed())
+            if deadlines.backoff_deadline.has_expired()
+            and (has_all_workers or deadlines.worker_wait_deadline.has_expired())
         ]
         if due_runs:
             with self._repairer.operation("work"):
-                self._handle_failures(self._work_manager.check_failed_jobs(retry=due_runs))
-        elif self._next_poll.passed():
+                self._handle_failures(self._work_manager.check_failed_jobs(run_ids_to_retry=due_runs))
+        elif self._next_poll.has_expired():
             self._next_poll = Deadline(POLL_SECONDS)
             try:
                 self._handle_failures(self._work_manager.check_failed_jobs())
@@ -78,4 +79,4 @@ class JobRetries:
                     event, node="work", job=job["name"], attempt=job["attempt"], error=job["error"]
                 )
         if unreported_jobs:
-            self._work_manager.check_failed_jobs(reported=[job["run"] for job in unreported_jobs])
+            self._work_manager.check_failed_jobs(reported_run_ids=[job["run"] for job in unreported_jobs])

@@ -62,7 +62,7 @@ class Leadership:
             self._lease.release()
         self._coordinator.pool.close()
 
-    def show(self, states: Mapping[str, SupervisorView]) -> None:
+    def publish_states(self, states: Mapping[str, SupervisorView]) -> None:
         """Attach the states of unhealthy nodes to the next lease renewal, so that other operators can read them."""
         unhealthy_nodes = [(name, view) for name, view in states.items() if view["state"] != "running"][
             :MAX_PUBLISHED_NODES
@@ -94,8 +94,8 @@ class Leadership:
                 min(self._lease.renewal_interval, FAST_RENEWAL_SECONDS) if is_waiting else self._lease.renewal_interval
             )
             deadline = Deadline(seconds * random.uniform(0.8, 1.0))  # noqa: S311 - breaks ties, no secret
-            while not self._wake_event.wait(min(FAST_RENEWAL_SECONDS, deadline.left())):
-                if deadline.passed() or (self.is_leader and self._lease_note != self._lease.note):
+            while not self._wake_event.wait(min(FAST_RENEWAL_SECONDS, deadline.remaining_seconds())):
+                if deadline.has_expired() or (self.is_leader and self._lease_note != self._lease.note):
                     break
             self._wake_event.clear()
 
@@ -110,11 +110,11 @@ class Leadership:
             self.is_leader = False
             lease.release()
         if not self.is_leader:
-            other_holder = lease.take()
+            other_holder = lease.try_acquire()
             self.is_leader = other_holder is None
             self._record_standby(f"{describe_holder(other_holder)} supervises" if other_holder else "")
         if self.is_leader:
-            self._coordinator.update_quorum_timer(lease)
+            self._coordinator.update_quorum_loss_timer(lease)
         operation_lease = find_latest_lease(lease.records.values(), OPERATION_LEASE_NAME)
         holder = operation_lease["holder"] if operation_lease and operation_lease["is_live"] else None
         self.other_operator_is_active = bool(

@@ -13,9 +13,9 @@ from functools import partial
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import WORK_DIGEST_KEY
 from sage_cluster.errors import ClusterBusyError, ConfigError, SageError
-from sage_cluster.nodes.spec import head_node
+from sage_cluster.nodes.spec import get_head_node
 from sage_cluster.steps.former_heads import FormerHeads
-from sage_cluster.steps.parallel import on_all
+from sage_cluster.steps.parallel import run_on_nodes
 from sage_cluster.steps.worker_steps import WorkerSteps
 from sage_cluster.supervision.health_checks import HealthChecks
 from sage_cluster.supervision.job_retries import JobRetries
@@ -51,7 +51,7 @@ class MaintenanceTasks:
 
     def start(self) -> None:
         for name, task, wake_event in (
-            ("work", self._restore_work, self._head_changed),
+            ("work", self._restore_or_retry_workloads, self._head_changed),
             ("health checks", self._drain_unhealthy_workers, self._stop_event),
             ("heads", self._stop_leftover_heads, self._stop_event),
         ):
@@ -89,13 +89,13 @@ class MaintenanceTasks:
             if wake_event.wait(delay_seconds) and wake_event is self._head_changed:
                 wake_event.clear()
 
-    def _restore_work(self) -> None:
+    def _restore_or_retry_workloads(self) -> None:
         head_id = self._head_id
         if head_id and head_id != self._restored_head_id and self._coordinator.intent.value(WORK_DIGEST_KEY):
             with self._repairer.operation("work"):
-                is_wanted = self._context.config.load().head.host in self._context.membership.wanted()
+                should_head_run = self._context.config.load().head.host in self._context.membership.wanted()
                 if (
-                    is_wanted
+                    should_head_run
                     and self._coordinator.intent.value(WORK_DIGEST_KEY)
                     and (work := WorkManager(self._context).restore())
                 ):
@@ -115,9 +115,11 @@ class MaintenanceTasks:
             return
         with self._repairer.operation(", ".join(node.name for node in nodes)):
             names = self._checks.get_unhealthy_names() & self._context.membership.wanted()
-            drain = partial(WorkerSteps(self._context).remove, is_configured=True)
+            drain_worker = partial(WorkerSteps(self._context).remove, is_configured=True)
             nodes = [node for node in nodes if node.name in names]
-            for result in on_all(self._context, nodes, drain, running_phase="draining", success_phase="stopped"):
+            for result in run_on_nodes(
+                self._context, nodes, drain_worker, running_phase="draining", success_phase="stopped"
+            ):
                 if result.success:
                     self._context.journal.record("drained", node=result.name)
                 else:  # it is tried again after the next check
@@ -129,7 +131,7 @@ class MaintenanceTasks:
                 self._stop_head_if_requested()
             self._leadership.refresh()
         former_heads = FormerHeads(self._context)
-        for head in former_heads.list_pending_heads():
+        for head in former_heads.list_heads_to_stop():
             if former_heads.is_reachable(head):
                 with self._repairer.operation(head.name):
                     former_heads.stop_head(head)
@@ -137,5 +139,5 @@ class MaintenanceTasks:
     def _stop_head_if_requested(self) -> None:
         config = self._context.config.load()
         if self._coordinator.intent.is_stopped(config.head.host):
-            self._context.nodes.stop(head_node(config), grace=config.cluster.stop_timeout)
+            self._context.nodes.stop(get_head_node(config), grace=config.cluster.stop_timeout)
             self._context.journal.record("stop completed", node=config.head.host)

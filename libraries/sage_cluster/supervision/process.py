@@ -18,7 +18,7 @@ from typing import Any, BinaryIO, cast
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import ConfigNotFoundError, SageError
-from sage_cluster.on_node.protocol import Holder
+from sage_cluster.on_node.protocol import LockHolder
 from sage_cluster.operation import SERVICE_OPERATION, SUPERVISE_OPERATION, Kind, get_operation_kind
 from sage_cluster.operations.operations import PREEMPT_SIGNAL
 from sage_cluster.ssh import key_file
@@ -32,7 +32,7 @@ from sage_cluster.waiting import wait_until
 START_TIMEOUT_SECONDS = 60.0
 """Time allowed for Python to start on a busy machine. The wait ends early if the process exits."""
 STOP_TIMEOUT_SECONDS = 15.0
-HOLDER_WAIT_SECONDS = 1.0
+LOCK_HOLDER_WAIT_SECONDS = 1.0
 KEYS_ON_STDIN_OPTION = "--keys-on-stdin"
 
 log = logging.getLogger(__name__)
@@ -43,10 +43,10 @@ class SupervisorProcess:
 
     def __init__(self, config_path: Path) -> None:
         self._config_path = config_path.absolute()
-        paths = StatePaths.beside(config_path)
+        paths = StatePaths.for_config(config_path)
         self._lock = Lock(paths.supervisor_lock)
         self._states: JsonFile[StatesByNode] = JsonFile(
-            paths.supervisor_states, _parse, {}, "its next change is awaited"
+            paths.supervisor_states, _validate_node_states, {}, "its next change is awaited"
         )
         self.log_path = paths.supervisor_log
 
@@ -59,7 +59,7 @@ class SupervisorProcess:
         config_manager = ConfigManager(self._config_path)
         config_manager.load()  # a missing or broken file fails now, not after the wait
         while is_service and not wait_until(
-            lambda: not self.is_running(), START_TIMEOUT_SECONDS, every=HOLDER_WAIT_SECONDS
+            lambda: not self.is_running(), START_TIMEOUT_SECONDS, interval_seconds=LOCK_HOLDER_WAIT_SECONDS
         ):
             log.warning("%s: another process supervises; this service waits for its end", self._config_path)
         stop_signals = {signal.SIGTERM, signal.SIGINT}
@@ -72,12 +72,12 @@ class SupervisorProcess:
             context = ClusterContext.of(config_manager)
             try:
                 supervisor = Supervisor(
-                    context, self._states.publish, self._lock.restore_holder_entry, is_service=is_service
+                    context, self._states.write_without_lock, self._lock.restore_holder_entry, is_service=is_service
                 )
             except ConfigNotFoundError:  # removed just now, which ends a supervisor at any time
                 return
             try:
-                stack.enter_context(self._lock.held(SERVICE_OPERATION if is_service else SUPERVISE_OPERATION))
+                stack.enter_context(self._lock.hold(SERVICE_OPERATION if is_service else SUPERVISE_OPERATION))
             except LockTimeoutError as error:
                 raise SageError(
                     f"process {self.pid()} supervises this cluster already",
@@ -101,12 +101,12 @@ class SupervisorProcess:
 
     def is_service(self) -> bool:
         """Return whether the local supervisor is a systemd service. systemd restarts such a supervisor if it exits."""
-        holder = self._lock.current()
+        holder = self._lock.get_current_holder()
         return holder is not None and get_operation_kind(holder) is Kind.SERVICE
 
     def is_outdated(self) -> bool:
         """Return whether a supervisor from an earlier release is running on this machine."""
-        holder = self._lock.current()
+        holder = self._lock.get_current_holder()
         return holder is not None and is_running_older_version(holder) and self.is_running()
 
     def end_outdated(self) -> None:
@@ -119,7 +119,7 @@ class SupervisorProcess:
 
     def died(self) -> int:
         """Return the pid of a supervisor that was killed and not replaced, or 0 if there is none."""
-        holder = self._lock.recorded_holder()
+        holder = self._lock.read_recorded_holder()
         return holder["pid"] if holder and not self.is_running() else 0
 
     def begin(self) -> subprocess.Popen[bytes] | None:
@@ -154,7 +154,7 @@ class SupervisorProcess:
 
         # Wait until the supervisor has written its pid to the lock file. If it were killed after locking but before
         # writing, its death would go unnoticed.
-        wait_until(lambda: self._lock.current() or has_exited(), START_TIMEOUT_SECONDS)
+        wait_until(lambda: self._lock.get_current_holder() or has_exited(), START_TIMEOUT_SECONDS)
         if not self.is_running():
             log_text = self.log_path.read_text(encoding="utf-8", errors="replace") if self.log_path.exists() else ""
             raise SageError(
@@ -168,7 +168,7 @@ class SupervisorProcess:
         """Return the supervisor's pid. Raises SageError if no supervisor is running."""
         if not self.is_running():
             raise SageError("no supervisor is running", where=str(self._lock.path), fix="run 'sage-cluster start'")
-        return self._wait_for_holder()["pid"]
+        return self._wait_for_lock_holder()["pid"]
 
     def end(self) -> bool:
         """Stop the supervisor, using SIGKILL if necessary. Return False if no supervisor was running.
@@ -178,7 +178,7 @@ class SupervisorProcess:
         """
         if not self.is_running():
             return False
-        holder = self._wait_for_holder()
+        holder = self._wait_for_lock_holder()
         if not is_local_holder(holder):
             raise SageError(
                 f"the supervisor is process {holder['pid']} on {holder['host']}, since {holder['since']}",
@@ -197,7 +197,7 @@ class SupervisorProcess:
                 ) from error
             if wait_until(lambda: not self.is_running(), STOP_TIMEOUT_SECONDS):
                 if self.died():  # clear its entry from the lock file
-                    with suppress(LockTimeoutError), self._lock.held("end the supervisor"):
+                    with suppress(LockTimeoutError), self._lock.hold("end the supervisor"):
                         pass
                 return True
         raise SageError(f"the supervisor, process {holder['pid']}, survived SIGKILL", where=str(self._lock.path))
@@ -218,13 +218,13 @@ class SupervisorProcess:
             log.warning("%s: the supervisor's output is lost: %s", self.log_path, error.strerror)
             return Path(os.devnull).open("ab")
 
-    def _wait_for_holder(self) -> Holder:
+    def _wait_for_lock_holder(self) -> LockHolder:
         # A killed supervisor leaves its entry in the lock file until the next supervisor overwrites it.
-        def get_live_holder() -> Holder | None:
-            holder = self._lock.recorded_holder()
+        def get_live_holder() -> LockHolder | None:
+            holder = self._lock.read_recorded_holder()
             return holder if holder and (is_alive(holder) or not is_local_holder(holder)) else None
 
-        holder = wait_until(get_live_holder, HOLDER_WAIT_SECONDS)
+        holder = wait_until(get_live_holder, LOCK_HOLDER_WAIT_SECONDS)
         if holder is None:
             raise SageError(
                 "an unnamed process holds the supervisor's lock",
@@ -235,7 +235,7 @@ class SupervisorProcess:
         return holder
 
 
-def _parse(states: Any) -> StatesByNode:  # noqa: ANN401 - whatever a file says
+def _validate_node_states(states: Any) -> StatesByNode:  # noqa: ANN401 - whatever a file says
     try:
         is_valid = all(isinstance(view["state"], str) and isinstance(view["reason"], str) for view in states.values())
     except (AttributeError, KeyError, TypeError):

@@ -12,10 +12,10 @@ from sage_cluster.context import ClusterContext
 from sage_cluster.errors import ClusterBusyError, SageError
 from sage_cluster.model import OperationResult
 from sage_cluster.nodes.agent import StartRequest
-from sage_cluster.nodes.spec import head_node
+from sage_cluster.nodes.spec import get_head_node
 from sage_cluster.operation import Kind, Operation
 from sage_cluster.steps.start import ClusterStart
-from sage_cluster.supervision.health import Repair
+from sage_cluster.supervision.health import RepairAction
 from sage_cluster.worker_manager import WorkerManager
 
 
@@ -45,27 +45,27 @@ class Repairer:
         self._cluster_start: ClusterStart | None = None
         self._workers = WorkerManager(context=context)
 
-    def repair(self, due_repairs: dict[str, Repair], unhealthy_names: Collection[str] = ()) -> RepairOutcome:
+    def repair(self, due_repairs: dict[str, RepairAction], unhealthy_names: Collection[str] = ()) -> RepairOutcome:
         """Restart failed nodes, first killing their remaining Ray processes if necessary.
 
         Repairing the head also makes the supervised workers rejoin it. The workers in ``unhealthy_names`` are skipped.
         Several threads may repair different nodes at the same time, and they share the cluster's lock.
         """
-        initial_interruptions = self.interruptions
+        num_interruptions_before = self.interruptions
         try:
             with self.operation(", ".join(due_repairs)):
                 wanted_names = set(self._membership.wanted()).difference(unhealthy_names)
                 results = self._start(
                     {name: action for name, action in due_repairs.items() if name in wanted_names},
                     wanted_names,
-                    initial_interruptions,
+                    num_interruptions_before,
                 )
                 results |= {name: "its health check fails" for name in due_repairs if name in unhealthy_names}
         except ClusterBusyError:
             return RepairOutcome(is_deferred=True)
         except SageError as error:
             results = {name: str(error) for name in due_repairs}
-        return RepairOutcome(results, is_deferred=self.interruptions != initial_interruptions)
+        return RepairOutcome(results, is_deferred=self.interruptions != num_interruptions_before)
 
     @contextmanager
     def operation(self, names: str) -> Iterator[None]:
@@ -98,26 +98,26 @@ class Repairer:
         self.context.close()
 
     def _start(
-        self, due_repairs: dict[str, Repair], wanted_names: set[str], initial_interruptions: int
+        self, due_repairs: dict[str, RepairAction], wanted_names: set[str], initial_interruptions: int
     ) -> dict[str, str]:
         """Start the nodes, and record the results in the journal.
 
         ``initial_interruptions`` is the value that ``self.interruptions`` had when the repair began. If the counter has
         changed since, failures are recorded as "repair interrupted".
         """
-        head = head_node(self.context.config.load()).name
+        head = get_head_node(self.context.config.load()).name
         for name, repair in due_repairs.items():
             self.context.journal.record("repairing", node=name, action=repair.value)
         start_time = time.monotonic()
         results: list[OperationResult] = []
         if head in due_repairs:
-            request = StartRequest(fence=due_repairs[head] is Repair.FENCE, recover=True)
+            request = StartRequest(fence=due_repairs[head] is RepairAction.FENCE, recover=True)
             self._cluster_start = ClusterStart(self.context, wanted_names, request)
-            head_start, workers_result = self._cluster_start.run()
-            results = [head_start.result, *([workers_result] if workers_result else [])]
+            head_outcome, workers_result = self._cluster_start.run()
+            results = [head_outcome.result, *([workers_result] if workers_result else [])]
         else:
             for fence in (False, True):
-                names = [name for name, repair in due_repairs.items() if (repair is Repair.FENCE) is fence]
+                names = [name for name, repair in due_repairs.items() if (repair is RepairAction.FENCE) is fence]
                 if names:
                     results.append(self._workers.start_workers(names=names, fence=fence))
         # An interruption breaks the connections on purpose, which must not raise an alert.
@@ -125,7 +125,7 @@ class Repairer:
         return self._record_results(due_repairs, results, time.monotonic() - start_time, failure_event)
 
     def _record_results(
-        self, due_repairs: dict[str, Repair], results: list[OperationResult], seconds: float, failure_event: str
+        self, due_repairs: dict[str, RepairAction], results: list[OperationResult], seconds: float, failure_event: str
     ) -> dict[str, str]:
         """Record each node's repair result in the journal, and return a message for each node.
 

@@ -25,14 +25,14 @@ from sage_cluster.deployment.platform import NodePlatform
 from sage_cluster.deployment.session import NodeDeployer
 from sage_cluster.errors import NodeError, SageError
 from sage_cluster.model import NodeResult, NodeState
-from sage_cluster.nodes.spec import RayNode, head_node, head_node_at_address, worker_nodes
+from sage_cluster.nodes.spec import RayNode, get_head_node, get_head_node_at_address, get_worker_nodes
 from sage_cluster.on_node import supervisor_home as home
 from sage_cluster.on_node import systemd
 from sage_cluster.on_node.authorized_keys import authorize
 from sage_cluster.on_node.errors import CannotError
-from sage_cluster.on_node.protocol import AuthorizedKeysSpec, Service, ServiceSpec
+from sage_cluster.on_node.protocol import AuthorizedKeysSpec, ServiceResponse, ServiceSpec
 from sage_cluster.state.auth_token import read_or_create_token
-from sage_cluster.steps.parallel import on_all
+from sage_cluster.steps.parallel import run_on_nodes
 from sage_cluster.supervision.process import START_TIMEOUT_SECONDS, SupervisorProcess
 from sage_cluster.waiting import wait_until
 from sage_cluster.work_manager import load_declared_work
@@ -118,12 +118,12 @@ class HeadService:
     def install(self) -> list[NodeResult]:
         """Install or upgrade the service. If a first installation fails, its SSH key is revoked again."""
         was_installed, start_time = bool(self._coordinator.intent.value(SERVICE_DIGEST_KEY)), time.monotonic()
-        service = self._call(home.prepare_home)
+        service = self._call_on_head(home.prepare_home)
         try:
             self._deploy_supervisor(service["directory"])
             results = self._configure(service)
             self._check_head_reaches_nodes(service["directory"], [result.name for result in results if result.success])
-            log_command = self._call(home.start_service)["done"]
+            log_command = self._call_on_head(home.start_service)["done"]
         except SageError:
             if not was_installed:
                 self.uninstall()
@@ -138,7 +138,7 @@ class HeadService:
         """Update the installed service's configuration if it is outdated, and return the results of failed nodes."""
         if self._coordinator.intent.value(SERVICE_DIGEST_KEY) in ("", self._compute_config_digest()):
             return []
-        return [result for result in self._configure(self._call(home.prepare_home)) if not result.success]
+        return [result for result in self._configure(self._call_on_head(home.prepare_home)) if not result.success]
 
     def revoke_key(self, nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
         """Revoke the service's SSH key on the given nodes."""
@@ -147,23 +147,25 @@ class HeadService:
     def uninstall(self) -> list[NodeResult]:
         """Remove the service, and revoke its SSH key on every node."""
         config = self._context.config.load()
-        removal_results = on_all(
+        removal_results = run_on_nodes(
             self._context,
             [self._head],
-            lambda _: self._call(home.remove_service),
+            lambda _: self._call_on_head(home.remove_service),
             running_phase="uninstalling",
             success_phase="uninstalled",
         )
-        head, *workers = self.revoke_key([self._head, *worker_nodes(config)])
+        head, *workers = self.revoke_key([self._head, *get_worker_nodes(config)])
         if removal_results[0].success:
-            self._coordinator.record_decisions({SERVICE_DIGEST_KEY: ""})
+            self._coordinator.record_intent({SERVICE_DIGEST_KEY: ""})
         return [removal_results[0] if head.success else head, *workers]
 
     @property
     def _head(self) -> RayNode:
-        return head_node(self._context.config.load())
+        return get_head_node(self._context.config.load())
 
-    def _call(self, command: Callable[[ServiceSpec], ResultT], files: Mapping[str, str] | None = None) -> ResultT:
+    def _call_on_head(
+        self, command: Callable[[ServiceSpec], ResultT], files: Mapping[str, str] | None = None
+    ) -> ResultT:
         head = self._head
         spec: ServiceSpec = {**head.spec, "env": dict(files or {}), "unit": _head_unit_name(head)}
         return self._nodes.call(head, command, spec, 2 * systemd.COMMAND_TIMEOUT_SECONDS + head.spec["answer_timeout"])
@@ -173,14 +175,14 @@ class HeadService:
         self._context.report(head.name, "packaging the supervisor")
         package = build_sage_cluster_package(NodePlatform.of(nodes.facts(head)), settings)
         target_node = replace(head, spec={**head.spec, "sage_home": directory})
-        with nodes.begin(target_node, keep=RELEASES_TO_KEEP, timeout=settings.timeout) as session:
+        with nodes.begin(target_node, releases_to_keep=RELEASES_TO_KEEP, timeout=settings.timeout) as session:
             nodes.deploy(
                 session, package, timeout=settings.timeout, report=lambda text: self._context.report(head.name, text)
             )
 
-    def _configure(self, service: Service) -> tuple[NodeResult, ...]:
+    def _configure(self, service: ServiceResponse) -> tuple[NodeResult, ...]:
         config, directory = self._context.config.load(), service["directory"]
-        nodes = [self._head, *worker_nodes(config)]
+        nodes = [self._head, *get_worker_nodes(config)]
         results = self._update_authorized_keys(nodes, service["key"], "authorising its key", "key authorised")
         if not results[0].success:
             raise NodeError(results[0].error)
@@ -199,15 +201,15 @@ class HeadService:
             home.KNOWN_HOSTS_FILE_NAME: host_keys,
             home.TOKEN_FILE_NAME: self._get_token(),
         }
-        self._call(home.configure_home, files)
+        self._call_on_head(home.configure_home, files)
         all_succeeded = all(result.success for result in results)
-        self._coordinator.record_decisions(
+        self._coordinator.record_intent(
             {SERVICE_DIGEST_KEY: self._compute_config_digest() if all_succeeded else "incomplete"}
         )
         return results
 
     def _update_authorized_keys(
-        self, nodes: Sequence[RayNode], key: str, doing: str, done: str
+        self, nodes: Sequence[RayNode], key: str, running_phase: str, success_phase: str
     ) -> tuple[NodeResult, ...]:
         config = self._context.config.load()
         former_hosts = [
@@ -215,20 +217,20 @@ class HeadService:
             for name in self._coordinator.intent.entries
             if name.startswith(FORMER_HEAD_PREFIX)
         ]
-        units = [
+        systemd_unit_names = [
             _head_unit_name(head)
             for head in (
                 self._head,
-                *(head_node_at_address(config, host, config.head.ssh_port) for host in former_hosts),
+                *(get_head_node_at_address(config, host, config.head.ssh_port) for host in former_hosts),
             )
         ]
 
         def update_keys(node: RayNode) -> Mapping[str, object]:
-            spec: AuthorizedKeysSpec = {**node.spec, "env": {}, "key": key, "revoke": units}
+            spec: AuthorizedKeysSpec = {**node.spec, "env": {}, "key": key, "revoke": systemd_unit_names}
             self._nodes.call(node, authorize, spec, node.spec["answer_timeout"])
             return {"known_host": f"{node.target} {self._context.pool.connection(node.target).host_key}\n"}
 
-        return on_all(self._context, nodes, update_keys, running_phase=doing, success_phase=done)
+        return run_on_nodes(self._context, nodes, update_keys, running_phase=running_phase, success_phase=success_phase)
 
     def _check_head_reaches_nodes(self, directory: str, nodes: Iterable[str]) -> None:
         head = self._head
@@ -247,8 +249,8 @@ class HeadService:
 
     def _build_config_data(self) -> dict[str, Any]:
         shared_config = self._context.config
-        content = remove_local_paths(shared_config.load_config())
-        if shared_config.load().work.is_declared:
+        content = remove_local_paths(shared_config.load_as_dict())
+        if shared_config.load().work.has_apps_or_jobs:
             content["work"] = {**load_declared_work(shared_config), "timeout": shared_config.load().work.timeout}
         return content
 

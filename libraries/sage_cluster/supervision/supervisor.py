@@ -17,19 +17,19 @@ from functools import partial
 
 from sage_cluster.config.schema import Config, RecoveryConfig
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.membership import NodeStart
+from sage_cluster.coordination.membership import NodeStartRecord
 from sage_cluster.errors import ConfigError
 from sage_cluster.model import SupervisorView
-from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
+from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
 from sage_cluster.operations.operations import PREEMPT_TIMEOUT_SECONDS
 from sage_cluster.state.writing import is_file_missing
 from sage_cluster.supervision.health import (
     REJOIN_TIMEOUT_SECONDS,
     Health,
+    HealthVerdict,
     NodeEventQueue,
     NodeRecord,
-    Repair,
-    Verdict,
+    RepairAction,
     assess_health,
     compute_backoff,
     get_ray_node_states,
@@ -48,7 +48,7 @@ RESUME_GRACE_SECONDS = 5.0
 """How long missing heartbeats are ignored after the supervisor was suspended, so that it has time to reconnect."""
 MAX_PARALLEL_REPAIRS = 8
 SETTLED_STATES = (Health.RUNNING, Health.QUARANTINED)
-IDLE_TIME_FACTOR = 50
+IDLE_TO_CPU_TIME_RATIO = 50
 """The idle time after assessing all nodes, as a multiple of the CPU time that the assessment took."""
 MAX_IDLE_SECONDS = 1.0  # journaling a mass failure takes long, and more failures may follow
 THREAD_SWITCH_SECONDS = 0.05
@@ -79,21 +79,21 @@ class Supervisor:
         ``still_holds_lock`` is called periodically, and returns whether this process still holds the lock that prevents
         a second supervisor from starting. If it returns False, the supervisor exits.
         """
-        self._context = context.with_own_connections()  # watches must not hold up requests to the witnesses
+        self._context = context.with_new_ssh_pool()  # watches must not hold up requests to the witnesses
         self._still_holds_lock = still_holds_lock
         self._components = SupervisorComponents(context, is_service=is_service)
         self._journal = context.journal
         self._nodes = self._context.nodes
-        self._repairer = Repairer(context.with_own_connections())
+        self._repairer = Repairer(context.with_new_ssh_pool())
         self._checks = HealthChecks(self._context)
         self._publish = publish
         self._event_queue = NodeEventQueue()
         self._records: dict[str, NodeRecord] = {}
         self._watchers: dict[str, NodeWatcher] = {}
         self._executor = ThreadPoolExecutor(max_workers=MAX_PARALLEL_REPAIRS, thread_name_prefix="repair")
-        self._repairs: list[tuple[dict[str, Repair], Future[RepairOutcome]]] = []
+        self._repairs: list[tuple[dict[str, RepairAction], Future[RepairOutcome]]] = []
         self._recovering_names: set[str] = set()
-        self._last_starts: dict[str, NodeStart] = {}
+        self._last_starts: dict[str, NodeStartRecord] = {}
         self._config: Config | None = None
         self._configured_nodes: tuple[RayNode, ...] = ()
         self._settings = context.config.load().recovery
@@ -131,7 +131,7 @@ class Supervisor:
         for watcher in self._watchers.values():
             watcher.stop()
         self._executor.shutdown(wait=False, cancel_futures=True)
-        while any(not repair.done() for _, repair in self._repairs):
+        while any(not repair_future.done() for _, repair_future in self._repairs):
             self._repairer.interrupt()
             time.sleep(TICK_SECONDS)
         self._components.stop()
@@ -152,7 +152,7 @@ class Supervisor:
         self._missing_config_deadline = self._missing_config_deadline or Deadline(MISSING_CONFIG_GRACE_SECONDS)
         return (
             f"the configuration has been gone for {MISSING_CONFIG_GRACE_SECONDS:g} s"
-            if self._missing_config_deadline.passed()
+            if self._missing_config_deadline.has_expired()
             else ""
         )
 
@@ -163,29 +163,32 @@ class Supervisor:
         in one step does not prevent the others.
         """
         self._detect_suspension()
-        nodes_with_exits = self._event_queue.update(self._records, TICK_SECONDS)
+        nodes_with_process_exits = self._event_queue.update(self._records, TICK_SECONDS)
         is_operator_active, was_operator_active = self._operator_is_active(), self._was_operator_active
         if is_operator_active:
             self._yield_deadline = Deadline(0)
-        elif not self._yield_deadline.passed():
+        elif not self._yield_deadline.has_expired():
             is_operator_active = True
             self._repairer.interrupt()
         self._was_operator_active = is_operator_active
         # An operation may have changed the wanted nodes, so they are read again before anything is judged.
-        if (was_operator_active and not is_operator_active) or self._next_config_check.passed():
+        if (was_operator_active and not is_operator_active) or self._next_config_check.has_expired():
             self._next_config_check = Deadline(CONFIG_POLL_SECONDS)
             self._try_step("looking at the configuration", self._sync_watchers)
         # Skip one cycle after an operation, so that a waiting operator gets the lock before a repair does.
         may_assess = not is_operator_active and not was_operator_active
         # Judge process exits and repaired nodes at once, but not all nodes each time, which would take quadratic time.
-        if may_assess and self._rest.passed():
-            cpu_start = time.thread_time()
+        if may_assess and self._rest.has_expired():
+            cpu_seconds_before = time.thread_time()
             self._try_step("judging", lambda: self._assess_nodes(list(self._records.values()), self._settings))
             self._rest = Deadline(
-                min(MAX_IDLE_SECONDS, max(TICK_SECONDS, IDLE_TIME_FACTOR * (time.thread_time() - cpu_start)))
+                min(
+                    MAX_IDLE_SECONDS,
+                    max(TICK_SECONDS, IDLE_TO_CPU_TIME_RATIO * (time.thread_time() - cpu_seconds_before)),
+                )
             )
-        elif may_assess and (urgent_names := nodes_with_exits | self._recovering_names):
-            names = {*urgent_names, head.name} if (head := self._get_head_record()) else urgent_names
+        elif may_assess and (urgent_node_names := nodes_with_process_exits | self._recovering_names):
+            names = {*urgent_node_names, head.name} if (head := self._get_head_record()) else urgent_node_names
             records = [record for name in names if (record := self._records.get(name))]
             self._try_step("judging", lambda: self._assess_nodes(records, self._settings))
         self._components.set_head_id(self._get_stable_head_id() if may_assess else "")
@@ -248,7 +251,7 @@ class Supervisor:
         if not self._was_operator_active and (reason := self._components.apply_settings(config.recovery)):
             self.stop(reason)
         if config is not self._config:
-            self._config, self._configured_nodes = config, (head_node(config), *worker_nodes(config))
+            self._config, self._configured_nodes = config, (get_head_node(config), *get_worker_nodes(config))
         last_start_by_node = self._context.membership.read_last_starts()
         nodes = {node.name: node for node in self._configured_nodes if node.name in last_start_by_node}
         removed_names = set(self._watchers) - set(nodes)
@@ -264,7 +267,7 @@ class Supervisor:
             for name, start in last_start_by_node.items()
             if start != self._last_starts.get(name) and start.pid != os.getpid()
         }
-        self._checks.follow(nodes.values(), started_names)
+        self._checks.set_nodes(nodes.values(), started_names)
         for node in nodes.values():
             self._try_step(f"watching {node.name}", partial(self._ensure_watched, node, started_names))
         self._last_starts = last_start_by_node
@@ -277,7 +280,7 @@ class Supervisor:
         watcher = self._watchers.get(node.name)
         if watcher is None:
             self._start_watcher(NodeRecord(node.name, node.role, time.monotonic()), node)
-        elif not watcher.has_settings(node, self._settings.heartbeat_interval):
+        elif not watcher.matches_settings(node, self._settings.heartbeat_interval):
             self._restart_watcher(node, "its configuration changed")
         elif not watcher.is_alive():
             self._restart_watcher(node, "its watch had ended")
@@ -325,19 +328,19 @@ class Supervisor:
         now = time.monotonic()
         ray_states = get_ray_node_states(self._get_head_record(), now, settings)
         is_head_down = self._is_head_down()
-        due_repairs: dict[str, Repair] = {}
+        due_repairs: dict[str, RepairAction] = {}
 
         def assess_node(record: NodeRecord) -> None:
             self._apply_health_check(record, now)
-            if record.is_unhealthy:
+            if record.is_quarantined_by_check:
                 return
             if is_head_down and settings.keep_workers and record.role == "worker":
                 record.rejoin_deadline = now + REJOIN_TIMEOUT_SECONDS
             verdict = assess_health(record, ray_states, now, settings)
             if self._is_waiting_for_head(record, verdict, settings):
-                verdict = Verdict(Health.RECOVERING, "it restarts with its head")
+                verdict = HealthVerdict(Health.RECOVERING, "it restarts with its head")
             self._record_verdict(record, verdict, now, settings)
-            if verdict.repair is Repair.DASHBOARD:
+            if verdict.repair is RepairAction.DASHBOARD:
                 self._respawn_dashboard(record, now, settings)
             elif verdict.repair and record.state is not Health.QUARANTINED and now >= record.next_repair_time:
                 due_repairs[record.name] = verdict.repair
@@ -363,7 +366,11 @@ class Supervisor:
         """Quarantine a worker that fails its health check, and lift the quarantine once the worker is healthy."""
         failure, is_unhealthy = self._checks.get_failure_message(record.name), self._checks.is_unhealthy(record.name)
         self._needs_publish |= failure != record.health_check_error
-        was_unhealthy, record.is_unhealthy, record.health_check_error = record.is_unhealthy, is_unhealthy, failure
+        was_unhealthy, record.is_quarantined_by_check, record.health_check_error = (
+            record.is_quarantined_by_check,
+            is_unhealthy,
+            failure,
+        )
         if is_unhealthy:
             if not was_unhealthy:
                 self._journal.record("quarantined", node=record.name, reason=failure)
@@ -372,7 +379,7 @@ class Supervisor:
             record.reset(now)
             self._set_state(record, Health.RECOVERING, "its quarantine has ended")
 
-    def _is_waiting_for_head(self, record: NodeRecord, verdict: Verdict, settings: RecoveryConfig) -> bool:
+    def _is_waiting_for_head(self, record: NodeRecord, verdict: HealthVerdict, settings: RecoveryConfig) -> bool:
         """Return whether a responsive worker is unhealthy only because the head is down.
 
         Such a worker is not reported as a separate incident.
@@ -383,10 +390,8 @@ class Supervisor:
             or record.state in (Health.LOST, Health.QUARANTINED)
         ):
             return False
-        head, is_responsive = (
-            self._get_head_record(),
-            time.monotonic() - record.last_heartbeat_time <= settings.suspect_after,
-        )
+        head = self._get_head_record()
+        is_responsive = time.monotonic() - record.last_heartbeat_time <= settings.suspect_after
         needs_restart = bool(verdict.repair) or not settings.keep_workers
         return is_responsive and needs_restart and head is not None and head.state in (Health.LOST, Health.RECOVERING)
 
@@ -407,14 +412,14 @@ class Supervisor:
         """
         return next((record for record in self._records.values() if record.role == "head"), None)
 
-    def _record_verdict(self, record: NodeRecord, verdict: Verdict, now: float, settings: RecoveryConfig) -> None:
+    def _record_verdict(self, record: NodeRecord, verdict: HealthVerdict, now: float, settings: RecoveryConfig) -> None:
         """Update a node's record with its assessed health, and write any change of state to the journal."""
         if verdict.state is Health.RUNNING:
             record.unhealthy_since = None
             record.running_since = record.running_since or now
             if now - record.running_since >= settings.stable_after:
-                self._needs_publish |= bool(record.tried)
-                record.attempts, record.num_dashboard_respawns, record.tried = 0, 0, []
+                self._needs_publish |= bool(record.attempted_repairs)
+                record.attempts, record.dashboard_restart_count, record.attempted_repairs = 0, 0, []
         else:
             record.running_since = None
             record.unhealthy_since = record.unhealthy_since or now
@@ -432,19 +437,19 @@ class Supervisor:
     def _publish_states(self) -> None:
         assessed_records = [record for record in self._records.values() if record.state]
         states: StatesByNode = {record.name: record.view for record in assessed_records}
-        self._components.show(
+        self._components.publish_states(
             states, has_all_workers=all(record.state in SETTLED_STATES for record in self._records.values())
         )
         self._publish(states)
         self._needs_publish = False  # only now, so that a failed write is retried
 
-    def _begin_repair(self, due_repairs: dict[str, Repair], settings: RecoveryConfig) -> None:
+    def _begin_repair(self, due_repairs: dict[str, RepairAction], settings: RecoveryConfig) -> None:
         for name, repair in list(due_repairs.items()):
             record = self._records[name]
             if record.attempts >= settings.attempts:
                 del due_repairs[name]
-                self._journal.record("quarantined", node=name, tried=record.tried)
-                repair_summary = "; ".join(record.tried)
+                self._journal.record("quarantined", node=name, tried=record.attempted_repairs)
+                repair_summary = "; ".join(record.attempted_repairs)
                 self._set_state(
                     record, Health.QUARANTINED, f"{record.attempts} repairs did not help ({repair_summary})"
                 )
@@ -458,7 +463,7 @@ class Supervisor:
         self._recovering_names.update(due_repairs)
         self._repairs.append((due_repairs, self._executor.submit(self._repair, due_repairs)))
 
-    def _repair(self, due_repairs: dict[str, Repair]) -> RepairOutcome:
+    def _repair(self, due_repairs: dict[str, RepairAction]) -> RepairOutcome:
         self._checks.run_before_repair(due_repairs)
         return self._repairer.repair(due_repairs, self._checks.get_unhealthy_names())
 
@@ -468,33 +473,37 @@ class Supervisor:
         After that the failure is only reported, because the head works without a dashboard.
         """
         if (
-            now < record.next_respawn_time
-            or record.num_dashboard_respawns > settings.attempts
+            now < record.next_dashboard_restart_time
+            or record.dashboard_restart_count > settings.attempts
             or not self._components.may_repair()
         ):
             return
-        record.num_dashboard_respawns += 1
-        if record.num_dashboard_respawns > settings.attempts:
-            self._journal.record("given up", node=record.name, action=Repair.DASHBOARD.value, reason=record.reason)
+        record.dashboard_restart_count += 1
+        if record.dashboard_restart_count > settings.attempts:
+            self._journal.record(
+                "given up", node=record.name, action=RepairAction.DASHBOARD.value, reason=record.reason
+            )
             return
-        record.next_respawn_time = now + compute_backoff(record.num_dashboard_respawns, settings)
-        self._journal.record("decided", node=record.name, action=Repair.DASHBOARD.value, reason=record.reason)
+        record.next_dashboard_restart_time = now + compute_backoff(record.dashboard_restart_count, settings)
+        self._journal.record("decided", node=record.name, action=RepairAction.DASHBOARD.value, reason=record.reason)
         self._watchers[record.name].request("respawn dashboard")
-        self._journal.record("repairing", node=record.name, action=Repair.DASHBOARD.value)
+        self._journal.record("repairing", node=record.name, action=RepairAction.DASHBOARD.value)
 
     def _finish_repairs(self, settings: RecoveryConfig) -> None:
-        for actions, repair in [entry for entry in self._repairs if entry[1].done()]:
-            self._repairs.remove((actions, repair))
+        for repair_by_node, repair in [entry for entry in self._repairs if entry[1].done()]:
+            self._repairs.remove((repair_by_node, repair))
             error = repair.exception()
             if error:
                 problem = f"{type(error).__name__}: {error}"
-                self._journal.record("supervisor error", part=f"repairing {', '.join(actions)}", error=problem)
+                self._journal.record("supervisor error", part=f"repairing {', '.join(repair_by_node)}", error=problem)
             self._apply_repair_outcome(
-                actions, RepairOutcome(dict.fromkeys(actions, problem)) if error else repair.result(), settings
+                repair_by_node,
+                RepairOutcome(dict.fromkeys(repair_by_node, problem)) if error else repair.result(),
+                settings,
             )
 
     def _apply_repair_outcome(
-        self, actions: dict[str, Repair], outcome: RepairOutcome, settings: RecoveryConfig
+        self, actions: dict[str, RepairAction], outcome: RepairOutcome, settings: RecoveryConfig
     ) -> None:
         now = time.monotonic()
         if outcome.is_deferred:
@@ -510,6 +519,6 @@ class Supervisor:
                 record.next_repair_time = now + settings.backoff
             else:
                 result = outcome.details.get(name, "not wanted any more")
-                record.tried.append(f"{action.value}: {result.splitlines()[0]}")
+                record.attempted_repairs.append(f"{action.value}: {result.splitlines()[0]}")
                 record.next_repair_time = now + compute_backoff(record.attempts, settings)
             record.discard_heartbeat(now)

@@ -10,7 +10,7 @@ from sage_cluster.coordination.intent import NEW_HEAD_KEY
 from sage_cluster.model import SupervisorView
 from sage_cluster.on_node.intent import ALL_NODES_KEY
 from sage_cluster.operation import SERVICE_OPERATION, SUPERVISE_OPERATION
-from sage_cluster.supervision.alerts import Alerts
+from sage_cluster.supervision.alerts import AlertDispatcher
 from sage_cluster.supervision.event_command import EventCommand
 from sage_cluster.supervision.health_checks import HealthChecks
 from sage_cluster.supervision.leadership import Leadership
@@ -32,7 +32,7 @@ class SupervisorComponents:
         self._leadership = Leadership(context, SERVICE_OPERATION if is_service else SUPERVISE_OPERATION)
         self._metrics = Metrics(context, self._leadership)
         self._command = EventCommand(context)
-        self._alerts = Alerts(context, self._leadership, [self._metrics, self._command])
+        self._alerts = AlertDispatcher(context, self._leadership, [self._metrics, self._command])
         self._maintenance: MaintenanceTasks | None = None
         self._initial_stop_entry = self._coordinator.intent.entries.get(ALL_NODES_KEY)
         self._is_enabled = True
@@ -48,11 +48,11 @@ class SupervisorComponents:
             if component:
                 component.stop()
 
-    def show(self, states: Mapping[str, SupervisorView], *, has_all_workers: bool) -> None:
+    def publish_states(self, states: Mapping[str, SupervisorView], *, has_all_workers: bool) -> None:
         if self._maintenance:
             self._maintenance.has_all_workers = has_all_workers
         self._metrics.states = states
-        self._leadership.show(states)
+        self._leadership.publish_states(states)
 
     def apply_settings(self, settings: RecoveryConfig) -> str:
         """Apply the recovery settings. Return the reason why the supervisor should exit, or an empty string."""

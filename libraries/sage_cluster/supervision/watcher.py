@@ -20,7 +20,7 @@ from sage_cluster.supervision.health import ConnectionStatus, NodeEvent
 EventCallback = Callable[[NodeEvent], None]
 
 POLL_SECONDS = 2.0  # max delay until `stop` is noticed
-PING_SECONDS = 5.0  # interval of the pings that tell the node that the supervisor is listening
+PING_INTERVAL_SECONDS = 5.0  # interval of the pings that tell the node that the supervisor is listening
 HEARTBEAT_OVERDUE_FACTOR = 1.5  # heartbeat intervals of silence, after which pings let TCP detect a dead node
 RETRY_SECONDS = 1.0
 SSHD_CHECK_INTERVAL_SECONDS = 5.0  # each check adds a line to the node's sshd log
@@ -64,13 +64,13 @@ class NodeWatcher:
             self._thread.name, self._thread.daemon = f"watch-{self._node.name}", True
             self._thread.start()
 
-    def stop(self, successor: RayNode | None = None) -> None:
+    def stop(self, replacement_node: RayNode | None = None) -> None:
         """Stop monitoring, and end the monitoring process on the node.
 
-        ``successor`` is the node that a replacement watcher will monitor. If it has the same SSH target, the connection
-        is left open for reuse.
+        ``replacement_node`` is the node that a replacement watcher will monitor. If it has the same SSH target, the
+        connection is left open for reuse.
         """
-        self._keeps_connection = successor is not None and successor.target == self._node.target
+        self._keeps_connection = replacement_node is not None and replacement_node.target == self._node.target
         self._stop_event.set()
 
     def is_alive(self) -> bool:
@@ -78,7 +78,7 @@ class NodeWatcher:
         with self._lock:  # until it has started, a thread is not alive
             return self._thread.is_alive()
 
-    def has_settings(self, node: RayNode, heartbeat_seconds: float) -> bool:
+    def matches_settings(self, node: RayNode, heartbeat_seconds: float) -> bool:
         return (self._node, self._heartbeat_seconds) == (node, heartbeat_seconds)
 
     def request(self, line: str) -> None:
@@ -131,7 +131,7 @@ class NodeWatcher:
         overdue_threshold_seconds = HEARTBEAT_OVERDUE_FACTOR * self._heartbeat_seconds
         if (
             self._requests
-            or now - self._last_ping_at >= PING_SECONDS
+            or now - self._last_ping_at >= PING_INTERVAL_SECONDS
             or now - max(self._last_message_at, self._last_ping_at) >= overdue_threshold_seconds
         ):
             requests, self._requests = self._requests, []

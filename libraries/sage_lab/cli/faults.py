@@ -50,7 +50,7 @@ def list_command() -> None:
     for kind in catalogue():
         options = [f"{option.name}={option.default}: {option.meaning}" for option in kind.options]
         rows.append([kind.family.value, kind.name, "\n".join([kind.does, *options])])
-    print_table(("FAMILY", "FAULT", "EFFECT AND OPTIONS"), rows, text=True)
+    print_table(("FAMILY", "FAULT", "EFFECT AND OPTIONS"), rows, wrap_last_column=True)
 
 
 @faults.command("inject")
@@ -87,7 +87,7 @@ def inject_command(
         targets = ", ".join(fault.targets)
         try:  # includes the message, because a script may send its signal as soon as it reads it
             click.echo(f"{fault.kind} ({fault.id}) took effect on {targets}; healing in {duration:g} s")
-            wait_while(lambda: fault.active, Deadline(duration), every=0.2)
+            wait_while(lambda: fault.active, Deadline(duration), interval_seconds=0.2)
         except KeyboardInterrupt:
             click.echo("interrupted: healing now", err=True)
         heal_seconds = fault.heal()
@@ -187,7 +187,7 @@ def matrix_command(name: str | None) -> None:
                 _format_reasons(reason_by_provider),
             ]
         )
-    print_table(("FAULT", *(lab.upper() for lab in PROVIDERS), "WHY NOT"), rows, text=True)
+    print_table(("FAULT", *(lab.upper() for lab in PROVIDERS), "WHY NOT"), rows, wrap_last_column=True)
 
 
 def _format_reasons(reasons: dict[str, str]) -> str:

@@ -256,9 +256,9 @@ def vagrantfile_command() -> None:
 
     The Vagrantfile that `sage-test init` writes needs both paths.
     """
-    from sage_cli.data import bundled_path
+    from sage_cli.data import get_bundled_path
 
-    print_json({"vagrantfile": str(bundled_path("Vagrantfile")), "python": sys.executable})
+    print_json({"vagrantfile": str(get_bundled_path("Vagrantfile")), "python": sys.executable})
 
 
 def _print_removed_resources(removed_by_lab: dict[str, list[str]]) -> None:

@@ -28,7 +28,8 @@ def build_install_commands(groups: Iterable[CheckGroup]) -> dict[CheckGroup, str
     """
     sudo_prefix = "" if user_namespace.is_real_root() else "sudo "
     return {
-        group: f"{sudo_prefix}apt-get update && {sudo_prefix}apt-get install --no-install-recommends {' '.join(packages)}"
+        group: f"{sudo_prefix}apt-get update && "
+        f"{sudo_prefix}apt-get install --no-install-recommends {' '.join(packages)}"
         for group in groups
         if (packages := _find_missing_packages(group))
     }

@@ -285,5 +285,5 @@ def wait_for_probe(probe: Callable[[], str], deadline: Deadline, make_error: Cal
         except (LabError, OSError) as error:
             return str(error)
 
-    if problem := wait_while(check, deadline, every=_POLL_SECONDS):
+    if problem := wait_while(check, deadline, interval_seconds=_POLL_SECONDS):
         raise make_error(problem)

@@ -25,7 +25,7 @@ def main(lab: str, fault: str, seconds: float) -> None:
     sys.stdout.flush()
     if sys.stdin.readline() != START_TIMER_MESSAGE:
         return
-    time.sleep(deadline.left())  # a timer: there is no condition to poll
+    time.sleep(deadline.remaining_seconds())  # a timer: there is no condition to poll
     attached_lab = Lab.attach(lab)
     if record.is_active(attached_lab.directory, fault):
         find(attached_lab, fault).heal()

@@ -56,8 +56,8 @@ def measure_traffic(
     """Exchange UDP datagrams between a node and a peer, and return the packet counts.
 
     ``peer`` is the name of another node, or "controller" for this machine. Both sides use ``port``, or random ports if
-    ``port`` is 0. Each sends ``packets_per_burst`` datagrams of ``size`` bytes every 10 ms. Raises FaultError if this machine
-    cannot send.
+    ``port`` is 0. Each sends ``packets_per_burst`` datagrams of ``size`` bytes every 10 ms. Raises FaultError if this
+    machine cannot send.
     """
     node_address = (lab.node(node).cluster_address, port or random.choice(_RANDOM_PORT_RANGE))  # noqa: S311 - no secret
     peer_address = (_get_peer_address(lab, peer), port or random.choice(_RANDOM_PORT_RANGE))  # noqa: S311

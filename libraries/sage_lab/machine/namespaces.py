@@ -55,9 +55,9 @@ def require_root(action: str) -> None:
 def enter_lab_namespaces(network: Path | None, hosts_file: Path, labs_directory: Path) -> None:
     """Move the calling thread into a lab's namespaces. Repeated calls are harmless.
 
-    ``network`` is the network namespace to join, if any. ``hosts_file`` is the file to mount as /etc/hosts. ``labs_directory`` is
-    the directory that contains the labs' disks. They are unmounted for this thread only, so that it does not keep them
-    busy.
+    ``network`` is the network namespace to join, if any. ``hosts_file`` is the file to mount as /etc/hosts.
+    ``labs_directory`` is the directory that contains the labs' disks. They are unmounted for this thread only, so that
+    it does not keep them busy.
 
     Raises LabError if /etc/hosts does not exist or the caller is not root.
     """

@@ -147,7 +147,7 @@ class MachineSshClient:
             with ThreadPoolExecutor(max_workers=2) as pool:
                 try:
                     # paramiko's exec_command has no timeout of its own.
-                    pool.submit(channel.exec_command, command_line).result(max(0.1, deadline.left()))
+                    pool.submit(channel.exec_command, command_line).result(max(0.1, deadline.remaining_seconds()))
                     stdout_future = pool.submit(channel.makefile("rb").read)
                     stderr_future = pool.submit(channel.makefile_stderr("rb").read)
                     self._send_stdin(channel, stdin, timeout + _TIMEOUT_MARGIN_SECONDS)
@@ -195,11 +195,11 @@ class MachineSshClient:
 
     @staticmethod
     def _wait_for_output(output_future: Future[bytes], deadline: Deadline) -> str:
-        return output_future.result(max(0.1, deadline.left())).decode(errors="replace")
+        return output_future.result(max(0.1, deadline.remaining_seconds())).decode(errors="replace")
 
     @staticmethod
     def _wait_for_exit_status(channel: paramiko.Channel, deadline: Deadline) -> int:
-        if not channel.status_event.wait(max(0.1, deadline.left())):
+        if not channel.status_event.wait(max(0.1, deadline.remaining_seconds())):
             raise TimeoutError
         return channel.exit_status
 

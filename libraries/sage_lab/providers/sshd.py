@@ -41,7 +41,7 @@ def wait_until_reachable(
 
     def probe_node(node: LabNode) -> OSError | None:
         try:
-            read_banner(node.control_address, max(0.1, shared_deadline.left()), node.port)
+            read_banner(node.control_address, max(0.1, shared_deadline.remaining_seconds()), node.port)
         except OSError as error:
             return error
         return None

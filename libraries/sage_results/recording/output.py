@@ -26,7 +26,10 @@ class ApplicationOutput:
 
     @classmethod
     def of(cls, name: str, text: str, at: float) -> ApplicationOutput:
-        """Create an `ApplicationOutput` from the last lines of ``text``. Colour codes and control characters are removed."""
+        """Create an `ApplicationOutput` from the last lines of ``text``.
+
+        Colour codes and control characters are removed.
+        """
         text = text.rstrip()
         if not text:
             return cls(to_single_line(name), at, ())

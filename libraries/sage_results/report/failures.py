@@ -120,8 +120,8 @@ def write_evidence_page(
 
     The page shows the test's failure message and application output, the log messages, and the files in the directory.
 
-    ``failed`` is the record of the test. ``test_start_time`` is its start time, from which all displayed times are measured.
-    ``report_path`` is the path of the main report, which the page links to.
+    ``failed`` is the record of the test. ``test_start_time`` is its start time, from which all displayed times are
+    measured. ``report_path`` is the path of the main report, which the page links to.
     """
     files_by_node = _read_evidence_files(directory)
     message_rows = [

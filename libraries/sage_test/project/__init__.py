@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from sage_cli.data import bundled_path
+from sage_cli.data import get_bundled_path
 
 TEMPLATE_DIRECTORY = Path(__file__).with_name("templates")
 _TEMPLATES_BY_PATH = {
@@ -20,7 +20,7 @@ _TEMPLATES_BY_PATH = {
 def render_project_files() -> dict[str, str]:
     """Return a dictionary that maps the relative path of each file in a new project to the file's text."""
     copied_paths = ("robot/lifecycle.robot", "resources/topologies/default.yaml")
-    sources = {path: bundled_path(path) for path in copied_paths} | {
+    sources = {path: get_bundled_path(path) for path in copied_paths} | {
         path: TEMPLATE_DIRECTORY / template_name for path, template_name in _TEMPLATES_BY_PATH.items()
     }
     texts = {path: source.read_text(encoding="utf-8") for path, source in sources.items()}

@@ -11,11 +11,11 @@ from typing import Any
 from robot.libdocpkg import LibraryDocumentation
 from robot.utils import secs_to_timestr
 
-from sage_cli.data import bundled_path
+from sage_cli.data import get_bundled_path
 from SageLibrary.chinese.words import load_resource_translations, load_translations
 from SageLibrary.library import SageLibrary
 
-DATA_DIRECTORY = bundled_path()
+DATA_DIRECTORY = get_bundled_path()
 RESOURCE_DIRECTORY = DATA_DIRECTORY / "resources"
 BASIC_KEYWORDS = (
     "Bring The Lab Up With A Running Cluster",

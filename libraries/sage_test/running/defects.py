@@ -21,11 +21,11 @@ import click
 import yaml
 
 import sage_cluster
-from sage_cli.data import bundled_path, find_checkout_root
+from sage_cli.data import find_checkout_root, get_bundled_path
 from sage_lab import sweep
 from sage_test.running.defect_verdict import DefectVerdict, determine_defect_verdict
 
-PROJECT_ROOT = bundled_path()
+PROJECT_ROOT = get_bundled_path()
 DEFECTS_DIRECTORY = PROJECT_ROOT / "tests/defects"
 CLUSTER_PACKAGE_DIRECTORY = Path(sage_cluster.__file__).parent
 RUN_TIMEOUT_SECONDS = 900

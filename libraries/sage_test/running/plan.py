@@ -190,7 +190,8 @@ def format_plan_as_text(planned_tests: Sequence[PlannedTest]) -> str:
             "",
             (
                 f"{format_test_count(len(planned_tests))}, "
-                f"{_format_duration_estimate(seconds, is_measured_locally=not unmeasured_count)} minutes{unmeasured_note}"
+                f"{_format_duration_estimate(seconds, is_measured_locally=not unmeasured_count)} "
+                f"minutes{unmeasured_note}"
             ),
         ]
     )

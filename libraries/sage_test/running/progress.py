@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 REFRESHES_PER_SECOND = 2
 MAX_MESSAGE_LINES = 12
 LARGE_RUN_THRESHOLD, MAX_SLOW_TESTS_SHOWN = 10, 5
-"""If a run has more than LARGE_RUN_TEST_COUNT tests, its slowest tests are listed at the end."""
+"""If a run has more than LARGE_RUN_THRESHOLD tests, its slowest tests are listed at the end."""
 STYLES_BY_STATUS = {"PASS": "green", "FAIL": "bold red", "SKIP": "yellow"}
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from robot import running
 
-from sage_cli.data import bundled_path
+from sage_cli.data import get_bundled_path
 from SageLibrary.application.search_space import DEPENDENCY_FAULTS, get_implied_target, is_instantaneous
 from SageLibrary.arguments.cell import escape_cell
 from SageLibrary.arguments.faults import NO_FAULT, Faults
@@ -54,7 +54,7 @@ def make_fault_rows(
 
     Raises ValueError if a fault or the target is invalid.
     """
-    suite = running.TestSuite.from_file_system(bundled_path("resources/try.robot"))
+    suite = running.TestSuite.from_file_system(get_bundled_path("resources/try.robot"))
     default_rows = {test.body[0].args[0]: FaultTestRow(test.name, *test.body[0].args) for test in suite.tests}
     dependency_targets = [f"{DEPENDENCY_TARGET_PREFIX} {name.lower()}" for name in dependencies]
     rows: list[FaultTestRow] = []

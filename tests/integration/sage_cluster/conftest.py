@@ -36,7 +36,7 @@ def config_manager(lab: Lab, tmp_path: Path) -> ConfigManager:
     manager = ConfigManager(path)
     manager.set("recovery.enabled", False)
     with closing(ClusterContext.of(manager)) as context:  # else an earlier test's edits count as a colleague's
-        context.coordinator.refresh()
+        context.coordinator.fetch_shared_config()
         context.config.mark_edited(context.config.compare().newer_cluster_settings)
     return manager
 

@@ -12,7 +12,7 @@ import pytest
 
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.context import ClusterContext
-from sage_cluster.nodes.spec import head_node
+from sage_cluster.nodes.spec import get_head_node
 from sage_lab.machine.namespaces import call_on_host
 from tests.support.projects import lay_out
 from tests.support.waiting import wait_for
@@ -133,7 +133,7 @@ def test_a_local_working_directory_is_uploaded_updated_and_restored(cluster):
     run(cluster, "start")
     (app / "version").write_text("not applied")
     with closing(ClusterContext.of(cluster.config)) as context:
-        assert context.nodes.kill_raylet(head_node(cluster.config.load()))
+        assert context.nodes.kill_raylet(get_head_node(cluster.config.load()))
     wait_for(lambda: "work restored" in run(cluster, "journal"), True, 180)
     await_version("2")
 

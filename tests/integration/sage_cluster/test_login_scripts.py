@@ -12,7 +12,7 @@ import pytest
 from sage_cluster import ClusterManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.deployment.session import NodeDeployer
-from sage_cluster.nodes.spec import worker_nodes
+from sage_cluster.nodes.spec import get_worker_nodes
 from sage_cluster.ssh.connection import FIRST_OUTPUT_TIMEOUT_SECONDS
 from sage_cluster.ssh.pool import SshPool
 from sage_lab import Lab
@@ -53,7 +53,7 @@ def test_a_login_script_that_takes_all_input_takes_nothing_from_a_conversation(
     """The supervisor's pings, and the files of a deployment."""
     assert lab.run(worker, ["sh", "-c", "cat > ~/.bashrc"], user="sage", stdin="cat > /dev/null\n").returncode == 0
     config = cluster_manager.config.load()
-    node = next(node for node in worker_nodes(config) if node.name == worker)
+    node = next(node for node in get_worker_nodes(config) if node.name == worker)
     with SshPool(lambda: config.ssh) as pool:
         stream = ClusterContext.of(pool=pool).nodes.watch(node)
         assert "heartbeat" in next(stream.messages())
@@ -69,7 +69,9 @@ def test_a_login_script_that_takes_all_input_takes_nothing_from_a_conversation(
         node.spec["sage_home"] = "/tmp/through-a-terminal"
         package = packages_in(tmp_path)("hello", every_byte=os.urandom(1_000_000))
         nodes = NodeDeployer(pool)
-        answer = nodes.deploy(nodes.begin(node, keep=1, timeout=60), package, timeout=60, report=lambda _: None)
+        answer = nodes.deploy(
+            nodes.begin(node, releases_to_keep=1, timeout=60), package, timeout=60, report=lambda _: None
+        )
         lab.run(worker, ["rm", "-r", node.spec["sage_home"]])
         assert answer["files_sent"] == len(package.files)
 

@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 
 from sage_cluster.errors import ConnectionLostError
-from sage_cluster.nodes.spec import head_node
+from sage_cluster.nodes.spec import get_head_node
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.waiting import Deadline
 from tests.support.waiting import wait_for
@@ -19,7 +19,7 @@ HEARTBEATS = "for _ in $(seq 15); do echo alive; sleep 0.2; done"
 @pytest.fixture
 def upload(cluster_manager):
     config = cluster_manager.config.load()
-    target = head_node(config).target
+    target = get_head_node(config).target
 
     def run(before_reading, seconds, max_silence=1):
         argv = ["sh", "-c", f"echo alive; {before_reading}; head -c {SIZE} | wc -c"]

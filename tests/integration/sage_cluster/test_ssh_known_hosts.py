@@ -181,7 +181,7 @@ def managers(world: World, case: Case, own: Path, system: Path) -> bool:
         host_keys="accept-new" if case.accept_new else "strict",
     )
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(handshake, "_resolve", lambda *_: [address])
+        patch.setattr(handshake, "_resolve_host", lambda *_: [address])
         patch.setattr(client_config, "SYSTEM_KNOWN_HOSTS_FILES", (system,))
         try:
             open_connection(Target(case.host, case.port), config).close()

@@ -127,8 +127,8 @@ def other_operation(cluster_manager: ClusterManager) -> Iterator[subprocess.Pope
     program = f"""
         import signal
         from pathlib import Path
-        from sage_cluster.operations.operations import Operations
-        with Operations(Path({str(cluster_manager.config.path)!r})).exclusive("polish cluster", dry_run=True):
+        from sage_cluster.operations.operations import OperationRunner
+        with OperationRunner(Path({str(cluster_manager.config.path)!r})).exclusive("polish cluster", dry_run=True):
             print("holding", flush=True)
             signal.pause()
     """

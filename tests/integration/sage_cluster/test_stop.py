@@ -8,7 +8,7 @@ import pytest
 
 from sage_cluster import ClusterManager, NodeState
 from sage_cluster.nodes.program import build_program
-from sage_cluster.nodes.spec import head_node
+from sage_cluster.nodes.spec import get_head_node
 from sage_cluster.ssh.pool import SshPool
 from sage_lab import Lab
 from tests.support.waiting import wait_for
@@ -63,7 +63,7 @@ def test_a_stop_that_comes_to_its_turn_when_its_controller_is_gone_stops_nothing
     assert cluster_manager.head.start().success
     session = cluster_manager.head.status().session
     config = cluster_manager.config.load()
-    node = head_node(config)
+    node = get_head_node(config)
     text = build_program("sage_cluster.on_node.stop")
     late = [node.spec["pythons"][0], "-I", "-S", "/tmp/late.py", "stop", json.dumps({**node.spec, "grace": 5})]
     with SshPool(lambda: config.ssh) as pool:

@@ -11,7 +11,7 @@ from typing import cast
 import pytest
 
 from sage_cluster import ConfigManager
-from sage_cluster.operations.operations import Operations
+from sage_cluster.operations.operations import OperationRunner
 from sage_cluster.supervision.process import SupervisorProcess
 from SageLibrary.context import Context
 
@@ -32,7 +32,7 @@ def context(tmp_path: Path, silent_port: int) -> Context:
     path.write_text(CONFIGURATION.format(port=silent_port))
     parts = {
         "cluster": SimpleNamespace(config=ConfigManager(path)),
-        "operations": Operations(path),
+        "operations": OperationRunner(path),
         "supervision": SupervisorProcess(path),
         "is_supervised": True,
     }

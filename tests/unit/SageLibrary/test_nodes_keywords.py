@@ -13,7 +13,7 @@ from typing import Any, cast
 import pytest
 
 from sage_cluster import ConfigManager
-from sage_cluster.nodes.spec import worker_nodes
+from sage_cluster.nodes.spec import get_worker_nodes
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.start import build_ray_start_argv
 from sage_lab import Topology, files
@@ -104,7 +104,7 @@ def test_ray_started_by_hand_is_started_as_the_managers_start_it(tmp_path: Path)
     text = files.render_sage_config(list_topology_nodes(Topology.of(workers=1)), Path("/k"), Path("/kh"))
     path.write_text(text.replace("host: head", "host: 127.0.0.1"))
     config = ConfigManager(path)
-    (node,) = worker_nodes(config.load())
+    (node,) = get_worker_nodes(config.load())
     plain = RayEnvironment(node.spec["ray_command"], node.spec["pythons"][0], (), {})
     theirs = build_ray_start_argv(node.spec, plain, "198.18.1.11")
     assert sorted(build_ray_start_command(config, "worker-1", "127.0.0.1", "198.18.1.11")) == sorted(theirs)

@@ -15,7 +15,7 @@ pulse.start()
 pulse.begin()
 print("ready", flush=True)
 sys.stdin.readline()
-print(pulse.worst(), flush=True)
+print(pulse.get_longest_stall_seconds(), flush=True)
 pulse.stop()
 """
 

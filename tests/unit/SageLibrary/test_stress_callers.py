@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from sage_cluster.operations.operations import Operations
+from sage_cluster.operations.operations import OperationRunner
 from SageLibrary.stress.callers import LABEL_AND_ARGS_BY_ACTION, CallResult, ConcurrentRound
 from SageLibrary.stress.model import Action, ClusterModel, Operation
 
@@ -23,11 +23,11 @@ def running() -> ClusterModel:
 
 
 @pytest.fixture
-def operations(tmp_path: Path) -> Operations:
-    return Operations(tmp_path / "config.yaml")
+def operations(tmp_path: Path) -> OperationRunner:
+    return OperationRunner(tmp_path / "config.yaml")
 
 
-def ended(operations: Operations, monkeypatch: pytest.MonkeyPatch, *ends: tuple[int, str]) -> None:
+def ended(operations: OperationRunner, monkeypatch: pytest.MonkeyPatch, *ends: tuple[int, str]) -> None:
     for pid, name in ends:
         monkeypatch.setattr("os.getpid", lambda pid=pid: pid)
         operations.journal.record("end", operation=name, seconds=1.0)
@@ -35,7 +35,7 @@ def ended(operations: Operations, monkeypatch: pytest.MonkeyPatch, *ends: tuple[
 
 @pytest.mark.parametrize("order", [(1, 2), (2, 1)])
 def test_what_was_done_counts_in_the_journals_order(
-    order: tuple[int, int], operations: Operations, monkeypatch: pytest.MonkeyPatch
+    order: tuple[int, int], operations: OperationRunner, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     names = {1: "start workers", 2: "stop workers"}
     ended(operations, monkeypatch, *((pid, names[pid]) for pid in order))
@@ -57,7 +57,7 @@ def test_what_was_done_counts_in_the_journals_order(
     ],
 )
 def test_only_a_refusal_that_names_another_caller_is_right(
-    message: str, wait: float, wrong: str, operations: Operations, monkeypatch: pytest.MonkeyPatch
+    message: str, wait: float, wrong: str, operations: OperationRunner, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ended(operations, monkeypatch, (1, "start workers"))
     ends = [CallResult("process", 1, START, True, ""), CallResult("process", 2, STOP, False, message)]
@@ -66,7 +66,7 @@ def test_only_a_refusal_that_names_another_caller_is_right(
     assert wrong in "".join(lines)
 
 
-def test_a_success_that_the_journal_does_not_know_is_reported(operations: Operations) -> None:
+def test_a_success_that_the_journal_does_not_know_is_reported(operations: OperationRunner) -> None:
     lines = ConcurrentRound((START,), (), 0.0).apply_results(
         running(), [CallResult("thread", 1, START, True, "")], operations
     )

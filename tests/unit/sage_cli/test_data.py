@@ -2,7 +2,7 @@
 
 import pytest
 
-from sage_cli.data import DataNotFoundError, bundled_path, find_data_path
+from sage_cli.data import DataNotFoundError, find_data_path, get_bundled_path
 from sage_lab import Topology
 from sage_lab.errors import TopologyError
 from SageLibrary.arguments.workload import Workload
@@ -27,7 +27,9 @@ def write(tmp_path, monkeypatch):
 
 
 def test_the_projects_file_replaces_the_standard_one(write):
-    assert find_data_path("resources/jobs", "nodes_alive.py", ".py") == bundled_path("resources/jobs/nodes_alive.py")
+    assert find_data_path("resources/jobs", "nodes_alive.py", ".py") == get_bundled_path(
+        "resources/jobs/nodes_alive.py"
+    )
     own = write("resources/jobs/nodes_alive.py")
     assert find_data_path("resources/jobs", "nodes_alive.py", ".py") == own
 
@@ -41,7 +43,7 @@ def test_an_unknown_name_lists_those_of_both(write):
 def test_workloads_by_name_and_by_path(write):
     named, by_path = write("resources/workloads/My_Service.py"), write("below/Load/Two_Words.py")
     programs = Workload.parse("my service, Load/Two_Words.py, tasks").programs
-    assert programs == [named, by_path, bundled_path("resources/workloads/tasks.py")]
+    assert programs == [named, by_path, get_bundled_path("resources/workloads/tasks.py")]
     with pytest.raises(ValueError, match=r"'gone\.py' does not exist"):
         Workload.parse("gone.py")
 

@@ -18,7 +18,7 @@ from sage_cluster.config.schema import Config, parse_workers
 from sage_cluster.errors import NodeError, RayStartError
 from sage_cluster.nodes.agent import RayNodes, StartRequest
 from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line
-from sage_cluster.nodes.spec import RayNode, head_node, worker_node, worker_nodes
+from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_node, get_worker_nodes
 from sage_cluster.on_node import logs, protocol, ray_view
 from sage_cluster.on_node import probe as on_probe
 from sage_cluster.on_node import start as on_start
@@ -59,7 +59,7 @@ COMMANDS = [
 def node_at(temp_dir: Path | str) -> RayNode:
     """A worker of that name, whose Python is this one."""
     config = Config.model_validate({"head": {"host": "head", "head_port": 1}})
-    node = worker_node(config, parse_workers("worker-1:22")[0])
+    node = get_worker_node(config, parse_workers("worker-1:22")[0])
     return replace(node, spec={**node.spec, "pythons": [sys.executable], "temp_dir": str(temp_dir)})
 
 
@@ -329,7 +329,7 @@ def test_ray_is_queried_at_the_heads_gcs() -> None:
     view = {"nodes": [row], "blocked": {}}
     pool = answering(view)
     joined: protocol.RayletEndpoint = {"node_id": "a", "address": "10.0.0.2", "ports": [7], "worker_port": 10002}
-    assert nodes_over(pool).ray_view(NODE, address="10.0.0.1", joined=[joined], timeout=3) == view
+    assert nodes_over(pool).ray_view(NODE, address="10.0.0.1", new_raylets=[joined], timeout=3) == view
     sent = json.loads(pool.calls[0]["argv"][TOLD])
     assert (sent["address"], sent["head_port"], sent["await_alive"], sent["timeout"]) == ("10.0.0.1", 1, ["a"], 3)
     assert sent["reach"] == [joined]
@@ -341,7 +341,7 @@ def test_however_many_joined_no_command_is_longer_than_a_shell_may_be_given() ->
         {"node_id": f"{number:056x}", "address": "192.168.1.100", "ports": [40001, 40002, 40003], "worker_port": 10002}
         for number in range(1000)
     ]
-    view = nodes_over(pool).ray_view(NODE, address="10.0.0.1", joined=joined, timeout=3)
+    view = nodes_over(pool).ray_view(NODE, address="10.0.0.1", new_raylets=joined, timeout=3)
     assert view == {"nodes": [], "blocked": {"a": "no route"}}
     assert [one for call in pool.calls for one in json.loads(call["argv"][TOLD])["reach"]] == joined
     assert max(len(shlex.join(call["argv"])) for call in pool.calls) < 120 * 1024  # of the 128 KiB of Linux
@@ -357,11 +357,11 @@ CONFIG: dict[str, Any] = {
 
 def test_nodes_are_made_from_the_configuration() -> None:
     config = Config.model_validate(CONFIG)
-    head = head_node(config)
+    head = get_head_node(config)
     assert (head.name, head.role, head.target) == ("h", "head", Target("h", 2200))
     assert (head.spec["pythons"], head.spec["ray_command"]) == (["/opt/env/bin/python3", "python3"], "/opt/env/bin/ray")
     assert (head.spec["temp_dir"], head.spec["num_cpus"], head.spec["conda_env"]) == ("/tmp/h", 1, "")
-    workers = worker_nodes(config)
+    workers = get_worker_nodes(config)
     assert [w.name for w in workers] == ["a", "b", "b:2222"]
     assert workers[2].target == Target("b", 2222, node="b:2222")
     first = workers[0].spec
@@ -377,13 +377,13 @@ def test_nodes_are_made_from_the_configuration() -> None:
 def test_a_worker_that_is_added_takes_nobody_s_name(added: str, names: list[str]) -> None:
     config = Config.model_validate(CONFIG)
     workers = parse_workers(added)
-    assert [worker_node(config, worker, beside=workers).name for worker in workers] == names
+    assert [get_worker_node(config, worker, other_new_workers=workers).name for worker in workers] == names
 
 
 def test_without_any_path_the_nodes_own_python_is_used() -> None:
     config = Config.model_validate({"head": {"ray_command": "ray"}, "workers_ssh_hosts": "a"})
-    assert head_node(config).spec["pythons"][0] == "python3"
-    assert worker_node(config, config.workers[0]).spec["pythons"][0] == "python3"
+    assert get_head_node(config).spec["pythons"][0] == "python3"
+    assert get_worker_node(config, config.workers[0]).spec["pythons"][0] == "python3"
 
 
 def test_all_nodes_get_the_token_by_standard_input_alone(tmp_path: Path) -> None:
@@ -394,7 +394,7 @@ def test_all_nodes_get_the_token_by_standard_input_alone(tmp_path: Path) -> None
     )
     head, worker = (
         replace(node, spec={**node.spec, "pythons": [sys.executable], "ray_command": "/none/ray"})
-        for node in (head_node(config), *worker_nodes(config))
+        for node in (get_head_node(config), *get_worker_nodes(config))
     )
     pool = LocalPool()
     for begin in (

@@ -12,7 +12,7 @@ import pytest
 from sage_cluster import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.on_node.http_get import http_get
-from sage_cluster.supervision.alerts import Alerts
+from sage_cluster.supervision.alerts import AlertDispatcher
 from sage_cluster.supervision.event_command import EventCommand
 from sage_cluster.supervision.metrics import Metrics
 from tests.support.ports import free_port
@@ -37,7 +37,7 @@ def leadership():
 @pytest.fixture
 def received(context, leadership):
     found = []
-    alerts = Alerts(context, leadership, [lambda event: found.append(f"{event['node']} {event['event']}")])
+    alerts = AlertDispatcher(context, leadership, [lambda event: found.append(f"{event['node']} {event['event']}")])
     alerts.start()
     yield found
     alerts.stop()

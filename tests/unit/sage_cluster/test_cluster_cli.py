@@ -20,7 +20,7 @@ from sage_cluster.cli import main
 from sage_cluster.errors import ConnectionLostError
 from sage_cluster.model import ClusterStatus, NodeState, NodeStatus
 from sage_cluster.operations.journal import Journal
-from sage_cluster.operations.operations import Operations
+from sage_cluster.operations.operations import OperationRunner
 from tests.support.cluster_command import call, unreachable_cluster
 from tests.support.terminal import at_terminal
 
@@ -152,7 +152,7 @@ def test_a_wrong_address_is_reported(address: str, config: Path) -> None:
 
 @pytest.mark.parametrize("words", [["--wait", "0.1", "stop"], ["stop", "--wait", "0.1"]], ids=" ".join)
 def test_the_time_to_wait_may_stand_on_either_side(words: list[str], config: Path) -> None:
-    with Operations(config).exclusive("start cluster"), ThreadPoolExecutor() as other:
+    with OperationRunner(config).exclusive("start cluster"), ThreadPoolExecutor() as other:
         result = other.submit(call, "--config", config, *words).result()
     assert "cluster: waiting for 'start cluster'" in result.output
 

@@ -17,7 +17,7 @@ from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.ssh.connection import CommandResult
 from sage_cluster.ssh.pool import SshPool
-from sage_cluster.supervision.health import Repair
+from sage_cluster.supervision.health import RepairAction
 from sage_cluster.supervision.repair import Repairer, RepairOutcome
 from tests.support.played_nodes import Nodes, play_nodes
 from tests.support.waiting import wait_for
@@ -79,7 +79,7 @@ def test_who_is_not_configured_any_more_is_not_wanted(path: Path, cluster: Clust
 def test_a_worker_leaves_as_it_is_configured_when_its_turn_has_come(
     path: Path, cluster: ClusterManager, nodes: Nodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    run, stopped = cluster.workers._operate, []
+    run, stopped = cluster.workers._run_operation, []
 
     def stop(_: RayNodes, node: RayNode, **__: Any) -> dict[str, Any]:
         stopped.append(node.target.port)
@@ -90,7 +90,7 @@ def test_a_worker_leaves_as_it_is_configured_when_its_turn_has_come(
         return run(*given, **options)
 
     nodes.running = {"head", "a", "b"}
-    monkeypatch.setattr(cluster.workers, "_operate", run_later)
+    monkeypatch.setattr(cluster.workers, "_run_operation", run_later)
     monkeypatch.setattr(RayNodes, "stop", stop)
     assert cluster.workers.remove_worker("b").success
     assert (stopped, cluster.workers.list_workers()) == ([2222], ["a"])
@@ -141,7 +141,7 @@ def test_a_rolling_restart_first_asks_each_worker_for_the_raylet_that_ray_counts
     """Under a changed temp_dir the former one is still at work: to be drained and then refused would be too late."""
 
     def plan(_: RayNodes, node: RayNode, request) -> None:
-        counts_on = [row["node_id"] for row in request.alive if row["node_name"] == node.name]
+        counts_on = [row["node_id"] for row in request.alive_nodes if row["node_name"] == node.name]
         raise NodeError(f"{', '.join(counts_on)} works here", where=node.name)
 
     nodes.running = {"head", "a", "b"}
@@ -241,7 +241,7 @@ def test_a_dashboard_that_does_not_answer_keeps_no_worker_out(cluster: ClusterMa
     assert ([node.success for node in result.nodes], result.success) == ([True] * 3, False)
     assert Membership(cluster.config.path).wanted() == {"head", "a", "b"}
     assert [node.name for node in cluster.reconcile_cluster().nodes] == ["head", "a", "b"]
-    repair(cluster, {"head": Repair.START})
+    repair(cluster, {"head": RepairAction.START})
     assert nodes.did[-3:] == ["start head", "start a", "start b"]
 
 
@@ -378,7 +378,7 @@ def test_a_supervisor_begins_only_where_recovery_is_wanted(path: Path, nodes: No
     assert nodes.supervisor == ["begun", "awaited"] * 2 * enabled, "where nothing runs there is nothing to supervise"
 
 
-def repair(cluster: ClusterManager, due: dict[str, Repair]) -> tuple[dict[str, str], list[str]]:
+def repair(cluster: ClusterManager, due: dict[str, RepairAction]) -> tuple[dict[str, str], list[str]]:
     """What became of the nodes, and the events of the journal."""
     context = ClusterContext.of(cluster.config)
     repairer = Repairer(context)
@@ -391,7 +391,7 @@ def repair(cluster: ClusterManager, due: dict[str, Repair]) -> tuple[dict[str, s
 def test_a_repair_starts_the_wanted_ones_of_its_nodes(cluster: ClusterManager, nodes: Nodes) -> None:
     Membership(cluster.config.path).mark_wanted(["head", "a"])
     nodes.running = {"head"}
-    details, events = repair(cluster, {"a": Repair.START, "b": Repair.START})
+    details, events = repair(cluster, {"a": RepairAction.START, "b": RepairAction.START})
     assert (details, nodes.did) == ({"a": "started"}, ["start a"])
     assert events == ["repairing a", "repaired a"]
 
@@ -400,7 +400,7 @@ def test_a_repair_ends_first_only_what_hangs(cluster: ClusterManager, nodes: Nod
     Membership(cluster.config.path).mark_wanted(["head", "a", "b"])
     nodes.running = {"head", "b"}
     nodes.will_not_start = {"a"}
-    details, events = repair(cluster, {"a": Repair.START, "b": Repair.FENCE})
+    details, events = repair(cluster, {"a": RepairAction.START, "b": RepairAction.FENCE})
     assert details == {"a": "a: no room", "b": "started"}
     assert nodes.did == ["fence b"]
     assert events[2:] == ["repair failed a", "repaired b"]
@@ -411,7 +411,7 @@ def test_the_wanted_workers_follow_a_repaired_head(cluster: ClusterManager, node
     Membership(cluster.config.path).mark_wanted(["head", "a", "b"])
     nodes.running = nodes.running | {"a", "b"}
     nodes.dead = {"b"}
-    details, events = repair(cluster, {"head": Repair.START})
+    details, events = repair(cluster, {"head": RepairAction.START})
     assert nodes.did == ["start head", "start a", "start b", "fence b"]
     assert details == dict.fromkeys(["head", "a", "b"], "started")
     assert events == ["repairing head", "repaired head", "kept a", "repaired b"]
@@ -420,14 +420,14 @@ def test_the_wanted_workers_follow_a_repaired_head(cluster: ClusterManager, node
 def test_workers_do_not_follow_a_head_that_does_not_start(cluster: ClusterManager, nodes: Nodes) -> None:
     Membership(cluster.config.path).mark_wanted(["head", "a"])
     nodes.will_not_start = {"head"}
-    details, events = repair(cluster, {"head": Repair.FENCE})
+    details, events = repair(cluster, {"head": RepairAction.FENCE})
     assert (details, events[1:]) == ({"head": "head: no room"}, ["repair failed head"])
     assert nodes.did == []
 
 
 def test_a_worker_cannot_be_repaired_without_a_head(cluster: ClusterManager, nodes: Nodes) -> None:
     Membership(cluster.config.path).mark_wanted(["a"])
-    details, events = repair(cluster, {"a": Repair.START})
+    details, events = repair(cluster, {"a": RepairAction.START})
     assert details["a"].startswith("head: the head does not run")
     assert (nodes.did, events) == ([], ["repairing a", "repair failed a"])
 
@@ -438,7 +438,7 @@ def test_repairs_at_once_are_one_operation_until_the_last_has_ended(cluster: Clu
     nodes.meanwhile = threading.Barrier(2, timeout=10).wait
     repairer = Repairer(ClusterContext.of(cluster.config))
     with ThreadPoolExecutor(2) as threads:
-        outcomes = list(threads.map(repairer.repair, [{"a": Repair.START}, {"b": Repair.START}]))
+        outcomes = list(threads.map(repairer.repair, [{"a": RepairAction.START}, {"b": RepairAction.START}]))
     assert outcomes == [RepairOutcome({"a": "started"}), RepairOutcome({"b": "started"})]
     assert [event["event"] for event in cluster.operations.journal.last()].count("begin") == 1
     assert cluster.operations.current() is None
@@ -455,7 +455,7 @@ def test_no_connection_outlives_the_last_repair(
 
     monkeypatch.setattr(SshPool, "close", close)
     Membership(cluster.config.path).mark_wanted(["head", "a"])
-    repair(cluster, {"head": Repair.START})
+    repair(cluster, {"head": RepairAction.START})
     assert len(set(closed)) == 2  # the repair's own, and that of the workers' held starts
 
 
@@ -464,10 +464,10 @@ def test_a_repair_that_an_operator_forestalls_or_interrupts_is_deferred(cluster:
     nodes.running = {"head"}
     repairer = Repairer(ClusterContext.of(cluster.config))
     with cluster.operations.exclusive("stop cluster"):
-        assert repairer.repair({"a": Repair.START}) == RepairOutcome(is_deferred=True)
+        assert repairer.repair({"a": RepairAction.START}) == RepairOutcome(is_deferred=True)
     assert nodes.did == []
     nodes.meanwhile = repairer.interrupt
-    assert repairer.repair({"a": Repair.START}).is_deferred
+    assert repairer.repair({"a": RepairAction.START}).is_deferred
 
 
 def test_an_interrupted_repair_is_not_a_failed_one(cluster: ClusterManager, nodes: Nodes) -> None:
@@ -480,6 +480,6 @@ def test_an_interrupted_repair_is_not_a_failed_one(cluster: ClusterManager, node
         raise NodeError("the connection broke", where="a")
 
     nodes.meanwhile = break_the_connection
-    repairer.repair({"a": Repair.START})
+    repairer.repair({"a": RepairAction.START})
     events = [event["event"] for event in cluster.operations.journal.last() if "node" in event]
     assert events == ["repairing", "repair interrupted"]

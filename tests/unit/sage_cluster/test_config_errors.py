@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from sage_cluster.config.check import ConfigWarning
-from sage_cluster.config.document import MAX_BYTES
+from sage_cluster.config.document import MAX_YAML_BYTES
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.errors import ConfigError, ConfigNotFoundError
 
@@ -109,7 +109,7 @@ def test_unsafe_or_broken_yaml_is_refused_quickly(tmp_path: Path, content: str |
 
 
 def test_a_huge_file_is_refused(tmp_path: Path) -> None:
-    assert f"larger than {MAX_BYTES} bytes" in problem_of(tmp_path / "config.yaml", b"#" * (MAX_BYTES + 1))
+    assert f"larger than {MAX_YAML_BYTES} bytes" in problem_of(tmp_path / "config.yaml", b"#" * (MAX_YAML_BYTES + 1))
 
 
 def test_a_missing_file(tmp_path: Path) -> None:

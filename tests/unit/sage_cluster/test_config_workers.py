@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from sage_cluster.config.schema import Config, Worker, parse_worker, parse_workers
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.errors import ConfigError
-from sage_cluster.nodes.spec import head_node, worker_node, worker_nodes
+from sage_cluster.nodes.spec import get_head_node, get_worker_node, get_worker_nodes
 
 pytestmark = pytest.mark.filterwarnings("ignore::sage_cluster.config.check.ConfigWarning")
 
@@ -174,7 +174,7 @@ def test_a_bad_worker_never_reaches_the_file(tmp_path: Path) -> None:
 def names_of(manager: ConfigManager) -> dict[tuple[str, int], str]:
     """The name of each worker by its place."""
     config = manager.load()
-    return {(worker.host, worker.port): config.worker_names()[worker.place] for worker in config.workers}
+    return {(worker.host, worker.port): config.compute_worker_names()[worker.identity] for worker in config.workers}
 
 
 @pytest.mark.parametrize(
@@ -191,7 +191,7 @@ def names_of(manager: ConfigManager) -> dict[tuple[str, int], str]:
 )
 def test_no_two_nodes_have_one_name(head: str, workers: object, names: list[str]) -> None:
     config = Config.model_validate({"head": {"host": head}, "workers_ssh_hosts": workers})
-    assert list(config.worker_names().values()) == names
+    assert list(config.compute_worker_names().values()) == names
 
 
 @pytest.mark.parametrize(
@@ -256,7 +256,7 @@ def test_nodes_on_one_machine_have_names_directories_and_connections_of_their_ow
     for workers in ("[{host: localhost, name: w1}, {host: localhost, name: w2}]", "w1=localhost, w2=localhost"):
         file.write_text(f"worker: {{temp_dir: /tmp/r}}\nhead: {{temp_dir: /tmp/r}}\nworkers_ssh_hosts: {workers}\n")
         config = ConfigManager(file).load()
-        nodes = [head_node(config), *worker_nodes(config)]
+        nodes = [get_head_node(config), *get_worker_nodes(config)]
         assert [node.name for node in nodes] == ["localhost", "w1", "w2"]
         assert [node.spec["temp_dir"] for node in nodes] == ["/tmp/r", "/tmp/r-w1", "/tmp/r-w2"]
         assert [node.spec["log_dir"].rpartition("/")[2] for node in nodes] == ["localhost", "w1", "w2"]
@@ -278,7 +278,7 @@ def test_a_worker_has_a_directory_of_its_own_where_another_node_may_be(
 ) -> None:
     data = {"head": {"host": head}, "worker": {"temp_dir": "/tmp/r"}, "workers_ssh_hosts": workers}
     config = Config.model_validate(data)
-    assert [config.worker_directory(worker) for worker in config.workers] == directories
+    assert [config.get_worker_temp_dir(worker) for worker in config.workers] == directories
 
 
 def test_one_of_several_workers_on_one_host_comes_and_goes_by_its_name(tmp_path: Path) -> None:
@@ -286,12 +286,12 @@ def test_one_of_several_workers_on_one_host_comes_and_goes_by_its_name(tmp_path:
     file.write_text(ON_ONE_MACHINE)
     manager = ConfigManager(file)
     config = manager.load()
-    assert worker_node(config, parse_worker("w2=localhost")) == worker_nodes(config)[1]
-    assert worker_node(config, parse_worker("w3=localhost")).name == "w3"
+    assert get_worker_node(config, parse_worker("w2=localhost")) == get_worker_nodes(config)[1]
+    assert get_worker_node(config, parse_worker("w3=localhost")).name == "w3"
     with pytest.raises(ConfigError, match="several workers are at localhost:22: w1, w2"):
-        worker_node(config, parse_worker("localhost"))
+        get_worker_node(config, parse_worker("localhost"))
     with pytest.raises(ConfigError, match="another node is named w1"):
-        worker_node(config, parse_worker("w1=box"))
+        get_worker_node(config, parse_worker("w1=box"))
     assert not manager.add_worker_ssh_host("localhost", name="w1")
     assert manager.add_worker_ssh_host("localhost", name="w3")
     assert manager.remove_worker_ssh_host("localhost", name="w1")
@@ -304,7 +304,7 @@ def test_a_new_worker_takes_nobodys_name(tmp_path: Path) -> None:
     file.write_text("workers_ssh_hosts: b\n")
     manager = ConfigManager(file)
     with pytest.raises(ConfigError, match="another node is named b"):
-        worker_node(manager.load(), parse_worker("b=c"))
+        get_worker_node(manager.load(), parse_worker("b=c"))
     with pytest.raises(ConfigError, match="another node is named b"):
         manager.add_worker_ssh_host("c", name="b")
     assert file.read_text() == "workers_ssh_hosts: b\n"

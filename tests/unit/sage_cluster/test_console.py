@@ -12,7 +12,7 @@ from rich.console import Console
 
 from sage_cli import print_json
 from sage_cluster.cli.console import STATE_COLOURS, print_result, print_status
-from sage_cluster.cli.progress import Progress
+from sage_cluster.cli.progress import ProgressDisplay
 from sage_cluster.model import ClusterStatus, Incident, NodeResult, NodeState, NodeStatus, OperationResult
 
 
@@ -112,7 +112,7 @@ ODD = ["fd00::a:b:1", "[fd00::7]:2222"]
 @pytest.mark.parametrize("name", ODD)
 def test_an_address_is_shown_as_it_is(console: Console, name: str, capsys: pytest.CaptureFixture[str]) -> None:
     print_status(ClusterStatus(status(name, address=name), (), unknown_nodes=(name,)))
-    with Progress(console) as progress:
+    with ProgressDisplay(console) as progress:
         progress(name, "starting")
     print_result(OperationResult("stop", (NodeResult(name, False, "x", error=f"{name}: gone"),)))
     text = console.export_text() + capsys.readouterr().out
@@ -128,7 +128,7 @@ def test_json_is_the_value_again(value: object, capsys: pytest.CaptureFixture[st
 
 
 def test_progress_is_a_line_per_step_where_no_terminal_is(console: Console) -> None:
-    with Progress(console) as progress:
+    with ProgressDisplay(console) as progress:
         progress("worker-1", "starting")
         progress("worker-1", "running")
     shown = squeezed(console.export_text())
@@ -139,7 +139,7 @@ def test_progress_on_a_terminal_shows_each_node_once_in_its_newest_phase(monkeyp
     monkeypatch.setenv("TERM", "xterm")
     file = io.StringIO()
     console = Console(file=file, force_terminal=True, width=80)
-    with Progress(console) as progress:
+    with ProgressDisplay(console) as progress:
         progress("worker-1", "starting")
         progress("worker-2", "starting")
         progress("worker-1", "running")

@@ -16,14 +16,14 @@ from sage_cluster.coordination.membership import Membership
 from sage_cluster.coordination.witnesses import get_witnesses
 from sage_cluster.errors import ClusterBusyError, ConfigError, NodeError
 from sage_cluster.nodes.agent import RayNodes
-from sage_cluster.nodes.fingerprint import fingerprint
-from sage_cluster.nodes.spec import head_node, worker_nodes
+from sage_cluster.nodes.fingerprint import compute_settings_fingerprint
+from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
 from sage_cluster.on_node import cluster_files, intent, record, stop_mark
 from sage_cluster.operation import SUPERVISE_OPERATION, Kind, Operation, get_operation_kind
-from sage_cluster.operations.operations import Operations
+from sage_cluster.operations.operations import OperationRunner
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.steps.former_heads import FormerHeads
-from sage_cluster.supervision.health import Repair
+from sage_cluster.supervision.health import RepairAction
 from sage_cluster.supervision.leadership import Leadership
 from sage_cluster.supervision.repair import Repairer
 from tests.support.played_nodes import play_nodes
@@ -47,7 +47,7 @@ def nodes(monkeypatch, witnesses):
             )
         except stop_mark.StoppedMeanwhileError as error:
             raise NodeError(str(error), where=node.name) from error
-        fingerprints.setdefault(node.name, fingerprint(node))
+        fingerprints.setdefault(node.name, compute_settings_fingerprint(node))
         return played.start(node, *given, **options)
 
     def stop(agent, node, *, grace):
@@ -91,7 +91,7 @@ def bob(tmp_path, nodes):
 
 
 def repair(manager, *names):
-    return Repairer(ClusterContext.of(manager.config)).repair(dict.fromkeys(names, Repair.START))
+    return Repairer(ClusterContext.of(manager.config)).repair(dict.fromkeys(names, RepairAction.START))
 
 
 def wanted(manager):
@@ -147,8 +147,8 @@ def test_a_head_that_alone_answers_is_not_repaired_at_once(alice, nodes):
     nodes.running.clear()
     nodes.away |= {"a", "b"}
     repairer = Repairer(ClusterContext.of(alice.config))
-    assert repairer.repair({"head": Repair.START}).is_deferred
-    wait_for(lambda: repairer.repair({"head": Repair.START}).is_deferred, False)
+    assert repairer.repair({"head": RepairAction.START}).is_deferred
+    wait_for(lambda: repairer.repair({"head": RepairAction.START}).is_deferred, False)
     assert nodes.running == {"head", "c"}
 
 
@@ -173,7 +173,7 @@ def test_an_operation_that_slept_through_its_lease_undoes_nothing(alice, bob, no
         later(monkeypatch, 21)
         assert bob.stop_cluster().success
         assert "stopped this node after this start was decided" in alice.start_cluster().message
-        alice._context.coordinator.record_decisions({"anything": "x"}, send_immediately=True)
+        alice._context.coordinator.record_intent({"anything": "x"}, send_immediately=True)
         assert "another controller took the cluster over" in alice.start_cluster().message
     assert nodes.running == wanted(alice) == set()
 
@@ -211,7 +211,7 @@ def test_one_supervisor_leads_until_it_is_silent_or_ends(alice, bob, nodes, monk
 def test_status_shows_another_controllers_supervisor_and_its_silence(alice, bob, monkeypatch):
     bob.config.set("recovery.enabled", True)
     leader = leadership(alice)
-    leader.show({"a": {"state": "quarantined", "reason": "five repairs", "tried": []}})
+    leader.publish_states({"a": {"state": "quarantined", "reason": "five repairs", "tried": []}})
     leader.refresh()
     status = bob.status_cluster()
     assert (status.supervised_by.is_fresh, status.warnings) == (True, ())
@@ -227,7 +227,7 @@ def test_status_names_the_settings_that_differ_but_no_value(alice, bob):
     bob.config.set("worker.env", {"PASSWORD": "hunter2"})
     (warning,) = bob.status_cluster().warnings
     assert "differs from the running one in env (a, b, c)" in warning
-    assert "hunter2" not in warning + fingerprint(worker_nodes(bob.config.load())[0])
+    assert "hunter2" not in warning + compute_settings_fingerprint(get_worker_nodes(bob.config.load())[0])
 
 
 def test_a_pause_holds_repairs_but_not_operators(alice, bob, nodes):
@@ -261,7 +261,7 @@ def test_the_head_moves_to_a_worker_and_the_old_one_is_stopped_later(alice, bob,
     nodes.away.clear()
     assert bob.reconcile_cluster().success
     assert nodes.running == {"a", "b", "c"}
-    assert FormerHeads(bob._context).list_pending_heads() == []
+    assert FormerHeads(bob._context).list_heads_to_stop() == []
 
 
 def test_a_head_that_could_not_start_is_not_moved_to(alice, nodes):
@@ -281,14 +281,14 @@ def test_the_head_moves_back_and_a_lost_one_can_be_forgotten(alice, nodes):
 
 @pytest.mark.parametrize("content", ["", "[1]", '{"format_version": 3, "entries": {"x": 1}}'])
 def test_a_damaged_record_is_replaced_from_the_other_witnesses(alice, bob, witnesses, content):
-    spec = witnesses.spec(head_node(alice.config.load()))
+    spec = witnesses.spec(get_head_node(alice.config.load()))
     Path(cluster_files.get_cluster_data_dir(spec), "intent.json").write_text(content)
     assert bob.resume_cluster().success
     assert "node a" in intent.unpack_entries(record.read_record(spec)["entries"])
 
 
 def test_a_record_of_a_newer_release_is_left_as_it_is(alice, witnesses):
-    path = Path(cluster_files.get_cluster_data_dir(witnesses.spec(head_node(alice.config.load()))), "intent.json")
+    path = Path(cluster_files.get_cluster_data_dir(witnesses.spec(get_head_node(alice.config.load()))), "intent.json")
     path.write_text('{"format_version": 99}')
     assert alice.stop_cluster().success
     assert path.read_text() == '{"format_version": 99}'
@@ -318,7 +318,7 @@ def test_a_witness_cannot_write_to_the_terminal_or_name_an_option_as_a_host(alic
     cluster_files.write(first, "intent", {"entries": {"former head -oProxyCommand=x": [1, 1, "22", ""]}})
     assert bob.status_cluster().paused == ""
     leadership(bob)
-    assert FormerHeads(bob._context).list_pending_heads() == []
+    assert FormerHeads(bob._context).list_heads_to_stop() == []
 
 
 def test_an_operation_that_was_cut_off_from_all_witnesses_notices_that_it_lost_its_lease(
@@ -334,11 +334,11 @@ def test_an_operation_that_was_cut_off_from_all_witnesses_notices_that_it_lost_i
             later(monkeypatch, 1)
             assert bob.stop_cluster().success
         wait_for(lambda: "took the cluster over" in coordinator._lease_loss_reason)
-        assert not coordinator.record_decisions({"anything": "x"}, send_immediately=True)
+        assert not coordinator.record_intent({"anything": "x"}, send_immediately=True)
 
 
 def test_start_warns_of_a_witness_that_cannot_store_the_record(alice, witnesses):
-    directory = Path(cluster_files.get_cluster_data_dir(witnesses.spec(head_node(alice.config.load()))))
+    directory = Path(cluster_files.get_cluster_data_dir(witnesses.spec(get_head_node(alice.config.load()))))
     (directory / "lock").unlink()
     (directory / "lock").mkdir()
     (warning,) = alice.start_cluster().warnings
@@ -352,7 +352,11 @@ def test_two_workers_on_one_machine_are_two_witnesses(bob):
 
 @pytest.mark.parametrize("argument", ["pool", "operations", "report"])
 def test_a_manager_with_deprecated_arguments_coordinates(alice, bob, nodes, argument):
-    given = {"pool": SshPool(lambda: bob.config.load().ssh), "operations": Operations(bob.config.path), "report": print}
+    given = {
+        "pool": SshPool(lambda: bob.config.load().ssh),
+        "operations": OperationRunner(bob.config.path),
+        "report": print,
+    }
     with pytest.deprecated_call():
         workers = WorkerManager(bob.config, **{argument: given[argument]})
     assert workers.stop_workers().success

@@ -12,7 +12,7 @@ import pytest
 
 from sage_cluster import ConfigManager
 from sage_cluster.errors import ConfigError
-from sage_cluster.nodes.spec import head_node
+from sage_cluster.nodes.spec import get_head_node
 from sage_cluster.on_node import cluster_files, job_retries, work
 from sage_cluster.work_manager import load_declared_work
 
@@ -68,11 +68,11 @@ def ray(tmp_path, monkeypatch):
         (tmp_path / "config.yaml").write_text(
             f"head: {{dashboard_port: {server.server_port}, ray_args: [--max-worker-port=10003]}}"
         )
-        spec = {**head_node(ConfigManager(tmp_path / "config.yaml").load()).spec, "temp_dir": str(tmp_path)}
+        spec = {**get_head_node(ConfigManager(tmp_path / "config.yaml").load()).spec, "temp_dir": str(tmp_path)}
 
         def apply(*, serve=None, restores=False, **commands):
             jobs = {name: {"entrypoint": command, "runtime_env": {}} for name, command in commands.items()}
-            env = {work.WORK_FILE_NAME: json.dumps({"serve": serve, "jobs": jobs}), work.RECORDED_WORK_KEY: "null"}
+            env = {work.WORK_FILE_NAME: json.dumps({"serve": serve, "jobs": jobs}), work.FALLBACK_WORK_KEY: "null"}
             rows = work.apply_work({**spec, "env": env, "timeout": 5, "restores": restores})["work"]
             return {row["name"]: row["state"] for row in rows}
 

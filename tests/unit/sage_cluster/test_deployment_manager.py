@@ -14,7 +14,7 @@ from sage_cluster.deployment.package import Package, render_node_config
 from sage_cluster.deployment.session import NodeDeployer
 from sage_cluster.deployment.wheel_cache import WheelCache
 from sage_cluster.errors import ClusterBusyError, ConfigError, DeploymentError, NodeError
-from sage_cluster.nodes.spec import RayNode, head_node, worker_nodes
+from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
 from tests.support.cluster_command import call, unreachable_cluster
 from tests.support.projects import HERE, PROJECT, lay_out
 from tests.support.wheels import make_wheel
@@ -206,7 +206,7 @@ def test_a_node_gets_its_own_values_and_no_path_of_the_controller() -> None:
         "mine: {kept: true}\n"
     )
     config = Config.model_validate(content)
-    worker = render_node_config(content, worker_nodes(config)[0])
+    worker = render_node_config(content, get_worker_nodes(config)[0])
     assert "/secret" not in worker
     assert "/home/me" not in worker
     read = yaml.safe_load(worker)
@@ -216,7 +216,7 @@ def test_a_node_gets_its_own_values_and_no_path_of_the_controller() -> None:
     assert read["mine"] == {"kept": True}
     assert read["deploy"] == {"keep": 5}
     assert Config.model_validate(read).workers[0].port == 2222, "it is a configuration still"
-    assert yaml.safe_load(render_node_config(content, head_node(config)))["node"]["sage_home"] == "/srv/sage"
+    assert yaml.safe_load(render_node_config(content, get_head_node(config)))["node"]["sage_home"] == "/srv/sage"
 
 
 @pytest.mark.parametrize(("key", "value"), [("keep", 0), ("keep", "three"), ("timeout", -1), ("exclude", "*.bin")])

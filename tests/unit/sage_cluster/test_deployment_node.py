@@ -74,7 +74,7 @@ def test_rollback_goes_back_one_release_after_another(node: Node, package: Make)
     with pytest.raises(NodeError, match="no release before 0001-"):
         node.nodes.rollback(node.node, 60.0, "")
     node.deploy(package("four"))
-    assert node.store.current().startswith("0004-"), "a new release comes after all others"
+    assert node.store.get_current_release().startswith("0004-"), "a new release comes after all others"
 
 
 def test_a_rollback_never_leads_to_what_was_rolled_back_from(node: Node, package: Make) -> None:
@@ -118,7 +118,7 @@ def test_a_project_is_loaded_with_the_variables_that_ray_gets(node: Node, packag
     node.node.spec["env"] = {"PYTHONPATH": str(tmp_path / "shared"), "WORD": "hello"}
     assert dict(node.nodes.facts(node.node)["installed"])["common"] == "1.0"
     node.deploy(package("hello", "import common, os\nWORD = os.environ['WORD']\ndef main(): pass\n"))
-    assert node.store.current().startswith("0001-")
+    assert node.store.get_current_release().startswith("0001-")
 
 
 def test_what_is_deployed_does_not_count_as_installed(node: Node, package: Make) -> None:
@@ -144,7 +144,7 @@ def test_a_release_that_cannot_be_removed_holds_up_no_deployment(
         node.deploy(package(word))
     with monkeypatch.context() as patch:
         patch.setattr(os, "rmdir", in_use)
-        assert [name[:4] for name in node.store.prune(1)] == ["0001"]
+        assert [name[:4] for name in node.store.prune_releases(1)] == ["0001"]
         node.store.remove_incomplete_files()
     assert [name[:4] for name in node.store.list_installed_releases()] == ["0002"]
     node.store.remove_incomplete_files()
@@ -183,7 +183,9 @@ def test_the_last_releases_are_kept_with_what_they_need(node: Node, package: Mak
         node.deploy(package(word), keep=2)
     assert [name[:4] for name in node.store.list_installed_releases()] == ["0003", "0004"]
     needed = {
-        digest for name in node.store.list_installed_releases() for _, digest, *_ in node.store.manifest(name)["files"]
+        digest
+        for name in node.store.list_installed_releases()
+        for _, digest, *_ in node.store.read_manifest(name)["files"]
     }
     assert {path.name for path in node.store.blobs.iterdir()} == needed
 
@@ -216,12 +218,12 @@ def test_a_process_that_wrote_over_its_environment_needs_no_restart(node: Node, 
 
 def test_one_deployment_at_a_time(node: Node) -> None:
     with (
-        node.store.locked(0.0),
+        node.store.hold_lock(0.0),
         pytest.raises(DeployError, match=f"another deployment is running on this node: process {os.getpid()}"),
-        ReleaseStore(str(node.home)).locked(0.2),
+        ReleaseStore(str(node.home)).hold_lock(0.2),
     ):
         raise AssertionError("two deployments at once")
-    with node.store.locked(0.0):
+    with node.store.hold_lock(0.0):
         pass
 
 
@@ -266,7 +268,7 @@ def test_what_an_interrupted_removal_left_is_not_installed(tmp_path: Path) -> No
 
 
 def test_who_leaves_before_there_is_a_package_has_changed_nothing(node: Node) -> None:
-    with node.nodes.begin(node.node, keep=1, timeout=60.0):
+    with node.nodes.begin(node.node, releases_to_keep=1, timeout=60.0):
         pass
     assert not node.home.exists()
 

@@ -14,7 +14,7 @@ from threading import Thread
 
 import pytest
 
-from sage_cluster.deployment.platform import NodePlatform, check_versions
+from sage_cluster.deployment.platform import NodePlatform, check_versions_match_head
 from sage_cluster.deployment.source_tree import SourceTree, read_source_tree
 from sage_cluster.deployment.wheel import read_wheel
 from sage_cluster.deployment.wheel_cache import WheelCache
@@ -49,18 +49,18 @@ def test_a_node_cannot_make_pip_options_without_end() -> None:
 )
 def test_another_version_than_the_heads_is_refused_with_both(there: NodePlatform, expected: list[str]) -> None:
     with pytest.raises(NodeError) as caught:
-        check_versions("worker-7", HERE, "head", there)
+        check_versions_match_head("worker-7", HERE, "head", there)
     assert str(caught.value).startswith("worker-7: ")
     assert all(one in str(caught.value) for one in expected)
 
 
 def test_a_node_without_ray_is_refused() -> None:
     with pytest.raises(NodeError, match="Ray is missing here"):
-        check_versions("worker-7", replace(HERE, installed=()), "head", HERE)
+        check_versions_match_head("worker-7", replace(HERE, installed=()), "head", HERE)
 
 
 def test_equal_versions_are_fine() -> None:
-    check_versions("worker-7", replace(HERE, installed=(("a", "1"), ("ray", "2.60.0"))), "head", HERE)
+    check_versions_match_head("worker-7", replace(HERE, installed=(("a", "1"), ("ray", "2.60.0"))), "head", HERE)
 
 
 @pytest.fixture

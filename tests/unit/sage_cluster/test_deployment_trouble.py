@@ -46,7 +46,7 @@ def test_what_does_not_work_is_not_switched_to(node: Node, package: Make, source
 def test_an_import_that_hangs_ends_at_the_deadline(node: Node, package: Make) -> None:
     with pytest.raises((NodeError, CommandTimeoutError), match="did not end within 2 s"):
         node.deploy(package("slow", "import time\ntime.sleep(60)\n"), timeout=2.0)
-    assert node.store.current() == ""
+    assert node.store.get_current_release() == ""
 
 
 def test_a_module_of_that_name_elsewhere_is_noticed(node: Node, tmp_path: Path) -> None:
@@ -95,7 +95,7 @@ def test_a_cut_transfer_goes_on_where_it_ended(node: Node, package: Make) -> Non
     with pytest.raises(ConnectionLostError, match=r"\d of \d+ files had been sent"):
         node.deploy(package("hello", **extra))
     assert node.pool.dropped == [node.node.target]
-    assert node.store.current() == ""
+    assert node.store.get_current_release() == ""
     assert len(list(node.store.blobs.iterdir())) == 4, "what arrived whole is kept, and no more"
     node.pool.spoil = lambda data: data
     whole = package("hello", **extra)
@@ -138,7 +138,7 @@ def test_a_disk_without_room_is_refused_before_anything_is_sent(node: Node, pack
     node.deploy(package("hello"))
     space = os.statvfs(node.home)
     with pytest.raises(DeployError, match="too full"):
-        node.store.check_space(space.f_bavail * space.f_frsize)
+        node.store.check_disk_space(space.f_bavail * space.f_frsize)
 
 
 def test_errors_of_the_system_are_reported_in_words(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -176,7 +176,7 @@ def test_a_node_that_is_lost_during_a_rollback_keeps_its_release(
     def lose(_: session.NodeSession[Any]) -> bool:
         raise ConnectionLostError("the connection broke")
 
-    monkeypatch.setattr(session.NodeSession, "is_ready", lose)
+    monkeypatch.setattr(session.NodeSession, "wait_until_ready", lose)
     with pytest.raises(ConnectionLostError):
         node.nodes.rollback(node.node, 60.0, "")
     assert node.greeting() == "two"

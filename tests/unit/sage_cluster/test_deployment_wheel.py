@@ -20,9 +20,9 @@ SCRIPTS = b"[console_scripts]\nhello = hello:greet\nextra = hello.x:main [serve]
 
 def unpacked(wheel: Wheel, path: str) -> bytes:
     member = next(one for one in wheel.members if one.path == path)
-    data = b"".join(member.chunks())
-    assert len(data) == member.packed
-    return zlib.decompress(data, -15) if member.deflated else data
+    data = b"".join(member.iter_chunks())
+    assert len(data) == member.transfer_size
+    return zlib.decompress(data, -15) if member.is_deflated else data
 
 
 @pytest.mark.parametrize("compression", [zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED])
@@ -136,11 +136,11 @@ def test_a_large_local_file_is_read_when_it_is_sent(tmp_path: Path) -> None:
     source.write_bytes(data)
     file = PackageFile.read("site/model", source)
     assert file == PackageFile.of("site/model", data)
-    assert b"".join(file.chunks()) == data
+    assert b"".join(file.iter_chunks()) == data
     for change in (lambda: source.write_bytes(data[:-1]), source.unlink):
         change()
         with pytest.raises(DeploymentError, match="shorter or unreadable"):
-            list(file.chunks())
+            list(file.iter_chunks())
 
 
 def test_a_cached_wheel_is_verified_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -150,7 +150,11 @@ def test_a_cached_wheel_is_verified_once(tmp_path: Path, monkeypatch: pytest.Mon
     indexed = wheel_index.read_cached_wheel(path)
     assert indexed == verified
     for ours, theirs in zip(indexed.members, verified.members, strict=True):
-        assert (ours.packed, ours.deflated, *ours.chunks()) == (theirs.packed, theirs.deflated, *theirs.chunks())
+        assert (ours.transfer_size, ours.is_deflated, *ours.iter_chunks()) == (
+            theirs.transfer_size,
+            theirs.is_deflated,
+            *theirs.iter_chunks(),
+        )
 
 
 def test_a_cached_wheel_is_verified_again_after_a_change(tmp_path: Path) -> None:

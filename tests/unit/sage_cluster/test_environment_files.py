@@ -11,7 +11,7 @@ from sage_cluster.environment.lock import EnvironmentLock, Platform
 from sage_cluster.environment.node import NodeEnvironment
 from sage_cluster.environment.packages import PackageCache, compute_file_digest
 from sage_cluster.errors import DeploymentError, NodeError
-from sage_cluster.nodes.spec import head_node
+from sage_cluster.nodes.spec import get_head_node
 from sage_cluster.on_node.environment import EnvironmentNotFoundError, environment_of
 
 NAMES = [f"python3.12.1-ray2.{minor}.0-abcdef" for minor in range(55, 60)]
@@ -25,7 +25,9 @@ def run_here(_, argv, timeout, stdin):
 def environment(directory, name=NAMES[0], host="head"):
     config = Config.model_validate({"head": {"host": host, "sage_home": f"{directory}/my home"}})
     shared, pool = SimpleNamespace(load=lambda: config), SimpleNamespace(run=run_here)
-    return NodeEnvironment(SimpleNamespace(config=shared, pool=pool, report=lambda *_: None), head_node(config), name)
+    return NodeEnvironment(
+        SimpleNamespace(config=shared, pool=pool, report=lambda *_: None), get_head_node(config), name
+    )
 
 
 def test_a_transfer_resumes_and_a_failed_installation_leaves_nothing(tmp_path):
@@ -75,8 +77,8 @@ def test_a_directory_with_a_quote_is_refused_before_anything_is_sent(tmp_path):
 
 
 def test_only_a_complete_environment_is_used_also_by_the_heads_service(tmp_path):
-    config = Config.model_validate({"head": {"sage_home": str(tmp_path)}}).in_environment(NAMES[0])
-    spec, prefix = {**head_node(config).spec, "sage_home": "/of/the/service"}, tmp_path / "environments" / NAMES[0]
+    config = Config.model_validate({"head": {"sage_home": str(tmp_path)}}).with_environment_name(NAMES[0])
+    spec, prefix = {**get_head_node(config).spec, "sage_home": "/of/the/service"}, tmp_path / "environments" / NAMES[0]
     (prefix / "bin").mkdir(parents=True)
     for program in ("python", "ray"):
         (prefix / "bin" / program).touch(0o755)

@@ -13,7 +13,7 @@ from sage_cluster import ConfigManager
 from sage_cluster.config.check import ConfigWarning
 from sage_cluster.config.schema import Config
 from sage_cluster.errors import ConfigError, SageError
-from sage_cluster.nodes.spec import head_node, worker_nodes
+from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
 from sage_cluster.on_node.former_directory import resolve_temp_dir
 from sage_cluster.on_node.main import handle_request
 from sage_cluster.on_node.sessions import find_session_processes
@@ -76,9 +76,9 @@ def test_a_process_that_only_has_the_pid_in_the_lock_is_not_signalled(tmp_path, 
 def test_only_a_node_without_a_directory_and_a_name_of_its_own_has_a_former_directory():
     workers = [{"host": "a"}, {"host": "a", "port": 23}, {"host": "b", "name": "x"}, {"host": "c", "temp_dir": "/d/c"}]
     config = Config.model_validate({"workers_ssh_hosts": workers})
-    found = [node.spec["former_temp_dir"] for node in (head_node(config), *worker_nodes(config))]
+    found = [node.spec["former_temp_dir"] for node in (get_head_node(config), *get_worker_nodes(config))]
     assert found == ["/tmp/ray_head", "/tmp/ray_worker", "/tmp/ray_worker", "", ""]
-    assert head_node(Config.model_validate({"head": {"temp_dir": "/d/h"}})).spec["former_temp_dir"] == ""
+    assert get_head_node(Config.model_validate({"head": {"temp_dir": "/d/h"}})).spec["former_temp_dir"] == ""
 
 
 def test_a_ray_in_the_former_directory_is_found_and_stopped_but_not_another_clusters(tmp_path, temp_dir):
@@ -121,9 +121,9 @@ def test_files_that_it_named_otherwise_are_found(tmp_path, name):
     (tmp_path / "real").mkdir()
     (tmp_path / "link.yaml").symlink_to(tmp_path / "real" / "config.yaml")
     path, event = tmp_path / name, '{"time": "t", "monotonic": 1.0, "pid": 1, "event": "%s"}\n'
-    present = StatePaths.beside(path).journal
+    present = StatePaths.for_config(path).journal
     path.with_name(f"{path.stem}.journal.jsonl").write_text(event % "first")
-    assert StatePaths.beside(path).supervisor_lock == tmp_path / f".{name}.supervisor"
+    assert StatePaths.for_config(path).supervisor_lock == tmp_path / f".{name}.supervisor"
     assert [one["event"] for one in journal.Journal(path).last()] == ["first"]
     present.write_text(event % "second")
     assert [one["event"] for one in journal.Journal(path).last()] == ["first", "second"]
@@ -132,7 +132,7 @@ def test_files_that_it_named_otherwise_are_found(tmp_path, name):
 def test_the_journal_of_a_yaml_file_is_not_that_of_the_yml_file_beside_it(tmp_path):
     for name in ("config.yaml", "config.journal.jsonl"):
         (tmp_path / name).touch()
-    assert StatePaths.beside(tmp_path / "config.yml").journal.name == ".config.yml.journal.jsonl"
+    assert StatePaths.for_config(tmp_path / "config.yml").journal.name == ".config.yml.journal.jsonl"
 
 
 def test_each_block_of_a_journal_without_newlines_is_searched_once(monkeypatch):

@@ -7,7 +7,7 @@ import pytest
 
 from sage_cluster.config.schema import Config
 from sage_cluster.errors import ConnectionLostError
-from sage_cluster.nodes.spec import head_node, worker_nodes
+from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.health_check import run_health_check
 from sage_cluster.supervision.health_checks import HealthChecks
@@ -18,7 +18,7 @@ MIG = "echo '  MIG 1g.5gb     Device  0: (UUID: MIG-1)';"
 
 
 def failure_of(settings, path=os.defpath):
-    spec = head_node(Config.model_validate({"head": settings})).spec
+    spec = get_head_node(Config.model_validate({"head": settings})).spec
     return run_health_check(spec, RayEnvironment("ray", "python", (), {"PATH": str(path), "DISK": "sdb"}))
 
 
@@ -57,8 +57,8 @@ class Cluster:
         self.checks = HealthChecks(
             SimpleNamespace(nodes=self, journal=journal, config=SimpleNamespace(load=lambda: config))
         )
-        self.nodes = [head_node(config), *worker_nodes(config)]
-        self.checks.follow(self.nodes, ())
+        self.nodes = [get_head_node(config), *get_worker_nodes(config)]
+        self.checks.set_nodes(self.nodes, ())
 
     def call(self, node, *_):
         if node.name in self.silent:
@@ -110,7 +110,7 @@ def test_silence_changes_nothing_and_an_operators_start_ends_the_quarantine():
     cluster.silent = ["a", "b"]
     cluster.drained("", "")
     assert cluster.checks.get_unhealthy_names() == {"a"}
-    cluster.checks.follow(cluster.nodes, ["a"])
+    cluster.checks.set_nodes(cluster.nodes, ["a"])
     assert not cluster.checks.get_unhealthy_names()
 
 
@@ -127,6 +127,6 @@ def test_the_incident_names_the_failed_check(was_stopped):
 def test_a_worker_overrides_only_the_keys_that_it_names():
     workers = [{"host": "a", "health_check": {"gpus": False}}, {"host": "b", "health_check": "true"}]
     config = Config.model_validate({"worker": {"health_check": "test -w /data"}, "ssh": {"workers": workers}})
-    inheriting, exempt = worker_nodes(config)
+    inheriting, exempt = get_worker_nodes(config)
     assert inheriting.spec["health_check"]["command"] == "test -w /data"
     assert exempt.spec["health_check"]["command"] == "true"

@@ -16,7 +16,7 @@ import pytest
 from sage_cluster.errors import HostKeyChangedError, HostKeyUnknownError
 from sage_cluster.ssh import host_keys
 from sage_cluster.ssh.connection import Target
-from sage_cluster.ssh.host_keys import HostKey, KnownHosts, known_hosts_name
+from sage_cluster.ssh.host_keys import HostKey, KnownHosts, format_known_hosts_name
 
 SUPPORTED = ("ssh-ed25519", "ecdsa-sha2-nistp256", "rsa-sha2-512")
 
@@ -47,7 +47,7 @@ def other_type(tmp_path_factory: pytest.TempPathFactory) -> paramiko.PKey:
     ("host", "port", "name"), [("node", 22, "node"), ("node", 2222, "[node]:2222"), ("::1", 2200, "[::1]:2200")]
 )
 def test_other_ports_are_part_of_the_name(host: str, port: int, name: str) -> None:
-    assert known_hosts_name(host, port) == name
+    assert format_known_hosts_name(host, port) == name
     assert str(Target(host, port)) == name
 
 
@@ -136,12 +136,12 @@ def test_known_types_are_requested_first(tmp_path: Path, keys: list[paramiko.PKe
     known.write_text(line(keys[0], "one,10.0.0.1") + line(rsa, "two") + line(other_type, "three"))
 
     def first(host: str) -> str:
-        return KnownHosts(known).algorithms(host, 22, SUPPORTED)[0].partition("-cert")[0]
+        return KnownHosts(known).get_preferred_algorithms(host, 22, SUPPORTED)[0].partition("-cert")[0]
 
     assert [first(host) for host in ("one", "10.0.0.1", "TWO", "three", "four")] == [
         "ecdsa-sha2-nistp256", "ecdsa-sha2-nistp256", "rsa-sha2-512", "ssh-ed25519", "ssh-ed25519",
     ]  # fmt: skip
-    assert len(set(KnownHosts(known).algorithms("two", 22, SUPPORTED))) == 2 * len(SUPPORTED)
+    assert len(set(KnownHosts(known).get_preferred_algorithms("two", 22, SUPPORTED))) == 2 * len(SUPPORTED)
 
 
 def test_hashed_names_are_found_and_other_lines_do_no_harm(tmp_path: Path, keys: list[paramiko.PKey]) -> None:

@@ -16,7 +16,7 @@ from click.testing import CliRunner
 from sage_cluster.cli.main import main
 from sage_cluster.operations import journal as journal_module
 from sage_cluster.operations.journal import Journal
-from sage_cluster.operations.operations import Operations
+from sage_cluster.operations.operations import OperationRunner
 from sage_cluster.supervision.incidents import find_last_incidents
 
 WRITERS = 4
@@ -132,7 +132,7 @@ def test_an_observation_that_does_not_say_of_what_is_no_trouble() -> None:
 def test_a_journal_that_cannot_be_written_is_a_warning_and_the_lock_is_let_go(
     config: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
-    operations = Operations(config)
+    operations = OperationRunner(config)
     operations.journal.path.symlink_to("/dev/full")
     with caplog.at_level(logging.WARNING), operations.exclusive("start cluster"):
         assert operations.current()
@@ -141,7 +141,7 @@ def test_a_journal_that_cannot_be_written_is_a_warning_and_the_lock_is_let_go(
 
 
 def test_a_journal_that_raises_leaves_no_name_in_the_lock(config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    operations = Operations(config)
+    operations = OperationRunner(config)
     monkeypatch.setattr(operations.journal, "record", lambda *_, **__: 1 / 0)
     with pytest.raises(ZeroDivisionError), operations.exclusive("start cluster"):
         pass
@@ -162,7 +162,7 @@ def test_a_stopped_writer_holds_up_others_only_for_a_moment(config: Path, monkey
     monkeypatch.setattr(journal_module, "LOCK_TIMEOUT_SECONDS", 0.2)
     journal = Journal(config)
     began = time.monotonic()
-    with journal._lock.held("write the journal"):
+    with journal._lock.hold("write the journal"):
         Journal(config).record("one")
     assert time.monotonic() - began < 5
     assert [event["event"] for event in journal.last()] == ["one"]

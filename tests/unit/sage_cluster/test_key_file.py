@@ -14,9 +14,9 @@ def write_key(path):
 
 
 def test_parallel_connections_parse_a_key_once_and_get_their_own_copies(tmp_path, monkeypatch):
-    path, parsed, read = tmp_path / "key", [], key_file._read
+    path, parsed, read = tmp_path / "key", [], key_file._convert_to_openssh
     written = write_key(path)
-    monkeypatch.setattr(key_file, "_read", lambda data: parsed.append(data) or read(data))
+    monkeypatch.setattr(key_file, "_convert_to_openssh", lambda data: parsed.append(data) or read(data))
     with ThreadPoolExecutor(8) as pool:
         keys = list(pool.map(lambda _: key_file.load_private_key(path, path.read_bytes()), range(8)))
     assert len(parsed) == 1

@@ -6,7 +6,7 @@ import pytest
 
 from sage_cluster import ConfigManager
 from sage_cluster.deployment.local_work import pack_workload_files
-from sage_cluster.on_node.work_packages import reuse_uploads
+from sage_cluster.on_node.work_packages import substitute_stored_uploads
 from sage_cluster.on_node.work_paths import PACKAGE_URI_PREFIX
 from sage_cluster.work_manager import load_declared_work, prepare_work
 from tests.support.cluster_command import call, unreachable_cluster
@@ -25,18 +25,18 @@ def config(tmp_path):
 def test_paths_are_relative_to_the_file_that_names_them(config):
     packed = prepare_work(config)
     (uri,) = [PACKAGE_URI_PREFIX + archive.name for archive in packed.archives.values()]
-    assert packed.declared["jobs"]["a"]["runtime_env"] == {"working_dir": uri, "pip": ["one", "two"]}
-    (application,) = packed.declared["serve"]["applications"]
+    assert packed.work_settings["jobs"]["a"]["runtime_env"] == {"working_dir": uri, "pip": ["one", "two"]}
+    (application,) = packed.work_settings["serve"]["applications"]
     assert application["runtime_env"] == {"working_dir": uri, "pip": {"packages": ["one", "two"]}}
 
 
 def test_a_path_from_the_record_is_not_read_and_keeps_its_last_upload(config):
     packed = pack_workload_files(config, {"serve": None, "jobs": {}}, load_declared_work(config))
     assert not packed.archives
-    assert set(reuse_uploads(packed.declared, None)) == {"job a", "application default"}
-    uploaded = prepare_work(config).declared
-    assert not reuse_uploads(packed.declared, uploaded)
-    assert packed.declared == uploaded
+    assert set(substitute_stored_uploads(packed.work_settings, None)) == {"job a", "application default"}
+    uploaded = prepare_work(config).work_settings
+    assert not substitute_stored_uploads(packed.work_settings, uploaded)
+    assert packed.work_settings == uploaded
 
 
 @pytest.mark.parametrize("command", ["config check", "start --dry-run", "restart"])

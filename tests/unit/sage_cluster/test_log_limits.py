@@ -8,7 +8,7 @@ import pytest
 
 from sage_cluster import ConfigManager
 from sage_cluster.config.schema import Config
-from sage_cluster.nodes.spec import head_node
+from sage_cluster.nodes.spec import get_head_node
 from sage_cluster.on_node.log_limits import TRUNCATION_NOTICE, get_log_size_warnings
 from sage_cluster.on_node.session_files import remove_sessions
 
@@ -60,8 +60,8 @@ def test_only_new_configurations_have_limits(tmp_path):
     created.create_default_config()
     imported.import_config(tmp_path / "hosts")
     for manager in (created, imported):
-        assert head_node(manager.load()).spec["log_limits"] == {"max_bytes": 10**9, "max_days": 30}
-    assert head_node(Config()).spec["log_limits"] == {"max_bytes": None, "max_days": None}
+        assert get_head_node(manager.load()).spec["log_limits"] == {"max_bytes": 10**9, "max_days": 30}
+    assert get_head_node(Config()).spec["log_limits"] == {"max_bytes": None, "max_days": None}
 
 
 @pytest.mark.parametrize(("limit", "disk", "warns"), [(None, 10**9, False), (99, 10**9, True), (None, 300, True)])

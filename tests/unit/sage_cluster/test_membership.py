@@ -11,7 +11,7 @@ import pytest
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.coordination.membership import Membership
 from sage_cluster.model import NodeResult
-from sage_cluster.steps.plan import Plans
+from sage_cluster.steps.plan import DryRunPlanner
 from tests.support.cluster_command import unreachable_cluster
 
 CONFIG = "head: {host: h}\nworkers_ssh_hosts: a,b\nmonitor: {refresh_interval: 5}\n"
@@ -61,7 +61,7 @@ def test_a_restart_that_fails_leaves_who_is_wanted(tmp_path: Path, monkeypatch: 
     path = unreachable_cluster(tmp_path)
     Membership(path).mark_wanted(["127.0.0.1", "127.0.0.2"])
     ready = [NodeResult(name, True, "checked") for name in ("127.0.0.1", "127.0.0.2")]
-    monkeypatch.setattr(Plans, "join", lambda *_, **__: ready)
+    monkeypatch.setattr(DryRunPlanner, "join", lambda *_, **__: ready)
     cluster = ClusterManager(ConfigManager(path))
     assert not cluster.workers.restart_workers().success
     assert not cluster.head.restart().success

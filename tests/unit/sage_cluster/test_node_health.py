@@ -8,7 +8,14 @@ from typing import Any
 import pytest
 
 from sage_cluster.config.schema import RecoveryConfig
-from sage_cluster.supervision.health import Health, NodeEventQueue, NodeRecord, Repair, assess_health, compute_backoff
+from sage_cluster.supervision.health import (
+    Health,
+    NodeEventQueue,
+    NodeRecord,
+    RepairAction,
+    assess_health,
+    compute_backoff,
+)
 
 SETTINGS = RecoveryConfig(suspect_after=2.5, silent_after=4.0, hung_after=2.0)
 NOW = 1000.0
@@ -54,45 +61,57 @@ def test_a_worker_that_joined_before_rays_answer_knows_it_is_no_incident() -> No
 @pytest.mark.parametrize(
     ("node", "ray", "state", "repair"),
     [
-        (record(last=beats("raylet")), ALIVE, Health.RUNNING, Repair.NONE),
-        (record(last=beats("raylet")), None, Health.RUNNING, Repair.NONE),
-        (record(last=beats()), ALIVE, Health.LOST, Repair.START),
-        (record("head", beats("raylet", "gcs")), ALIVE, Health.RUNNING, Repair.NONE),
-        (record("head", beats("raylet")), ALIVE, Health.LOST, Repair.START),
-        (record("head", beats("gcs")), ALIVE, Health.LOST, Repair.START),
-        (record("head", beats("raylet", "gcs", dashboard_wanted=True)), ALIVE, Health.SUSPECT, Repair.DASHBOARD),
-        (record(last=beats("raylet", stopped=["raylet"])), ALIVE, Health.SUSPECT, Repair.NONE),
+        (record(last=beats("raylet")), ALIVE, Health.RUNNING, RepairAction.NONE),
+        (record(last=beats("raylet")), None, Health.RUNNING, RepairAction.NONE),
+        (record(last=beats()), ALIVE, Health.LOST, RepairAction.START),
+        (record("head", beats("raylet", "gcs")), ALIVE, Health.RUNNING, RepairAction.NONE),
+        (record("head", beats("raylet")), ALIVE, Health.LOST, RepairAction.START),
+        (record("head", beats("gcs")), ALIVE, Health.LOST, RepairAction.START),
+        (record("head", beats("raylet", "gcs", dashboard_wanted=True)), ALIVE, Health.SUSPECT, RepairAction.DASHBOARD),
+        (record(last=beats("raylet", stopped=["raylet"])), ALIVE, Health.SUSPECT, RepairAction.NONE),
         (
             record(last=beats("raylet", stopped=["raylet"]), unhealthy_since=NOW - 1),
             ALIVE,
             Health.SUSPECT,
-            Repair.NONE,
+            RepairAction.NONE,
         ),
-        (record(last=beats("raylet", stopped=["raylet"]), unhealthy_since=NOW - 3), ALIVE, Health.LOST, Repair.FENCE),
-        (record(last=beats("raylet", health="hung"), unhealthy_since=NOW - 9), ALIVE, Health.SUSPECT, Repair.NONE),
-        (record(last=beats("raylet", health="hung"), unhealthy_since=NOW - 11), ALIVE, Health.LOST, Repair.FENCE),
-        (record(last=beats("raylet")), {"abc": "DEAD"}, Health.SUSPECT, Repair.NONE),
-        (record(last=beats("raylet"), unhealthy_since=NOW - 3), {"abc": "DEAD"}, Health.LOST, Repair.FENCE),
-        (record(last=beats("raylet"), unhealthy_since=NOW - 3), {"other": "ALIVE"}, Health.LOST, Repair.FENCE),
-        (record(last=beats("raylet"), sshd_refuses=True), ALIVE, Health.SUSPECT, Repair.NONE),
-        (record(last=beats("raylet"), last_heartbeat_time=NOW - 3), ALIVE, Health.SUSPECT, Repair.NONE),
-        (record(last=beats("raylet"), last_heartbeat_time=NOW - 5), ALIVE, Health.LOST, Repair.NONE),
+        (
+            record(last=beats("raylet", stopped=["raylet"]), unhealthy_since=NOW - 3),
+            ALIVE,
+            Health.LOST,
+            RepairAction.FENCE,
+        ),
+        (
+            record(last=beats("raylet", health="hung"), unhealthy_since=NOW - 9),
+            ALIVE,
+            Health.SUSPECT,
+            RepairAction.NONE,
+        ),
+        (record(last=beats("raylet", health="hung"), unhealthy_since=NOW - 11), ALIVE, Health.LOST, RepairAction.FENCE),
+        (record(last=beats("raylet")), {"abc": "DEAD"}, Health.SUSPECT, RepairAction.NONE),
+        (record(last=beats("raylet"), unhealthy_since=NOW - 3), {"abc": "DEAD"}, Health.LOST, RepairAction.FENCE),
+        (record(last=beats("raylet"), unhealthy_since=NOW - 3), {"other": "ALIVE"}, Health.LOST, RepairAction.FENCE),
+        (record(last=beats("raylet"), sshd_refuses=True), ALIVE, Health.SUSPECT, RepairAction.NONE),
+        (record(last=beats("raylet"), last_heartbeat_time=NOW - 3), ALIVE, Health.SUSPECT, RepairAction.NONE),
+        (record(last=beats("raylet"), last_heartbeat_time=NOW - 5), ALIVE, Health.LOST, RepairAction.NONE),
         (
             record(last=beats("raylet"), last_heartbeat_time=NOW - 5, sshd_refuses=True),
             ALIVE,
             Health.SUSPECT,
-            Repair.NONE,
+            RepairAction.NONE,
         ),
         (
             record(last=beats("raylet"), last_heartbeat_time=NOW - 5, sshd_refuses=True),
             {"abc": "DEAD"},
             Health.LOST,
-            Repair.NONE,
+            RepairAction.NONE,
         ),
-        (record(), ALIVE, Health.LOST, Repair.NONE),
+        (record(), ALIVE, Health.LOST, RepairAction.NONE),
     ],
 )
-def test_the_signals_are_fused(node: NodeRecord, ray: dict[str, str] | None, state: Health, repair: Repair) -> None:
+def test_the_signals_are_fused(
+    node: NodeRecord, ray: dict[str, str] | None, state: Health, repair: RepairAction
+) -> None:
     verdict = assess_health(node, ray, NOW, SETTINGS)
     assert (verdict.state, verdict.repair) == (state, repair)
     assert bool(verdict.reason) is (state is not Health.RUNNING)
@@ -124,7 +143,7 @@ def test_a_node_that_ray_does_not_know_yet_has_a_moment_to_join() -> None:
 def test_the_end_of_a_process_counts_at_once() -> None:
     node = record(last=beats("raylet"))
     node.update({"ended": "raylet", "pid": 7}, NOW)
-    assert assess_health(node, ALIVE, NOW, SETTINGS).repair is Repair.START
+    assert assess_health(node, ALIVE, NOW, SETTINGS).repair is RepairAction.START
 
 
 def test_the_end_of_a_process_is_passed_on_at_once() -> None:
@@ -153,10 +172,10 @@ def test_a_beat_clears_what_went_wrong_with_the_connection() -> None:
 def test_a_kept_worker_may_look_for_its_head_for_a_while(last: dict[str, Any], ray: dict[str, str]) -> None:
     node = record(last=last, state=Health.RUNNING, unhealthy_since=NOW - 20, rejoin_deadline=NOW + 1)
     waiting = assess_health(node, ray, NOW, SETTINGS)
-    assert (waiting.state, waiting.repair) == (Health.SUSPECT, Repair.NONE)
+    assert (waiting.state, waiting.repair) == (Health.SUSPECT, RepairAction.NONE)
     assert waiting.reason.endswith("it is looking for its head")
     node.last_heartbeat_time = NOW + 1.5
-    assert assess_health(node, ray, NOW + 1.5, SETTINGS).repair is Repair.FENCE
+    assert assess_health(node, ray, NOW + 1.5, SETTINGS).repair is RepairAction.FENCE
 
 
 @pytest.mark.parametrize("last", [beats(), beats("raylet", stopped=["raylet"])])
@@ -173,9 +192,9 @@ def test_a_node_that_a_person_started_again_is_not_judged_by_the_trouble_before(
     node.reset(NOW)
     node.state = Health.SUSPECT
     node.update({"heartbeat": beats("raylet", node_id="new")}, NOW + 0.1)
-    assert assess_health(node, ALIVE, NOW + 0.2, SETTINGS).repair is Repair.NONE
+    assert assess_health(node, ALIVE, NOW + 0.2, SETTINGS).repair is RepairAction.NONE
     assert assess_health(node, {"new": "ALIVE"}, NOW + 0.3, SETTINGS).state is Health.RUNNING
-    assert (node.attempts, node.tried) == (0, [])
+    assert (node.attempts, node.attempted_repairs) == (0, [])
 
 
 def test_the_end_of_a_process_is_noticed_right_after_a_persons_start_of_what_ran() -> None:

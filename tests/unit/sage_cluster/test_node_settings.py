@@ -10,7 +10,7 @@ import pytest
 from sage_cluster.config.schema import Config, RecoveryConfig
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.errors import ConfigError
-from sage_cluster.nodes.spec import MAX_SAVED_LOG_SESSIONS, head_node, worker_node, worker_nodes
+from sage_cluster.nodes.spec import MAX_SAVED_LOG_SESSIONS, get_head_node, get_worker_node, get_worker_nodes
 from sage_cluster.ssh.connection import Target
 
 FILE = """\
@@ -45,7 +45,7 @@ def config(tmp_path: Path) -> ConfigManager:
 
 def spec_of(config: ConfigManager, name: str) -> dict[str, Any]:
     """What a worker is told."""
-    return {**next(node.spec for node in worker_nodes(config.load()) if node.name == name)}
+    return {**next(node.spec for node in get_worker_nodes(config.load()) if node.name == name)}
 
 
 def test_the_logs_of_a_crash_are_there_when_no_repair_has_helped() -> None:
@@ -54,7 +54,7 @@ def test_the_logs_of_a_crash_are_there_when_no_repair_has_helped() -> None:
 
 
 def test_the_nearest_counts(config: ConfigManager) -> None:
-    assert [node.name for node in worker_nodes(config.load())] == ["big", "old", "plain", "g1", "g2"]
+    assert [node.name for node in get_worker_nodes(config.load())] == ["big", "old", "plain", "g1", "g2"]
     assert [spec_of(config, name)["num_gpus"] for name in ("big", "plain", "g1", "g2")] == [0, 0, 4, 4]
     big = spec_of(config, "big")
     assert (big["num_cpus"], big["memory"], big["resources"], big["labels"]) == (
@@ -64,8 +64,8 @@ def test_the_nearest_counts(config: ConfigManager) -> None:
         {"zone": "east"},
     )
     assert (big["temp_dir"], big["sage_home"]) == ("/tmp/all", "/srv")
-    assert head_node(config.load()).spec["num_gpus"] == 1
-    assert head_node(config.load()).spec["env"] == {}
+    assert get_head_node(config.load()).spec["num_gpus"] == 1
+    assert get_head_node(config.load()).spec["env"] == {}
 
 
 def test_variables_of_several_places_are_put_together(config: ConfigManager) -> None:
@@ -80,7 +80,7 @@ def test_who_says_where_ray_is_says_it_alone(config: ConfigManager) -> None:
 
 
 def test_a_node_may_have_its_own_user_port_and_key(config: ConfigManager) -> None:
-    targets = {node.name: node.target for node in worker_nodes(config.load())}
+    targets = {node.name: node.target for node in get_worker_nodes(config.load())}
     assert targets == {
         "big": Target("big", 22, key_path="~/.ssh/big"),
         "old": Target("old", 2200, "admin"),
@@ -88,13 +88,13 @@ def test_a_node_may_have_its_own_user_port_and_key(config: ConfigManager) -> Non
         "g1": Target("g1"),
         "g2": Target("g2", 2222, "root"),
     }
-    assert head_node(config.load()).target == Target("h", 22, "boss")
+    assert get_head_node(config.load()).target == Target("h", 22, "boss")
 
 
 def test_a_worker_that_is_named_by_its_address_has_its_settings(config: ConfigManager) -> None:
     (g2,) = (worker for worker in config.load().workers if worker.host == "g2")
     changed = g2.model_copy(update={"user": None})
-    assert worker_node(config.load(), changed) == worker_nodes(config.load())[-1]
+    assert get_worker_node(config.load(), changed) == get_worker_nodes(config.load())[-1]
 
 
 def test_it_can_be_told_from_where_each_setting_is(config: ConfigManager) -> None:
@@ -135,4 +135,4 @@ def test_an_argument_that_another_place_says_is_refused() -> None:
 def test_a_directory_that_one_worker_is_given_is_taken_as_it_is() -> None:
     workers = [{"host": "localhost", "name": "w1", "temp_dir": "/tmp/w"}, {"host": "localhost", "name": "w2"}]
     config = Config.model_validate({"worker": {"temp_dir": "/tmp/r"}, "workers_ssh_hosts": workers})
-    assert [config.worker_directory(worker) for worker in config.workers] == ["/tmp/w", "/tmp/r-w2"]
+    assert [config.get_worker_temp_dir(worker) for worker in config.workers] == ["/tmp/w", "/tmp/r-w2"]

@@ -14,13 +14,13 @@ from sage_cluster.config.schema import Config
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import DefectError, NodeError, RayStartError, SageError, SshError
-from sage_cluster.nodes.spec import RayNode, worker_nodes
-from sage_cluster.ssh.pool import fan_out
+from sage_cluster.nodes.spec import RayNode, get_worker_nodes
+from sage_cluster.ssh.pool import map_in_parallel
 from sage_cluster.steps import parallel
-from sage_cluster.steps.parallel import on_all, start_with_retry
+from sage_cluster.steps.parallel import run_on_nodes, start_with_retry
 
 CONFIG = Config.model_validate({"head": {"host": "head"}, "workers_ssh_hosts": "w0,w1,w2,w3,w4,w5"})
-NODES = worker_nodes(CONFIG)
+NODES = get_worker_nodes(CONFIG)
 
 
 def context(
@@ -40,7 +40,7 @@ def test_answers_come_in_the_order_of_the_nodes() -> None:
         others.wait(10)
         return number * number
 
-    assert fan_out(range(4), work, 4) == [(0, 0), (1, 1), (2, 4), (3, 9)]
+    assert map_in_parallel(range(4), work, 4) == [(0, 0), (1, 1), (2, 4), (3, 9)]
 
 
 @pytest.mark.parametrize(("limit", "most"), [(1, 1), (3, 3), (50, 8)])
@@ -59,7 +59,7 @@ def test_no_more_than_the_limit_work_at_once(limit: int, most: int) -> None:
         with guard:
             now -= 1
 
-    fan_out(range(8), work, limit)
+    map_in_parallel(range(8), work, limit)
     assert max(seen) == most
 
 
@@ -71,24 +71,24 @@ def test_a_nodes_error_is_its_answer_and_holds_up_no_other() -> None:
             raise error
         return name.upper()
 
-    assert fan_out("abc", work, 2) == [("a", "A"), ("b", error), ("c", "C")]
+    assert map_in_parallel("abc", work, 2) == [("a", "A"), ("b", error), ("c", "C")]
 
 
 def test_what_nobody_foresaw_is_that_nodes_answer_too() -> None:
     def work(name: str) -> str:
         return name.upper() if name != "b" else {}[name]
 
-    (first, (node, defect), last) = fan_out("abc", work, 2)
+    (first, (node, defect), last) = map_in_parallel("abc", work, 2)
     assert (first, node, last) == (("a", "A"), "b", ("c", "C"))
     assert isinstance(defect, DefectError)
     assert str(defect).startswith("b: unexpected KeyError: 'b' (test_node_work.py:")
-    ((_, named),) = fan_out(NODES[:1], lambda node: work("b"), 1)
+    ((_, named),) = map_in_parallel(NODES[:1], lambda node: work("b"), 1)
     assert isinstance(named, DefectError)
     assert named.where == "w0"
 
 
 def test_no_nodes_no_work() -> None:
-    assert fan_out([], lambda _: pytest.fail("called"), 5) == []
+    assert map_in_parallel([], lambda _: pytest.fail("called"), 5) == []
 
 
 def test_every_node_gets_its_result_and_its_phases_are_reported(tmp_path: Path) -> None:
@@ -99,7 +99,7 @@ def test_every_node_gets_its_result_and_its_phases_are_reported(tmp_path: Path) 
             raise NodeError("no room", where=node.name, fix="make room")
         return {"node_id": node.name}
 
-    results = on_all(
+    results = run_on_nodes(
         context(tmp_path, reports), NODES[:3], work, running_phase="starting", success_phase="running", limit=2
     )
     assert [(r.name, r.success, r.phase) for r in results] == [
@@ -117,7 +117,7 @@ def test_a_defect_of_the_program_fails_its_node_and_no_other(tmp_path: Path) -> 
     def work(node: RayNode) -> dict[str, Any]:
         return {"x": 1 // (node.name != "w0")}
 
-    failed, good = on_all(context(tmp_path), NODES[:2], work, running_phase="a", success_phase="b", limit=1)
+    failed, good = run_on_nodes(context(tmp_path), NODES[:2], work, running_phase="a", success_phase="b", limit=1)
     assert (failed.success, failed.phase, good.details) == (False, "a", {"x": 1})
     assert failed.error.startswith("w0: unexpected ZeroDivisionError: ")
 
@@ -130,7 +130,7 @@ def test_time_is_taken_per_node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
         now[0] += 5.0 if node.name == "w0" else 0.0
         return {}
 
-    slow, fast = on_all(context(tmp_path), NODES[:2], work, running_phase="a", success_phase="b", limit=1)
+    slow, fast = run_on_nodes(context(tmp_path), NODES[:2], work, running_phase="a", success_phase="b", limit=1)
     assert (slow.elapsed, fast.elapsed) == (5.0, 0.0)
 
 

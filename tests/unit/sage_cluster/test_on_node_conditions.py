@@ -48,7 +48,7 @@ def test_a_raylet_whose_files_were_deleted_is_not_healthy(short_dir, deleted):
             bound.bind(f"{session}/sockets/raylet")
             assert raylet_health(str(short_dir), raylet) == "unknown"
             (shutil.rmtree if deleted == "logs" else os.unlink)(session / deleted)
-            assert raylet_health(str(short_dir), raylet) == conditions.HEALTH_FILES_MISSING
+            assert raylet_health(str(short_dir), raylet) == conditions.FILES_MISSING_STATUS
     finally:
         fakes.end()
 

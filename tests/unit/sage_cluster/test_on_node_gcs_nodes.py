@@ -10,7 +10,7 @@ from ray.core.generated import common_pb2, gcs_pb2
 from sage_cluster.on_node.authentication import store_token
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.gcs_nodes import list_nodes
-from sage_cluster.on_node.grpc_call import Message
+from sage_cluster.on_node.grpc_call import ProtobufMessage
 from sage_cluster.on_node.ray_view import RayDoesNotAnswerError, ray_view, report_dead_raylets
 from tests.support.dashboard import serving
 from tests.support.gcs import serving_gcs
@@ -108,10 +108,10 @@ def test_ended_raylets_are_unregistered(gcs, tmp_path):
 @given(st.binary(max_size=40))
 def test_any_bytes_are_a_message_or_a_value_error(encoded):
     try:
-        message = Message(encoded)
+        message = ProtobufMessage(encoded)
     except ValueError:
         return
-    assert all(message.raw(number) in encoded for number in range(16))
+    assert all(message.get_bytes(number) in encoded for number in range(16))
 
 
 def test_a_head_whose_ray_is_not_found_is_reported_though_its_gcs_answers(gcs, tmp_path):

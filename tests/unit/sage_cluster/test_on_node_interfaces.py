@@ -5,7 +5,7 @@ import sys
 import pytest
 
 from sage_cluster.config.schema import Config
-from sage_cluster.nodes.spec import worker_nodes
+from sage_cluster.nodes.spec import get_worker_nodes
 from sage_cluster.on_node import ports
 from sage_cluster.on_node.environment import environment_of
 from sage_cluster.on_node.interfaces import (
@@ -31,7 +31,7 @@ def test_the_interface_of_an_address(address, name):
     ],
 )
 def test_gloo_is_kept_off_the_loopback(monkeypatch, resolved, environ, added):
-    monkeypatch.setattr(ports, "resolve", lambda _: resolved)
+    monkeypatch.setattr(ports, "resolve_host", lambda _: resolved)
     assert get_gloo_variables(environ) == added
 
 
@@ -42,6 +42,6 @@ def test_env_and_setup_commands_see_both(tmp_path):
         "env": {"NIC": "$SAGE_NODE_INTERFACE"},
         "expand_env": True,
     }
-    (node,) = worker_nodes(Config.model_validate({"worker": worker, "workers_ssh_hosts": "worker"}))
+    (node,) = get_worker_nodes(Config.model_validate({"worker": worker, "workers_ssh_hosts": "worker"}))
     environ = environment_of({**node.spec, "temp_dir": str(tmp_path)}).environ
     assert (environ["HOST_IP"], environ["NIC"]) == ("127.0.0.1", "lo")

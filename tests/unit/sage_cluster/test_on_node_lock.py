@@ -13,7 +13,7 @@ import pytest
 
 from sage_cluster.on_node import node_lock as lock_module
 from sage_cluster.on_node.node_lock import NodeBusyError, node_lock
-from sage_cluster.on_node.processes import list_all_processes, read_process
+from sage_cluster.on_node.processes import list_all_processes, read_process_stat
 
 HOLD = (
     "import sys; from sage_cluster.on_node.node_lock import node_lock\n"
@@ -87,7 +87,7 @@ def test_a_slash_at_the_end_makes_no_difference(tmp_path: Path) -> None:
 
 def test_a_program_has_its_own_name_again_afterwards(tmp_path: Path) -> None:
     def name() -> str:
-        me = read_process(os.getpid())
+        me = read_process_stat(os.getpid())
         assert me
         return me.command
 

@@ -19,7 +19,7 @@ from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.logs import read_log
 from sage_cluster.on_node.probe import probe
-from sage_cluster.on_node.processes import read_process, send_signals
+from sage_cluster.on_node.processes import read_process_stat, send_signals
 from sage_cluster.on_node.session_files import list_session_directories, remove_sessions
 from sage_cluster.on_node.sessions import ForeignRayError
 from sage_cluster.on_node.start import plan_start, start
@@ -118,7 +118,7 @@ def test_an_ordinary_user_sees_that_ray_is_roots(
 @as_root
 def test_a_process_that_may_not_be_signalled_is_no_error(fakes: Fakes) -> None:
     made = fakes.run("python")
-    process = read_process(made.pid)
+    process = read_process_stat(made.pid)
     assert process
     os.setresuid(NOBODY, NOBODY, 0)  # the real user counts too: root's may signal whatever the effective one is
     try:
@@ -184,7 +184,7 @@ def test_nobody_else_may_write_into_the_directory_once_ray_has_opened_it(tmp_pat
 
 def test_a_signal_never_reaches_a_process_that_got_the_pid_since(fakes: Fakes) -> None:
     made = fakes.run("python")
-    process = read_process(made.pid)
+    process = read_process_stat(made.pid)
     assert process
     process.start -= 1
     send_signals(process, signal.SIGKILL)

@@ -83,7 +83,7 @@ def at(known: dict[str, str]) -> Callable[..., str]:
 def test_a_head_runs_where_its_workers_reach_it(
     monkeypatch: pytest.MonkeyPatch, names: dict[str, str], ssh_address: str, routes: dict[str, str], expected: str
 ) -> None:
-    monkeypatch.setattr(ports, "resolve", at(names))
+    monkeypatch.setattr(ports, "resolve_host", at(names))
     monkeypatch.setattr(ports, "get_source_address", at(routes))
     spec: Any = head_spec(Path("/none"), "", head_host="box", ssh_address=ssh_address, peers=["w"])
     monkeypatch.setattr(addresses, "is_local", lambda _: True)

@@ -12,7 +12,7 @@ from sage_cluster.on_node.ports import (
     find_listening_ports,
     get_connection_error,
     get_source_address,
-    resolve,
+    resolve_host,
 )
 from tests.support.ports import free_port
 from tests.support.processes import LISTEN, Fakes
@@ -86,10 +86,10 @@ def test_a_port_that_does_not_answer_ends_at_the_deadline() -> None:
 
 
 def test_resolving() -> None:
-    assert resolve("127.0.0.1") == "127.0.0.1"
-    assert resolve("localhost") == "127.0.0.1"
+    assert resolve_host("127.0.0.1") == "127.0.0.1"
+    assert resolve_host("localhost") == "127.0.0.1"
     with pytest.raises(OSError, match=r"(?i)name|service"):
-        resolve("name with spaces")
+        resolve_host("name with spaces")
 
 
 def test_the_own_address_towards_a_peer() -> None:

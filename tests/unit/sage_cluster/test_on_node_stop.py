@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from sage_cluster.on_node import stop as stop_module
-from sage_cluster.on_node.processes import is_alive, open_pidfd, read_process, send_signals, wait_for_exit
+from sage_cluster.on_node.processes import is_alive, open_pidfd, read_process_stat, send_signals, wait_for_exit
 from sage_cluster.on_node.sessions import HEAD_HOST_VARIABLE
 from sage_cluster.on_node.stop import OtherClusterError, force_stop, kill_raylet, stop
 from tests.support.processes import DEAF, SLEEP, Fakes
@@ -170,7 +170,7 @@ def test_a_python_that_was_built_for_an_old_system_can_send_signals_too(monkeypa
     monkeypatch.delattr(os, "pidfd_open", raising=False)
     monkeypatch.delattr(signal, "pidfd_send_signal", raising=False)
     with subprocess.Popen(["sleep", "60"]) as child:
-        found = read_process(child.pid)
+        found = read_process_stat(child.pid)
         assert found
         send_signals(found, signal.SIGTERM)
         assert child.wait(30) == -signal.SIGTERM
@@ -187,7 +187,7 @@ def test_a_process_has_not_ended_before_its_last_thread() -> None:
     with subprocess.Popen([sys.executable, "-c", source]) as child:
         stat = Path(f"/proc/{child.pid}/stat")
         wait_for(lambda: stat.read_text().rpartition(")")[2].split()[0], "Z")
-        found = read_process(child.pid)
+        found = read_process_stat(child.pid)
         assert found
         assert is_alive(found)
         child.kill()

@@ -18,7 +18,7 @@ import pytest
 
 from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line
 from sage_cluster.on_node import watch as watch_module
-from sage_cluster.on_node.processes import read_process
+from sage_cluster.on_node.processes import read_process_stat
 from sage_cluster.on_node.sessions import DASHBOARD_COMMAND_FILE, Process
 from sage_cluster.on_node.watch import RayProcessMonitor, watch
 from tests.support.waiting import wait_for
@@ -86,7 +86,7 @@ def test_a_watch_ends_at_once_when_its_controller_leaves(watching: subprocess.Po
 def watch_of(pid: int, program: str, temp_dir: Path) -> RayProcessMonitor:
     """A watch that has found this process, and takes it for one of Ray's programs."""
     spec: Any = {"temp_dir": str(temp_dir), "role": "head", "dashboard": True}
-    made, found = RayProcessMonitor(spec), read_process(pid)
+    made, found = RayProcessMonitor(spec), read_process_stat(pid)
     assert found
     made._known[0] = Process(found, (program,), str(temp_dir))
     return made
@@ -94,7 +94,7 @@ def watch_of(pid: int, program: str, temp_dir: Path) -> RayProcessMonitor:
 
 def test_a_raylet_that_was_stopped_when_it_was_found_and_goes_on_does_not_hang(tmp_path: Path) -> None:
     def state() -> str:
-        found = read_process(child.pid)
+        found = read_process_stat(child.pid)
         return found.state if found else ""
 
     with subprocess.Popen(["sleep", "60"]) as child:
@@ -102,18 +102,18 @@ def test_a_raylet_that_was_stopped_when_it_was_found_and_goes_on_does_not_hang(t
             child.send_signal(signal.SIGSTOP)
             wait_for(state, "T")
             watching = watch_of(child.pid, "raylet", tmp_path)
-            watching._query()
-            assert watching._state()["health"] == "hung"
+            watching._refresh_health_and_nodes()
+            assert watching._build_heartbeat()["health"] == "hung"
             child.send_signal(signal.SIGCONT)
             wait_for(state, "S")
-            watching._query()
-            assert watching._state()["health"] == "unknown"
+            watching._refresh_health_and_nodes()
+            assert watching._build_heartbeat()["health"] == "unknown"
         finally:
             child.kill()
 
 
 def test_a_dashboard_that_ended_while_nobody_watched_comes_back(tmp_path: Path) -> None:
-    again, me = tmp_path / "again", read_process(os.getpid())
+    again, me = tmp_path / "again", read_process_stat(os.getpid())
     assert me
     dashboard = Process(me, ("/bin/sh", "-c", f'echo "$KIND" >{again}'), str(tmp_path))
     dashboard.environ = ("KIND=of Ray",)
@@ -128,7 +128,7 @@ def test_a_dashboard_whose_command_was_written_in_part_ends_no_watch(tmp_path: P
 
 
 def add_dashboard(watching: RayProcessMonitor, *options: str) -> None:
-    found = read_process(os.getpid())
+    found = read_process_stat(os.getpid())
     assert found
     watching._known[1] = Process(found, ("python", "/ray/dashboard/dashboard.py", *options), "/none")
 
@@ -137,14 +137,14 @@ def test_ray_is_queried_only_while_a_dashboard_answers(tmp_path: Path, monkeypat
     """It may have ended, or have been configured since Ray started without one."""
     monkeypatch.setattr(watch_module, "query_ray", lambda *_: [])
     watching = watch_of(os.getpid(), "gcs_server", tmp_path)
-    watching._query()
-    assert watching._state()["nodes"] is None
+    watching._refresh_health_and_nodes()
+    assert watching._build_heartbeat()["nodes"] is None
     add_dashboard(watching)
-    watching._query()
-    assert watching._state()["nodes"] == []
+    watching._refresh_health_and_nodes()
+    assert watching._build_heartbeat()["nodes"] == []
     add_dashboard(watching, "--disable-frontend")
-    watching._query()
-    assert watching._state()["nodes"] is None
+    watching._refresh_health_and_nodes()
+    assert watching._build_heartbeat()["nodes"] is None
 
 
 def test_of_a_ray_that_cannot_be_queried_no_old_view_is_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -157,5 +157,5 @@ def test_of_a_ray_that_cannot_be_queried_no_old_view_is_kept(tmp_path: Path, mon
     watching = watch_of(os.getpid(), "gcs_server", tmp_path)
     add_dashboard(watching)
     watching._nodes = []
-    watching._query()
-    assert watching._state()["nodes"] is None
+    watching._refresh_health_and_nodes()
+    assert watching._build_heartbeat()["nodes"] is None

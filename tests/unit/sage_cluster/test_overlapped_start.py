@@ -16,8 +16,8 @@ from sage_cluster.errors import NodeError, RayStartError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.answers import make_message_reader
 from sage_cluster.on_node.environment import RayEnvironment
-from sage_cluster.on_node.launcher import Launcher, get_launcher_prefix
-from sage_cluster.on_node.start import STAGE_BEGUN, STAGE_REGISTERED
+from sage_cluster.on_node.launcher import PreloadedRayCli, get_launcher_prefix
+from sage_cluster.on_node.start import STAGE_ACCEPTING_WORKERS, STAGE_RAY_START_RUNNING
 from tests.support.played_nodes import play_nodes
 from tests.support.waiting import wait_for
 
@@ -29,9 +29,9 @@ def nodes(monkeypatch):
     played.failures, played.prepared = [], []
 
     def start_head(_, node, request, _timeout, on_stage):
-        on_stage(STAGE_BEGUN)
+        on_stage(STAGE_RAY_START_RUNNING)
         answer = played.start(node, request)
-        on_stage(STAGE_REGISTERED)
+        on_stage(STAGE_ACCEPTING_WORKERS)
         if "a" not in played.running and played.did.count("start head") == 1:
             wait_for(lambda: played.running, {"head", "a", "b"})
         if played.failures:
@@ -103,9 +103,9 @@ def ray(tmp_path):
 
 def test_a_launcher_runs_rays_script_with_its_arguments_and_status(ray):
     environment, environ = ray
-    launcher = Launcher.begin(environment, environ)
+    launcher = PreloadedRayCli.try_start(environment, environ)
     assert b"ray start" not in Path(f"/proc/{launcher.process.pid}/cmdline").read_bytes().replace(b"\0", b" ")
-    assert launcher.release([environment.ray, "start", "a b"], {**environ, "RAY_AUTH_TOKEN_PATH": "/t"})
+    assert launcher.try_send_command([environment.ray, "start", "a b"], {**environ, "RAY_AUTH_TOKEN_PATH": "/t"})
     assert launcher.process.wait(30) == 3
     launcher.output.seek(0)
     assert launcher.output.read() == f"1 /t start a b ''\n{environment.ray} start (prepared)\n".encode()
@@ -114,8 +114,8 @@ def test_a_launcher_runs_rays_script_with_its_arguments_and_status(ray):
 
 def test_a_launcher_with_another_environment_is_discarded(ray):
     environment, environ = ray
-    launcher = Launcher.begin(environment, environ)
-    assert not launcher.release([environment.ray, "start"], {**environ, "X": "2"})
+    launcher = PreloadedRayCli.try_start(environment, environ)
+    assert not launcher.try_send_command([environment.ray, "start"], {**environ, "X": "2"})
     launcher.discard()
     assert launcher.process.returncode == -9
 
@@ -125,7 +125,7 @@ def test_a_launcher_with_another_environment_is_discarded(ray):
 )
 def test_a_wrapper_gets_no_launcher(ray, tmp_path, script):
     (tmp_path / "bin/ray").write_text(script)
-    assert Launcher.begin(*ray) is None
+    assert PreloadedRayCli.try_start(*ray) is None
 
 
 def launched(ray, directory):

@@ -11,7 +11,7 @@ import pytest
 from sage_cluster import ClusterManager, ConfigManager, NodeResult
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.spec import RayNode
-from sage_cluster.steps.plan import Plans
+from sage_cluster.steps.plan import DryRunPlanner
 from sage_cluster.steps.worker_steps import WorkerSteps
 from sage_cluster.worker_manager import WorkerManager
 
@@ -23,7 +23,7 @@ def touched(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """What is done to workers, of which b would not start again."""
     done: list[str] = []
 
-    def plan(_: Plans, nodes: Sequence[RayNode], **__: Any) -> tuple[NodeResult, ...]:
+    def plan(_: DryRunPlanner, nodes: Sequence[RayNode], **__: Any) -> tuple[NodeResult, ...]:
         return tuple(
             NodeResult(node.name, node.name != "b", "checked", error=OTHER_RAY * (node.name == "b")) for node in nodes
         )
@@ -35,7 +35,7 @@ def touched(monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
         return do
 
-    monkeypatch.setattr(Plans, "join", plan)
+    monkeypatch.setattr(DryRunPlanner, "join", plan)
     monkeypatch.setattr(WorkerSteps, "stop", step("stop"))
     monkeypatch.setattr(WorkerSteps, "start", step("start"))
     return done

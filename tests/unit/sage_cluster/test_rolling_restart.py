@@ -11,7 +11,7 @@ from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError
 from sage_cluster.model import NodeResult
-from sage_cluster.nodes.spec import RayNode, worker_nodes
+from sage_cluster.nodes.spec import RayNode, get_worker_nodes
 from sage_cluster.steps.rolling_restart import RollingRestart
 from sage_cluster.steps.worker_steps import WorkerSteps
 
@@ -69,7 +69,7 @@ def roll(cluster: Cluster, tmp_path: Path, needed: list[str] | None = None) -> d
     context = ClusterContext.of(config, lambda *_: None)
     rolling = RollingRestart(context)
     rolling._steps = cast("WorkerSteps", cluster)
-    results = rolling.run(worker_nodes(config.load()), NAMES if needed is None else needed)
+    results = rolling.run(get_worker_nodes(config.load()), NAMES if needed is None else needed)
     assert [result.name for result in results] == NAMES
     events = context.journal.last()
     cluster.journal = [f"{event['event']} {event['node']}" for event in events]

@@ -9,7 +9,7 @@ import yaml
 
 from sage_cluster.config.check import ConfigWarning
 from sage_cluster.config_manager import ConfigManager
-from sage_cluster.nodes.spec import head_node, worker_nodes
+from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
 from tests.support.cluster_command import call
 
 OLD_IMPORT = "# Made of ray.yaml by 'sage-cluster config import'.\n"
@@ -33,7 +33,7 @@ def written(tmp_path: Path, commands: list[str], comment: str = "") -> ConfigMan
 def test_a_harmful_entry_is_skipped_and_named(tmp_path: Path, command: str) -> None:
     manager = written(tmp_path, ["export A=1", command])
     with pytest.warns(ConfigWarning, match=r"config.yaml:5: head.setup_commands\[1\] is .* not run; remove it"):
-        assert head_node(manager.load()).spec["setup_commands"] == ["export A=1"]
+        assert get_head_node(manager.load()).spec["setup_commands"] == ["export A=1"]
     done = call("--config", manager.path, "config", "check")
     assert done.exit_code == 1
     assert "head.setup_commands[1]" in done.output
@@ -67,5 +67,5 @@ def test_workers_are_protected_and_an_update_keeps_the_entries(tmp_path: Path) -
     )
     with pytest.warns(ConfigWarning):
         ConfigManager(file).set("head.host", "h")
-    assert [node.spec["setup_commands"] for node in worker_nodes(ConfigManager(file).load())] == [[], [], []]
+    assert [node.spec["setup_commands"] for node in get_worker_nodes(ConfigManager(file).load())] == [[], [], []]
     assert file.read_text().count("ray stop") == 3

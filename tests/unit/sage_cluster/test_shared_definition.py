@@ -10,7 +10,7 @@ import pytest
 from sage_cluster.context import ClusterContext
 from sage_cluster.errors import ConfigError, ConnectionRefusedByHostError
 from sage_cluster.on_node.intent import unpack_entries
-from sage_cluster.supervision.health import Repair
+from sage_cluster.supervision.health import RepairAction
 from sage_cluster.supervision.repair import Repairer
 from tests.support.cluster_command import call
 from tests.support.simulated_cluster import SimulatedCluster
@@ -55,7 +55,7 @@ def edit(operator, key, value):
 
 
 def repair(operator, name):
-    return Repairer(ClusterContext.of(operator.config)).repair({name: Repair.START}).details[name]
+    return Repairer(ClusterContext.of(operator.config)).repair({name: RepairAction.START}).details[name]
 
 
 def setting(cluster, key, node="a"):

@@ -29,14 +29,14 @@ def connection() -> SshConnection:
 
 @pytest.mark.parametrize("number", [errno.EHOSTUNREACH, errno.ETIMEDOUT])
 def test_a_node_that_went_away_does_not_answer(connection: SshConnection, number: int) -> None:
-    message = str(connection.lost(OSError(number, os.strerror(number))))
+    message = str(connection.make_connection_lost_error(OSError(number, os.strerror(number))))
     assert "the node does not answer" in message
     assert os.strerror(number) in message
 
 
 def test_another_end_is_a_broken_connection(connection: SshConnection) -> None:
-    assert "the connection broke: EOFError" in str(connection.lost(EOFError()))
-    assert "the connection broke" in str(connection.lost(OSError(errno.ECONNRESET, "reset")))
+    assert "the connection broke: EOFError" in str(connection.make_connection_lost_error(EOFError()))
+    assert "the connection broke" in str(connection.make_connection_lost_error(OSError(errno.ECONNRESET, "reset")))
 
 
 def refusing(error: Exception, *, is_open: bool) -> SshConnection:
@@ -113,7 +113,7 @@ def test_who_finds_a_connection_broken_leaves_the_newer_one_of_another_call_open
         def run(self, *_: object, **__: object) -> str:
             if self is not made[0]:
                 return "done"
-            pool.drop(node)  # another call has noticed it first,
+            pool.disconnect(node)  # another call has noticed it first,
             pool.connection(node)  # and works over a new one
             raise StaleConnectionError("it broke")
 

@@ -121,7 +121,9 @@ def test_a_silent_address_leaves_time_for_the_next(monkeypatch: pytest.MonkeyPat
             waiting.setblocking(False)
             waiting.connect_ex(silent.getsockname())
         tcp = (socket.AF_INET, socket.SOCK_STREAM, 0, "")
-        monkeypatch.setattr(handshake, "_resolve", lambda *_: [(*tcp, one.getsockname()) for one in (silent, server)])
+        monkeypatch.setattr(
+            handshake, "_resolve_host", lambda *_: [(*tcp, one.getsockname()) for one in (silent, server)]
+        )
         with handshake._connect_tcp(Target("a"), Route("a", 22, "", ()), Deadline(2.0)) as sock:
             assert sock.getpeername() == server.getsockname()
 

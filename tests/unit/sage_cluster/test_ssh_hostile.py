@@ -303,7 +303,7 @@ def test_a_login_that_the_watchdog_ends_is_a_timeout(key, tmp_path, monkeypatch)
         shut.wait(30)
         raise EOFError
 
-    monkeypatch.setattr(handshake, "shut_down", lambda _: shut.set())
+    monkeypatch.setattr(handshake, "shut_down_socket", lambda _: shut.set())
     monkeypatch.setattr(paramiko.Transport, "auth_publickey", authenticate)
     with hostile_server("refuses every key") as server, pytest.raises(ConnectTimeoutError, match="login had no answer"):
         handshake.open_connection(Target("127.0.0.1", server.port), settings(key, tmp_path / "known"))
@@ -373,7 +373,7 @@ def test_ctrl_c_ends_a_program_at_once(key: Path, tmp_path: Path) -> None:
         "                   connect_timeout=60)\n"
         "targets = [Target('127.0.0.1', int(port)) for port in sys.argv[3:]]\n"
         "with SshPool(lambda: config) as pool:\n"
-        "    fan_out(targets * 2, lambda target: pool.run(target, ['true'], timeout=60), 2)\n"
+        "    map_in_parallel(targets * 2, lambda target: pool.run(target, ['true'], timeout=60), 2)\n"
     )
     with hostile_server("the login is never answered") as one, hostile_server("a command never ends") as other:
         ports = [str(one.port), str(other.port)]

@@ -77,7 +77,7 @@ def test_who_listens_hears_at_once_that_the_command_ended() -> None:
         heard.append(stream.is_readable())
         return 60.0
 
-    stream.listen(listen)
+    stream.add_listener(listen)
     wait_for(lambda: heard, [False])  # now it waits for a minute, unless something comes
     command.shutdown_write()
     wait_for(lambda: heard[-1])

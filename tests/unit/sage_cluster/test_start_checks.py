@@ -143,7 +143,7 @@ def test_only_a_worker_on_the_heads_machine_may_have_its_address():
     ("ray", "python", "level", "error"),
     [
         ("2.51.0", "3.11.2", "minor", ""),
-        ("2.51.0", "3.11.2", "patch", versions.MATCH_LEVEL_VARIABLE),
+        ("2.51.0", "3.11.2", "patch", versions.PYTHON_MATCH_LEVEL_VARIABLE),
         ("2.51.0", "3.12.7", "minor", r"right one\."),
         ("2.50.1", "3.11.2", "minor", r"right one\."),
     ],
@@ -151,7 +151,7 @@ def test_only_a_worker_on_the_heads_machine_may_have_its_address():
 def test_rays_switch_allows_another_patch_level(monkeypatch, ray, python, level, error):
     monkeypatch.setattr(versions, "query_ray_versions", lambda _: {"ray": ray, "python": python})
     spec = worker_spec(NOWHERE, "", 1, head_versions={"ray": ray, "python": "3.11.7"})
-    environment = RayEnvironment("ray", "python", (), {versions.MATCH_LEVEL_VARIABLE: level})
+    environment = RayEnvironment("ray", "python", (), {versions.PYTHON_MATCH_LEVEL_VARIABLE: level})
     if error:
         with pytest.raises(versions.VersionMismatchError, match=error):
             versions.check_versions(spec, environment)

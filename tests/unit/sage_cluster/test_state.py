@@ -28,7 +28,7 @@ from sage_cluster.cli.main import main
 from sage_cluster.coordination.membership import Membership
 from sage_cluster.errors import ClusterBusyError, SageError
 from sage_cluster.operation import Operation
-from sage_cluster.operations.operations import Operations
+from sage_cluster.operations.operations import OperationRunner
 from sage_cluster.state import lock as lock_module
 from sage_cluster.state.holder import (
     get_process_start_time,
@@ -80,11 +80,11 @@ def test_every_file_beside_the_configuration_is_for_its_owner_alone(config: Path
     try:
         ConfigManager(config).set("head.head_port", 6380)
         Membership(config).mark_wanted(["127.0.0.1"])
-        with Operations(config).exclusive("start cluster"):
+        with OperationRunner(config).exclusive("start cluster"):
             pass
         supervision = SupervisorProcess(config)
         supervision.await_running(supervision.begin())
-        wait_for(StatePaths.beside(config).supervisor_states.exists)
+        wait_for(StatePaths.for_config(config).supervisor_states.exists)
         modes = {one.name: oct(stat.S_IMODE(one.stat().st_mode)) for one in config.parent.iterdir()}
         assert supervision.end()
     finally:
@@ -97,7 +97,7 @@ def test_a_lock_that_anybody_could_read_and_hold_is_closed_to_others(tmp_path: P
     lock = tmp_path / "lock"
     lock.touch(0o666)
     lock.chmod(0o666)
-    with Lock(lock).held("work"):
+    with Lock(lock).hold("work"):
         assert stat.S_IMODE(lock.stat().st_mode) == 0o600
 
 
@@ -106,9 +106,9 @@ def test_two_names_of_one_file_are_one_cluster(config: Path, tmp_path: Path) -> 
     link.parent.mkdir()
     link.symlink_to(config)
     with (
-        Operations(config).exclusive("start cluster"),
+        OperationRunner(config).exclusive("start cluster"),
         pytest.raises(ClusterBusyError, match="'start cluster'"),
-        Operations(link).exclusive("stop cluster"),
+        OperationRunner(link).exclusive("stop cluster"),
     ):
         pass
     Membership(link).mark_wanted(["a"])
@@ -124,9 +124,9 @@ def test_two_names_of_one_file_are_one_cluster(config: Path, tmp_path: Path) -> 
 
 def test_configurations_side_by_side_share_no_file(tmp_path: Path) -> None:
     names = ("config.yaml", "config.yml", "config", "config.json")
-    paths = [path for name in names for path in StatePaths.beside(tmp_path / name).files()]
+    paths = [path for name in names for path in StatePaths.for_config(tmp_path / name).files()]
     assert len(set(paths)) == len(paths)
-    assert StatePaths.beside(tmp_path / "config.yaml").journal == tmp_path / "config.journal.jsonl"
+    assert StatePaths.for_config(tmp_path / "config.yaml").journal == tmp_path / "config.journal.jsonl"
 
 
 def test_a_holder_is_distinguished_from_another_process_with_its_number() -> None:
@@ -153,10 +153,10 @@ def test_a_holder_is_distinguished_from_another_process_with_its_number() -> Non
 def test_what_names_no_holder_names_none(tmp_path: Path, text: str) -> None:
     lock = Lock(tmp_path / "lock")
     lock.path.write_text(text)
-    assert (lock.current(), lock.get_dead_holder(), lock.is_held()) == (None, None, False)
-    with lock.held("work") as left_behind:
+    assert (lock.get_current_holder(), lock.get_dead_holder(), lock.is_held()) == (None, None, False)
+    with lock.hold("work") as left_behind:
         assert left_behind is None
-        current = lock.current()
+        current = lock.get_current_holder()
     assert current
     assert (current["operation"], current["pid"]) == ("work", os.getpid())
 
@@ -173,43 +173,43 @@ def test_a_lock_removed_while_it_is_waited_for_is_no_second_lock(tmp_path: Path)
     held, release, got = threading.Event(), threading.Event(), threading.Event()
 
     def hold() -> None:
-        with lock.held("first"):
+        with lock.hold("first"):
             held.set()
             release.wait(10)
 
     def follow() -> None:
-        with lock.held("second", wait=10):
+        with lock.hold("second", wait=10):
             got.set()
 
     threads = [threading.Thread(target=hold), threading.Thread(target=follow)]
     threads[0].start()
     assert held.wait(5)
     lock.path.unlink()
-    with lock.held("third"):
+    with lock.hold("third"):
         threads[1].start()
         release.set()
         threads[0].join(5)
         assert not got.wait(0.3)
-        assert (lock.current() or {})["operation"] == "third"
+        assert (lock.get_current_holder() or {})["operation"] == "third"
     threads[1].join(5)
     assert got.is_set()
 
 
 def test_a_lock_names_its_holder_on_a_full_disk_too(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     lock = Lock(tmp_path / "lock")
-    with lock.held("first"):
+    with lock.hold("first"):
         size = lock.path.stat().st_size
     assert lock.path.stat().st_size == size, "the room was given back"
     monkeypatch.setattr(lock_module.os, "pwrite", full_disk)
-    with lock.held("second"), pytest.raises(LockTimeoutError), lock.held("third"):
+    with lock.hold("second"), pytest.raises(LockTimeoutError), lock.hold("third"):
         pass
 
 
 def test_an_operation_of_another_machine_counts_as_running(config: Path) -> None:
-    path = StatePaths.beside(config).operation_lock
+    path = StatePaths.for_config(config).operation_lock
     holder = {**make_holder_for_this_process(Operation.of("start cluster")), "host": "elsewhere", "pid": 1}
     path.write_text(json.dumps(holder))
-    operations = Operations(config)
+    operations = OperationRunner(config)
     assert (operations.current(), operations.interrupted()) == (holder, None)
     with pytest.raises(ClusterBusyError, match="'start cluster' by process 1 on elsewhere") as caught:
         operations.exclusive("stop cluster").__enter__()
@@ -237,7 +237,7 @@ def test_a_good_file_that_came_meanwhile_is_not_put_aside(tmp_path: Path, monkey
     path = tmp_path / "state"
     path.write_text("torn")
     file: JsonFile[list[int]] = JsonFile(path, list, [], "nothing is known")
-    with lock_module.Lock(tmp_path / ".state.lock").held("write"):
+    with lock_module.Lock(tmp_path / ".state.lock").hold("write"):
         reader = threading.Thread(target=file.read)
         reader.start()
         reader.join(0.2)
@@ -277,8 +277,8 @@ def full_disk_for_writers(fdopen: Any) -> Any:
 
 def test_a_supervisors_file_that_cannot_be_read_is_put_aside(config: Path, caplog: pytest.LogCaptureFixture) -> None:
     supervision = SupervisorProcess(config)
-    path = StatePaths.beside(config).supervisor_states
-    with Lock(StatePaths.beside(config).supervisor_lock).held("supervise"):
+    path = StatePaths.for_config(config).supervisor_states
+    with Lock(StatePaths.for_config(config).supervisor_lock).hold("supervise"):
         for text in ("", "12", '{"head": 3}', '{"head": {"state": 1, "reason": ""}}', "{"):
             path.write_text(text)
             with caplog.at_level(logging.WARNING):
@@ -290,7 +290,7 @@ def test_a_supervisors_file_that_cannot_be_read_is_put_aside(config: Path, caplo
 
 def test_nobody_else_is_ended_in_the_place_of_a_supervisor(config: Path, stranger: subprocess.Popen[bytes]) -> None:
     """Whoever holds the lock: the process that its file names has to be the one that was recorded."""
-    path = StatePaths.beside(config).supervisor_lock
+    path = StatePaths.for_config(config).supervisor_lock
     with path.open("w") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
         for content in (str(stranger.pid), json.dumps({**holder_of(stranger), "start": 1})):
@@ -306,11 +306,11 @@ def test_nobody_else_is_ended_in_the_place_of_a_supervisor(config: Path, strange
 def test_a_holder_goes_on_to_say_who_it_is_and_notices_when_it_keeps_nobody_out(tmp_path: Path) -> None:
     lock = Lock(tmp_path / "lock")
     assert not lock.restore_holder_entry()
-    with lock.held("supervise"):
+    with lock.hold("supervise"):
         lock.path.write_text("torn")
-        assert lock.current() is None
+        assert lock.get_current_holder() is None
         assert lock.restore_holder_entry()
-        assert (lock.current() or {})["pid"] == os.getpid()
+        assert (lock.get_current_holder() or {})["pid"] == os.getpid()
         lock.path.unlink()
         assert not lock.restore_holder_entry()
         lock.path.touch()
@@ -321,16 +321,16 @@ def test_a_holder_whose_machine_got_another_name_is_still_found(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     lock = Lock(tmp_path / "lock")
-    with lock.held("supervise"):
+    with lock.hold("supervise"):
         monkeypatch.setattr("socket.gethostname", lambda: "laptop.at-home")
-        assert lock.current() is None
+        assert lock.get_current_holder() is None
         assert lock.restore_holder_entry()
-        assert (lock.current() or {})["pid"] == os.getpid()
+        assert (lock.get_current_holder() or {})["pid"] == os.getpid()
 
 
 def test_a_supervisor_ends_though_its_lock_was_damaged_or_removed(config: Path) -> None:
     supervision = SupervisorProcess(config)
-    path = StatePaths.beside(config).supervisor_lock
+    path = StatePaths.for_config(config).supervisor_lock
     for harm in (lambda: path.write_text("torn"), path.unlink):
         process = supervision.begin()
         assert process
@@ -345,7 +345,7 @@ STATE_FILES = [name for name in StatePaths.__dataclass_fields__ if name not in {
 
 @pytest.mark.parametrize("text", ["", "123", "{", '{"head": {"x": 1}}', "[" * 100_000, "\x00" * 100])
 def test_the_cluster_can_be_stopped_and_queried_whatever_is_in_its_state_files(config: Path, text: str) -> None:
-    paths = StatePaths.beside(config)
+    paths = StatePaths.for_config(config)
     paths.definition.parent.mkdir()
     for name in STATE_FILES:
         getattr(paths, name).write_text(text)
@@ -362,7 +362,7 @@ def test_the_cluster_can_be_stopped_and_queried_whatever_is_in_its_state_files(c
 
 
 def test_a_supervisor_of_another_machine_is_reported_and_the_cluster_stopped_all_the_same(config: Path) -> None:
-    path = StatePaths.beside(config).supervisor_lock
+    path = StatePaths.for_config(config).supervisor_lock
     Membership(config).mark_wanted(["127.0.0.1"])
     with path.open("w") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
@@ -377,13 +377,13 @@ def test_a_supervisor_of_another_machine_is_reported_and_the_cluster_stopped_all
 
 def test_the_status_names_an_operation_of_another_machine(config: Path) -> None:
     holder = {**make_holder_for_this_process(Operation.of("start cluster")), "host": "elsewhere", "pid": 1}
-    StatePaths.beside(config).operation_lock.write_text(json.dumps(holder))
+    StatePaths.for_config(config).operation_lock.write_text(json.dumps(holder))
     (warning,) = ClusterManager(ConfigManager(config)).status_cluster().warnings
     assert warning.startswith("'start cluster' by process 1 on elsewhere since ")
 
 
 def work_for_ever(config: Path) -> None:
-    manager, membership, operations = ConfigManager(config), Membership(config), Operations(config)
+    manager, membership, operations = ConfigManager(config), Membership(config), OperationRunner(config)
     for number in itertools.count():
         with operations.exclusive("start cluster", wait=5, dry_run=True):
             membership.mark_wanted(["127.0.0.1", f"w{number}"])
@@ -399,7 +399,7 @@ def test_a_writer_killed_at_any_moment_leaves_whole_files_and_free_locks(
     moments = random.Random(13)
 
     def begun(count: int, pid: int | None = None) -> int:
-        events = [event for event in Operations(config).journal.last(count) if pid in (None, event["pid"])]
+        events = [event for event in OperationRunner(config).journal.last(count) if pid in (None, event["pid"])]
         return sum((event["event"], event["operation"]) == ("begin", "start cluster") for event in events)
 
     def has_worked(pid: int | None) -> bool:
@@ -413,7 +413,7 @@ def test_a_writer_killed_at_any_moment_leaves_whole_files_and_free_locks(
         writer.join(moments.uniform(0.0, 0.08))
         writer.kill()
         writer.join(10)
-        with Operations(config).exclusive("stop cluster"):
+        with OperationRunner(config).exclusive("stop cluster"):
             assert Membership(config).wanted() <= {"127.0.0.1", *(f"w{number}" for number in range(1000))}
             ConfigManager(config).load()
     assert begun(100_000) > 50, "they hardly came to work"
@@ -432,6 +432,6 @@ def test_where_the_disk_has_no_locks_another_disk_is_advised(
     monkeypatch.setattr(lock_module.fcntl, "flock", flock)
     path = tmp_path / "config.yaml"
     with pytest.raises(SageError, match="a file system with locks"):
-        Operations(path).run("start", tuple)
+        OperationRunner(path).run("start", tuple)
     with pytest.raises(SageError, match="a file system with locks"):
         Membership(path).mark_wanted(["head"])

@@ -13,7 +13,7 @@ import pytest
 
 from sage_cluster.coordination.membership import Membership
 from sage_cluster.errors import SageError
-from sage_cluster.operations.operations import Operations
+from sage_cluster.operations.operations import OperationRunner
 from sage_cluster.state.paths import StatePaths
 from sage_cluster.supervision import process
 from sage_cluster.supervision.process import SupervisorProcess
@@ -28,7 +28,7 @@ def config_path(tmp_path: Path) -> Path:
 
 
 def events(config_path: Path) -> list[str]:
-    return [event["event"] for event in Operations(config_path).journal.last()]
+    return [event["event"] for event in OperationRunner(config_path).journal.last()]
 
 
 def test_only_a_killed_supervisor_has_died(config_path: Path) -> None:
@@ -52,9 +52,9 @@ def test_one_that_had_to_be_killed_by_its_end_is_not_missed(config_path: Path, m
     program = (
         "import signal, sys; from pathlib import Path; from sage_cluster.state.lock import Lock\n"
         "signal.signal(signal.SIGTERM, signal.SIG_IGN)\n"
-        "with Lock(Path(sys.argv[1])).held('supervise'): signal.pause()"
+        "with Lock(Path(sys.argv[1])).hold('supervise'): signal.pause()"
     )
-    lock = StatePaths.beside(config_path).supervisor_lock
+    lock = StatePaths.for_config(config_path).supervisor_lock
     with subprocess.Popen([sys.executable, "-c", program, str(lock)]):
         wait_for(supervision.is_running, True)
         assert supervision.end() is True
@@ -175,8 +175,8 @@ from pathlib import Path
 from sage_cluster.supervision.process import SupervisorProcess
 path = Path(sys.argv[1])
 supervision = SupervisorProcess(path)
-held = supervision._lock.held
-supervision._lock.held = lambda operation: path.write_text("head: {head_port: 99999}") and held(operation)
+held = supervision._lock.hold
+supervision._lock.hold = lambda operation: path.write_text("head: {head_port: 99999}") and held(operation)
 supervision.run()
 """
     with subprocess.Popen([sys.executable, "-c", program, str(config_path)]) as child:

@@ -24,7 +24,7 @@ from sage_cluster.operation import Kind, Operation
 from sage_cluster.operations.journal import Journal
 from sage_cluster.ssh.connection import Target
 from sage_cluster.supervision import supervisor as supervisor_module
-from sage_cluster.supervision.health import Repair
+from sage_cluster.supervision.health import RepairAction
 from sage_cluster.supervision.incidents import find_last_incidents
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_cluster.supervision.repair import RepairOutcome
@@ -67,7 +67,7 @@ class Watcher(threading.Thread):
     def stop(self, successor: RayNode | None = None) -> None:
         self.ended.set()
 
-    def has_settings(self, node: RayNode, heartbeat_seconds: float) -> bool:
+    def matches_settings(self, node: RayNode, heartbeat_seconds: float) -> bool:
         return (self.node, self.heartbeat_seconds) == (node, heartbeat_seconds)
 
     def request(self, line: str) -> None:
@@ -316,14 +316,14 @@ def test_a_dead_head_does_not_wait_for_the_repair_of_a_worker(running: Running) 
 
 def test_a_repair_that_gave_way_adds_no_attempt_to_those_that_a_person_forgave(running: Running) -> None:
     supervisor = running.supervisor
-    supervisor._apply_repair_outcome({"w1": Repair.START}, RepairOutcome(is_deferred=True), supervisor._settings)
+    supervisor._apply_repair_outcome({"w1": RepairAction.START}, RepairOutcome(is_deferred=True), supervisor._settings)
     assert supervisor._records["w1"].attempts == 0
 
 
 def test_the_next_repair_is_due_some_time_after_the_end_of_the_last_one(running: Running) -> None:
     supervisor = running.supervisor
     settings = supervisor._settings.model_copy(update={"backoff": 50.0})
-    supervisor._apply_repair_outcome({"w1": Repair.START}, RepairOutcome({"w1": "no room"}), settings)
+    supervisor._apply_repair_outcome({"w1": RepairAction.START}, RepairOutcome({"w1": "no room"}), settings)
     assert supervisor._records["w1"].next_repair_time > time.monotonic()
 
 
@@ -534,9 +534,9 @@ def test_a_repaired_node_does_not_wait_for_the_next_assessment_of_all_nodes(runn
 
     monkeypatch.setattr(Repairer, "repair", repair)
     wait_for(running.supervisor._components.may_repair)
-    monkeypatch.setattr(supervisor_module, "IDLE_TIME_FACTOR", 1e12)
+    monkeypatch.setattr(supervisor_module, "IDLE_TO_CPU_TIME_RATIO", 1e12)
     monkeypatch.setattr(supervisor_module, "MAX_IDLE_SECONDS", 3600)
-    wait_for(lambda: running.supervisor._rest.left() > 600)
+    wait_for(lambda: running.supervisor._rest.remaining_seconds() > 600)
     Watcher.says["w1"] = {"ended": "raylet"}
     wait_for(lambda: (running.views["w1"]["tried"], running.states()["w1"]), (["start: started"], "running"))
 
@@ -545,8 +545,8 @@ def test_judging_that_took_long_delays_the_next_by_a_second_at_most(
     running: Running, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(time, "thread_time", time.monotonic)
-    monkeypatch.setattr(supervisor_module, "IDLE_TIME_FACTOR", 1e9)
-    wait_for(lambda: running.supervisor._rest.left() > supervisor_module.TICK_SECONDS)
+    monkeypatch.setattr(supervisor_module, "IDLE_TO_CPU_TIME_RATIO", 1e9)
+    wait_for(lambda: running.supervisor._rest.remaining_seconds() > supervisor_module.TICK_SECONDS)
     Watcher.says["w1"] = {"contact_error": "away"}
     wait_for(lambda: running.states()["w1"], "lost")
 

@@ -14,7 +14,7 @@ import pytest
 from sage_cluster import ConfigManager
 from sage_cluster.config.schema import DeployConfig
 from sage_cluster.deployment.own_package import RUNTIME_DEPENDENCIES, build_sage_cluster_package
-from sage_cluster.deployment.platform import NodePlatform, normalize_name
+from sage_cluster.deployment.platform import NodePlatform, normalize_package_name
 from sage_cluster.errors import DeploymentError
 from sage_cluster.on_node import authorized_keys, systemd
 from sage_cluster.supervision import service
@@ -22,7 +22,7 @@ from tests.support.programs import make_program
 
 
 def platform(python="3.11.2"):
-    installed = tuple(sorted({normalize_name(one.name): one.version for one in distributions()}.items()))
+    installed = tuple(sorted({normalize_package_name(one.name): one.version for one in distributions()}.items()))
     return NodePlatform(python, "cp", "x86_64", "glibc 2.36", installed)
 
 
@@ -78,7 +78,7 @@ def test_the_package_names_every_dependency_that_the_managers_import():
     # Only a subprocess of an installation imports rattler, and a supervisor installs nothing.
     assert graph.find_modules_that_directly_import("rattler") == {"sage_cluster.environment.conda"}
     assert not graph.find_modules_that_directly_import("sage_cluster.environment.conda")
-    assert {normalize_name(owners[name][0]) for name in outside} - {
+    assert {normalize_package_name(owners[name][0]) for name in outside} - {
         "pydantic-core",
         "py-rattler",
     } == RUNTIME_DEPENDENCIES
@@ -87,7 +87,7 @@ def test_the_package_names_every_dependency_that_the_managers_import():
 def test_the_package_runs_by_itself(tmp_path):
     for file in build_sage_cluster_package(platform(), DeployConfig()).files:
         (tmp_path / file.path).parent.mkdir(parents=True, exist_ok=True)
-        (tmp_path / file.path).write_bytes(b"".join(file.chunks()))
+        (tmp_path / file.path).write_bytes(b"".join(file.iter_chunks()))
     program = "import sage_cluster as s; s.ConfigManager('c.yaml').create_default_config(); print(s.__file__)"
     done = subprocess.run(
         [sys.executable, "-c", program], cwd=tmp_path / "site", capture_output=True, text=True, check=True

@@ -18,7 +18,7 @@ from sage_cluster.ssh.connection import CommandResult, Target
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.steps.head import HeadStartResult
 from sage_cluster.steps.worker_steps import WorkerSteps
-from sage_cluster.supervision.health import Repair
+from sage_cluster.supervision.health import RepairAction
 from sage_cluster.supervision.repair import Repairer
 from sage_cluster.worker_manager import WorkerManager
 
@@ -82,7 +82,7 @@ def test_those_that_outlived_the_head_are_not_ended_while_it_does_not_answer(
     monkeypatch.setattr(RayNodes, "start", start)
     context.config.file.set("recovery.keep_workers", True)
     context.membership.mark_wanted(["head", "a", "b"])
-    Repairer(context).repair({"head": Repair.START})
+    Repairer(context).repair({"head": RepairAction.START})
     assert fenced == [False, False]
 
 
@@ -147,7 +147,7 @@ def after_another(context: ClusterContext, monkeypatch: pytest.MonkeyPatch) -> C
             context.config.file.set("workers_ssh_hosts", workers)
             return run(*arguments, **options)
 
-        monkeypatch.setattr(manager, "_operate", wait_and_run)
+        monkeypatch.setattr(manager, "_run_operation", wait_and_run)
         return manager
 
     return make

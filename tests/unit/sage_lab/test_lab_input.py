@@ -13,7 +13,7 @@ from click.testing import CliRunner
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from sage_cli.yaml_reader import MAX_BYTES
+from sage_cli.yaml_reader import MAX_YAML_BYTES
 from sage_lab.cli.main import main
 from sage_lab.errors import LabError, LabNameError
 from sage_lab.inventory import Inventory
@@ -47,7 +47,7 @@ def test_a_value_that_cannot_be_read_is_reported_with_its_line(tmp_path: Path, r
     [
         (b"\xff\xfe\x00", "line 1: has the byte 0xff, expected UTF-8"),
         (b"a: 1\nb: \xff\n", "line 2: has the byte 0xff, expected UTF-8"),
-        (b"#" * (MAX_BYTES + 1), f"is larger than {MAX_BYTES} bytes"),
+        (b"#" * (MAX_YAML_BYTES + 1), f"is larger than {MAX_YAML_BYTES} bytes"),
         (
             b"a0: &a0 [x]\n" + b"".join(b"a%d: &a%d [*a%d, *a%d]\n" % (i, i, i - 1, i - 1) for i in range(1, 18)),
             "more than 20000 nodes",

@@ -33,7 +33,9 @@ def test_a_record_is_on_disk_when_it_returns(tmp_path: Path) -> None:
 
 def test_undoing_a_ledger_loads_every_undo_and_using_a_lab_loads_no_faults(tmp_path: Path) -> None:
     package = Path(sage_lab.__file__).parent
-    registering = {str(path) for path in package.rglob("*.py") if "\n@undoes(" in path.read_text(encoding="utf-8")}
+    registering = {
+        str(path) for path in package.rglob("*.py") if "\n@register_undo_handler(" in path.read_text(encoding="utf-8")
+    }
     program = (
         "import sys; from pathlib import Path; from sage_lab import Lab; from sage_lab.ledger import Ledger; "
         "print('sage_lab.faults' in sys.modules); Ledger(Path(sys.argv[1])).undo(); "

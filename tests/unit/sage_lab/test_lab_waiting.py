@@ -21,7 +21,7 @@ def test_it_looks_until_nothing_is_seen(monkeypatch: pytest.MonkeyPatch) -> None
     slept: list[float] = []
     monkeypatch.setattr(time, "sleep", slept.append)
     seen = iter(([1, 2], [1], []))
-    assert wait_while(lambda: next(seen), Deadline(60), every=0.5) == []
+    assert wait_while(lambda: next(seen), Deadline(60), interval_seconds=0.5) == []
     assert slept == [0.5, 0.5]
 
 
@@ -35,7 +35,7 @@ def test_it_looks_a_last_time_at_the_deadline(monkeypatch: pytest.MonkeyPatch) -
         looked.append(now[0])
         return True
 
-    assert wait_while(look, Deadline(1.25), every=0.5)
+    assert wait_while(look, Deadline(1.25), interval_seconds=0.5)
     assert looked == [100.0, 100.5, 101.0, 101.25]
 
 

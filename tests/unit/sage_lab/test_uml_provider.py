@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from sage_cli.data import bundled_path
+from sage_cli.data import get_bundled_path
 from sage_lab import LabError, Topology
 from sage_lab.errors import CommandTimeoutError, NodeNotReadyError
 from sage_lab.progress import discard_progress
@@ -114,7 +114,7 @@ def test_another_user_can_run_the_kernel_whatever_the_umask_of_who_made_its_dire
         make_program(own / name, f"#!/bin/sh\n{text}")
     environment = {"PATH": f"{own}:/usr/bin:/bin", "SAGE_BOX_DIRECTORY": str(out)}
     subprocess.run(
-        [bundled_path() / "provision" / "uml" / "prepare.sh"], env=environment, umask=0o077, check=True, timeout=60
+        [get_bundled_path() / "provision" / "uml" / "prepare.sh"], env=environment, umask=0o077, check=True, timeout=60
     )
     assert (out / "uml" / "box").stat().st_mode & 0o777 == 0o755
 

@@ -70,7 +70,11 @@ def up(project, programs, monkeypatch):
     before_vagrant_up.prepare(project)
     create(project, *NODES)
     replay(programs, "ssh-keyscan", [{"words": [], "says": "[198.18.2.77]:9922 ssh-ed25519 AAAAKEY\n"}])
-    for owner, name in ((VagrantProvider, "join"), (VagrantProvider, "wait"), (VagrantProvider, "set_clock")):
+    for owner, name in (
+        (VagrantProvider, "join"),
+        (VagrantProvider, "wait"),
+        (VagrantProvider, "sync_clock_with_host"),
+    ):
         monkeypatch.setattr(owner, name, lambda *_: None)
     monkeypatch.setattr(VmConnectionPool, "check", lambda *_: None)
     monkeypatch.setattr(slowdown, "measure_slowdown", lambda *_: 1.0)

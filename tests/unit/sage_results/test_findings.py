@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from sage_cli.data import bundled_path
+from sage_cli.data import get_bundled_path
 from sage_results.recording.findings import APPLICATION_METADATA_KEY, build_findings
 from sage_results.recording.run import Run
 from sage_results.recording.verdict import Outcome
@@ -13,7 +13,7 @@ NO_START = "Parent suite setup failed:\nApplicationError: it did not start:\nKey
 
 
 def page_of(message, tmp_path):
-    stored = Run.read(bundled_path("tests/releases/91d74fc/stored/results"))
+    stored = Run.read(get_bundled_path("tests/releases/91d74fc/stored/results"))
     test = replace(stored.tests[0], name="A Worker Freezes", outcome=Outcome.FAILED, message=message, figures=[])
     return render_report(
         replace(stored, tests=[test, test], about={APPLICATION_METADATA_KEY: "<job>.py"}), [], tmp_path

@@ -152,8 +152,8 @@ def test_a_defect_that_is_not_there_is_not_called_caught(words: list[str], tmp_p
 def test_the_managers_do_nothing_at_when_and_work_again_afterwards(tmp_path: Path) -> None:
     """Each test says what it was, so the listener and the changed managers are judged at once."""
     program = (
-        "from pathlib import Path; from sage_cluster.operations.operations import Operations; "
-        "print(Operations(Path('cluster.yaml'))"
+        "from pathlib import Path; from sage_cluster.operations.operations import OperationRunner; "
+        "print(OperationRunner(Path('cluster.yaml'))"
         ".run('stop', lambda: [__import__('sys').exit(7)], **{'dry_run': True}).success)"
     )
     suite = tmp_path / "control.robot"

@@ -41,7 +41,7 @@ _WORKER_GROUP_PATTERN = re.compile(r"worker", re.IGNORECASE)
 _TEMPLATE_VARIABLE_PATTERN = re.compile(r"\{\{\s*(\w+)\s*\}\}")
 
 
-def from_ansible(file_name: str, data: Mapping[Any, Any], group: str) -> DraftConfig:
+def import_ansible_inventory(file_name: str, data: Mapping[Any, Any], group: str) -> DraftConfig:
     """Build a draft configuration from the hosts of ``group``, or from all hosts if no group is given.
 
     Raises ConfigError if there are no hosts, or if a host is malformed.
@@ -106,7 +106,7 @@ def _choose_head(inventory: Inventory, hosts: list[str], draft: DraftConfig) -> 
 def _build_node_entry(file_name: str, name: str, variables: Mapping[str, Any], draft: DraftConfig) -> ConfigData:
     """Build the configuration entry for a host. The entry is empty if Ansible does not reach the host over SSH."""
     if (
-        connection := _stringify_within_limit(file_name, variables.get("ansible_connection", "ssh")).rpartition(".")[2]
+        connection := _to_length_checked_str(file_name, variables.get("ansible_connection", "ssh")).rpartition(".")[2]
     ) not in _SUPPORTED_CONNECTIONS:
         draft.record_omission(name, f"its connection is {connection}, not SSH")
         return {}
@@ -117,11 +117,11 @@ def _build_node_entry(file_name: str, name: str, variables: Mapping[str, Any], d
             variable := next((candidate for candidate in names if variables.get(candidate) not in (None, "")), None)
         ):
             continue
-        template = _stringify_within_limit(file_name, variables[variable])
-        value = _stringify_within_limit(
+        template = _to_length_checked_str(file_name, variables[variable])
+        value = _to_length_checked_str(
             file_name,
             _TEMPLATE_VARIABLE_PATTERN.sub(
-                lambda match: _stringify_within_limit(file_name, template_values.get(match[1], match[0])), template
+                lambda match: _to_length_checked_str(file_name, template_values.get(match[1], match[0])), template
             ),
         )
         if not re.search(r"\{[{%]", value):
@@ -143,7 +143,7 @@ def _build_node_entry(file_name: str, name: str, variables: Mapping[str, Any], d
     return node
 
 
-def _stringify_within_limit(file_name: str, value: object) -> str:
+def _to_length_checked_str(file_name: str, value: object) -> str:
     text = str(value)
     check_limit(file_name, len(text), MAX_VALUE_LENGTH, "characters in an SSH setting")
     return text

@@ -17,7 +17,7 @@ _YAML_KEY_PATTERN = re.compile(r"[\w.-]+:(\s.*)?")
 
 def is_ini_inventory(text: str) -> bool:
     """Return whether the text looks like an Ansible inventory in INI format rather than YAML."""
-    lines = [line for _, line in _split_content_lines(text)]
+    lines = [line for _, line in _list_non_comment_lines(text)]
     has_ansible_syntax = any(
         _SECTION_HEADER_PATTERN.fullmatch(line) or re.search(r"\sansible_\w+=", line) for line in lines
     )
@@ -26,7 +26,7 @@ def is_ini_inventory(text: str) -> bool:
 
 def is_host_list(text: str) -> bool:
     """Return whether the text is a plain list of hosts, one per line. Such a list is a valid Ansible inventory."""
-    lines = [line for _, line in _split_content_lines(text)]
+    lines = [line for _, line in _list_non_comment_lines(text)]
     return bool(lines) and all(_HOST_LINE_PATTERN.fullmatch(line) for line in lines)
 
 
@@ -37,12 +37,12 @@ def parse_ini(file_name: str, text: str) -> dict[str, Any]:
     """
     groups: dict[str, Any] = {}
     name, section_kind = "ungrouped", "hosts"
-    for number, line in _split_content_lines(text):
+    for number, line in _list_non_comment_lines(text):
         check_limit(f"{file_name}:{number}", len(line), MAX_LINE_LENGTH, "characters in a line")
         if header := _SECTION_HEADER_PATTERN.fullmatch(line):
             name, section_kind = header[1], header[2] or "hosts"
         group = groups.setdefault(name, {"hosts": {}, "children": {}, "vars": {}})
-        if section_kind not in group or not (header or _parse_line(line, section_kind, group[section_kind])):
+        if section_kind not in group or not (header or _try_parse_entry(line, section_kind, group[section_kind])):
             # The message omits the line's text, because it may contain a password.
             raise ConfigError(
                 "is not a valid line of an Ansible inventory",
@@ -52,7 +52,7 @@ def parse_ini(file_name: str, text: str) -> dict[str, Any]:
     return groups
 
 
-def _parse_line(line: str, section_kind: str, entries: dict[str, Any]) -> bool:
+def _try_parse_entry(line: str, section_kind: str, entries: dict[str, Any]) -> bool:
     """Parse a host, child group or variable line into ``entries``. Return False if the line is malformed."""
     if section_kind == "vars":
         key, equals_sign, value = (text.strip() for text in line.partition("="))
@@ -67,6 +67,6 @@ def _parse_line(line: str, section_kind: str, entries: dict[str, Any]) -> bool:
     return "=" not in name and all(section_kind == "hosts" and re.match(r"\w+=", variable) for variable in variables)
 
 
-def _split_content_lines(text: str) -> list[tuple[int, str]]:
+def _list_non_comment_lines(text: str) -> list[tuple[int, str]]:
     numbered_lines = enumerate((line.strip() for line in text.removeprefix("\ufeff").splitlines()), 1)
     return [(number, line) for number, line in numbered_lines if line and line[0] not in "#;"]

@@ -60,7 +60,7 @@ class Inventory:
         for host in hostvars.keys() & self._hosts.keys():
             self._hosts[host] |= self._require_mapping(hostvars[host], host)
         self._depths = dict.fromkeys(self._variables, 1) | {"all": 0}
-        self._resolve_children()
+        self._resolve_group_hierarchy()
         self._positions = {host: position for position, host in enumerate(self._hosts)}
 
     @property
@@ -76,14 +76,14 @@ class Inventory:
         """Return a host's variables, including those inherited from its groups."""
         groups = list({"all", *self._groups_by_host[host]})
         groups.sort(key=lambda group: (self._depths[group], self._get_priority(group), group))
-        layers = [
+        variable_layers = [
             *(self._variables[group] for group in groups),
             *(self._load_variable_files("group_vars", group) for group in groups),
             self._hosts[host],
             self._load_variable_files("host_vars", host),
         ]
-        self._count_towards_limit(sum(map(len, layers)))
-        return {key: value for layer in layers for key, value in layer.items()}
+        self._count_towards_limit(sum(map(len, variable_layers)))
+        return {key: value for layer in variable_layers for key, value in layer.items()}
 
     def _get_priority(self, group: str) -> int:
         priority = str(self._variables[group].get("ansible_group_priority", ""))
@@ -123,7 +123,7 @@ class Inventory:
             self._members[group].add(name)
         check_limit(self._file_name, len(self._hosts), MAX_HOSTS, "hosts")
 
-    def _resolve_children(self) -> None:
+    def _resolve_group_hierarchy(self) -> None:
         try:
             groups_bottom_up = list(TopologicalSorter(self._children).static_order())
         except CycleError as error:

@@ -19,7 +19,7 @@ _SSH_SETTING_BY_AUTH_KEY = {"ssh_user": "user", "ssh_private_key": "key_path", "
 _ROLE_BY_START_COMMANDS_KEY = {"head_start_ray_commands": "head", "worker_start_ray_commands": "worker"}
 
 
-def from_ray_launcher(file_name: str, data: Mapping[Any, Any]) -> DraftConfig:
+def import_ray_launcher_config(file_name: str, data: Mapping[Any, Any]) -> DraftConfig:
     """Build a draft configuration from a parsed `ray up` cluster file.
 
     Raises ConfigError if the file lists no machines or is malformed.

@@ -9,10 +9,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from sage_cluster.config.importers.draft import DraftConfig
-from sage_cluster.config.importers.ray_launcher import from_ray_launcher, get_section
+from sage_cluster.config.importers.ray_launcher import get_section, import_ray_launcher_config
 
 SECTIONS_UNIQUE_TO_SAGE = ("ray", "remote")
-_TARGETS_BY_SAGE_KEY = {
+_CONFIG_KEYS_BY_SAGE_KEY = {
     "ray": {
         **{key: [("head", key)] for key in ("head_port", "dashboard_port", "dashboard_host", "temp_dir", "log_dir")},
         **{f"worker_{key}": [("worker", key)] for key in ("bind_host", "temp_dir", "log_dir")},
@@ -27,15 +27,15 @@ _TARGETS_BY_SAGE_KEY = {
 _PLACEHOLDER_ADDRESSES = ("0.0.0.0", "localhost")  # noqa: S104 - SAGE's defaults, which are compared and never bound
 
 
-def from_sage(file_name: str, data: Mapping[Any, Any]) -> DraftConfig:
+def import_sage_config(file_name: str, data: Mapping[Any, Any]) -> DraftConfig:
     """Build a draft configuration from a parsed SAGE file.
 
     Raises ConfigError if the file lists no machines or is malformed.
     """
-    draft = from_ray_launcher(
+    draft = import_ray_launcher_config(
         file_name, {key: value for key, value in data.items() if key not in SECTIONS_UNIQUE_TO_SAGE}
     )
-    for name, keys in _TARGETS_BY_SAGE_KEY.items():
+    for name, keys in _CONFIG_KEYS_BY_SAGE_KEY.items():
         section = get_section(file_name, data, name)
         for sage_key, targets in keys.items():
             if sage_key == "worker_bind_host" and section.get(sage_key) in _PLACEHOLDER_ADDRESSES:

@@ -12,7 +12,7 @@ from sage_cluster.config.importers.draft import ConfigData, DraftConfig
 from sage_cluster.errors import ConfigError
 
 
-def from_skypilot(file_name: str, data: Mapping[Any, Any], name: str) -> DraftConfig:
+def import_skypilot_pool(file_name: str, data: Mapping[Any, Any], name: str) -> DraftConfig:
     """Build a draft configuration from a SkyPilot node pool. The pool's first host becomes the head.
 
     ``name`` selects the pool, and may be empty if the file has only one. Raises ConfigError.

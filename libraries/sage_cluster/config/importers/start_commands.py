@@ -49,15 +49,15 @@ class StartCommandImporter:
             # Each entry runs in a separate shell, so this `cd` does not affect the directory in which Ray starts.
             self._omit_statement(statement)
         else:
-            self._visit(statement)
+            self._visit_statement(statement)
 
-    def _visit(self, statement: Statement, conditions: tuple[str, ...] = ()) -> None:
+    def _visit_statement(self, statement: Statement, conditions: tuple[str, ...] = ()) -> None:
         if isinstance(statement, CompoundStatement) and statement.kind in {"sequence", "and"}:
             for part in statement.parts:
                 if statement.kind == "and" and is_condition(part) and part is not statement.parts[-1]:
                     conditions += (part.text,)
                 else:
-                    self._visit(part, conditions)
+                    self._visit_statement(part, conditions)
         elif self._has_seen_ray_start:
             self._draft.record_omission(statement.text, "it runs after `ray start`")
         elif (num_ray_starts := _count_ray_starts(statement)) > 1:
@@ -79,7 +79,7 @@ class StartCommandImporter:
                 self._draft.record_omission(statement.text, "only its `ray start` is taken, without a condition")
             for part in statement.parts:
                 if statement.kind == "subshell" or _count_ray_starts(part):
-                    self._visit(part)
+                    self._visit_statement(part)
                 elif statement.kind == "pipeline" and not self._has_seen_ray_start:
                     # Keep the "|", so that a password piped into sudo is recognised and masked.
                     self._draft.record_omission(f"{part.text} | ...", "Ray is started without input")
@@ -92,7 +92,7 @@ class StartCommandImporter:
         for wrapper, script in () if call else find_nested_scripts(statement):
             if _count_ray_starts(script):
                 self._convert_wrapper_command(wrapper)
-                self._visit(script)
+                self._visit_statement(script)
         for redirection in statement.redirections:
             self._draft.record_omission(redirection, "Ray's logs are kept in temp_dir and log_dir")
 
@@ -132,11 +132,13 @@ class StartCommandImporter:
         if name.isidentifier() and name.isascii():
             self._settings.setdefault("env", {})[name] = value
         else:
-            self._visit(parse_script(f"export {word.text}"))  # the `env` setting cannot express shell expansions
+            self._visit_statement(
+                parse_script(f"export {word.text}")
+            )  # the `env` setting cannot express shell expansions
 
     def _import_setup_command(self, statement: Statement, conditions: tuple[str, ...]) -> None:
         text = f"if {' && '.join(conditions)}; then {statement.text}; fi" if conditions else statement.text
-        self._remember_variables(statement, is_unconditional=isinstance(statement, Command) and not conditions)
+        self._track_shell_variables(statement, is_unconditional=isinstance(statement, Command) and not conditions)
         words = statement.words if isinstance(statement, Command) and not conditions else ()
         if match := _CONDA_ACTIVATE_PATTERN.fullmatch(
             " ".join(word.value(self._variables) or word.unquoted for word in words)
@@ -149,7 +151,7 @@ class StartCommandImporter:
         elif text not in self._settings.setdefault("setup_commands", []):
             self._settings["setup_commands"].append(text)
 
-    def _remember_variables(self, statement: Statement, *, is_unconditional: bool) -> None:
+    def _track_shell_variables(self, statement: Statement, *, is_unconditional: bool) -> None:
         """Track shell variable assignments, so that `$PORT` can be expanded in `PORT=6380; ray start --port=$PORT`."""
         for command in iter_commands(statement):
             for word in command.words:
@@ -167,7 +169,7 @@ class StartCommandImporter:
                     self._variables.pop(name.rstrip("+"), None)
 
     def _omit_statement(self, statement: Statement, conditions: tuple[str, ...] = ()) -> None:
-        self._remember_variables(statement, is_unconditional=False)
+        self._track_shell_variables(statement, is_unconditional=False)
         if (hazard := find_hazard(statement)) == RAY_CONTROL_HAZARD:
             reason = "sage-cluster starts and stops Ray itself"
         elif hazard:

@@ -11,17 +11,19 @@ from sage_cluster.config.shell.syntax import Command, ShellSyntaxError, Statemen
 RAY_CONTROL_HAZARD = "starts or stops Ray"
 _SHELL_PROGRAMS = frozenset({"sh", "bash", "dash", "zsh", "ksh", "eval", "source", ".", "xargs"})
 _COMMAND_START_REGEX, _COMMAND_END_REGEX = r"(?:^|(?<=[\s;&|(`'\"]))(?:\S*/)?", r"(?=$|[\s;&|)`'\"])"
-_ANY_ARGS = r"(?: \S++)*? "
+_ANY_ARGS_REGEX = r"(?: \S++)*? "
 _REGEX_BY_HAZARD = {
     RAY_CONTROL_HAZARD: r"ray[\s'\",]+(?:start|stop|up|down)|(?:(?:re)?start|stop|kill)[_-]?ray\S*"
     r"|ray[_-](?:(?:re)?start|stop)\S*",
-    "ends processes or services": rf"p?kill(?! -0| -l)|killall|reboot|shutdown|poweroff|halt|fuser{_ANY_ARGS}-\w*k\w*"
-    rf"|(?:systemctl|service|supervisorctl|docker|docker-compose|podman){_ANY_ARGS}(?:stop|restart|down|prune)"
-    rf"|tmux{_ANY_ARGS}kill-\w+|scancel",
+    "ends processes or services": rf"p?kill(?! -0| -l)|killall|reboot|shutdown|poweroff|halt"
+    rf"|fuser{_ANY_ARGS_REGEX}-\w*k\w*"
+    rf"|(?:systemctl|service|supervisorctl|docker|docker-compose|podman){_ANY_ARGS_REGEX}(?:stop|restart|down|prune)"
+    rf"|tmux{_ANY_ARGS_REGEX}kill-\w+|scancel",
     "deletes or overwrites data": r"rm|rmdir|unlink|shred|truncate|dd|mv|mkfs\S*|wipefs|umount|ipcrm|-delete|--delete"
-    rf"|git{_ANY_ARGS}(?:clean|reset)|redis-cli{_ANY_ARGS}(?i:flushall|flushdb|shutdown)|shutil\.rmtree\S*",
+    rf"|git{_ANY_ARGS_REGEX}(?:clean|reset)|redis-cli{_ANY_ARGS_REGEX}(?i:flushall|flushdb|shutdown)|shutil\.rmtree\S*",
     "removes or replaces installed packages": rf"(?:pip[\d.]*|conda|mamba|micromamba|apt|apt-get|yum|dnf)"
-    rf"(?:{_ANY_ARGS}(?:uninstall|remove|purge)|(?>{_ANY_ARGS}install(?= )){_ANY_ARGS}ray(?:[\[=<>~]\S*)?)",
+    rf"(?:{_ANY_ARGS_REGEX}(?:uninstall|remove|purge)"
+    rf"|(?>{_ANY_ARGS_REGEX}install(?= )){_ANY_ARGS_REGEX}ray(?:[\[=<>~]\S*)?)",
 }
 _PATTERN_BY_HAZARD = {
     hazard: re.compile(f"{_COMMAND_START_REGEX}(?:{pattern}){_COMMAND_END_REGEX}")

@@ -13,7 +13,7 @@ from sage_cluster.config.shell.syntax import Command, ShellSyntaxError, ShellWor
 _RAY_PROGRAM_PATTERN = re.compile(r"(.*/)?ray(\.scripts(\.scripts)?)?|.*[$`].*[^/]")
 """Matches the `ray` program, its Python module, or a shell expansion such as $RAY."""
 _RAY_SUBCOMMANDS = frozenset({"start", "stop", "up", "down"})
-_GLOBAL_OPTIONS = frozenset({"--logging-level", "--logging-format"})
+_RAY_GLOBAL_OPTIONS = frozenset({"--logging-level", "--logging-format"})
 _NON_WRAPPER_PROGRAMS = frozenset({"pkill", "pgrep", "killall", "logger"})
 _HERE_DOCUMENT_PATTERN = re.compile(r"<<<\s*(?P<word>.*)|<<[^\n]*\n(?P<lines>.*)\n[^\n]*", re.DOTALL)
 
@@ -40,7 +40,7 @@ def find_ray_call(command: Command) -> RayCall | None:
         if word.is_assignment or not _RAY_PROGRAM_PATTERN.fullmatch(values[index]):
             continue
         action_index = index + 1
-        while action_index < len(values) and values[action_index].partition("=")[0] in _GLOBAL_OPTIONS:
+        while action_index < len(values) and values[action_index].partition("=")[0] in _RAY_GLOBAL_OPTIONS:
             action_index += 1 if "=" in values[action_index] else 2
         if action_index < len(values) and values[action_index] in _RAY_SUBCOMMANDS:
             return RayCall(command.words[:index], word, values[action_index], command.words[action_index + 1 :])

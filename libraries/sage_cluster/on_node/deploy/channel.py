@@ -41,15 +41,15 @@ class Channel:
         self._buffer = bytearray()
         self._write_lock = threading.Lock()
 
-    def receive(self, seconds: float | None = RECEIVE_TIMEOUT_SECONDS) -> ControllerDeployMessage:
-        """Read the next message, waiting without a limit if ``seconds`` is None.
+    def receive(self, timeout_seconds: float | None = RECEIVE_TIMEOUT_SECONDS) -> ControllerDeployMessage:
+        """Read the next message, waiting without a limit if ``timeout_seconds`` is None.
 
-        Raises DeployError if the controller has disconnected, or has been silent for ``seconds``.
+        Raises DeployError if the controller has disconnected, or has been silent for ``timeout_seconds``.
         """
         search_offset = 0
         while (newline_index := self._buffer.find(b"\n", search_offset)) < 0:
             search_offset = len(self._buffer)
-            self._buffer += _read(CHUNK_BYTES, seconds)
+            self._buffer += _read_stdin(CHUNK_BYTES, timeout_seconds)
         message: ControllerDeployMessage = json.loads(self._consume(newline_index + 1).lstrip(END_OF_INPUT).decode())
         return message
 
@@ -59,7 +59,7 @@ class Channel:
         Raises DeployError if the controller disconnects or stops sending.
         """
         while length:
-            chunk = self._consume(length) or _read(min(length, CHUNK_BYTES), RECEIVE_TIMEOUT_SECONDS)
+            chunk = self._consume(length) or _read_stdin(min(length, CHUNK_BYTES), RECEIVE_TIMEOUT_SECONDS)
             length -= len(chunk)
             yield chunk
 
@@ -95,10 +95,10 @@ class Channel:
             thread.join()
 
 
-def _read(limit: int, seconds: float | None) -> bytes:
-    readable_fds, _, _ = select.select([0], [], [], seconds)
+def _read_stdin(limit: int, timeout_seconds: float | None) -> bytes:
+    readable_fds, _, _ = select.select([0], [], [], timeout_seconds)
     if not readable_fds:
-        raise DeployError(f"the controller was silent for {seconds:g} s, so this deployment ended")
+        raise DeployError(f"the controller was silent for {timeout_seconds:g} s, so this deployment ended")
     chunk = os.read(0, limit)
     if not chunk:
         raise DeployError("the controller disconnected, so this deployment ended")

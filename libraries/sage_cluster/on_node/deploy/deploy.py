@@ -49,12 +49,12 @@ def deploy(spec: DeploySpec, channel: Channel) -> DeployResponse:
     digest = channel.receive(None)["manifest_digest"]  # The controller may need minutes to build the package.
     key = f"{digest} {environment.python} {store.root}"  # scripts contain both paths
     if spec["dry_run"]:
-        _, missing_blobs = _check_blobs(
+        _, missing_blobs = _find_intact_and_missing_blobs(
             store, _request_manifest(channel), StatSignatures.read(store.root / CURRENT_LINK_NAME)
         )
         channel.send({"lacking": list(missing_blobs)})
-        return {"release": store.current(), "previous": store.current()}
-    with store.locked(LOCK_TIMEOUT_SECONDS):
+        return {"release": store.get_current_release(), "previous": store.get_current_release()}
+    with store.hold_lock(LOCK_TIMEOUT_SECONDS):
         return _deploy(spec, environment, store, channel, key)
 
 
@@ -69,26 +69,32 @@ def rollback(spec: RollbackSpec, channel: Channel) -> DeployResponse:
     """
     store = ReleaseStore(spec["sage_home"])
     environment = _get_import_check_environment(spec, store)
-    with store.locked(LOCK_TIMEOUT_SECONDS):
+    with store.hold_lock(LOCK_TIMEOUT_SECONDS):
         current_release = store.get_release_to_roll_back(spec["operation_id"])
-        predecessor = store.before(current_release)
+        predecessor = store.get_predecessor(current_release)
         if not predecessor:
             release_names = ", ".join(store.list_installed_releases()) or "none"
             raise DeployError(
                 f"there is no release before {current_release or 'the first'}; releases here: {release_names}"
             )
         is_same_project = current_release.partition("-")[2] == predecessor.partition("-")[2]
-        if is_same_project and len(nodes := store.get_target_nodes(current_release, predecessor)) > 1:
+        if is_same_project and len(nodes := store.get_nodes_deployed_to(current_release, predecessor)) > 1:
             # Both nodes deployed this project here. With different projects, one node may just have been renamed.
             raise DeployError(
                 f"{store.root} is shared by {' and '.join(sorted(nodes))}, which cannot go back one by one; "
                 "deploy the former project again, and give each node its own directory (sage_home: ~/.sage/{name})"
             )
-        install.check_imports(store.releases / predecessor, store.manifest(predecessor), environment, spec["timeout"])
+        install.check_imports(
+            store.releases / predecessor, store.read_manifest(predecessor), environment, spec["timeout"]
+        )
         channel.send({"ready": True})
         channel.receive()
-        store.switch(predecessor)
-        return {"release": predecessor, "previous": current_release, **_finish_switch(spec, store, predecessor)}
+        store.set_current_release(predecessor)
+        return {
+            "release": predecessor,
+            "previous": current_release,
+            **_link_config_and_check_restart(spec, store, predecessor),
+        }
 
 
 def _get_import_check_environment(spec: NodeSpec, store: ReleaseStore) -> RayEnvironment:
@@ -112,12 +118,12 @@ def _deploy(
 ) -> DeployResponse:
     start_time = time.monotonic()
     store.remove_incomplete_files()
-    previous_release = store.current()
+    previous_release = store.get_current_release()
     saved_signatures = StatSignatures.read(store.root / CURRENT_LINK_NAME)
     if previous_release and saved_signatures.key == key and saved_signatures.match(store.releases / previous_release):
         return _finish_without_changes(spec, store, channel, previous_release)
     manifest = _request_manifest(channel)
-    blob_signatures, missing_blob_sizes = _check_blobs(store, manifest, saved_signatures)
+    blob_signatures, missing_blob_sizes = _find_intact_and_missing_blobs(store, manifest, saved_signatures)
     if (
         previous_release
         and not missing_blob_sizes
@@ -129,8 +135,8 @@ def _deploy(
     ):
         StatSignatures(key, file_signatures, blob_signatures).write(store.releases / previous_release)
         return _finish_without_changes(spec, store, channel, previous_release)
-    store.check_space(sum(missing_blob_sizes.values()))
-    directory = store.next_release_path(manifest["name"])
+    store.check_disk_space(sum(missing_blob_sizes.values()))
+    directory = store.get_next_release_path(manifest["name"])
     try:
         channel.send({"lacking": list(missing_blob_sizes)})
         for digest in missing_blob_sizes:
@@ -140,21 +146,21 @@ def _deploy(
         file_signatures = install.create_release_files(store, directory, manifest, environment.python, blob_signatures)
         StatSignatures(key, file_signatures, blob_signatures).write(directory)
         # The same package was resent for its configuration or a repair, so a rollback skips the earlier copy.
-        is_redeployment = previous_release.partition("-")[2] == manifest["name"] and store.get_target_nodes(
+        is_redeployment = previous_release.partition("-")[2] == manifest["name"] and store.get_nodes_deployed_to(
             previous_release
         ) == {spec["name"]}
         (directory / PREDECESSOR_FILE).write_text(
-            (is_redeployment and store.before(previous_release)) or previous_release, encoding="utf-8"
+            (is_redeployment and store.get_predecessor(previous_release)) or previous_release, encoding="utf-8"
         )
         (directory / NODE_NAME_FILE).write_text(spec["name"], encoding="utf-8")
         install.check_imports(directory, manifest, environment, spec["timeout"])
         install.write_manifest(directory, manifest)
-        tested_at = time.monotonic()
+        imports_checked_at = time.monotonic()
         channel.send({"ready": True})
         channel.receive()
-        store.switch(directory.name)
+        store.set_current_release(directory.name)
     except BaseException as error:
-        if directory.exists() and store.current() != directory.name:
+        if directory.exists() and store.get_current_release() != directory.name:
             shutil.rmtree(directory, ignore_errors=True)  # the next deployment tries again
         if not isinstance(error, OSError) or error.errno not in (errno.ENOSPC, errno.EDQUOT):
             raise
@@ -166,12 +172,12 @@ def _deploy(
         "release": directory.name,
         "previous": previous_release,
         "unchanged": False,
-        "removed": store.prune(spec["keep"]),
+        "removed": store.prune_releases(spec["keep"]),
         "seconds": {
             "receive": round(received_at - start_time, 3),
-            "install and try": round(tested_at - received_at, 3),
+            "install and try": round(imports_checked_at - received_at, 3),
         },
-        **_finish_switch(spec, store, directory.name),
+        **_link_config_and_check_restart(spec, store, directory.name),
     }
 
 
@@ -181,7 +187,7 @@ def _request_manifest(channel: Channel) -> Manifest:
     return manifest
 
 
-def _check_blobs(
+def _find_intact_and_missing_blobs(
     store: ReleaseStore, manifest: Manifest, saved_signatures: StatSignatures
 ) -> tuple[dict[str, str], dict[str, int]]:
     """Check which of the manifest's files are already stored on this node.
@@ -198,12 +204,17 @@ def _check_blobs(
 
 def _finish_without_changes(spec: NodeSpec, store: ReleaseStore, channel: Channel, release: str) -> DeployResponse:
     channel.send({"lacking": []})
-    return {"release": release, "previous": release, "unchanged": True, **_finish_switch(spec, store, release)}
-
-
-def _finish_switch(spec: NodeSpec, store: ReleaseStore, release: str) -> OptionalDeployFields:
     return {
-        "restart_needed": store.is_outdated(release, spec["temp_dir"]),
+        "release": release,
+        "previous": release,
+        "unchanged": True,
+        **_link_config_and_check_restart(spec, store, release),
+    }
+
+
+def _link_config_and_check_restart(spec: NodeSpec, store: ReleaseStore, release: str) -> OptionalDeployFields:
+    return {
+        "restart_needed": store.needs_ray_restart(release, spec["temp_dir"]),
         "configuration": install.link_configuration(store),
     }
 

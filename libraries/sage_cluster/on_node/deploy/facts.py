@@ -11,7 +11,7 @@ from sage_cluster.on_node.deploy.store import DeployError
 from sage_cluster.on_node.environment import RayEnvironment, run
 
 if TYPE_CHECKING:
-    from sage_cluster.on_node.protocol import PythonFacts
+    from sage_cluster.on_node.protocol import PythonInfo
 
 OUTPUT_MARKER = "sage-cluster-facts:"
 PYTHON_FACTS_PROGRAM = f"""
@@ -23,7 +23,7 @@ IMPLEMENTATION_TAGS = {"cpython": "cp", "pypy": "pp"}
 LIBC_CONFSTR_NAME = "CS_GNU_LIBC_VERSION"
 
 
-def query_python_facts(environment: RayEnvironment) -> PythonFacts:
+def query_python_facts(environment: RayEnvironment) -> PythonInfo:
     """Query this environment's Python for its version, platform and packages. Raises DeployError."""
     argv = [*environment.activate, environment.python, "-c", PYTHON_FACTS_PROGRAM]
     try:

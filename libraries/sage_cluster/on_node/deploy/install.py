@@ -13,7 +13,13 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.deploy.environ import DEPLOY_DIR_NAME
 from sage_cluster.on_node.deploy.signatures import SIGNATURES_FILE_NAME, get_stat_signature
-from sage_cluster.on_node.deploy.store import FORMAT_VERSION, MANIFEST_FILE_NAME, DeployError, ReleaseStore, file_digest
+from sage_cluster.on_node.deploy.store import (
+    FORMAT_VERSION,
+    MANIFEST_FILE_NAME,
+    DeployError,
+    ReleaseStore,
+    compute_file_sha256,
+)
 from sage_cluster.on_node.environment import RayEnvironment, run
 
 if TYPE_CHECKING:
@@ -110,7 +116,7 @@ def verify_release(
 
     Returns the stat signature of each file, keyed by path. Returns None if any file is missing or different.
     """
-    if store.manifest(release) != manifest:
+    if store.read_manifest(release) != manifest:
         return None
     directory = store.releases / release
     digests = {path: digest for path, digest, _, _ in manifest["files"]}
@@ -121,7 +127,7 @@ def verify_release(
         file = f"{directory}/{validate_release_path(path)}"
         signatures[path] = get_stat_signature(file)
         if signatures[path] != blob_signatures.get(digest) and not (
-            os.path.isfile(file) and file_digest(file) == digest
+            os.path.isfile(file) and compute_file_sha256(file) == digest
         ):
             return None
     return signatures

@@ -25,7 +25,7 @@ from typing import TYPE_CHECKING
 from sage_cluster.on_node.deploy.environ import CURRENT_LINK_NAME, DEPLOY_DIR_NAME
 from sage_cluster.on_node.deploy.signatures import get_stat_signature
 from sage_cluster.on_node.errors import CannotError
-from sage_cluster.on_node.processes import get_variable, list_all_processes, read_proc_strings
+from sage_cluster.on_node.processes import get_environ_value, list_all_processes, read_proc_strings
 from sage_cluster.on_node.sessions import find_session_processes
 from sage_cluster.on_node.waiting import wait_until
 
@@ -59,17 +59,18 @@ class ReleaseStore:
         self.releases = self.root / "releases"
 
     @contextmanager
-    def locked(self, wait: float) -> Iterator[None]:
+    def hold_lock(self, timeout_seconds: float) -> Iterator[None]:
         """Hold an exclusive lock on the deployment directory. The lock is also released if this process dies.
 
-        Raises DeployError if the lock is still taken after ``wait`` seconds, or if a stored release has a newer format.
+        Raises DeployError if the lock is still taken after ``timeout_seconds`` seconds, or if a stored release has a
+        newer format.
         """
         for directory in (self.blobs, self.releases):
             directory.mkdir(parents=True, exist_ok=True)
         self.root.chmod(0o700)
         lock_fd = os.open(self.root / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
-            if not wait_until(lambda: _try_lock(lock_fd), time.monotonic() + wait):
+            if not wait_until(lambda: _try_lock(lock_fd), time.monotonic() + timeout_seconds):
                 holder = os.pread(lock_fd, 200, 0).decode() or "it is just beginning"
                 raise DeployError(f"another deployment is running on this node: {holder}; deploy again after its end")
             os.ftruncate(lock_fd, 0)
@@ -78,7 +79,7 @@ class ReleaseStore:
                 os.pwrite(lock_fd, f"process {os.getpid()} since {start_timestamp}".encode(), 0)
             for release in self.list_installed_releases():
                 with suppress(OSError, ValueError):  # a damaged manifest matters only when it is used
-                    self.manifest(release)
+                    self.read_manifest(release)
             yield
         finally:
             os.close(lock_fd)
@@ -95,7 +96,7 @@ class ReleaseStore:
             if RELEASE_NAME_PATTERN.fullmatch(path.name) and path.is_dir()
         ]
 
-    def current(self) -> str:
+    def get_current_release(self) -> str:
         """Return the name of the current release, or "" if there is none."""
         try:
             name = (self.root / CURRENT_LINK_NAME).readlink().name
@@ -103,7 +104,7 @@ class ReleaseStore:
             return ""
         return name if (self.releases / name / MANIFEST_FILE_NAME).is_file() else ""
 
-    def before(self, release: str) -> str:
+    def get_predecessor(self, release: str) -> str:
         """Return the name of the release that was current before ``release``, or "" if there is none.
 
         The name is recorded at deployment, because the next older release may be one that the user rolled back. The
@@ -123,22 +124,26 @@ class ReleaseStore:
         attempt, so that it does not roll back twice.
         """
         # The name is saved in a symlink, which needs no more disk space than the rollback itself.
-        marker_link, current_release = self.root / ".rollback", self.current()
+        marker_link, current_release = self.root / ".rollback", self.get_current_release()
         with suppress(OSError):
             recorded_id, _, original_release = os.readlink(marker_link).partition(" ")
-            if operation_id and recorded_id == operation_id and current_release == self.before(original_release):
+            if (
+                operation_id
+                and recorded_id == operation_id
+                and current_release == self.get_predecessor(original_release)
+            ):
                 return original_release
         with suppress(OSError):
             marker_link.unlink(missing_ok=True)
             marker_link.symlink_to(f"{operation_id} {current_release}")
         return current_release
 
-    def get_target_nodes(self, *releases: str) -> set[str]:
+    def get_nodes_deployed_to(self, *releases: str) -> set[str]:
         """Return the names of the nodes that these releases were deployed to."""
         files = [self.releases / release / NODE_NAME_FILE for release in releases if release]
         return {file.read_text("utf-8") for file in files if file.is_file()}
 
-    def manifest(self, release: str) -> Manifest:
+    def read_manifest(self, release: str) -> Manifest:
         """Read a release's manifest. Raises DeployError if a newer version of sage-cluster-lab wrote it."""
         path = self.releases / release / MANIFEST_FILE_NAME
         content = json.loads(path.read_text("utf-8"))
@@ -149,7 +154,7 @@ class ReleaseStore:
         manifest: Manifest = content
         return manifest
 
-    def next_release_path(self, name: str) -> Path:
+    def get_next_release_path(self, name: str) -> Path:
         """Return the directory path for the next release. The directory is not created."""
         release_numbers = [int(path.name.split("-")[0]) for path in self._list_release_directories()]
         return self.releases / f"{max(release_numbers, default=0) + 1:04d}-{name}"
@@ -164,11 +169,13 @@ class ReleaseStore:
         for digest in digests:
             path = f"{self.blobs}/{digest}"
             blob_signature = get_stat_signature(path)
-            if blob_signature and (blob_signature == verified_signatures.get(digest) or file_digest(path) == digest):
+            if blob_signature and (
+                blob_signature == verified_signatures.get(digest) or compute_file_sha256(path) == digest
+            ):
                 intact_signatures[digest] = blob_signature
         return intact_signatures
 
-    def check_space(self, required_bytes: int) -> None:
+    def check_disk_space(self, required_bytes: int) -> None:
         """Raise DeployError unless the disk has room for ``required_bytes`` plus a reserve."""
         disk_stats = os.statvfs(self.root)
         free_bytes = disk_stats.f_bavail * disk_stats.f_frsize
@@ -178,7 +185,7 @@ class ReleaseStore:
                 f"{DISK_RESERVE_BYTES} stay in reserve; make room, then deploy again"
             )
 
-    def switch(self, release: str) -> None:
+    def set_current_release(self, release: str) -> None:
         """Make a release the current one, atomically and durably."""
         sync_file_system(self.root)
         link = self.root / f".{CURRENT_LINK_NAME}.new"
@@ -200,16 +207,16 @@ class ReleaseStore:
         for name in filter(PARTIAL_BLOB_NAME_PATTERN.fullmatch, os.listdir(self.blobs)):
             os.unlink(f"{self.blobs}/{name}")
 
-    def prune(self, num_releases_to_keep: int) -> list[str]:
+    def prune_releases(self, num_releases_to_keep: int) -> list[str]:
         """Remove old releases, and return their names.
 
         The last ``num_releases_to_keep`` releases are kept, counting back from the current one. Releases that a running
         process uses are also kept. Uploaded files that no release needs any more are deleted.
         """
-        releases_to_keep, release = self.find_releases_in_use(), self.current()
+        releases_to_keep, release = self.find_releases_in_use(), self.get_current_release()
         for _ in range(num_releases_to_keep):
             releases_to_keep.add(release)
-            release = self.before(release)
+            release = self.get_predecessor(release)
         removed_releases = [name for name in self.list_installed_releases() if name not in releases_to_keep]
         for name in removed_releases:
             (self.releases / name / MANIFEST_FILE_NAME).unlink()
@@ -220,7 +227,7 @@ class ReleaseStore:
     def drop_unused_blobs(self) -> None:
         unused_blobs = set(os.listdir(self.blobs))
         for release in self.list_installed_releases():
-            unused_blobs.difference_update(file[1] for file in self.manifest(release)["files"])
+            unused_blobs.difference_update(file[1] for file in self.read_manifest(release)["files"])
         for name in filter(BLOB_NAME_PATTERN.fullmatch, unused_blobs):
             os.unlink(f"{self.blobs}/{name}")
 
@@ -234,7 +241,7 @@ class ReleaseStore:
             }
         return releases
 
-    def is_outdated(self, release: str, temp_dir: str) -> bool:
+    def needs_ray_restart(self, release: str, temp_dir: str) -> bool:
         """Return whether the Ray running in ``temp_dir`` must be restarted to use ``release``.
 
         That is the case if the release is missing from the PYTHONPATH of the raylet or the GCS. Ray's Python processes
@@ -244,7 +251,7 @@ class ReleaseStore:
         environs = [
             process.environ for process in find_session_processes(temp_dir) if process.role in {"raylet", "gcs"}
         ]
-        return any(site_dir not in get_variable(environ, "PYTHONPATH").split(":") for environ in environs)
+        return any(site_dir not in get_environ_value(environ, "PYTHONPATH").split(":") for environ in environs)
 
 
 def _try_lock(lock_fd: int) -> bool:
@@ -256,10 +263,12 @@ def _try_lock(lock_fd: int) -> bool:
 
 
 def list_process_pythonpaths() -> list[str]:
-    return [get_variable(read_proc_strings(process.pid, "environ"), "PYTHONPATH") for process in list_all_processes()]
+    return [
+        get_environ_value(read_proc_strings(process.pid, "environ"), "PYTHONPATH") for process in list_all_processes()
+    ]
 
 
-def file_digest(path: str) -> str:
+def compute_file_sha256(path: str) -> str:
     """Return a file's SHA-256 digest, or "" if the file is missing. Raises OSError."""
     hasher = hashlib.sha256()
     with suppress(FileNotFoundError), open(path, "rb") as file:

@@ -18,7 +18,7 @@ class CannotError(Exception):
 def wait_until(
     condition: Callable[[], Any], timeout_message: str, timeout_seconds: float = DEFAULT_WAIT_TIMEOUT
 ) -> None:
-    """Wait until the condition is true. Raises CannotError with ``timeout_message`` after ``timeout_seconds`` seconds."""
+    """Wait until the condition is true. Raises CannotError with ``timeout_message`` after ``timeout_seconds``."""
     expires_at = time.monotonic() + timeout_seconds
     while not condition():
         if time.monotonic() >= expires_at:

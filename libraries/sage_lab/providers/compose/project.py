@@ -8,14 +8,14 @@ from typing import Any
 
 import yaml
 
-from sage_cli.data import bundled_path
+from sage_cli.data import get_bundled_path
 from sage_lab.files import SHARED_DIRECTORY
 from sage_lab.model import LabNode
 from sage_lab.providers.container.layers import SHARED_LAYER_NAME
 from sage_lab.providers.container.runc import list_available_capabilities
 from sage_lab.topology import Topology
 
-BASE_COMPOSE_FILE = bundled_path("compose.yaml")
+BASE_COMPOSE_FILE = get_bundled_path("compose.yaml")
 WRITABLE_DIRECTORIES = ("etc", "home", "opt", "root", "srv", "tmp", "var")
 """The top-level directories that a node can write to. They are stored on the node's own disk."""
 _READ_ONLY_OPTIONS = {"read_only": True}

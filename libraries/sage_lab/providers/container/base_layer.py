@@ -12,14 +12,14 @@ import stat
 from collections.abc import Sequence
 from pathlib import Path
 
-from sage_cli.data import bundled_path
+from sage_cli.data import get_bundled_path
 from sage_lab import files
 from sage_lab.errors import ProvisionError
 from sage_lab.machine import commands
 from sage_lab.model import Completed
 from sage_lab.providers.namespaced import USERS_BY_NAME
 
-PROVISION_SCRIPTS_DIRECTORY = bundled_path("provision/node")
+PROVISION_SCRIPTS_DIRECTORY = get_bundled_path("provision/node")
 PROVISION_MOUNT_POINT = Path("/run/provision")
 """The directory on a node where the provisioning scripts are mounted while they run."""
 EMPTY_DIRECTORY_MODES = {

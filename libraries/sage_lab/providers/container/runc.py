@@ -181,7 +181,7 @@ class Runtime:
             try:
                 commands.run([*self._runc_command, "pause", self._get_container_id(node)])
             except HostCommandError as error:
-                if "unable to freeze" not in str(error) or not deadline.left():
+                if "unable to freeze" not in str(error) or not deadline.remaining_seconds():
                     raise
             else:
                 return

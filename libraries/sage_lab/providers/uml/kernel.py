@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from sage_cli.data import cache_directory
+from sage_cli.data import get_cache_directory
 from sage_lab.errors import CommandTimeoutError
 from sage_lab.machine import commands, user_namespace
 
@@ -23,7 +23,7 @@ _BOOT_TIMEOUT = 60.0
 
 def get_image_cache_directory() -> Path:
     """Return the directory that caches the kernel, disk image and Vagrant box. They are built on first use."""
-    return Path(os.environ.get("SAGE_BOX_DIRECTORY") or cache_directory() / "box").absolute()
+    return Path(os.environ.get("SAGE_BOX_DIRECTORY") or get_cache_directory() / "box").absolute()
 
 
 def get_kernel_directory() -> Path:

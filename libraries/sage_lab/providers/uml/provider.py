@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, ClassVar
 
-from sage_cli.data import bundled_path
+from sage_cli.data import get_bundled_path
 from sage_lab import files
 from sage_lab.errors import LabError, NodeNotReadyError
 from sage_lab.machine import box_scripts, cgroups, commands, user_namespace
@@ -100,7 +100,7 @@ class UmlProvider(ContainerProvider):
         """Build the kernel and the base disk unless they already exist. Raises HostCommandError."""
         if not are_kernel_and_disk_built():
             report("building the kernel and the disk from Debian's packages, once; it takes a few minutes")
-            script = bundled_path("provision/uml/prepare.sh")
+            script = get_bundled_path("provision/uml/prepare.sh")
             box_scripts.run(script, directory=self.disk.parent, report=report, fix="fix the errors above")
 
     def build(self, report: ProgressCallback) -> None:
@@ -158,9 +158,9 @@ class UmlProvider(ContainerProvider):
 
     def _write_machine_files(self, node: LabNode, authorized_key: str, template: dict[str, Any]) -> None:
         directory = self.get_machine_directory(node)
-        shutil.copytree(bundled_path("provision/node"), directory / "steps")
-        shutil.copy(bundled_path("provision/box/machine/40-lab-sshd.sh"), directory / "steps")
-        shutil.copy(bundled_path("provision/uml/start.sh"), directory)
+        shutil.copytree(get_bundled_path("provision/node"), directory / "steps")
+        shutil.copy(get_bundled_path("provision/box/machine/40-lab-sshd.sh"), directory / "steps")
+        shutil.copy(get_bundled_path("provision/uml/start.sh"), directory)
         shutil.copy(self.directory / "hosts", directory)
         for key in (self.directory / "keys" / node.name).iterdir():
             shutil.copy(key, directory)

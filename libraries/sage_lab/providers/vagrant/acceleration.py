@@ -185,7 +185,7 @@ def try_boot_with_libvirt(driver: str) -> tuple[bool, str]:
             timed_out = wait_while(
                 lambda: not _find_console_line(console, boot_sector.BOOT_MESSAGE) and is_running(),
                 Deadline(BOOT_TIMEOUT),
-                every=_POLL_SECONDS,
+                interval_seconds=_POLL_SECONDS,
             )
         return _evaluate_boot(
             console,

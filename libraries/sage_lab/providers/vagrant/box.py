@@ -6,13 +6,13 @@ import os
 from pathlib import Path
 from typing import NamedTuple
 
-from sage_cli.data import bundled_path
+from sage_cli.data import get_bundled_path
 from sage_lab.errors import LabError
 from sage_lab.machine import box_scripts, lock
 from sage_lab.progress import ProgressCallback
 from sage_lab.providers.uml.kernel import get_image_cache_directory
 
-BOX_BUILD_SCRIPT = bundled_path("provision/box/build.sh")
+BOX_BUILD_SCRIPT = get_bundled_path("provision/box/build.sh")
 _BUILD_LOCK_TIMEOUT = 3600.0
 """Seconds to wait for another process that builds the box."""
 

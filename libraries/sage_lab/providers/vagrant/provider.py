@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 import yaml
 
-from sage_cli.data import bundled_path
+from sage_cli.data import get_bundled_path
 from sage_lab import files
 from sage_lab.errors import CommandTimeoutError, MachineError, NodeNotReadyError, NodeStateError
 from sage_lab.ledger import Ledger
@@ -75,7 +75,7 @@ class VagrantProvider(Provider):
     def describe(self) -> Mapping[str, Any]:
         """Return $SAGE_BOX, $SAGE_ACCELERATION and a digest of the Vagrantfile and the provisioning scripts."""
         variables = {key: os.environ.get(key, "") for key in ("SAGE_BOX", "SAGE_ACCELERATION")}
-        sources = [bundled_path("Vagrantfile"), *sorted(bundled_path("provision/box/machine").glob("*.sh"))]
+        sources = [get_bundled_path("Vagrantfile"), *sorted(get_bundled_path("provision/box/machine").glob("*.sh"))]
         return {**variables, "sources": hashlib.sha256(b"".join(file.read_bytes() for file in sources)).hexdigest()}
 
     def prepare(self, report: ProgressCallback) -> None:
@@ -303,7 +303,7 @@ class VagrantProvider(Provider):
             # Keep Vagrant's locks and machine state in the lab's directory, so that they are removed with it.
             "VAGRANT_DOTFILE_PATH": str(self.project.state_directory),
         }
-        return VagrantCommand(bundled_path(), environment, self.directory / "vagrant.log")
+        return VagrantCommand(get_bundled_path(), environment, self.directory / "vagrant.log")
 
 
 @dataclass(frozen=True, kw_only=True)

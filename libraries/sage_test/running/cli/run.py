@@ -11,7 +11,7 @@ from typing import Any
 import click
 from click.core import ParameterSource
 
-from sage_cli.data import bundled_path
+from sage_cli.data import get_bundled_path
 from sage_results.report.__main__ import main as verdict
 from sage_test.running.cli.options import (
     add_selection_options,
@@ -22,7 +22,7 @@ from sage_test.running.cli.options import (
 )
 from sage_test.running.cli.try_application import try_job
 
-BUILT_IN_SUITE_DIRECTORY = bundled_path("resources")
+BUILT_IN_SUITE_DIRECTORY = get_bundled_path("resources")
 """The directory of the suites that commands run internally."""
 
 

@@ -37,7 +37,7 @@ def content(pattern, *contents):
     ],
 )
 def test_files_are_compared_by_their_format(pattern, before, after, difference):
-    found = content(pattern, *before).difference(content(pattern, *after))
+    found = content(pattern, *before).describe_difference(content(pattern, *after))
     assert (found[: len(difference)], bool(found)) == (difference, bool(difference))
 
 

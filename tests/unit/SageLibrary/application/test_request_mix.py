@@ -48,13 +48,15 @@ def test_weights_hold_in_every_short_stretch(mix):
 
 
 def test_a_row_overrides_arguments_and_adds_headers(mix):
-    (probe,) = mix("ask,status,headers\n/a,,b: 3; C: x; q=1", requests="a.csv", status=201, headers="A: 1; B: 2").each()
+    (probe,) = mix(
+        "ask,status,headers\n/a,,b: 3; C: x; q=1", requests="a.csv", status=201, headers="A: 1; B: 2"
+    ).iter_probes()
     assert (probe.status, probe.headers) == (201, {"A": "1", "B": "3", "C": "x; q=1"})
 
 
 def test_values_are_escaped_for_their_place(mix):
     cells = {"ask": "POST /?q={{item}}", "body": '{"item": "{{item}}", "n": {{n}}}', "expect": "{{n}}"}
-    first, second, third = mix('item,n\n"a&""b",1\n{{n}},2', data="a.csv", **cells).each(3)
+    first, second, third = mix('item,n\n"a&""b",1\n{{n}},2', data="a.csv", **cells).iter_probes(3)
     assert first.call.encoded_path == "/?q=a%26%22b"
     assert json.loads(first.body) == {"item": 'a&"b', "n": 1}
     assert json.loads(second.body) == {"item": "{{n}}", "n": 2}
@@ -62,12 +64,12 @@ def test_values_are_escaped_for_their_place(mix):
 
 
 def test_braces_in_a_body_without_data_are_sent_as_they_are(mix):
-    assert next(mix(body="Hello {{name}}").each()).body == "Hello {{name}}"
+    assert next(mix(body="Hello {{name}}").iter_probes()).body == "Hello {{name}}"
 
 
 def test_a_binary_body_is_unchanged(mix, tmp_path):
     (tmp_path / "a.png").write_bytes(bytes(range(256)))
-    (probe,) = mix(body_file="a.png").each()
+    (probe,) = mix(body_file="a.png").iter_probes()
     assert probe.body.encode(errors="surrogateescape") == bytes(range(256))
     assert probe.headers == {"Content-Type": "image/png"}
 
@@ -78,7 +80,7 @@ def test_a_secret_is_sent_and_masked_even_where_a_response_is_cut(mix, monkeypat
         requests.load_secrets()
     monkeypatch.setenv("SHOP_TOKEN", "zqxj-1234567890")
     requests.load_secrets()
-    (probe,) = requests.each()
+    (probe,) = requests.iter_probes()
     assert probe.headers["Authorization"] == "Bearer zqxj-1234567890"
     assert "zqxj" not in repr(probe) + probe.problem_of(
         Response(200, "." * (MAX_EXCERPT_LENGTH - 6) + "zqxj-1234567890")

@@ -40,7 +40,7 @@ def test_a_seed_repeats_and_every_pair_comes_before_any_repeats():
 def test_a_failure_is_shrunk_and_replayed(seed):
     search = search_of(lambda row: row.faults == "frozen" and row.lasting.seconds >= 2)
     row = search.shrink(search.find(rows(seed))).row
-    assert (row.when, row.upgrade) == (NO_DELAY, "")
+    assert (row.trigger, row.upgrade) == (NO_DELAY, "")
     assert row.lasting.seconds in {2, 3}
     assert "3 of 3" in search.describe_failure_rate(row)
 

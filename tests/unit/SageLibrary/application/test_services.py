@@ -98,7 +98,7 @@ def judged(server, **cells):
 def test_a_right_answer_passes(server, field, expect):
     judgement = judged(server, body='{"a": [{"price": 42}], "name": "7", "ok": true}', field=field, expect=expect)
     judgement.raise_unless_passed()
-    assert judgement.figures[0].answered == judgement.figures[0].asked > 0
+    assert judgement.workload_stats[0].answered == judgement.workload_stats[0].asked > 0
 
 
 @pytest.mark.parametrize(
@@ -111,7 +111,7 @@ def test_a_wrong_answer_fails(server, body, field, expect):
 
 
 def test_another_status_is_no_answer(server):
-    assert "was answered: HTTP 503 no json" in judged(server, body="no json").untested
+    assert "was answered: HTTP 503 no json" in judged(server, body="no json").inconclusive_reason
 
 
 def status(state="RUNNING", minimum=None, **replicas):

@@ -90,7 +90,7 @@ def test_a_duplicate_fails_whether_acknowledged_or_not(judged, read, status):
 
 @pytest.mark.parametrize("copies", [0, 1])
 def test_a_write_that_timed_out_may_be_stored_or_not(judged, copies):
-    assert not judged("/all", copies=copies, status=504).broken
+    assert not judged("/all", copies=copies, status=504).violations
 
 
 def test_a_write_may_become_visible_late(judged):
@@ -107,7 +107,7 @@ def test_a_read_that_only_echoes_is_refused(judged):
 
 
 def test_a_promise_on_writes_needs_a_read_back(judged):
-    assert "read_back=" in judged("").untested
+    assert "read_back=" in judged("").inconclusive_reason
 
 
 def test_a_read_by_id_cannot_prove_that_nothing_is_duplicated():

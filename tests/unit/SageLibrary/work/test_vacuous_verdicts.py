@@ -109,14 +109,14 @@ def test_the_warm_up_is_no_stall():
     written = begun()
     written.answer(written.ask(0, 100), 108, None)
     written.answer(written.ask(1, 108), 108.5, None)
-    assert judged(written).figures[0].stall == pytest.approx(0.5)
+    assert judged(written).workload_stats[0].stall == pytest.approx(0.5)
 
 
 def test_a_wait_that_a_fault_prolongs_counts_from_the_fault():
     written = begun()
     written.answer(written.ask(0, 100), 108, None)
     fault(written, at=102)
-    assert judged(written).figures[0].stall == pytest.approx(6)
+    assert judged(written).workload_stats[0].stall == pytest.approx(6)
 
 
 def test_messages_count_from_the_start_of_the_test():
