@@ -60,9 +60,9 @@ Every Node Should Run
     ...    | Every Node Should Run |
     Every Node Should Be    running
     Live Ray Nodes Should Be    @{NODES}
-    Node Should Run Ray Processes    head    gcs_server    raylet
+    Node Should Run Only These Ray Processes    head    gcs_server    raylet
     FOR    ${worker}    IN    @{WORKERS}
-        Node Should Run Ray Processes    ${worker}    raylet
+        Node Should Run Only These Ray Processes    ${worker}    raylet
     END
 
 Every Node Should Be Clean
@@ -98,10 +98,10 @@ Workers Use Conda Environment
         Set Test Message    With a shell stand-in for conda; real conda is tested nightly.
     END
 
-Stop All Workers And Unplug One
+Stop All Workers And Disconnect One From The Network
     [Documentation]    Stops all workers, then runs `Unplug` on one. Fails if the stop fails.
     ...
-    ...    | Stop All Workers And Unplug One | worker-2 |
+    ...    | Stop All Workers And Disconnect One From The Network | worker-2 |
     [Tags]    left-broken
     [Arguments]    ${worker}
     Stop Workers
@@ -324,10 +324,10 @@ Everything Is Killed
     Kill All Cluster Processes
 
 Workers Are Stopped And Worker Is Unplugged
-    [Documentation]    *DEPRECATED* Use `Stop All Workers And Unplug One`.
+    [Documentation]    *DEPRECATED* Use `Stop All Workers And Disconnect One From The Network`.
     [Tags]    left-broken
     [Arguments]    ${worker}
-    Stop All Workers And Unplug One    ${worker}
+    Stop All Workers And Disconnect One From The Network    ${worker}
 
 End The Story
     [Documentation]    *DEPRECATED* Use `Clean Up After The Test`.

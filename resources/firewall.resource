@@ -26,11 +26,11 @@ Block Ray Worker Ports On
     [Arguments]    ${node}
     Block Ports On    ${node}    10002-19999
 
-Block The Highest Raylet Port On
+Block The Raylet's Highest Port On
     [Documentation]    Rejects connections to the raylet's highest port with a TCP reset. Other ports stay open.
     ...
     ...    Fails if no raylet listens on the node, or if ``nft`` fails there.
-    ...    | Block The Highest Raylet Port On | head |
+    ...    | Block The Raylet's Highest Port On | head |
     [Arguments]    ${node}
     ${find}=    Catenate    ss -Hltnp | grep '"raylet"' | awk '{ print $4 }' | grep -v '127\\.0\\.0\\.1\\|::1\\]'
     ...    | sed 's/.*://' | sort -n | tail -n 1 | grep .
@@ -73,9 +73,9 @@ Firewall Closes The Ports Of Ray's Workers On
     Block Ray Worker Ports On    ${node}
 
 Firewall Refuses The Last Port Of The Raylet On
-    [Documentation]    *DEPRECATED* Use `Block The Highest Raylet Port On`.
+    [Documentation]    *DEPRECATED* Use `Block The Raylet's Highest Port On`.
     [Arguments]    ${node}
-    Block The Highest Raylet Port On    ${node}
+    Block The Raylet's Highest Port On    ${node}
 
 Firewall Closes
     [Documentation]    *DEPRECATED* Use `Block Ports On`.

@@ -5,15 +5,15 @@ Resource         cluster.resource
 
 
 *** Keywords ***
-Bring A Large Lab Up
+Set Up A Large Lab
     [Documentation]    Runs `Bring The Lab Up` with long timeouts and no supervisor.
     ...
     ...    With ``workers`` 0, uses `Get Max Worker Count`. Fails if the lab cannot be built.
-    ...    | Bring A Large Lab Up | 20 |
+    ...    | Set Up A Large Lab | 20 |
     [Arguments]    ${workers}
     ${workers}=    Get Max Worker Count    ${workers}
     Bring The Lab Up    workers=${workers}
-    Skip Unless The Lab Has Workers    ${workers}
+    Skip Unless The Lab Has Enough Workers    ${workers}
     Configure    recovery.enabled    false
     Configure    cluster.start_timeout    600
     Configure    ssh.connect_timeout    30
@@ -27,7 +27,7 @@ The Cluster Has Ten Workers And Is Stopped
     Stop The Cluster
     Restore The Configuration
     The Cluster Is Stopped
-    Limit Configured Workers    10
+    Limit The Number Of Configured Workers To    10
 
 The Cluster Has Ten Workers And Is Running
     [Documentation]    Runs `The Cluster Has Ten Workers And Is Stopped`, then starts the cluster.
@@ -53,3 +53,8 @@ The Cluster Has Ten Workers And Is Supervised
 The Cluster Has Ten Workers And Runs
     [Documentation]    *DEPRECATED* Use `The Cluster Has Ten Workers And Is Running`.
     The Cluster Has Ten Workers And Is Running
+
+Bring A Large Lab Up
+    [Documentation]    *DEPRECATED* Use `Set Up A Large Lab`.
+    [Arguments]    ${workers}
+    Set Up A Large Lab    ${workers}

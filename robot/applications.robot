@@ -80,7 +80,7 @@ Ray Tune Finishes Every Trial
     disk full    the busiest worker    5 s
     rolling restart    all workers    0 s
 
-Single-Replica Service Fails And A Fix Is Suggested
+A Fix Is Suggested If A Service With One Replica Fails
     Given Declare Worker    worker-2    gpus=1
     And Serve Application    shop/fragile.yaml    ask=GET /price?item=3    field=price    expect=42
     Then Run Keyword And Expect Error    *Prices has one replica: set num_replicas to 2*
@@ -117,7 +117,7 @@ A Service Produces Logs And Metrics
     And Run Keyword And Expect Error    *the nearest name is ray_shop_quotes_total*
     ...    Metric Should Be    ray_shop_quote_total    at most 5    within=0 s
 
-Combined Faults Can Target A Worker Selected By Label
+A Job Survives Faults On Two Workers, One Chosen By Label
     Given Declare Worker    worker-1    cpus=2    memory=1 GiB    labels=zone=East, disk=fast
     And Submit Job    python sums.py --tasks 24    working_dir=sums    expect=total 276
     Then Metric Should Be    ray_resources{Name="CPU"}    2    target=a node with label zone=East

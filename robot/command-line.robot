@@ -35,14 +35,14 @@ Read-Only Commands Print The Expected Output
     0    --version    version
     0    scale --help    HOST[:PORT]    Examples
 
-Info Shows The Configured Head Port
+The Info Command Shows The Configured Head Port
     [Documentation]    The output also has the address at which other machines reach the head, however they resolve its
     ...    name.
     ${port}=    Get Setting    head.head_port
     ${address}=    Get Node Address    head
     Command Should Exit With    0    info    gcs_address    ${address}:${port}
 
-Configuration May Name The Head By Its IP Address
+The Head Can Be Specified By Its IP Address
     [Documentation]    A head named by its address is still the head of the same cluster, which can be stopped.
     ${address}=    Get Node Address    head
     Given Configure    head.host    ${address}
@@ -154,27 +154,27 @@ Following A Log Shows New Lines
     Then Command Should Exit With    0    logs head head --log followed.log --lines 1    head \ last\nhead \ last
     When Run On Node    head
     ...    set -e; for i in $(seq 200); do echo $i; pidof -q tail || sleep .02; done >>${log} 2>/dev/null &
-    And Begin Operation    head    logs    --log    followed.log    --follow    --lines    1000
-    Then Operation Should Print    begun
+    And Start Background Operation    head    logs    --log    followed.log    --follow    --lines    1000
+    Then Background Operation Should Print    begun
     ${numbers}=    Evaluate    "\\n".join(map(str, range(1, 201)))
-    And Operation Should Print    ${numbers}    within=20 s
+    And Background Operation Should Print    ${numbers}    within=20 s
     When Run On Node    head    { printf 'in two ' && sleep 1.2 && echo pieces; } >> ${log}
-    Then Operation Should Print    in two pieces    within=5 s
+    Then Background Operation Should Print    in two pieces    within=5 s
     When Run On Node    head    mv ${log} ${log}.1 && echo in a new file > ${log}    user=sage
-    Then Operation Should Print    in a new file    within=20 s
-    [Teardown]    Interrupt The Operation
+    Then Background Operation Should Print    in a new file    within=20 s
+    [Teardown]    Interrupt The Background Operation
 
 Logs Are Read From The Named Worker
     ${directory}=    Get Setting    worker.temp_dir
     VAR    ${log}=    '${directory}/session_latest/logs/own.log'
     Given Run On Node    worker-2    { echo of the second && seq 20; } > ${log}    user=sage
     Then Command Should Exit With    0    logs worker-2 --log own.log    of the second
-    When Begin Operation    logs    worker-2    --log    own.log    --follow    --grep    o    --lines    9
+    When Start Background Operation    logs    worker-2    --log    own.log    --follow    --grep    o    --lines    9
     And Run On Node    worker-2    for i in 1 2 3 4; do sleep 0.4 && echo and more || exit; done >> ${log}
-    Then Operation Should Print    of the second\nand more    within=5 s
-    [Teardown]    Interrupt The Operation
+    Then Background Operation Should Print    of the second\nand more    within=5 s
+    [Teardown]    Interrupt The Background Operation
 
-Restart Leaves Workers Running If The Head Is Unreachable
+Workers Keep Running When A Restart Cannot Reach The Head
     [Documentation]    The workers keep running; the check after every operation verifies that.
     Given Configure    head.ssh_port    2222
     When Restart The Cluster
@@ -185,10 +185,10 @@ Restart Leaves Workers Running If The Head Is Unreachable
 
 Interrupted Operation Reports Its Progress
     Given Slow Down Ray Shutdown On    worker-2
-    And Begin Operation    worker    stop    worker-2
+    And Start Background Operation    worker    stop    worker-2
     And Wait Until Keyword Succeeds    20 s    0.2 s    Run On Node    worker-2    ! pgrep -x raylet
-    When Interrupt The Operation
-    Then Operation Should Print    interrupted. worker-2:
+    When Interrupt The Background Operation
+    Then Background Operation Should Print    interrupted. worker-2:
     And Node Should Be    worker-2    stopped    within=1 minute
 
 Status Reports A Missing Worker
@@ -199,7 +199,7 @@ Status Reports A Missing Worker
     1    worker status    worker-1    stopped    worker-2    running
     0    head status    running
 
-Ray Node Missing From The Configuration Is Reported And Drained
+Reconcile Command Drains A Ray Node That Is Not In The Configuration
     [Documentation]    Ray was started on a machine that is not in the configuration. It is drained even while a
     ...    configured worker does not answer. That worker does not block a restart of the others; a rolling restart is
     ...    refused until it is removed from the configuration.
@@ -208,7 +208,7 @@ Ray Node Missing From The Configuration Is Reported And Drained
     And Command Should Exit With    0    reconcile --dry-run    drain it
     When Add Worker To The Configuration    no-such-node
     Then Command Should Exit With    1    reconcile    no-such-node
-    And Wait Until Keyword Succeeds    5 s    0.5 s    Node Should Run Ray Processes    new-worker
+    And Wait Until Keyword Succeeds    5 s    0.5 s    Node Should Run Only These Ray Processes    new-worker
     And Command Should Exit With    1    worker restart --rolling worker-1    no-such-node is away
     And Command Should Exit With    1    restart    no-such-node
     And The Active Workers Should Be    @{WORKERS}
@@ -231,7 +231,7 @@ No Worker Is Removed While The Head Is Unreachable
     Then Command Should Exit With    1    scale remove no-such-node    does not resolve
     [Teardown]    Clean Up After The Test
 
-Nodes Stay Marked For Repair After A Failed Restart
+Nodes Remain Eligible For Automatic Repair After A Failed Restart
     [Documentation]    First the head restarts without a dashboard or a usable log directory, and does not wait for the
     ...    workers, which keep running. Then two restarts fail. The head and the workers must still be marked as wanted,
     ...    so that a supervisor would try again; the check after every operation verifies that.
@@ -251,12 +251,12 @@ Worker Restart Is Refused While The Head Is Stopped
     [Documentation]    Workers could not rejoin without a head, so they keep running their work. A forced stop waits for
     ...    no process. `status --watch` shows that the head stopped, and its logs can still be read.
     ${session}=    Get Ray Session
-    Given Begin Operation    status    --watch
-    And Operation Should Print    "state": "running"
+    Given Start Background Operation    status    --watch
+    And Background Operation Should Print    "state": "running"
     And Slow Down Ray Shutdown On    head
     When Command Should Affect Only These Nodes    head stop --force    head    worker-1    worker-2
     Then The Operation Should Succeed    within=10 s
-    And Operation Should Print    "state": "stopped"
+    And Background Operation Should Print    "state": "stopped"
     And Command Should Exit With    0    logs head --log monitor.log --grep session_name    ${session}
     ${before}=    Get Raylet Identity    worker-1
     And Command Should Exit With    1    worker restart worker-1    the head does not run
@@ -267,7 +267,7 @@ Worker Restart Is Refused While The Head Is Stopped
     When Slow Down Ray Shutdown On    worker-1
     And Command Should Affect Only These Nodes    stop --force    worker-1
     Then The Operation Should Succeed    within=10 s
-    [Teardown]    Interrupt The Operation
+    [Teardown]    Interrupt The Background Operation
 
 Logs Of Earlier Sessions Are Kept
     [Documentation]    The newest logs are shown, even if the head died and continued in the same session.
@@ -330,8 +330,8 @@ Head Address And Worker Temp Dir Are Passed To Ray
 
 Dry Run Reports Settings That Would Break A Start
     [Documentation]    A configured value, and the error that a dry run reports for it.
-    [Setup]    Stop The Cluster And Create Another User's Directory
-    [Template]    Setting Should Make The Dry Run Fail
+    [Setup]    Stop The Cluster And Create A Directory Owned By Another User
+    [Template]    Dry Run Should Fail With The Setting
     # KEY    VALUE    EXPECTED ERROR
     head.ray_command    no-such-ray    'no-such-ray' is not an executable file
     head.conda_env    nothing    conda environment 'nothing' is not on this node
@@ -367,14 +367,14 @@ Dry Run Reports A Port In Use
 
 
 *** Keywords ***
-Setting Should Make The Dry Run Fail
+Dry Run Should Fail With The Setting
     [Documentation]    Sets the key. Fails unless a dry run of the start fails and prints all the texts.
     [Arguments]    ${key}    ${value}    @{texts}
     Configure    ${key}    ${value}
     Command Should Exit With    1    start --dry-run    @{texts}
     [Teardown]    Restore The Configuration
 
-Stop The Cluster And Create Another User's Directory
+Stop The Cluster And Create A Directory Owned By Another User
     [Documentation]    The directory is world-writable, but unsafe: its owner could replace other users' files.
     The Cluster Is Stopped
     Run On Node    head    install -d -o daemon -m 1777 /tmp/of-daemon

@@ -88,7 +88,7 @@ Removing A Worker Changes Nothing Else
     ssh: {workers: [{host: a}]}\nworkers_ssh_hosts: "b"\n    a    ssh: {workers: []}\nworkers_ssh_hosts: ""\n
     worker_groups: {gpu: {hosts: "a,b"}}\n    b    worker_groups: {gpu: {hosts: "a"}}\n
 
-Removing A Worker Keeps The Names Of Other Workers On The Same Host
+Workers Keep Their Names When Another Worker On Their Host Is Removed
     [Template]    Removing A Worker Should Update The Config
     # BEFORE    WORKER    AFTER
     workers_ssh_hosts: [{host: a}, {host: a, port: 23}]\n    a:22
@@ -96,7 +96,7 @@ Removing A Worker Keeps The Names Of Other Workers On The Same Host
 
 Changing One Setting Preserves The Rest Of The Config File
     [Documentation]    Without a key, the value is the whole content of the file.
-    [Template]    Setting A Key Should Update The Config
+    [Template]    Changing A Setting Should Update The Config File
     # BEFORE    KEY    VALUE    AFTER
     head: {host: a} # mine\n    head.host    b    head: {host: b} # mine\n
     ssh:\n \ user: me # mine\nhead: {host: a}\n    ${EMPTY}    {ssh: {user: me}}    ssh:\n \ user: me # mine\n
@@ -111,7 +111,7 @@ Invalid Settings Leave The File Unchanged
     ssh.retries    -1
 
 Parallel Config Changes Are All Saved
-    Parallel Writes Should Lose Nothing    8
+    Concurrent Config File Edits Should All Be Saved    8
 
 Concurrent Edit In A Text Editor Is Not Lost
     Concurrent Edit Should Not Be Lost
@@ -197,7 +197,7 @@ Ray Cluster Launcher YAML Is Imported
     ...    {head: {host: a}, worker: {conda_env: gpu, num_gpus: 4}, workers_ssh_hosts: []}
 
 Configuration File Is Found In The Usual Locations
-    [Template]    Config File Lookup Should Prefer The First Path
+    [Template]    The First Of These Config Files Should Be Used
     # FILES, THE FIRST IS USED
     .sage/config.yaml    .sage/cluster.yaml
     .sage/cluster.yaml
@@ -212,7 +212,7 @@ Python API Refuses Invalid Option Values
     start_cluster    wait: -1    wait    seconds
 
 Operation On An Empty Worker List Does Nothing
-    [Template]    Python Api Call Should Affect No Workers
+    [Template]    Python Api Call Should Leave All Workers Unchanged
     # CALL    OPTION
     start_workers    names: []
     stop_workers    names: []

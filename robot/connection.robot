@@ -33,10 +33,10 @@ Each SSH Problem Has Its Own Error
     unknown host key    worker-1    known_hosts=${EMPTY FILE}
 
 Changed Host Key Is Refused
-    ${swapped}=    Create Known Hosts With Swapped Keys    worker-1    worker-2
+    ${swapped}=    Create A Known Hosts File With Swapped Keys    worker-1    worker-2
     Connecting Should Fail    changed host key    worker-1    known_hosts=${swapped}
     Connecting Should Fail    changed host key    worker-1    known_hosts=${swapped}    host_keys=accept-new
-    ${revoked}=    Create Known Hosts With Revoked Keys
+    ${revoked}=    Create A Known Hosts File With Revoked Keys
     Connecting Should Fail    changed host key    worker-1    known_hosts=${revoked}
 
 Host Key Of An Unexpected Type Is Refused
@@ -57,8 +57,8 @@ Connection Times Out If A Firewall Drops Its Packets
     [Tags]    destructive
     Given Configure    ssh.connect_timeout    2
     And Inject Fault    isolated    worker-2
-    When Begin Operation    logs    worker-2
-    Then Operation Should End    within=20 s
+    When Start Background Operation    logs    worker-2
+    Then Background Operation Should End    within=20 s
     And The Operation Should Fail    worker-2    does not answer
     [Teardown]    Clean Up After The Test
 
@@ -132,7 +132,7 @@ Commands Return Their Exit Status And Output
     worker-2    sleep 20 & echo in the background    0    in the background
     head    kill -9 $$    -1
 
-SSHLibrary Gets The Same Command Results
+SSHLibrary And The Cluster Manager Get The Same Command Results
     [Template]    Both Ssh Clients Should Get The Same Result
     # NODE    COMMAND
     head    hostname
@@ -203,11 +203,11 @@ SSH Subcommand Uses The Configured User, Key And Timeout
     And Configure    worker.key_path    ${OUTPUT DIR}/a key
     And Configure    ssh.key_path    /nowhere
     Then Remote Command Result Should Be    worker-1    true    yes
-    When Begin Operation    ssh    worker-1    hostname; whoami
-    Then Operation Should Print    worker-1\nsage
+    When Start Background Operation    ssh    worker-1    hostname; whoami
+    Then Background Operation Should Print    worker-1\nsage
     When Inject Fault    frozen    worker-1
-    And Begin Operation    ssh    worker-1    true
-    Then Operation Should End    within=20 s
+    And Start Background Operation    ssh    worker-1    true
+    Then Background Operation Should End    within=20 s
     [Teardown]    Remove The Ssh Key Symlink And Clean Up
 
 Custom SSH Port Is Used For Key Setup And Login
@@ -220,15 +220,15 @@ Custom SSH Port Is Used For Key Setup And Login
     Then Remote Command Result Should Be    worker-1    env | grep 'SSH_CONNECTION=.* 2222$'    yes    port=2222
     And Connecting Should Fail    unknown host key    worker-1    known_hosts=${OUTPUT DIR}/first_contact
     When Configure    ssh.workers    [{host: worker-1, port: 2222}]
-    And Begin Operation    ssh    worker-1    sh    -c    echo $SSH_CONNECTION
-    Then Operation Should Print    \ 2222
+    And Start Background Operation    ssh    worker-1    sh    -c    echo $SSH_CONNECTION
+    Then Background Operation Should Print    \ 2222
     When Configure    ssh.workers.0.user    nobody
     And Create Ssh Key    ${WRONG KEY}
     And Configure    ssh.workers.0.key_path    ${WRONG KEY}
-    And Begin Operation    setup-ssh
-    Then Operation Should Print    -p 2222
-    And Operation Should Print    nobody@worker-1
-    And Operation Should Print    ${WRONG KEY}.pub
+    And Start Background Operation    setup-ssh
+    Then Background Operation Should Print    -p 2222
+    And Background Operation Should Print    nobody@worker-1
+    And Background Operation Should Print    ${WRONG KEY}.pub
     [Teardown]    Stop The Extra Ssh Server On    worker-1
 
 Connections Survive A Power Cycle

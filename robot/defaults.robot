@@ -20,19 +20,19 @@ ${TASK}    import ray, socket; ray.init(); on = ray.remote(lambda: socket.gethos
 
 
 *** Test Cases ***
-Default Configuration Runs A Task
+A Cluster With Default Settings Runs A Task
     [Documentation]    One cluster goes through a start, a second start, a task, its logs, a repair and a stop.
     [Tags]    smoke
     Given The Cluster Is Stopped
     And Add Ray To The User's Path On    head    worker-1
     And Create A Default Configuration For The Lab
     When Command Should Exit With    0    --config "${FILE}" start    start cluster: done
-    Then Starting Again Should Only Print Login Instructions
+    Then A Second Start Should Print Login Instructions And Change Nothing
     And Standalone Script Should Run A Task On    head    worker-1
     And Command Should Exit With    0    --config "${FILE}" logs worker-1 --lines 1000    (raylet)
     And A Killed Raylet Should Be Replaced On    worker-1
     When Command Should Exit With    0    --config "${FILE}" stop    stop cluster: done
-    Then Only Logs Should Be Left On    head    worker-1
+    Then Ray Should Have Left Only Its Logs On    head    worker-1
     [Teardown]    Stop The New Cluster And Clean Up
 
 
@@ -75,7 +75,7 @@ Get Driver Environment
     IF    int($version.split('.')[1]) < 52    RETURN    ${EMPTY}
     RETURN    RAY_AUTH_MODE=token RAY_AUTH_TOKEN_PATH=/tmp/ray_sage_head/sage_cluster_auth_token
 
-Starting Again Should Only Print Login Instructions
+A Second Start Should Print Login Instructions And Change Nothing
     [Documentation]    The start prints the variables that a driver needs, or warns that this Ray has no tokens.
     ${before}=    Get Raylet Pids    head    worker-1
     ${variables}=    Get Driver Environment
@@ -95,7 +95,7 @@ A Killed Raylet Should Be Replaced On
     Should Be Equal    ${now}[0]    ${head}
     Should Not Be Equal    ${now}[1]    ${killed}
 
-Only Logs Should Be Left On
+Ray Should Have Left Only Its Logs On
     [Documentation]    No process of Ray, no session and no token in any directory; ``logs`` shows the saved logs.
     [Arguments]    @{nodes}
     FOR    ${node}    IN    @{nodes}

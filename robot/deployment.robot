@@ -5,9 +5,9 @@ Documentation     A project and its dependencies reach every node; a node that f
 Library           Process
 Resource          ../resources/cluster.resource
 
-Suite Setup       Bring The Lab Up For Deployments
+Suite Setup       Set Up The Lab For Deployment Tests
 Suite Teardown    Show The Timeline And Tear Down The Lab
-Test Teardown     Clean Up And Remove Every Release
+Test Teardown     Clean Up And Delete All Deployed Releases
 Test Timeout      5 minutes
 
 Test Tags         deployment    orchestration
@@ -30,13 +30,13 @@ The Real SAGE Package Works On Every Node
     ${answers}=    Run Driver Script    sage_on_every_node.py
     Result From Each Node Should Be    ${answers}    [1, 4, 9, 16, 25]    @{NODES}
 
-A Second Deployment Sends Nothing
+Redeploying An Unchanged Project Sends No Files
     [Documentation]    Files are sent again only if they were damaged on a node, or its release directory changed. A
     ...    node's copy of the configuration has the node's own name, and none of the controller's key paths.
     [Tags]    smoke
     ${key}=    Get Setting    ssh.key_path
     Given Configure    ssh.workers.1.key_path    ${key}
-    When Deploy The Greeting Project    Hello
+    When Deploy The Example Project With Greeting    Hello
     And Deploy The Project
     Then The Operation Should Succeed
     And Files Sent By The Deployment Should Be
@@ -55,7 +55,7 @@ A Second Deployment Sends Nothing
 Deployed Commands Run And Return Their Exit Status
     [Documentation]    A file that becomes executable is also executable on the node. Commands keep their upper-case
     ...    letters and their exit status.
-    Given Deploy The Greeting Project    Hello
+    Given Deploy The Example Project With Greeting    Hello
     ${project}=    Get Setting    deploy.project
     When Evaluate    os.chmod($project + "/src/greeting/words.py", 0o755)
     And Deploy The Project    head
@@ -63,8 +63,8 @@ Deployed Commands Run And Return Their Exit Status
     And Run On Node    head    cd ~/.sage/deploy/current && bin/Greet && ! bin/greet me    user=sage
 
 Only Changed Files Are Sent
-    Given Deploy The Greeting Project    Hello
-    When Edit The Greeting Project    Goodbye
+    Given Deploy The Example Project With Greeting    Hello
+    When Set The Example Project's Greeting To    Goodbye
     And Write Project File    src/greeting/.env    PASSWORD=secret
     And Write Project File    src/greeting/Credentials.JSON    {}
     And Write Project File    src/greeting/.gitignore    !sent.draft
@@ -86,11 +86,11 @@ Only Changed Files Are Sent
 
 Deployment Picks Up A Replaced Dependency Wheel
     [Documentation]    The project depends on another one, whose wheel in deploy.wheels is replaced meanwhile.
-    Given Use A Wheel Of The Greeting Project    Hello
+    Given Deploy The Example Project And Save Its Wheel    Hello
     And Use A Directory As The Project    visitor
     And Deploy The Project    head
     And The Operation Should Succeed
-    When Use A Wheel Of The Greeting Project    Goodbye
+    When Deploy The Example Project And Save Its Wheel    Goodbye
     And Use A Directory As The Project    visitor
     And Deploy The Project    head
     Then Run On Node    head    grep Goodbye ${GREETING}/words.py
@@ -98,7 +98,7 @@ Deployment Picks Up A Replaced Dependency Wheel
 Secrets And Excluded Files Are Not Sent
     [Documentation]    Exclusions come from deploy.exclude and git. Secrets are found even behind a link or inside a
     ...    file. A renamed file is sent. A dangling link in place of one node's configuration does no harm.
-    Given Deploy The Greeting Project    Hello
+    Given Deploy The Example Project With Greeting    Hello
     And Run On Node    worker-1    ln -sf /nowhere ~/.sage/config.yaml    user=sage
     And Configure    deploy.exclude    ["*.big", "!wanted*.log"]
     And Write Project File    src/greeting/model.big    It is excluded.
@@ -120,10 +120,10 @@ Secrets And Excluded Files Are Not Sent
 Rollback Restores The Previous Release
     [Documentation]    The previous release is the one that was current before; a rolled-back release is skipped.
     [Tags]    smoke
-    Given Deploy The Greeting Project    Hello
-    And Edit The Greeting Project    Goodbye
+    Given Deploy The Example Project With Greeting    Hello
+    And Set The Example Project's Greeting To    Goodbye
     And Deploy The Project
-    And Edit The Greeting Project    Welcome
+    And Set The Example Project's Greeting To    Welcome
     And Deploy The Project
     When Roll The Deployment Back
     Then The Operation Should Succeed
@@ -131,30 +131,30 @@ Rollback Restores The Previous Release
     When Command Should Exit With    0    deploy --rollback worker-1
     Then Deployed Command Should Print    greet    Hello, world!    worker-1
     And Deployed Command Should Print    greet    Goodbye, world!    head    worker-2
-    When Edit The Greeting Project    Good morning
+    When Set The Example Project's Greeting To    Good morning
     And Deploy The Project    worker-1
     And Roll The Deployment Back    worker-1
     Then Deployed Command Should Print    greet    Hello, world!    worker-1
 
 Interrupted Transfer Is Resumed
     [Tags]    destructive
-    Given Deploy The Greeting Project    Hello
+    Given Deploy The Example Project With Greeting    Hello
     And Put Random Files Into The Project    120
-    When Begin Operation    deploy    worker-1
-    And Operation Should Print    worker-1: sending 121 files
+    When Start Background Operation    deploy    worker-1
+    And Background Operation Should Print    worker-1: sending 121 files
     And Unplug    worker-1
-    And Operation Should End
+    And Background Operation Should End
     Then The Operation Should Fail    worker-1    files had been sent
     And Plug In    worker-1
     And Deployed Command Should Print    greet    Hello, world!    worker-1
     And Deploy The Project    worker-1
     And The Operation Should Succeed
-    And Sent File Count Should Be Less Than    worker-1    than=121
+    And Number Of Files Sent Should Be Less Than    worker-1    than=121
     [Teardown]    Reconnect The Node And Clean Up    worker-1
 
 Deployment Times Out If The Project Hangs On Import
     [Documentation]    The node keeps its previous release, and accepts the next one, which is only slow.
-    Given Deploy The Greeting Project    Hello
+    Given Deploy The Example Project With Greeting    Hello
     And Configure    deploy.timeout    5
     And Write Project File    src/greeting/words.py    import time; time.sleep(600)
     When Deploy The Project    worker-1
@@ -168,19 +168,19 @@ Deployment Times Out If The Project Hangs On Import
 Deployment Uses Each Node's Own Settings
     [Documentation]    One worker has a Python without Ray: what works on the head need not work there, so it gets
     ...    nothing. The other one keeps its releases elsewhere, and only as many as deploy.keep says.
-    Given Deploy The Greeting Project    Hello
+    Given Deploy The Example Project With Greeting    Hello
     ${ray}=    Get Setting    remote.ray_command
     ${python}=    Get Setting    remote.python_path
     And Run On Node    worker-1    ${python} -m venv --without-pip ~/.sage/deploy/other    user=sage
     And Configure    ssh.workers.0.ray_command    ${ray}
     And Configure    ssh.workers.0.python_path    ~/.sage/deploy/other/bin/python
     And Configure    ssh.workers.1.sage_home    ~/.sage/deploy/elsewhere
-    When Edit The Greeting Project    Goodbye
+    When Set The Example Project's Greeting To    Goodbye
     And Deploy The Project
     Then The Operation Should Fail Only On    worker-1
     And The Operation Should Fail    worker-1: Ray is missing here    install Ray 2.
     And Deployed Command Should Print    greet    Hello, world!    worker-1    worker-2
-    When Edit The Greeting Project    Welcome
+    When Set The Example Project's Greeting To    Welcome
     And Configure    deploy.keep    1
     And Deploy The Project    worker-2
     Then Run On Node    worker-2    cd ~/.sage/deploy/elsewhere/deploy && current/bin/greet | grep Welcome    user=sage
@@ -195,7 +195,7 @@ Each Node Gets Its Missing Dependencies
 
 A Damaged Archive Is Refused
     [Documentation]    The project's command does not work, its wheel is corrupt or altered, or there is no project.
-    Given Deploy The Greeting Project    Hello
+    Given Deploy The Example Project With Greeting    Hello
     And Write Project File    src/greeting/__init__.py    """Its command is gone."""
     When Deploy The Project
     Then The Operation Should Fail    worker-2: greeting    entry point greeting:main
@@ -209,7 +209,7 @@ A Damaged Archive Is Refused
     And Every Node Should Print The Greeting    Hello
 
 Node Keeps Its Old Release If Deployment Fails
-    Given Deploy The Greeting Project    Hello
+    Given Deploy The Example Project With Greeting    Hello
     And Simulate A Missing Licence File On    worker-2
     ${before}=    Get Current Release    worker-2
     When Deploy The Project
@@ -218,7 +218,7 @@ Node Keeps Its Old Release If Deployment Fails
     And Deployed Release Should Be    worker-2    ${before}
     And Deployed Command Should Print    greet    Hello, world!    worker-2
     And Deployed Command Should Print    greet    Goodbye, world!    head    worker-1
-    When Edit The Greeting Project    Welcome
+    When Set The Example Project's Greeting To    Welcome
     And Deploy The Project    head
     And Run On Node    head    rm /etc/licence
     And Roll The Deployment Back
@@ -228,8 +228,8 @@ Node Keeps Its Old Release If Deployment Fails
 
 Full Disk On One Node Does Not Block The Others
     [Tags]    destructive
-    Given Deploy The Greeting Project    Hello
-    And Edit The Greeting Project    Goodbye
+    Given Deploy The Example Project With Greeting    Hello
+    And Set The Example Project's Greeting To    Goodbye
     ${before}=    Get Current Release    worker-1
     And Run On Node    worker-1    mkdir ~/.sage/deploy/releases/0000-half    user=sage
     When Inject Fault    disk full    worker-1
@@ -245,26 +245,26 @@ Concurrent Deployment Is Refused
     [Documentation]    With --wait, the second deployment waits instead. The first one survives a brief disconnection. A
     ...    write error on a node is reported as such, not as a broken connection.
     [Tags]    destructive
-    Given Deploy The Greeting Project    Hello
+    Given Deploy The Example Project With Greeting    Hello
     And Put Random Files Into The Project    30
     And Run On Node    worker-2    chmod a-w ~/.sage/deploy/blobs    user=sage
     When Deploy The Project    worker-2
     And Run On Node    worker-2    chmod u+w ~/.sage/deploy/blobs    user=sage
     Then The Operation Should Fail    worker-2    Permission denied
-    When Begin Operation    deploy
-    And Operation Should Print    worker-1: sending
+    When Start Background Operation    deploy
+    And Background Operation Should Print    worker-1: sending
     And Unplug    worker-1
-    Then Deploying Again Should Be Refused
+    Then A Concurrent Deployment Should Be Refused
     And Command Should Exit With    1    deploy --wait 0.3    busy
     And Plug In    worker-1
     And Command Should Exit With    0    deploy --wait 60    unchanged
-    And Operation Should End
+    And Background Operation Should End
     And The Operation Should Succeed
     [Teardown]    Reconnect The Node And Clean Up    worker-1
 
 A New Worker Gets The Project Before It Joins
     [Documentation]    Workers on which the deployment fails are reported by name, do not join, and do not block others.
-    Given Deploy The Greeting Project    Hello
+    Given Deploy The Example Project With Greeting    Hello
     And The Cluster Is Running
     And Stop Workers    worker-2
     And Configure    ssh.workers.1.sage_home    /proc/nowhere
@@ -278,7 +278,7 @@ A New Worker Gets The Project Before It Joins
     And Raylet Environment Variable Should Be    new-worker    PYTHONPATH    ${site}:/an/old/copy
     When Configure    deploy.keep    1
     And Configure    ssh.workers.1.sage_home    null
-    And Deploy The Greeting Project    Goodbye
+    And Deploy The Example Project With Greeting    Goodbye
     Then Run On Node    new-worker    test -d ${site}
     And Command Should Exit With    0    deploy new-worker    Ray on new-worker uses the release after: sage-cluster
     And Json Output Should Contain Value    deploy --rollback new-worker    nodes.0.details.restart_needed    false
@@ -286,35 +286,35 @@ A New Worker Gets The Project Before It Joins
 
 
 *** Keywords ***
-Bring The Lab Up For Deployments
+Set Up The Lab For Deployment Tests
     [Documentation]    The wheels are downloaded, and no supervisor repairs anything during a test.
     Bring The Lab Up Without A Supervisor
     Fetch Wheels    isage>=0.3.2,<0.4    flit_core>=3.9,<4
     Save The Configuration
 
-Clean Up And Remove Every Release
+Clean Up And Delete All Deployed Releases
     [Documentation]    Test teardown: kills background operations and removes all releases from every node.
     Clean Up After The Test
     Remove Every Release
 
-Deploy The Greeting Project
+Deploy The Example Project With Greeting
     [Documentation]    Deploys a fresh copy of the sample project, so that every node greets with this word.
     [Arguments]    ${word}
     Use A Directory As The Project    greeting
-    Edit The Greeting Project    ${word}
+    Set The Example Project's Greeting To    ${word}
     Deploy The Project
     The Operation Should Succeed
     Every Node Should Print The Greeting    ${word}
 
-Edit The Greeting Project
+Set The Example Project's Greeting To
     [Documentation]    One file of the project has changed.
     [Arguments]    ${word}
     Write Project File    src/greeting/words.py    GREETING = "${word}"
 
-Use A Wheel Of The Greeting Project
+Deploy The Example Project And Save Its Wheel
     [Documentation]    Deploys the sample project, and copies its wheel to deploy.wheels for projects that depend on it.
     [Arguments]    ${word}
-    Deploy The Greeting Project    ${word}
+    Deploy The Example Project With Greeting    ${word}
     ${wheels}=    Get Setting    deploy.wheels
     ${cache}=    Get Setting    deploy.cache
     Run Process    cp "$(ls -td '${cache}'/built/* | head -n 1)"/*.whl '${wheels}'    shell=True
@@ -343,7 +343,7 @@ Create A Ray-Only Python Environment On
     Run On Node    ${worker}    ${make}    user=sage
     Configure    remote.python_path    ~/.sage/deploy/other/bin/python
 
-Deploying Again Should Be Refused
+A Concurrent Deployment Should Be Refused
     [Documentation]    A second deployment fails while one is running, and the error says so.
     Run Keyword And Expect Error    *busy*deploy*    Deploy The Project
 
@@ -358,10 +358,10 @@ Remove The Licence File And Clean Up
     FOR    ${node}    IN    @{NODES}
         Run On Node    ${node}    rm -f /etc/licence
     END
-    Clean Up And Remove Every Release
+    Clean Up And Delete All Deployed Releases
 
 Reconnect The Node And Clean Up
     [Documentation]    Teardown for a test that may leave a worker unplugged.
     [Arguments]    ${worker}
     Plug In    ${worker}
-    Clean Up And Remove Every Release
+    Clean Up And Delete All Deployed Releases

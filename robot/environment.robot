@@ -20,7 +20,7 @@ ${SHOP}            ${OUTPUT DIR}/managed-shop
 
 
 *** Test Cases ***
-Start Installs Python And Ray On Bare Nodes
+Starting The Cluster Installs Python And Ray On Nodes That Lack Them
     [Tags]    smoke
     Given Command Should Exit With    1    start    cluster.python_version
     When Configure Python And Ray Versions    3.13    2.61
@@ -30,7 +30,7 @@ Start Installs Python And Ray On Bare Nodes
     And Python And Ray Versions Should Be    3.13    2.61    @{NODES}
     And A Task Should Run On Nodes    @{NODES}
 
-Workers Get The Current Environment When Repaired Or Added
+Repaired And New Workers Get The Cluster's Python And Ray Versions
     Given Start The Cluster With Given Python And Ray Versions    3.10    2.55
     When Configure Python And Ray Versions    3.13    2.61
     And Scale The Cluster    add    new-worker
@@ -40,7 +40,7 @@ Workers Get The Current Environment When Repaired Or Added
     And Command Should Exit With    0    status    the cluster uses Python 3.10
     And Command Should Exit With    0    --wait 60 scale remove new-worker
 
-Service Survives Failed And Successful Upgrades
+Service Responds After A Failed Upgrade And After A Successful One
     Given Add The Example Service To The Configuration
     ...    import ray; assert ray.__version__ < "2.56", "made for an older Ray"
     And Start The Cluster With Given Python And Ray Versions    3.10    2.55
@@ -65,9 +65,9 @@ Interrupted Upgrade Leaves The Cluster Running And Can Be Retried
     When Heal Every Fault
     And Disconnect A Node During A Restart    worker-1
     Then The Operation Should Fail    worker-1    nothing was stopped
-    When Begin Operation    --wait    60    restart
-    And Operation Should Print    worker-1: unpacking
-    And Interrupt The Operation
+    When Start Background Operation    --wait    60    restart
+    And Background Operation Should Print    worker-1: unpacking
+    And Interrupt The Background Operation
     Then Raylet Should Be Unchanged    worker-2    ${raylet}
     When Restart The Cluster
     Then The Operation Should Succeed
@@ -116,10 +116,10 @@ Disconnect A Node During A Restart
     [Documentation]    The node is unplugged while it receives packages, until the restart has ended.
     [Arguments]    ${node}
     Inject Fault    limited bandwidth    ${node}
-    Begin Operation    --wait    60    restart
-    Operation Should Print    ${node}: sending
+    Start Background Operation    --wait    60    restart
+    Background Operation Should Print    ${node}: sending
     Unplug    ${node}
-    Operation Should End    within=2 minutes
+    Background Operation Should End    within=2 minutes
     Plug In    ${node}
     Heal Every Fault
 

@@ -5,7 +5,7 @@ Resource          ../resources/team/steps.resource
 
 Suite Setup       Bring The Lab Up
 Suite Teardown    Tear Down The Lab
-Test Setup        Start A Cluster With Alerts
+Test Setup        Start A Cluster That Writes Events To A File
 Test Teardown     Clean Up After The Team Test
 Test Timeout      6 minutes
 
@@ -34,7 +34,7 @@ Failed Job Is Retried When Its Worker Recovers
     And Wait Until Events Are Received    work    job_failed
     And Metrics Should Contain    sage_cluster_job_failures_total{job_name="etl"} 1.0
 
-A Job Without Retries Stays Failed And Is Reported
+A Failed Job Is Reported And Not Rerun If It Has No Retries
     Given Start A Single-Task Job On    worker-1
     When Simulate Failure    worker-1
     Then Wait Until Events Are Received    work    job_failed    job_given_up
@@ -42,7 +42,7 @@ A Job Without Retries Stays Failed And Is Reported
     And Command Should Exit With    1    status    FAILED
     And Job Run Count Should Be    etl    head    1
 
-Job Retry Count Persists Across Supervisor And Head Restarts
+Job Keeps Its Retry Count When The Supervisor Or The Head Is Restarted
     Given Run Command As The Colleague    --wait 60 start
     And Add The Job To The Configuration    sleep 8; echo out of range; exit 3    2
     And Job Run Count Should Be    etl    head    2
@@ -67,7 +67,7 @@ Unhealthy Worker Gets No Work Until Its Check Passes
     Then Wait Until Events Are Received    worker-1    quarantined    repaired    recovered
     And A Task Should Run On Nodes    @{NODES}
 
-Unhealthy Workers Are Not Drained If Most Workers Fail The Health Check
+Workers Stay In Service If Most Of Them Fail The Health Check
     ${raylet}=    Get Raylet Identity    worker-2
     When Configure    worker.health_check    {command: no-such-program, interval: 1}
     Then Wait Until Events Are Received    worker-2    unhealthy
@@ -86,7 +86,7 @@ A Worker That Loses Its GPU Is Drained
 
 
 *** Keywords ***
-Start A Cluster With Alerts
+Start A Cluster That Writes Events To A File
     [Documentation]    Events go to a file, and no file of an earlier test is left on a node.
     Create File    ${EVENT FILE}
     FOR    ${node}    IN    @{NODES}

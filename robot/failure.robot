@@ -17,14 +17,14 @@ Test Tags         failure    orchestration    destructive
 
 
 *** Test Cases ***
-Duration Of A Manual Ray Start Is Measured
+Manually Started Worker Is Running Within The Time Limit
     [Documentation]    How long Ray itself needs to start on a node: the baseline for the repairs of this run.
     Given Stop Workers    worker-1
     And The Operation Should Succeed
     When Start Ray Manually    worker-1
     Then Node Should Be    worker-1    running    within=15 s
     And Start Workers    worker-1
-    And Nothing Should Have Been Started
+    And The Operation Should Have Started No Node
 
 Processes
     [Documentation]    A dead process is noticed as an event; a hung one by its state.
@@ -66,7 +66,7 @@ Briefly Frozen Nodes Recover Without A Repair
     frozen    all workers    3 s    noticed=5 s
     frozen    the head    3 s    noticed=5 s
 
-Short Partitions Need No Repair
+Brief Network Partitions Need No Repair
     [Documentation]    The cut is shorter than Ray's own timeout: the supervisor waits for the nodes behind it.
     [Tags]    smoke
     [Template]    Fault Should Need No Repair
@@ -143,7 +143,7 @@ Clock Jump Raises No Alarm
     # FAULT    TARGET    LASTING
     clock jumped    one worker    4 s
 
-Faults Longer Than Ray's Timeout Are Repaired
+Worker Is Repaired After An Outage That Exceeds Ray's Timeout
     [Documentation]    Ray calls a node DEAD after about a minute of silence; when it is back, it is started again.
     [Tags]    slow
     [Timeout]    12 minutes
@@ -153,7 +153,7 @@ Faults Longer Than Ray's Timeout Are Repaired
     frozen    worker-1    80 s    noticed=5 s    repaired=60 s
     power cut    worker-2    80 s    noticed=5 s    repaired=60 s
 
-No False Alarm At Full Load
+Full CPU Load Raises No False Alarm
     [Documentation]    Every core of the machine is busy for ten minutes, and the supervisor takes no node for dead.
     [Tags]    slow
     [Timeout]    15 minutes
@@ -170,7 +170,7 @@ Dead Raylet Should Be Restarted Despite An Ssh Fault
     Inject Fault    ${fault}    worker-1
     Inject Fault    raylet killed    worker-1
     Supervisor Should Log Event    worker-1    repair failed    ${error}    within=30 s
-    Node Should Run Ray Processes    worker-1
+    Node Should Run Only These Ray Processes    worker-1
     Heal Every Fault
     Supervisor Should See All Nodes Running    within=60 s
     [Teardown]    Heal Every Fault

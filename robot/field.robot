@@ -32,14 +32,14 @@ Cluster Starts Despite Noisy Or Slow Shell Login Scripts
     And Supervisor Should See All Nodes Running    within=1 minute
     [Teardown]    Restore The Login Script On    @{NODES}
 
-Pending Command Does Not Run After Its Controller Exits
+Ray Does Not Start If The Start Command Is Killed During SSH Login
     [Documentation]    The controller is killed while a slow login script delays its command.
     Given Set The Login Script On    head    sleep 2
-    And Begin Operation    start
+    And Start Background Operation    start
     And Wait Until Keyword Succeeds    20 s    0.2 s    Run On Node    head    pgrep -u sage -x sleep
-    When Kill The Operation
+    When Kill The Background Operation
     Then Wait Until Keyword Succeeds    10 s    0.2 s    Run On Node    head    ! pgrep -u sage 'bash|timeout'
-    And Node Should Run Ray Processes    head
+    And Node Should Run Only These Ray Processes    head
     [Teardown]    Restore The Login Script On    head
 
 Cluster Starts With Any Login Shell
@@ -64,9 +64,9 @@ Start Command Detects A Firewall That Allows Only SSH
     And Configure    recovery.enabled    false
     When Start The Cluster
     Then The Operation Should Fail    worker-1: Ray's packets do not pass    worker-2: Ray's packets    ufw allow
-    And Node Should Run Ray Processes    worker-1
-    And Node Should Run Ray Processes    worker-2
-    When Block The Highest Raylet Port On    head
+    And Node Should Run Only These Ray Processes    worker-1
+    And Node Should Run Only These Ray Processes    worker-2
+    When Block The Raylet's Highest Port On    head
     Then Command Should Exit With    1    start --dry-run    worker-1: Ray's packets do not pass
     ...    let ${address} accept
     [Teardown]    Remove The Firewall From    worker-1    worker-2    head
@@ -83,7 +83,7 @@ Worker With A Different Python Version Is Refused
     Then Command Should Exit With    1    start --dry-run    on Python 3.0.0 would run here, but the head has
     [Teardown]    Restore The Configuration
 
-Keep-Workers Setting Requires A Recent Ray Version
+Keeping Workers Alive During A Head Outage Requires A Recent Ray Version
     [Documentation]    An older Ray would ignore recovery.keep_workers. Here a script reports one for the head.
     ${python}=    Get Setting    head.python_path
     ${program}=    Catenate    SEPARATOR=\n    \#!/bin/sh
@@ -152,7 +152,7 @@ New Firewall Rule Is Reported Without Stopping The Worker
     Given Block Ray Worker Ports On    worker-1
     When Start Workers
     Then The Operation Should Fail Only On    worker-1
-    And Node Should Run Ray Processes    worker-1    raylet
+    And Node Should Run Only These Ray Processes    worker-1    raylet
     [Teardown]    Remove The Firewall From    worker-1
 
 Failed Start Shows Ray's Output
@@ -166,8 +166,8 @@ Failed Start Shows Ray's Output
     And Configure    cluster.auth_token_path    ${OUTPUT DIR}/token
     And Configure    cluster.answer_timeout    60
     And Configure    cluster.start_timeout    3
-    When Begin Operation    head    start
-    Then Operation Should End    within=40 s
+    When Start Background Operation    head    start
+    Then Background Operation Should End    within=40 s
     And The Operation Should Fail    gave up after    PATH=/home/sage:    BY=env LOADED=yes
     And Run On Node    head    ! find /tmp/ray -name '*token' | grep .
     [Teardown]    Remove The Fake Ray From    head
@@ -216,7 +216,7 @@ Another Cluster Using The Same Temp Dir Is Left Alone
     And Command Should Exit With    1    stop    works here in /tmp/another for another cluster
     [Teardown]    Remove The Other Cluster From    worker-1
 
-Delayed Command Does Not Override A Newer Command
+A Delayed Command Does Not Override A Newer Command
     [Documentation]    Two operators name the head differently, so they share no lease for the same worker. The first
     ...    operator's command is delayed on that worker until the second operator's stop is running, and must then give
     ...    up.
@@ -224,12 +224,12 @@ Delayed Command Does Not Override A Newer Command
     Given Slow Down Ray Shutdown On    worker-1
     And Configure    cluster.stop_timeout    8
     And Delay Another Operator's Commands On    worker-1
-    And Begin Operation    --config    ${OUTPUT DIR}/another.yaml    worker    stop
+    And Start Background Operation    --config    ${OUTPUT DIR}/another.yaml    worker    stop
     And Wait Until Keyword Succeeds    20 s    0.2 s    Run On Node    worker-1    test -e /home/sage/held-up
-    When Begin Operation    worker    stop    worker-1
+    When Start Background Operation    worker    stop    worker-1
     And Wait Until Keyword Succeeds    20 s    0.2 s    Run On Node    worker-1    ! pgrep -x raylet
     And Run On Node    worker-1    rm /home/sage/held-up
-    Then Operation Should End
+    Then Background Operation Should End
     And The Operation Should Succeed
     [Teardown]    Clean Up After The Test
 

@@ -26,7 +26,7 @@ Starting Twice Changes Nothing
     ${before}=    Get Ray Session
     When Start The Cluster
     Then The Operation Should Succeed
-    And Nothing Should Have Been Started
+    And The Operation Should Have Started No Node
     ${after}=    Get Ray Session
     Should Be Equal    ${after}    ${before}
 
@@ -57,7 +57,7 @@ Conda Environment Is Activated Where Configured
 One Unreachable Worker Holds Up No Other
     [Tags]    destructive
     Given The Cluster Is Running
-    And Stop All Workers And Unplug One    worker-2
+    And Stop All Workers And Disconnect One From The Network    worker-2
     When Start The Cluster
     Then The Operation Should Fail Only On    worker-2
     And All Other Workers Should Be Active    worker-2

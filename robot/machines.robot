@@ -8,7 +8,7 @@ Suite Setup       Bring The Lab Up
 Suite Teardown    Tear Down The Lab
 Test Teardown     Heal Every Fault
 Test Timeout      3 minutes
-Test Template     Fault Should Take Effect And Heal
+Test Template     Lab Should Inject And Heal The Fault
 
 Test Tags         machines    orchestration    destructive
 

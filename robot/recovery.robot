@@ -39,7 +39,7 @@ Repair Count Is Reset Once A Worker Is Stable
     When Simulate Failure    worker-1
     Then Worker Should Recover Automatically    worker-1    within=30 s
 
-Automatic Repairs Back Off Until An Operator Starts The Worker
+Starting A Worker Manually Resets The Delay Between Repairs
     [Documentation]    The backoff between repairs is ten minutes here. An operator's start resets it.
     Given Configure    recovery.backoff    600
     And Configure    recovery.backoff_limit    600
@@ -80,7 +80,7 @@ Cluster Restarts When Its Head Dies
     And Session Should Have Changed From    ${before}
     And Repair Count Should Be At Most    2
 
-Start Command Restarts A Worker That Is Still In An Old Ray Session
+Starting The Cluster Restarts A Worker Left Over From An Old Ray Session
     [Documentation]    A raylet outlives a restart of the head for a while, but does not join the new session.
     ...    Recovery is off, because the supervisor would fence the worker first.
     Given Configure    recovery.enabled    false
@@ -102,7 +102,7 @@ Cluster Recovers If The Head Dies During A Worker Repair
     When Heal Every Fault
     Then Supervisor Should See All Nodes Running
 
-Workers Survive A Head Crash With The Keep-Workers Setting
+Workers Can Be Configured To Survive A Head Crash
     [Documentation]    Ray keeps its tables on the head's disk (alpha in Ray), and the workers wait for the new head. If
     ...    that one cannot read the tables, it starts without them.
     Given Configure    recovery.keep_workers    true
@@ -152,7 +152,7 @@ Worker Is Stopped After Ray Marks It Dead
     Then Node Should Be    worker-1    unregistered
     When Start The Cluster
     Then The Operation Should Fail Only On    worker-1
-    And Wait Until Keyword Succeeds    20 s    0.5 s    Node Should Run Ray Processes    worker-1
+    And Wait Until Keyword Succeeds    20 s    0.5 s    Node Should Run Only These Ray Processes    worker-1
     When Heal Every Fault
     Then Supervisor Should See All Nodes Running
 
@@ -160,7 +160,7 @@ Briefly Unresponsive Node Is Not Restarted
     [Documentation]    Ray's agent on a worker does not answer for some seconds. A restart would end the worker's tasks.
     Fault Should Be Reported    agent stopped    worker-1    6 s    its raylet hangs
 
-A Flapping Link Does Not Restart The Worker
+Worker Is Not Restarted After Repeated Short Network Outages
     ${before}=    Get Raylet Identity    worker-2
     ${silence}=    Get Setting    recovery.suspect_after
     When Flap The Network Link    worker-2    times=4    down=${{ $silence + 0.5 }}    up=1 s
@@ -169,7 +169,7 @@ A Flapping Link Does Not Restart The Worker
     And Nothing Should Have Been Repaired
     And Raylet Should Be Unchanged    worker-2    ${before}
 
-Crash-Looping Worker Is Quarantined Until Started Manually
+Worker That Keeps Crashing Is Quarantined Until An Operator Starts It
     [Documentation]    A worker that ran only briefly keeps its count of repairs; an operator's start clears it, even
     ...    one that fails. Another worker is repaired meanwhile: that is the third repair.
     Given Limit Repair Attempts To    2
@@ -210,10 +210,10 @@ The Cluster Outlives Its Supervisor
     When Kill The Supervisor
     Then A Task Should Run On Nodes    @{NODES}
     When Inject Fault    raylet killed    worker-2
-    And Begin Operation    worker    start    worker-2
-    And Operation Should End
+    And Start Background Operation    worker    start    worker-2
+    And Background Operation Should End
     Then The Operation Should Succeed
-    And Operation Should Print    the end of the former raylet was reported to Ray
+    And Background Operation Should Print    the end of the former raylet was reported to Ray
     And Command Should Exit With    0    logs head --grep ${id.strip()}    sage-cluster found that it had ended
     And Supervisor Should See All Nodes Running    within=30 s
     And Supervisor Should Have Changed From    ${before}
@@ -249,14 +249,14 @@ A Second Supervisor Is Refused
     Given Stop The Supervisor
     When Command Should Exit With    0    head start
     ${before}=    Get Supervisor Pid
-    And Begin Operation    supervise
-    Then Operation Should End
+    And Start Background Operation    supervise
+    Then Background Operation Should End
     And The Operation Should Fail    process ${before} supervises this cluster already
     When Configure    recovery.enabled    false
     Then Wait Until Keyword Succeeds    5 s    0.5 s
     ...    Run Keyword And Expect Error    *was gone*    Get Supervisor Pid
 
-Worker Stopped By An Operator Stays Stopped
+A Worker That An Operator Stopped Is Not Restarted
     Given Stop Workers    worker-1
     And The Operation Should Succeed
     When Inject Fault    gcs killed    the head
@@ -264,7 +264,7 @@ Worker Stopped By An Operator Stays Stopped
     And Node Should Be    worker-2    running    within=2 minutes
     And Node State Should Remain    worker-1    stopped    3 s
 
-Operator Command Preempts A Repair
+An Operator's Command Interrupts An Automatic Repair
     [Documentation]    The supervisor is repairing a worker that does not start. An operator can still stop that worker,
     ...    however short --wait is. A rolling restart then fails on that worker and leaves the other one stopped.
     ...    Another command preempts the next repair, which must not use up the single allowed attempt.
@@ -283,7 +283,7 @@ Operator Command Preempts A Repair
     Then Worker Should Recover Automatically    worker-1    within=1 minute
     And Ray Should Stay Stopped On    worker-2    3 s
 
-Supervisor Does Not Start Newly Listed Or Removed Workers
+Supervisor Does Not Start A Worker Before It Is Added Or After It Is Removed
     [Documentation]    A worker that is only in the file is not started, and a removed one is not started again.
     Given Add Worker To The Configuration    new-worker
     Then Node State Should Remain    new-worker    stopped    3 s
@@ -298,11 +298,11 @@ Supervisor Does Not Start Newly Listed Or Removed Workers
 
 Node Can Be Added Again After It Died While Joining
     [Tags]    cgroup
-    Given Begin Operation    scale    add    new-worker
-    And Operation Should Print    new-worker: starting
+    Given Start Background Operation    scale    add    new-worker
+    And Background Operation Should Print    new-worker: starting
     And Wait Until Ray Is Starting On    new-worker
     When Inject Fault    power cut    new-worker
-    Then Operation Should End    within=1 minute
+    Then Background Operation Should End    within=1 minute
     And The Operation Should Fail Only On    new-worker
     And Supervisor Should See All Nodes Running
     When Heal Every Fault
@@ -312,10 +312,10 @@ Node Can Be Added Again After It Died While Joining
 
 Stop Command Reports A Worker That Disconnects
     Given Slow Down Ray Shutdown On    worker-2
-    And Begin Operation    stop
-    And Operation Should Print    worker-2: stopping
+    And Start Background Operation    stop
+    And Background Operation Should Print    worker-2: stopping
     When Inject Fault    unplugged    worker-2
-    Then Operation Should End    within=1 minute
+    Then Background Operation Should End    within=1 minute
     And The Operation Should Fail Only On    worker-2
     And Node Should Be Clean    head    worker-1
     When Heal Every Fault
@@ -325,21 +325,21 @@ Stop Command Reports A Worker That Disconnects
 Start Command Reports A Worker That Loses Power
     [Tags]    cgroup
     [Setup]    The Cluster Is Stopped
-    Given Begin Operation    start
-    And Operation Should Print    worker-2: starting
+    Given Start Background Operation    start
+    And Background Operation Should Print    worker-2: starting
     When Inject Fault    power cut    worker-2
-    Then Operation Should End    within=1 minute
+    Then Background Operation Should End    within=1 minute
     And The Operation Should Fail Only On    worker-2
     And All Other Workers Should Be Active    worker-2
     When Heal Every Fault
     Then Supervisor Should See All Nodes Running    within=1 minute
 
-New Controller Completes An Interrupted Stop
-    Given Begin Operation    stop
-    And Operation Should Print    worker-1: stopping
-    When Kill The Operation
-    And Begin Operation    status
-    Then Operation Should Print    did not end: start or stop again
+Running The Stop Command Again Completes An Interrupted Stop
+    Given Start Background Operation    stop
+    And Background Operation Should Print    worker-1: stopping
+    When Kill The Background Operation
+    And Start Background Operation    status
+    Then Background Operation Should Print    did not end: start or stop again
     When Stop The Cluster
     Then The Operation Should Succeed
     And Every Node Should Be Clean
@@ -350,24 +350,24 @@ Stop Command Cleans Up After An Interrupted Start
     ...    setup_commands runs there for as long as the start does.
     [Setup]    The Cluster Is Stopped
     Given Configure    head.setup_commands    ["while kill -0 $PPID; do sleep 0.2; done"]
-    And Begin Operation    start
+    And Start Background Operation    start
     And Wait Until Keyword Succeeds    20 s    0.2 s    Run On Node    head    pgrep -u sage -x sleep
-    When Kill The Operation
+    When Kill The Background Operation
     And Stop The Cluster
     Then The Operation Should Succeed
     And Wait Until Keyword Succeeds    5 s    0.2 s    Run On Node    head    ! pgrep -u sage -f 'kill -0'
 
-New Controller Completes An Interrupted Start
+Running The Start Command Again Completes An Interrupted Start
     [Setup]    The Cluster Is Stopped
-    Given Begin Operation    start
+    Given Start Background Operation    start
     And Wait Until Ray Is Starting On    worker-1
-    When Kill The Operation
+    When Kill The Background Operation
     And Wait Until Keyword Succeeds    20 s    0.2 s    Kill The Supervisor
-    And Begin Operation    status
-    Then Operation Should Print    did not end: start or stop again
-    And Operation Should Print    no supervisor, though recovery is on
-    When Begin Operation    start
-    Then Operation Should End
+    And Start Background Operation    status
+    Then Background Operation Should Print    did not end: start or stop again
+    And Background Operation Should Print    no supervisor, though recovery is on
+    When Start Background Operation    start
+    Then Background Operation Should End
     And The Operation Should Succeed
     And Supervisor Should See All Nodes Running
     And Every Node Should Run

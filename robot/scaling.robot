@@ -4,9 +4,9 @@ Documentation     Workers join and leave a running cluster: alone or together, a
 
 Resource          ../resources/cluster.resource
 
-Suite Setup       Bring The Lab Up For Scaling
+Suite Setup       Set Up The Lab For Scaling Tests
 Suite Teardown    Show The Timeline And Tear Down The Lab
-Test Setup        The Cluster Runs With Two Workers
+Test Setup        The Cluster Is Running With Two Workers
 Test Teardown     Clean Up After The Test
 Test Timeout      4 minutes
 
@@ -138,7 +138,7 @@ Adding An Existing Worker Changes Nothing
     ${before}=    Get Raylet Identity    worker-1
     When Scale The Cluster    add    worker-1
     Then The Operation Should Succeed
-    And Nothing Should Have Been Started
+    And The Operation Should Have Started No Node
     And Raylet Should Be Unchanged    worker-1    ${before}
     And The Configured Workers Should Be    @{WORKERS}
 
@@ -160,14 +160,14 @@ Worker Is Not Added If It Cannot Join
     key refused    key
     disk full    is full
 
-Worker Is Stopped If Its Join Is Not Confirmed
+New Worker Is Stopped If The Head Cannot Confirm That It Joined
     [Documentation]    Ray starts on the new worker, but the head cannot say whether it joined: its `ray` is not found.
     Given Configure    head.dashboard    false
     And Configure    head.ray_command    /nowhere/ray
     When Scale The Cluster    add    ${SPARE}
     Then The Operation Should Fail    ${SPARE}    does not say whether it joined
     And The Configured Workers Should Be    @{WORKERS}
-    And Node Should Run Ray Processes    ${SPARE}
+    And Node Should Run Only These Ray Processes    ${SPARE}
 
 Worker Joins Despite Stale Session Files
     [Documentation]    The leftovers of a crashed Ray are removed from the new worker, even if they fill the disk. So
@@ -175,7 +175,7 @@ Worker Joins Despite Stale Session Files
     [Tags]    destructive
     Given Inject Fault    stale session directory    ${SPARE}
     And Create A Symlink In The Old Session Directory On    ${SPARE}
-    And Fail The First Start Attempt On    ${SPARE}
+    And Make Ray Fail To Start Once On    ${SPARE}
     And Fill The Disk With Stale Session Files On    ${SPARE}
     When Scale The Cluster    add    ${SPARE}
     Then The Operation Should Succeed
@@ -193,39 +193,39 @@ Worker Without The Right Ray Version Is Refused
     ray missing    bin/ray
     conda missing    conda
 
-Ray Itself Refuses A Version Mismatch If Our Check Is Off
+Ray Rejects A Mismatched Worker Even If The Version Check Is Disabled
     [Documentation]    With cluster.version_check off, Ray itself refuses a worker with another version.
     [Tags]    destructive
     Given Configure    cluster.version_check    false
     Then Adding A Conda Worker Should Be Refused    wrong ray version    Version mismatch
 
-Scaling During Another Operation Fails Without The Wait Option
-    Given Begin Operation    scale    add    ${SPARE}
-    And Operation Should Print    ${SPARE}: starting
+Scaling Is Refused During Another Operation Unless Told To Wait
+    Given Start Background Operation    scale    add    ${SPARE}
+    And Background Operation Should Print    ${SPARE}: starting
     Then Run Keyword And Expect Error    *busy*add worker ${SPARE}*    Scale The Cluster    remove    worker-2
-    When Begin Operation    --wait\=60    scale    remove    ${SPARE}
-    And Operation Should Print    waiting for 'add worker ${SPARE}'
-    And Operation Should End
+    When Start Background Operation    --wait\=60    scale    remove    ${SPARE}
+    And Background Operation Should Print    waiting for 'add worker ${SPARE}'
+    And Background Operation Should End
     Then The Operation Should Succeed
     And The Active Workers Should Be    @{WORKERS}
     And Node Should Be Clean    ${SPARE}
 
 Rolling Restart Triggers No Repair
-    Given The Cluster Is Supervised
+    Given Automatic Repair Is Enabled
     And Start Driver Script    rounds_until_told.py
-    When Begin Operation    restart    --rolling
-    Then Operation Should Print    worker-1: draining
+    When Start Background Operation    restart    --rolling
+    Then Background Operation Should Print    worker-1: draining
     And At Most One Worker Should Be Down    @{WORKERS}    within=2 minutes
-    And Operation Should End
+    And Background Operation Should End
     And The Operation Should Succeed
     And Driver Script Should Finish Correctly
     And Nothing Should Have Been Repaired
     [Teardown]    Stop The Supervisor And Clean Up
 
-Ten Workers Come Up Together
+Cluster Grows From One Worker To Ten In A Single Command
     [Tags]    ten-workers    slow
-    [Setup]    The Cluster Runs With Workers    worker-1
-    Given Skip Unless The Lab Has Workers    10
+    [Setup]    The Cluster Is Running With Only These Workers    worker-1
+    Given Skip Unless The Lab Has Enough Workers    10
     When Scale The Cluster    add    @{TEN WORKERS}[1:]
     Then The Operation Should Succeed
     And The Configured Workers Should Be    @{TEN WORKERS}
@@ -235,13 +235,13 @@ Ten Workers Come Up Together
 Job Survives A Rolling Restart Of Ten Workers
     [Tags]    ten-workers    slow
     [Timeout]    10 minutes
-    [Setup]    The Cluster Runs With Workers    @{TEN WORKERS}
+    [Setup]    The Cluster Is Running With Only These Workers    @{TEN WORKERS}
     Given Start Driver Script    rounds_until_told.py
     ${before}=    Get Ray Session
-    When Begin Operation    restart    --rolling
-    Then Operation Should Print    draining
+    When Start Background Operation    restart    --rolling
+    Then Background Operation Should Print    draining
     And At Most One Worker Should Be Down    @{TEN WORKERS}    within=8 minutes
-    And Operation Should End
+    And Background Operation Should End
     And The Operation Should Succeed
     And Live Ray Nodes Should Be    head    @{TEN WORKERS}
     And Driver Script Should Finish Correctly
@@ -250,7 +250,7 @@ Job Survives A Rolling Restart Of Ten Workers
 
 Job Survives The Removal Of Nine Of Ten Workers
     [Tags]    ten-workers    slow
-    [Setup]    The Cluster Runs With Workers    @{TEN WORKERS}
+    [Setup]    The Cluster Is Running With Only These Workers    @{TEN WORKERS}
     Given Start Driver Script    rounds_until_told.py
     When Scale The Cluster    remove    @{TEN WORKERS}[1:]
     Then The Operation Should Succeed
@@ -261,25 +261,25 @@ Job Survives The Removal Of Nine Of Ten Workers
 
 
 *** Keywords ***
-Bring The Lab Up For Scaling
+Set Up The Lab For Scaling Tests
     [Documentation]    Two of the lab's workers are in the cluster, however many there are. Nothing is repaired.
     Bring The Lab Up Without A Supervisor
     Set Configured Workers    @{WORKERS}
     Save The Configuration
 
-The Cluster Runs With Two Workers
+The Cluster Is Running With Two Workers
     [Documentation]    Ensures that the head and two workers run, and no other node does.
-    The Cluster Runs With Workers    @{WORKERS}
+    The Cluster Is Running With Only These Workers    @{WORKERS}
 
-The Cluster Runs With Workers
+The Cluster Is Running With Only These Workers
     [Documentation]    Ensures that the head and these workers run, and no other node of the lab does.
     [Arguments]    @{workers}
     ${count}=    Get Length    ${workers}
-    Skip Unless The Lab Has Workers    ${count}
-    Keep Only These Workers    @{workers}
+    Skip Unless The Lab Has Enough Workers    ${count}
+    Stop And Remove All Workers Except    @{workers}
     The Cluster Is Running
 
-The Cluster Is Supervised
+Automatic Repair Is Enabled
     [Documentation]    From now on the supervisor repairs what fails, and repairs are counted.
     Configure    recovery.enabled    true
     The Cluster Is Running
@@ -298,7 +298,7 @@ Adding The Spare Worker Should Be Refused
     Scale The Cluster    add    ${SPARE}
     The Operation Should Fail    ${SPARE}    @{texts}
     The Configured Workers Should Be    @{WORKERS}
-    Node Should Run Ray Processes    ${SPARE}
+    Node Should Run Only These Ray Processes    ${SPARE}
     [Teardown]    Heal Every Fault
 
 Adding A Conda Worker Should Be Refused
@@ -307,7 +307,7 @@ Adding A Conda Worker Should Be Refused
     Workers Use Conda Environment    sage
     Adding The Spare Worker Should Be Refused    ${fault}    @{texts}
 
-Fail The First Start Attempt On
+Make Ray Fail To Start Once On
     [Documentation]    Ray reports that it did not start, as on a busy machine, but leaves its processes running.
     [Arguments]    ${node}
     ${ray}=    Get Setting    remote.ray_command

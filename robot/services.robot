@@ -14,7 +14,7 @@ Test Tags         applications    orchestration    destructive
 
 *** Test Cases ***
 The Shop Keeps Every Order
-    [Setup]    Open The Shop    orders/serve.yaml
+    [Setup]    Deploy The Example Shop    orders/serve.yaml
     [Template]    Service Should Survive
     # FAULT    TARGET    LASTING    SHOULD
     no fault    every node    5 s    lose nothing    lose no write
@@ -25,25 +25,25 @@ The Shop Keeps Every Order
     dependency killed    dependency postgresql    2 s    lose no write
     ...    check_during=! pg_isready -d $POSTGRESQL_URL    check=pg_isready -d $POSTGRESQL_URL
 
-Shop Service Is Upgraded Under Traffic
-    [Setup]    Open The Shop    orders/serve.yaml
+Example Shop Loses No Orders During A Live Upgrade
+    [Setup]    Deploy The Example Shop    orders/serve.yaml
     [Template]    Service Should Survive
     # FAULT    TARGET    LASTING    SHOULD
     no fault    every node    0 s    lose nothing    lose no write    upgrade=orders/v2.yaml
     raylet killed    a node with a replica    0 s    lose no write    upgrade=orders/v2.yaml    when=2 s
 
 Orders Are Lost If Acknowledged Before They Are Stored
-    Given Open The Shop    orders/early-ack.yaml
+    Given Deploy The Example Shop    orders/early-ack.yaml
     Then Run Keyword And Expect Error    lost * acknowledged writes under 'dependency killed'*before the fault began*
     ...    Service Should Survive    dependency killed    dependency postgresql    2 s    lose no write
 
 Retrying A Non-Idempotent Write Duplicates Orders
-    Given Open The Shop    orders/blind-retry.yaml
+    Given Deploy The Example Shop    orders/blind-retry.yaml
     Then Run Keyword And Expect Error    duplicated * writes under 'frozen'*stored 2 times*
     ...    Service Should Survive    frozen    dependency postgresql    5 s    duplicate no write
 
-Random Fault Search Detects Lost Orders
-    Given Open The Shop    orders/early-ack.yaml
+Random Faults Reveal Lost Orders In A Faulty Example Shop
+    Given Deploy The Example Shop    orders/early-ack.yaml
     Then Run Keyword And Expect Error    lost * acknowledged writes*this row failed in 3 of 3 runs*
     ...    Application Should Survive Random Faults    1 s    lose no write    faults=dependency killed
 
@@ -59,7 +59,7 @@ Job That Uses Redis Survives Redis Outages
 
 
 *** Keywords ***
-Open The Shop
+Deploy The Example Shop
     [Documentation]    Deploys a variant of the shop with a new database.
     [Arguments]    ${config}
     Start Dependency    postgresql    init=orders/schema.sql

@@ -15,7 +15,7 @@ Test Tags         status    service    destructive
 Status Shows A Distinct State For Each Failure
     [Documentation]    A fault on one node, and the state that the status shows for that node or another one.
     [Tags]    smoke
-    [Template]    Node State During Fault Should Be
+    [Template]    Fault Should Put The Node In State
     # FAULT    TARGET    NODE    STATE
     raylet stopped    worker-1    worker-1    hung
     unplugged    worker-2    worker-2    cut off
@@ -23,7 +23,7 @@ Status Shows A Distinct State For Each Failure
     gcs killed    the head    head    incomplete
 
 Status Distinguishes Crashed, Hung And Unreachable Nodes
-    [Template]    Node State During Fault Should Be
+    [Template]    Fault Should Put The Node In State
     # FAULT    TARGET    NODE    STATE
     raylet killed    worker-1    worker-1    incomplete
     frozen    worker-2    worker-2    cut off

@@ -5,7 +5,7 @@ Documentation     Many workers, a hundred operations at random, eight callers at
 
 Resource          ../resources/stress.resource
 
-Suite Setup       Bring A Large Lab Up    ${LAB_WORKERS}
+Suite Setup       Set Up A Large Lab    ${LAB_WORKERS}
 Suite Teardown    Tear Down The Lab
 Test Timeout      60 minutes
 
@@ -38,12 +38,12 @@ Random Operations Keep The Cluster Consistent
 
 Eight Parallel Callers Keep The Cluster Consistent
     [Setup]    The Cluster Has Ten Workers And Is Running
-    Parallel Callers Should Keep The Cluster Consistent    8    ${ROUNDS}    ${SEED}
+    Concurrent Operations Should Keep The Cluster Consistent    8    ${ROUNDS}    ${SEED}
 
-Two Controllers Stay Consistent Under Random Faults
+Cluster Stays Consistent When Two Operators Manage It Under Random Faults
     [Documentation]    No stop and no change of the workers or jobs is undone, and no two heads stay up.
     [Setup]    The Cluster Has Ten Workers And Is Stopped
-    Two Controllers Should Keep The Cluster Consistent    ${STEPS}    ${SEED}
+    Cluster Should Stay Consistent When Two Operators Manage It    ${STEPS}    ${SEED}
 
 Soak Test Finds No Resource Leak
     [Timeout]    ${{ robot.utils.timestr_to_secs($SOAK) + 3600 }}

@@ -25,7 +25,7 @@ Supervisor Does Not Restart A Cluster That A Colleague Stopped
     Then Supervisor Should Exit With Reason    stopped the cluster
     And Every Node Should Be Clean
 
-Worker Removed By A Colleague Does Not Rejoin After A Reboot
+A Worker That A Colleague Removed Does Not Rejoin After A Reboot
     When Run Command As The Colleague    scale remove worker-2
     And Cut The Power    worker-2
     And Restore The Power    worker-2
@@ -44,7 +44,7 @@ Supervisor Repairs A Worker That A Colleague Added
     Then The Active Workers Should Be    @{WORKERS}
     [Teardown]    Undo The Colleague's Changes And Clean Up
 
-Outdated Config File Does Not Revert Settings Or Jobs On Restart
+Restarting With An Outdated Config File Keeps The Current Settings And Jobs
     Given Run Command As The Colleague    status
     And Add The Example Jobs To The Configuration
     And Configure    worker.env.PASSWORD    hunter2
@@ -71,12 +71,12 @@ Restart Is Refused If Workers Would Fail To Start
 A Colleague Completes Interrupted Operations
     [Template]    The Colleague Should Finish The Interrupted Command
     # COMMAND    ENDED AT    BY
-    restart    worker-1: stopping    Interrupt The Operation
-    restart    head: starting    Kill The Operation
-    scale remove worker-2    worker-2: draining    Kill The Operation
-    scale add worker-2    worker-2: starting    Interrupt The Operation
-    head move new-worker    worker-1: stopping    Interrupt The Operation
-    head move head    head: starting    Kill The Operation
+    restart    worker-1: stopping    Interrupt The Background Operation
+    restart    head: starting    Kill The Background Operation
+    scale remove worker-2    worker-2: draining    Kill The Background Operation
+    scale add worker-2    worker-2: starting    Interrupt The Background Operation
+    head move new-worker    worker-1: stopping    Interrupt The Background Operation
+    head move head    head: starting    Kill The Background Operation
 
 Cluster Stays Stopped When An Offline Head Comes Back
     Given Cut The Power    head
@@ -88,24 +88,24 @@ Cluster Stays Stopped When An Offline Head Comes Back
     And Supervisor Should Exit With Reason    stopped the cluster
 
 Two Operators Cannot Change The Cluster At Once
-    Given Begin Operation    restart
-    And Operation Should Print    head: starting
+    Given Start Background Operation    restart
+    And Background Operation Should Print    head: starting
     Then The Colleague's Command Should Fail    stop    busy with 'restart cluster' by process
     And Run Command As The Colleague    --wait 120 worker start    waiting for 'restart cluster'    already running
-    And Operation Should End
+    And Background Operation Should End
     And The Operation Should Succeed
 
-Pending Start Is Refused After A Colleague Stops The Cluster
+Worker Stays Stopped If A Colleague Stops It During A Slow Start
     [Documentation]    Your controller loses its lease unnoticed, so only the mark on the node can refuse its start.
     Given Command Should Exit With    0    worker stop worker-2
     And Configure    cluster.lease_timeout    600
-    ${process}=    Begin A Paused Start Of A Worker    worker-2
+    ${process}=    Pause An Operation Just Before It Starts The Worker    worker-2
     When Delete The Cluster Lease From All Nodes
     And Run Command As The Colleague    --wait 60 worker stop worker-2
-    Then Delayed Start Should Be Refused    ${process}
+    Then The Paused Operation Should Be Refused When It Resumes    ${process}
     And Ray Should Stay Stopped On    worker-2    1 s
 
-Standby Supervisor Takes Over From The Active One
+Standby Supervisor Takes Over From The Active Supervisor
     Given Run Command As The Colleague    start
     And Run Command As The Colleague    status    supervisor: process
     And Wait Until Keyword Succeeds    20 s    0.5 s    Run Command As The Colleague    journal    standing by

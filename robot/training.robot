@@ -13,7 +13,7 @@ Test Tags         training    orchestration    destructive
 
 
 *** Test Cases ***
-Training Resumes And Ends With The Same Weights
+Training Resumes After A Fault And Produces The Same Model Weights
     [Documentation]    A run that started from the beginning again would have more than 12 checkpoints.
     [Setup]    Submit The Classifier Training Job
     [Template]    Job Should Survive
@@ -22,7 +22,7 @@ Training Resumes And Ends With The Same Weights
     isolated    worker-1    40 s    finish within 5 min    when=log says 'finished epoch 3'
     power cut    worker-2    10 s    finish within 5 min    when=log says 'finished epoch 3'
 
-Training Fails If PyTorch Binds To Loopback
+Training Fails If PyTorch Listens On A Loopback Address
     [Documentation]    The control: PyTorch ignores an empty variable, and then binds to 127.0.1.1.
     Run Keyword And Expect Error    *Gloo*127.0.1.1*
     ...    Submit The Classifier Training Job    --max-failures 0    environment=GLOO_SOCKET_IFNAME=

@@ -21,7 +21,7 @@ ${AFTER}     ${{ importlib.metadata.version("ray") }}
 
 
 *** Test Cases ***
-Full Restart Upgrades And Downgrades Ray
+Ray Can Be Upgraded And Downgraded By Restarting The Cluster
     Given Install Ray    ${AFTER}    @{NODES}
     When Restart The Cluster
     Then The Operation Should Succeed
@@ -47,7 +47,7 @@ Worker With A Newer Ray Than The Head Is Not Restarted
     Then The Operation Should Fail Only On    worker-1
     And Ray Version On Every Node Should Be    ${BEFORE}
 
-Worker With The Old Ray Does Not Block The Upgrade
+Other Nodes Are Upgraded Even If One Worker Still Has The Old Ray Version
     Given Install Ray    ${AFTER}    head    worker-1
     When Restart The Cluster
     Then The Operation Should Fail Only On    worker-2

@@ -101,7 +101,7 @@ Work Continues When A Worker Is Removed
     When Scale The Cluster    remove    worker-2
     Then The Operation Should Succeed
     And The Work Should    lose nothing    stall at most 20 s
-    [Teardown]    Clean Up And Add The Worker Again    worker-2
+    [Teardown]    Clean Up And Restore The Removed Worker    worker-2
 
 
 *** Keywords ***
@@ -110,7 +110,7 @@ Heal Faults And Stop The Workload
     Heal Every Fault
     Stop Workload
 
-Clean Up And Add The Worker Again
+Clean Up And Restore The Removed Worker
     [Documentation]    Like `Heal Faults And Stop The Workload`, and adds the removed worker to the cluster again.
     [Arguments]    ${worker}
     Heal Faults And Stop The Workload

@@ -55,8 +55,8 @@ class FormerKeywords(Component):
 
     @keyword
     def the_lab_should_have_workers(self, number: int) -> None:
-        """*DEPRECATED* Use `Skip Unless The Lab Has Workers`."""
-        ScalingKeywords(self.context).skip_unless_the_lab_has_workers(number)
+        """*DEPRECATED* Use `Skip Unless The Lab Has Enough Workers`."""
+        ScalingKeywords(self.context).skip_unless_the_lab_has_enough_workers(number)
 
 
 @accept_deprecated_arguments(

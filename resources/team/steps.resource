@@ -38,12 +38,12 @@ The Colleague's Command Should Fail
 Run Cluster Command
     [Documentation]    Runs this ``sage-cluster`` command as a process; fails unless it succeeds. Returns its output.
     [Arguments]    ${command}    ${directory}=${OUTPUT DIR}
-    ${process}=    Start Cluster Command In The Background    ${command}    ${directory}
+    ${process}=    Run A Cluster Command In The Background    ${command}    ${directory}
     ${done}=    Wait For Process    ${process}    timeout=5 minutes    on_timeout=kill
     Should Be Equal As Integers    ${done.rc}    0    '${command}' failed: ${done.stdout} ${done.stderr}
     RETURN    ${done.stdout}
 
-Start Cluster Command In The Background
+Run A Cluster Command In The Background
     [Documentation]    Starts this ``sage-cluster`` command in the background, and returns its process.
     [Arguments]    ${command}    ${directory}=${OUTPUT DIR}    ${output}=${None}
     ${library}=    Get Library Instance    SageLibrary
@@ -139,7 +139,7 @@ Unauthenticated Client Should Have Access
 Dashboard Login Link Should Work Only Once
     [Documentation]    ``sage-cluster dashboard`` prints a link; only its first visitor may then list the jobs.
     Create File    ${TEAM}/link.txt
-    ${process}=    Start Cluster Command In The Background    dashboard --port 0    output=${TEAM}/link.txt
+    ${process}=    Run A Cluster Command In The Background    dashboard --port 0    output=${TEAM}/link.txt
     Wait Until Keyword Succeeds    30 s    0.2 s    File Should Not Be Empty    ${TEAM}/link.txt
     ${link}=    Get File    ${TEAM}/link.txt
     FOR    ${expected}    IN    200    401
@@ -221,7 +221,7 @@ Power Off The Head For
     Run On Node    head    rm -rf ${{ shlex.quote($directory) }}
     Command Should Exit With    0    resume
 
-Begin A Paused Start Of A Worker
+Pause An Operation Just Before It Starts The Worker
     [Documentation]    Returns a process that holds the lease and has not started this worker yet.
     [Arguments]    ${worker}
     ${path}=    Run Cluster Command    config path
@@ -237,8 +237,8 @@ Delete The Cluster Lease From All Nodes
         ...    user=sage
     END
 
-Delayed Start Should Be Refused
-    [Documentation]    Resumes the process of `Begin A Paused Start Of A Worker`. Its start must be refused.
+The Paused Operation Should Be Refused When It Resumes
+    [Documentation]    Resumes the paused process. Fails unless its attempt to start the worker is refused.
     [Arguments]    ${process}
     ${output}=    Evaluate    $process.communicate(timeout=120)[0].decode()
     Should Contain    ${output}    an operator stopped this node
@@ -247,8 +247,8 @@ The Colleague Should Finish The Interrupted Command
     [Documentation]    Aborts your command at this progress message. The colleague's ``status`` must advise repeating
     ...    the command, and repeating it must succeed.
     [Arguments]    ${command}    ${progress}    ${ending}
-    Begin Operation    --wait    60    @{{ $command.split() }}
-    Operation Should Print    ${progress}
+    Start Background Operation    --wait    60    @{{ $command.split() }}
+    Background Operation Should Print    ${progress}
     Run Keyword    ${ending}
     ${status}=    Run Process    ${{ sys.executable }}    -m    sage_cluster.cli    --config    ${COLLEAGUE}    status
     Should Contain    ${status.stdout}    sage-cluster ${command}
@@ -287,9 +287,9 @@ The Colleague Is Told
     The Colleague's Command Should Fail    ${command}    @{texts}
 
 You Begin
-    [Documentation]    *DEPRECATED* Use `Start Cluster Command In The Background`.
+    [Documentation]    *DEPRECATED* Use `Run A Cluster Command In The Background`.
     [Arguments]    ${command}    ${directory}=${OUTPUT DIR}    ${output}=${None}
-    ${value}=    Start Cluster Command In The Background    ${command}    ${directory}    ${output}
+    ${value}=    Run A Cluster Command In The Background    ${command}    ${directory}    ${output}
     RETURN    ${value}
 
 Work Should Be

@@ -99,7 +99,7 @@ Language: zh-CN
     ...    | 工作节点全部停止且其中一个被拔掉网线 | worker-2 |
     [标签]    left-broken
     [参数]    ${工作节点}
-    Stop All Workers And Unplug One    ${工作节点}
+    Stop All Workers And Disconnect One From The Network    ${工作节点}
 
 其他工作节点应全部活跃
     [说明]    正在运行的应恰好是除这一个以外的所有工作节点，否则失败。

@@ -28,7 +28,7 @@
 "there is no lab yet; the suite needs 'Suite Setup    Bring The Lab Up'": "还没有实验环境；用例集需要“用例集启程    搭建实验环境”"
 "there is no cluster yet; the suite needs 'Suite Setup    Bring The Lab Up'": "还没有集群；用例集需要“用例集启程    搭建实验环境”"
 "no operation of this test has ended yet": "这个用例还没有任何操作结束"
-"no operation is running in the background; call 'Begin Operation' first": "没有在后台执行的操作；请先写“开始操作”"
+"no operation is running in the background; call 'Start Background Operation' first": "没有在后台执行的操作；请先写“开始操作”"
 "there is no job; use 'Submit Job' first, in this test or in the suite's setup": "还没有作业；请先在本用例或用例集启程中写“提交作业”"
 "there is no service; use 'Serve Application' first, in this test or the suite's setup": "还没有服务；请先在本用例或用例集启程中写“部署服务”"
 "the job '{command}' fails without any fault: {problem}": "没有任何故障时作业“{command}”就已失败：{problem}"

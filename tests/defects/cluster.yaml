@@ -28,7 +28,7 @@
   find: "or config.head.host, config.head.head_port)"
   put: "or config.head.host, config.head.ssh_port)"
   harm: Who copies the address from the information of the cluster connects to sshd.
-  caught_by: command-line / Info Shows The Configured Head Port
+  caught_by: command-line / The Info Command Shows The Configured Head Port
   subtle: true
 - name: a stopped head stays wanted
   file: head_manager.py
@@ -55,7 +55,7 @@
   find: "        self._membership.mark_unwanted(node.name for node in nodes)\n        return self._steps.stop(nodes, force)"
   put: "        return self._steps.stop(nodes, force)"
   harm: The supervisor starts what a person has just stopped.
-  caught_by: recovery / Worker Stopped By An Operator Stays Stopped
+  caught_by: recovery / A Worker That An Operator Stopped Is Not Restarted
 - name: every remote command works
   file: worker_manager.py
   find: "        return result.returncode == 0"
@@ -133,7 +133,7 @@
   find: "status.head.address or config.head.host, config.head.head_port"
   put: "config.head.host, config.head.head_port"
   harm: "With `head.host: localhost` the information of the cluster gives other machines the address localhost:6379."
-  caught_by: command-line / Info Shows The Configured Head Port
+  caught_by: command-line / The Info Command Shows The Configured Head Port
   subtle: true
 - name: no name means every worker
   file: worker_manager.py
@@ -210,7 +210,7 @@
   find: yield from self._iter_supervisor_warnings()
   put: yield from () if operations.interrupted() else self._iter_supervisor_warnings()
   harm: After a power cut of the controller nobody learns that no node is repaired any more.
-  caught_by: recovery / New Controller Completes An Interrupted Start
+  caught_by: recovery / Running The Start Command Again Completes An Interrupted Start
   subtle: true
 - name: a dead dashboard keeps the workers out
   file: steps/head.py
@@ -223,7 +223,7 @@
   find: "if result.details.get(\"already_running\") is False}"
   put: "if result.success}"
   harm: Ray runs on a machine that is in no configuration, and no stop reaches it.
-  caught_by: scaling / Worker Is Stopped If Its Join Is Not Confirmed
+  caught_by: scaling / New Worker Is Stopped If The Head Cannot Confirm That It Joined
   subtle: true
 - name: a worker that Ray calls alive is active
   file: model.py

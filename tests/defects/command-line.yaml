@@ -51,7 +51,7 @@
   find: dry_run=dry_run, from_file
   put: from_file
   harm: Who only wants to see which workers would leave loses them, without being asked.
-  caught_by: command-line / Ray Node Missing From The Configuration Is Reported And Drained
+  caught_by: command-line / Reconcile Command Drains A Ray Node That Is Not In The Configuration
 - name: status --watch shows its first answer again and again
   file: cli/status.py
   find: "    while True:\n        cluster_status = fetch_status()\n"
@@ -100,7 +100,7 @@
   find: "    if seconds is not None:\n        context.obj = replace(context.obj, wait=seconds)"
   put: "    context.obj = replace(context.obj, wait=seconds or 0.0)"
   harm: A script that waits for another operation is refused at once.
-  caught_by: scaling / Scaling During Another Operation Fails Without The Wait Option
+  caught_by: scaling / Scaling Is Refused During Another Operation Unless Told To Wait
   subtle: true
 - name: sage-cluster ssh goes to port 22
   file: cli/login.py

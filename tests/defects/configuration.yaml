@@ -4,7 +4,7 @@
   find: "if _identify_entry(entry) != worker.identity] if value else value"
   put: "if _identify_entry(entry)[0] != worker.host] if value else value"
   harm: Of two workers behind one address, the removal of one loses both.
-  caught_by: configuration / Removing A Worker Keeps The Names Of Other Workers On The Same Host
+  caught_by: configuration / Workers Keep Their Names When Another Worker On Their Host Is Removed
   subtle: true
 - name: port 0 is a port
   file: config/values.py
@@ -56,7 +56,7 @@
   find: "        self._pin_names_before_removal(worker)\n"
   put: ""
   harm: "After `scale remove box` the worker box:2222 is called box: the status calls it stopped or unknown, though it runs."
-  caught_by: configuration / Removing A Worker Keeps The Names Of Other Workers On The Same Host
+  caught_by: configuration / Workers Keep Their Names When Another Worker On Their Host Is Removed
   subtle: true
 - name: an empty ssh.workers hides the workers of workers_ssh_hosts
   file: config/schema.py

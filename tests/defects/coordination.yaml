@@ -14,7 +14,7 @@
     '
   put: "        if not self.is_leader and not self._standby_reason:\n"
   harm: nothing is repaired once the active supervisor has died
-  caught_by: team / Standby Supervisor Takes Over From The Active One
+  caught_by: team / Standby Supervisor Takes Over From The Active Supervisor
   subtle: true
 - name: the stop of a worker is not shared
   file: coordination/shared_membership.py
@@ -35,7 +35,7 @@
   find: "any(stop_timestamp > version for stop_timestamp in list_stop_timestamps(spec))"
   put: 'False'
   harm: a controller that slept through a stop starts the node again
-  caught_by: team / Pending Start Is Refused After A Colleague Stops The Cluster
+  caught_by: team / Worker Stays Stopped If A Colleague Stops It During A Slow Start
   subtle: true
 - name: a pause is not shared
   file: coordination/lease.py
@@ -56,14 +56,14 @@
   find: "self._context.coordinator.update_shared_config({(WORKER_ENTRY_SECTION, node.name): None})"
   put: pass
   harm: a start from an outdated file brings a removed worker back
-  caught_by: team / Worker Removed By A Colleague Does Not Rejoin After A Reboot
+  caught_by: team / A Worker That A Colleague Removed Does Not Rejoin After A Reboot
   subtle: true
 - name: an outdated file counts as edited
   file: coordination/three_way.py
   find: "if self.history[-1] in (file_digest, base_digest):"
   put: 'if True:'
   harm: a restart drops a colleague's settings and work
-  caught_by: team / Outdated Config File Does Not Revert Settings Or Jobs On Restart
+  caught_by: team / Restarting With An Outdated Config File Keeps The Current Settings And Jobs
   subtle: false
 - name: refused work is not rolled back
   file: on_node/work.py

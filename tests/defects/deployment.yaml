@@ -51,14 +51,14 @@
   find: "return [_drop_keys(item, keys) for item in value] if isinstance(value, list) else value"
   put: return value
   harm: Where each worker has a key of its own, every node is told where they are.
-  caught_by: deployment / A Second Deployment Sends Nothing
+  caught_by: deployment / Redeploying An Unchanged Project Sends No Files
   subtle: true
 - name: a damaged file on a node is taken for good
   file: on_node/deploy/store.py
   find: "blob_signature == verified_signatures.get(digest) or compute_file_sha256(path) == digest"
   put: "True"
   harm: After a bad disk or a hand edit, deploy says unchanged for ever.
-  caught_by: deployment / A Second Deployment Sends Nothing
+  caught_by: deployment / Redeploying An Unchanged Project Sends No Files
   subtle: true
 - name: a project that hangs when it is imported holds the node for ever
   file: on_node/deploy/install.py

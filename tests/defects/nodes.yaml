@@ -96,7 +96,7 @@
   find: "if name != node.name and name not in rows_by_name]"
   put: "if name == node.name and name not in rows_by_name]"
   harm: With one of two workers dead, the restart takes the other one too, and all jobs stand still.
-  caught_by: command-line / Ray Node Missing From The Configuration Is Reported And Drained
+  caught_by: command-line / Reconcile Command Drains A Ray Node That Is Not In The Configuration
   subtle: true
 - name: a start that Ray gave up is not tried again
   file: steps/parallel.py
@@ -165,7 +165,7 @@
   find: versions=head.spec["version_check"]
   put: versions=True
   harm: Who knows that two builds of Ray work together cannot use them.
-  caught_by: scaling / Ray Itself Refuses A Version Mismatch If Our Check Is Off
+  caught_by: scaling / Ray Rejects A Mismatched Worker Even If The Version Check Is Disabled
   subtle: true
 - name: env is not given to Ray
   file: nodes/spec.py
@@ -192,7 +192,7 @@
   find: "make_skipped_result(node.name, f\"{failed_node_name} is away\")"
   put: "make_skipped_result(node.name, f\"{node.name} is away\")"
   harm: The workers that were left alone are called away, and the one that failed is named nowhere.
-  caught_by: recovery / Operator Command Preempts A Repair
+  caught_by: recovery / An Operator's Command Interrupts An Automatic Repair
   subtle: true
 - name: the dry run of a first start compares no versions
   file: nodes/agent.py

@@ -96,7 +96,7 @@
   find: "\"DEAD\" if node.get_integer(STATE_FIELD) else \"ALIVE\""
   put: '"DEAD"'
   harm: With head.dashboard false no cluster starts, and while a dashboard is repaired all nodes count as dead.
-  caught_by: command-line / Nodes Stay Marked For Repair After A Failed Restart
+  caught_by: command-line / Nodes Remain Eligible For Automatic Repair After A Failed Restart
   subtle: true
 - name: a full disk is not noticed before the start
   file: on_node/preflight.py
@@ -137,7 +137,7 @@
   find: "raylet_head_host in (\"\", spec[\"cluster\"]) or _may_be_same_host(raylet_head_host, spec[\"cluster\"])"
   put: "raylet_head_host in (\"\", spec[\"cluster\"])"
   harm: Once the head's address stands in the file for its name, the cluster that runs cannot be stopped.
-  caught_by: command-line / Configuration May Name The Head By Its IP Address
+  caught_by: command-line / The Head Can Be Specified By Its IP Address
 - name: whether a worker reaches the head's raylet is not checked
   file: on_node/addresses.py
   find: "    problem = ports.diagnose_raylet_connection(head_raylet, _find_source_address(spec)) if head_raylet else \"\"\n"
@@ -171,7 +171,7 @@
   find: "        test_socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)\n"
   put: ''
   harm: For a minute after its end a head with workers does not start again, as old connections still have its port.
-  caught_by: command-line / Nodes Stay Marked For Repair After A Failed Restart
+  caught_by: command-line / Nodes Remain Eligible For Automatic Repair After A Failed Restart
   subtle: true
 - name: only the last of the setup_commands has to work
   file: on_node/login_shell.py
@@ -234,7 +234,7 @@
   find: "if spec[\"role\"] == \"head\" and not spec[\"recover\"]:"
   put: "if spec[\"role\"] == \"head\":"
   harm: "recovery.keep_workers does nothing: all workers restart with the head."
-  caught_by: recovery / Workers Survive A Head Crash With The Keep-Workers Setting
+  caught_by: recovery / Workers Can Be Configured To Survive A Head Crash
   subtle: true
 - name: the versions of a running head are those of the files there
   file: on_node/probe.py
@@ -260,14 +260,14 @@
   find: "event & (select.POLLHUP | select.POLLERR)"
   put: "event & select.POLLIN"
   harm: Ray comes up on a node long after the command that wanted it was killed.
-  caught_by: field / Pending Command Does Not Run After Its Controller Exits
+  caught_by: field / Ray Does Not Start If The Start Command Is Killed During SSH Login
   subtle: true
 - name: an older program on a node ends a newer one
   file: on_node/node_lock.py
   find: "_get_start_order(newest_holder) > _get_start_order(read_process_stat(os.getpid()))"
   put: "False"
   harm: A start that was given up an hour ago, and hung in the network, breaks off the one that works.
-  caught_by: field / Delayed Command Does Not Override A Newer Command
+  caught_by: field / A Delayed Command Does Not Override A Newer Command
   subtle: true
 - name: a port for a dashboard that is off has to be free
   file: on_node/preflight.py
@@ -329,7 +329,7 @@
   find: "        raise StorageNotSupportedError(\n"
   put: "        return {}\n        raise StorageNotSupportedError(\n"
   harm: recovery.keep_workers is set, nothing says that this Ray cannot do it, and a dead head ends all work.
-  caught_by: field / Keep-Workers Setting Requires A Recent Ray Version
+  caught_by: field / Keeping Workers Alive During A Head Outage Requires A Recent Ray Version
   subtle: true
 - name: the token is distributed but not required
   file: on_node/start.py
@@ -371,5 +371,5 @@
   find: "return raylet if not spec[\"session\"] or raylet.session == spec[\"session\"] else None"
   put: "return raylet"
   harm: After a restart of the head, a start leaves the workers outside the new cluster.
-  caught_by: recovery / Start Command Restarts A Worker That Is Still In An Old Ray Session
+  caught_by: recovery / Starting The Cluster Restarts A Worker Left Over From An Old Ray Session
   subtle: true

@@ -4,7 +4,7 @@
   find: "                interrupted_holder = stack.enter_context(self._lock.hold(operation, wait))"
   put: "                interrupted_holder = None"
   harm: Two people start and stop one cluster at once.
-  caught_by: scaling / Scaling During Another Operation Fails Without The Wait Option
+  caught_by: scaling / Scaling Is Refused During Another Operation Unless Told To Wait
 - name: the journal has no results
   file: operations/operations.py
   find: "            if is_outermost:\n                self.journal.record(\"result\", **result.to_dict())"
@@ -45,13 +45,13 @@
   find: "except (NodeError, SshError, DeploymentError) as error:"
   put: "except (NodeError, DeploymentError) as error:"
   harm: "`start_workers()` in a program of the user's ends it with a traceback, and the journal has no result."
-  caught_by: command-line / Restart Leaves Workers Running If The Head Is Unreachable
+  caught_by: command-line / Workers Keep Running When A Restart Cannot Reach The Head
 - name: errors that belong to no node are lost
   file: operations/operations.py
   find: errors.append(str(error))
   put: pass
   harm: A restart that did nothing, as the head did not answer, and a start without its supervisor are called done.
-  caught_by: command-line / Restart Leaves Workers Running If The Head Is Unreachable
+  caught_by: command-line / Workers Keep Running When A Restart Cannot Reach The Head
   subtle: true
 - name: what a killed writer left keeps the configuration from ever being changed
   file: state/writing.py
@@ -86,14 +86,14 @@
   find: "            line = line if ends_with_newline else b\"\\n\" + line\n"
   put: ""
   harm: After a crash the journal does not say what was done next.
-  caught_by: recovery / New Controller Completes An Interrupted Stop
+  caught_by: recovery / Running The Stop Command Again Completes An Interrupted Stop
   subtle: true
 - name: an operation that was killed goes on for ever when its pid is used again
   file: state/holder.py
   find: "is_local_holder(holder) and holder[\"start\"] == get_process_start_time(holder[\"pid\"])"
   put: "is_local_holder(holder) and get_process_start_time(holder[\"pid\"]) > 0"
   harm: The supervisor repairs nothing, since it takes another program for the operation of a person.
-  caught_by: recovery / New Controller Completes An Interrupted Stop
+  caught_by: recovery / Running The Stop Command Again Completes An Interrupted Stop
   subtle: true
 - name: a state file that was cut off blocks every command
   file: state/json_file.py

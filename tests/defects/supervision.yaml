@@ -29,7 +29,7 @@
   find: recover=True
   put: recover=False
   harm: Actors do not outlive the head, though they are configured to.
-  caught_by: recovery / Workers Survive A Head Crash With The Keep-Workers Setting
+  caught_by: recovery / Workers Can Be Configured To Survive A Head Crash
   subtle: true
 - name: no supervisor is started after a killed one
   file: supervision/process.py
@@ -50,7 +50,7 @@
   find: "ClusterStart(self.context, wanted_names,"
   put: ClusterStart(self.context, self._workers.list_workers(),
   harm: A worker that an operator took out of service runs again after the head has been repaired.
-  caught_by: recovery / Worker Stopped By An Operator Stays Stopped
+  caught_by: recovery / A Worker That An Operator Stopped Is Not Restarted
   subtle: true
 - name: a supervisor goes on after recovery.enabled was set to false
   file: supervision/supervisor.py
@@ -76,14 +76,14 @@
   find: "            if now - record.running_since >= settings.stable_after:\n"
   put: "            if now >= record.running_since:\n"
   harm: "A worker that dies a minute after each start is restarted for ever, and takes work with it each time."
-  caught_by: recovery / Crash-Looping Worker Is Quarantined Until Started Manually
+  caught_by: recovery / Worker That Keeps Crashing Is Quarantined Until An Operator Starts It
   subtle: true
 - name: a person's start does not forgive earlier repairs
   file: supervision/health.py
   find: "self.attempts, self.dashboard_restart_count, self.next_repair_time, self.attempted_repairs = 0, 0, 0.0, []"
   put: "self.dashboard_restart_count, self.next_repair_time, self.attempted_repairs = 0, 0.0, []"
   harm: "A node that was mended and started again is quarantined at its first hiccup, without a repair."
-  caught_by: recovery / Crash-Looping Worker Is Quarantined Until Started Manually
+  caught_by: recovery / Worker That Keeps Crashing Is Quarantined Until An Operator Starts It
   subtle: true
 - name: hung nodes are left out of a repair
   file: supervision/repair.py
@@ -104,14 +104,14 @@
   find: "self.attempts, self.dashboard_restart_count, self.next_repair_time, self.attempted_repairs = 0, 0, 0.0, []"
   put: "self.attempts, self.dashboard_restart_count, self.attempted_repairs = 0, 0, []"
   harm: A worker that was started by hand after some failures, and dies once more, stays dead for minutes.
-  caught_by: recovery / Automatic Repairs Back Off Until An Operator Starts The Worker
+  caught_by: recovery / Starting A Worker Manually Resets The Delay Between Repairs
   subtle: true
 - name: repairs follow each other without a pause
   file: supervision/supervisor.py
   find: " and now >= record.next_repair_time:"
   put: ":"
   harm: A worker that needs a minute until it can start uses up all its repairs within seconds, and is given up.
-  caught_by: recovery / Automatic Repairs Back Off Until An Operator Starts The Worker
+  caught_by: recovery / Starting A Worker Manually Resets The Delay Between Repairs
   subtle: true
 - name: a node that is only busy is fenced as soon as a stopped one
   file: supervision/health.py
@@ -139,7 +139,7 @@
   find: "if self._missing_config_deadline.has_expired()"
   put: "if True"
   harm: After the next change of the file nothing is repaired any more.
-  caught_by: recovery / Supervisor Does Not Start Newly Listed Or Removed Workers
+  caught_by: recovery / Supervisor Does Not Start A Worker Before It Is Added Or After It Is Removed
   subtle: true
 - name: workers are repaired while there is no head
   file: supervision/supervisor.py
@@ -160,14 +160,14 @@
   find: "max(0, record.attempts - 1)"
   put: "record.attempts"
   harm: Five commands of an operator during the repairs of a worker, and it is given up without a try.
-  caught_by: recovery / Operator Command Preempts A Repair
+  caught_by: recovery / An Operator's Command Interrupts An Automatic Repair
   subtle: true
 - name: a supervisor keeps the nodes of the first configuration it read
   file: supervision/supervisor.py
   find: "if config is not self._config:"
   put: "if self._config is None:"
   harm: A worker that is added to a running cluster is never watched, and stays dead when it dies.
-  caught_by: recovery / Supervisor Does Not Start Newly Listed Or Removed Workers
+  caught_by: recovery / Supervisor Does Not Start A Worker Before It Is Added Or After It Is Removed
   subtle: true
 - name: another setting decides when repairs are forgotten
   file: supervision/supervisor.py

@@ -14,7 +14,7 @@ Resource    {root}/resources/cluster.resource
 
 *** Test Cases ***
 Says Some
-    [Template]    Node State During Fault Should Be
+    [Template]    Fault Should Put The Node In State
     raylet stopped    one worker    worker-1    hung
     unplugged    target=the head    node=head    state=cut off
 """
@@ -42,7 +42,7 @@ def test_what_no_suite_says_is_found(check: ModuleType, tmp_path: Path) -> None:
             "the head",
             "hung",
             "cut off",
-            "Node State During Fault Should Be",
+            "Fault Should Put The Node In State",
         }
     )
     assert silent >= {"raylet killed", "all workers", "unreachable", "quarantined", "wrong key", "Inject Fault"}

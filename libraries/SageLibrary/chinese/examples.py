@@ -7,7 +7,7 @@ import re
 from SageLibrary.arguments.target import AND
 from SageLibrary.chinese.words import load_translations
 
-_FREE_TEXT_KEYWORDS = {"Json Output Should Contain Value", "Begin Operation"}
+_FREE_TEXT_KEYWORDS = {"Json Output Should Contain Value", "Start Background Operation"}
 """Keywords whose example arguments must stay in English.
 
 These arguments are free text, such as ``running`` or ``add``, that could be mistaken for translatable values.

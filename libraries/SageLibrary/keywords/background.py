@@ -32,20 +32,21 @@ class BackgroundKeywords(Component):
         self._operations = BackgroundOperations(context)
 
     @keyword
-    def begin_operation(self, *words: str) -> None:
+    def start_background_operation(self, *words: str) -> None:
         """Starts ``sage-cluster`` with these arguments in the background, one argument per cell.
 
-        Does not fail if the operation does: follow it with `Operation Should End` and `The Operation Should Succeed`.
+        Does not fail if the operation does: follow it with `Background Operation Should End` and `The Operation Should
+        Succeed`.
 
-        | Begin Operation | scale | add | new-worker |
+        | Start Background Operation | scale | add | new-worker |
         """
         self._operations.begin(*words)
 
     @keyword
-    def operation_should_print(self, text: str, within: timedelta = DEFAULT_TIMEOUT) -> None:
-        """Fails unless the operation of the last `Begin Operation` prints ``text`` in the time ``within``.
+    def background_operation_should_print(self, text: str, within: timedelta = DEFAULT_TIMEOUT) -> None:
+        """Fails unless the operation of the last `Start Background Operation` prints ``text`` in the time ``within``.
 
-        | Operation Should Print | worker-1: starting |
+        | Background Operation Should Print | worker-1: starting |
         """
         operation = self._operations.last()
         end_marker = "(it ended)"
@@ -68,23 +69,23 @@ class BackgroundKeywords(Component):
             raise AssertionError(f"the output of '{operation.command}' was '{last_output}', should be '{text}'")
 
     @keyword
-    def operation_should_end(self, within: timedelta = DEFAULT_TIMEOUT) -> OperationResult:
-        """Waits for the operation of the last `Begin Operation` to end. Fails if it still runs after ``within``.
+    def background_operation_should_end(self, within: timedelta = DEFAULT_TIMEOUT) -> OperationResult:
+        """Waits for the latest background operation to end. Fails if it still runs after ``within``.
 
         Check its result with `The Operation Should Succeed`.
 
-        | Operation Should End | within=40 s |
+        | Background Operation Should End | within=40 s |
         """
         return self._operations.await_last_result(within)
 
     @keyword
-    def kill_the_operation(self) -> None:
-        """Sends SIGKILL to the last operation started by `Begin Operation`.
+    def kill_the_background_operation(self) -> None:
+        """Sends SIGKILL to the last operation started by `Start Background Operation`.
 
         To simulate a crash, it also leaves a stale lock and a partial line in the journal. Fails if no operation was
         started. The test is inconclusive if the operation had already ended.
 
-        | Kill The Operation |
+        | Kill The Background Operation |
         """
         operation = self._operations.last()
         exit_status = operation.process.poll()
@@ -96,12 +97,13 @@ class BackgroundKeywords(Component):
         logger.info(f"'{operation.command}' was killed; its output until then:\n{operation.messages()}")
 
     @keyword
-    def interrupt_the_operation(self) -> None:
-        """Sends Ctrl-C to the operation of the last `Begin Operation`, unless it has already ended.
+    def interrupt_the_background_operation(self) -> None:
+        """Sends Ctrl-C to the operation of the last `Start Background Operation`, unless it has already ended.
 
-        Fails unless it exits with status 130 within a minute. Check its last output with `Operation Should Print`.
+        Fails unless it exits with status 130 within a minute. Check its last output with `Background Operation Should
+        Print`.
 
-        | Interrupt The Operation |
+        | Interrupt The Background Operation |
         """
         operation = self._operations.last()
         if operation.process.poll() is not None:
@@ -115,7 +117,7 @@ class BackgroundKeywords(Component):
 
     @keyword
     def kill_background_operations(self) -> None:
-        """Kills all operations of `Begin Operation` that still run, with a warning, for teardowns. Never fails.
+        """Kills all background operations that still run, and logs a warning. Meant for teardowns. Never fails.
 
         | Kill Background Operations |
         """

@@ -16,7 +16,8 @@ from SageLibrary.tags import OPERATION_TAG
 class CommandLineKeywords(Component):
     """Command line.
 
-    For speed, these keywords run ``sage-cluster`` inside the test process. `Begin Operation` starts a separate one.
+    For speed, these keywords run ``sage-cluster`` inside the test process. `Start Background Operation` starts a
+    separate one.
     """
 
     @keyword

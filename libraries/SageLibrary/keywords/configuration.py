@@ -154,12 +154,12 @@ class ConfigurationKeywords(Component):
         return list_configured_workers(self.context)
 
     @keyword
-    def limit_configured_workers(self, most: int) -> None:
+    def limit_the_number_of_configured_workers_to(self, most: int) -> None:
         """Removes all but the first ``most`` workers from the configuration file. Stops nothing.
 
         Does not fail if there are fewer workers.
 
-        | Limit Configured Workers | 10 |
+        | Limit The Number Of Configured Workers To | 10 |
         """
         for name in self.get_configured_workers()[most:]:
             self.context.cluster.config.remove_worker_ssh_host(name)
@@ -240,13 +240,13 @@ class ConfigFileKeywords(Component):
             raise AssertionError(f"the file changed to '{manager.path.read_text()}', should stay as it was")
 
     @keyword
-    def setting_a_key_should_update_the_config(self, before: str, key: str, value: str, after: str) -> None:
+    def changing_a_setting_should_update_the_config_file(self, before: str, key: str, value: str, after: str) -> None:
         """Fails unless setting the key changes a configuration file from ``before`` to exactly ``after``.
 
         ``value`` is read as YAML; with an empty ``key`` it is the whole configuration. The file must keep its mode and
         owner.
 
-        | Setting A Key Should Update The Config | head: {host: a} | head.host | b | head: {host: b} |
+        | Changing A Setting Should Update The Config File | head: {host: a} | head.host | b | head: {host: b} |
         """
         manager = self._create_config_file(before)
         parsed_value = parse_value(key, value)
@@ -260,10 +260,10 @@ class ConfigFileKeywords(Component):
         self._assert_file_matches(manager.path, after)
 
     @keyword
-    def parallel_writes_should_lose_nothing(self, writers: int) -> None:
+    def concurrent_config_file_edits_should_all_be_saved(self, writers: int) -> None:
         """Lets ``writers`` threads each add a worker to one configuration file. Fails if a worker is missing.
 
-        | Parallel Writes Should Lose Nothing | 8 |
+        | Concurrent Config File Edits Should All Be Saved | 8 |
         """
         manager = self._create_config_file("head: {host: head}\nworkers_ssh_hosts: ''\n")
         threads = [
@@ -395,12 +395,12 @@ class ConfigFileKeywords(Component):
             raise AssertionError(f"the configuration was {actual}, should be {expected_data}")
 
     @keyword
-    def config_file_lookup_should_prefer_the_first_path(self, *paths: str) -> None:
+    def the_first_of_these_config_files_should_be_used(self, *paths: str) -> None:
         """Creates these files in a temporary home directory. Fails unless ``sage-cluster`` uses the first one.
 
         If the first path is not under ``.sage``, it is passed in ``$SAGE_CONFIG``.
 
-        | Config File Lookup Should Prefer The First Path | .sage/config.yaml | .sage/cluster.yaml |
+        | The First Of These Config Files Should Be Used | .sage/config.yaml | .sage/cluster.yaml |
         """
         home = self._create_config_file("").path.with_suffix(".home")
         for path in paths:
@@ -432,12 +432,12 @@ class ConfigFileKeywords(Component):
             raise AssertionError(f"{command} with {value} was accepted, should be refused")
 
     @keyword
-    def python_api_call_should_affect_no_workers(self, command: str, value: str) -> None:
+    def python_api_call_should_leave_all_workers_unchanged(self, command: str, value: str) -> None:
         """Calls the worker manager's Python method ``command`` with the option ``value`` (``name: value`` in YAML).
 
         Fails unless the call succeeds without acting on any worker. Needs no lab.
 
-        | Python Api Call Should Affect No Workers | stop_workers | names: [] |
+        | Python Api Call Should Leave All Workers Unchanged | stop_workers | names: [] |
         """
         workers = create_cluster_manager(
             self._create_config_file("workers_ssh_hosts: no-such-node\n").path, lambda *_: None

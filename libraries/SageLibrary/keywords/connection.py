@@ -294,12 +294,12 @@ class ConnectionKeywords(Component):
         path.write_bytes(text)
 
     @keyword
-    def create_known_hosts_with_swapped_keys(self, one: NodeName, other: NodeName) -> Path:
+    def create_a_known_hosts_file_with_swapped_keys(self, one: NodeName, other: NodeName) -> Path:
         """Writes a known hosts file in which two nodes have each other's host keys, and returns its path.
 
         Fails if no lab is up.
 
-        | ${file}= | Create Known Hosts With Swapped Keys | worker-1 | worker-2 |
+        | ${file}= | Create A Known Hosts File With Swapped Keys | worker-1 | worker-2 |
         """
         keys = paramiko.HostKeys(str(self.context.lab.known_hosts_path))
         swapped_keys = paramiko.HostKeys()
@@ -311,12 +311,12 @@ class ConnectionKeywords(Component):
         return path
 
     @keyword
-    def create_known_hosts_with_revoked_keys(self) -> Path:
+    def create_a_known_hosts_file_with_revoked_keys(self) -> Path:
         """Writes a known hosts file that lists each node's host key and also revokes it, and returns its path.
 
         Fails if no lab is up.
 
-        | ${file}= | Create Known Hosts With Revoked Keys |
+        | ${file}= | Create A Known Hosts File With Revoked Keys |
         """
         known_hosts = Path(self.context.cluster.config.get("ssh.known_hosts")).read_text()
         path = self.context.results() / "revoked_known_hosts"

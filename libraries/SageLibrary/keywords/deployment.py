@@ -190,10 +190,10 @@ class DeploymentKeywords(Component):
                 raise AssertionError(f"the bytes sent to {node.name} were {node.details['bytes_sent']}, should be 0")
 
     @keyword
-    def sent_file_count_should_be_less_than(self, node: NodeName, than: int) -> None:
+    def number_of_files_sent_should_be_less_than(self, node: NodeName, than: int) -> None:
         """Fails unless the last deployment sent the node at least one file and fewer than the limit ``than``.
 
-        | Sent File Count Should Be Less Than | worker-1 | than=121 |
+        | Number Of Files Sent Should Be Less Than | worker-1 | than=121 |
         """
         sent_file_count = next(
             result.details["files_sent"] for result in self.last_result().nodes if result.name == node

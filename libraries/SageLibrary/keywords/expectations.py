@@ -64,10 +64,10 @@ class ExpectationKeywords(Component):
             raise AssertionError(f"the nodes that failed were {format_for_message(failed_nodes)}, should be {node}")
 
     @keyword
-    def nothing_should_have_been_started(self) -> None:
+    def the_operation_should_have_started_no_node(self) -> None:
         """Fails unless every node of the last operation was already running.
 
-        | Nothing Should Have Been Started |
+        | The Operation Should Have Started No Node |
         """
         started_nodes = [node.name for node in self.last_result().nodes if not node.details.get("already_running")]
         if started_nodes:

@@ -175,18 +175,18 @@ class FaultKeywords(Component):
 
     @keyword(tags=make_fault_tags())
     @with_argument_check(check_fault_arguments)
-    def fault_should_take_effect_and_heal(self, kind: FaultKind, target: Target, **options: str) -> None:
+    def lab_should_inject_and_heal_the_fault(self, kind: FaultKind, target: Target, **options: str) -> None:
         """Injects a fault and heals it at once, to test the lab itself. Needs no running cluster.
 
         Fails if the fault cannot be healed. The test is inconclusive if the fault has no effect.
 
-        | Fault Should Take Effect And Heal | kernel panic | one worker |
+        | Lab Should Inject And Heal The Fault | kernel panic | one worker |
         """
         announce_and_inject(self.context, kind, target, ZERO_DURATION, options).heal()
 
     @keyword(tags=make_fault_tags())
     @with_argument_check(check_fault_arguments)
-    def node_state_during_fault_should_be(
+    def fault_should_put_the_node_in_state(
         self,
         kind: FaultKind,
         target: Target,
@@ -200,7 +200,7 @@ class FaultKeywords(Component):
         Fails unless the node reaches ``state`` in the time ``within``. Turn the supervisor off first, or it may repair
         the node.
 
-        | Node State During Fault Should Be | gcs stopped | the head | worker-1 | unregistered |
+        | Fault Should Put The Node In State | gcs stopped | the head | worker-1 | unregistered |
         """
         ensure_cluster_running(self.context)
         fault = announce_and_inject(self.context, kind, target, ZERO_DURATION, options)

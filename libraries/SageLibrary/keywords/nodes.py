@@ -53,10 +53,12 @@ class NodeKeywords(Component):
             raise AssertionError(f"Ray's processes on {node} were {format_for_message(processes)}, should be none")
 
     @keyword
-    def node_should_run_ray_processes(self, node: NodeName, *programs: Literal["raylet", "gcs_server"]) -> None:
+    def node_should_run_only_these_ray_processes(
+        self, node: NodeName, *programs: Literal["raylet", "gcs_server"]
+    ) -> None:
         """Fails unless exactly these of ``raylet`` and ``gcs_server`` run on the node. Name none to expect neither.
 
-        | Node Should Run Ray Processes | head | gcs_server | raylet |
+        | Node Should Run Only These Ray Processes | head | gcs_server | raylet |
         """
         running_programs = sorted(
             name for _, name in cluster_processes(self.context.lab, node) if name in RAY_PROCESS_NAMES

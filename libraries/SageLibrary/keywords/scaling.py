@@ -22,22 +22,22 @@ class ScalingKeywords(Component):
     """Cluster membership."""
 
     @keyword
-    def skip_unless_the_lab_has_workers(self, count: int) -> None:
+    def skip_unless_the_lab_has_enough_workers(self, count: int) -> None:
         """Skips the test if the lab has fewer than ``count`` workers. Fails if no lab is up.
 
-        | Skip Unless The Lab Has Workers | 10 |
+        | Skip Unless The Lab Has Enough Workers | 10 |
         """
         worker_count = sum(node.role == "worker" for node in self.context.lab.nodes)
         if worker_count < count:
             skip_without(self.context.lab, [f"worker-{number}" for number in range(worker_count + 1, count + 1)])
 
     @keyword
-    def keep_only_these_workers(self, *workers: str) -> None:
+    def stop_and_remove_all_workers_except(self, *workers: str) -> None:
         """Stops Ray on all other workers and spares, and makes these the only workers in the configuration file.
 
         Starts nothing. Fails if a node cannot be stopped.
 
-        | Keep Only These Workers | worker-1 | worker-2 |
+        | Stop And Remove All Workers Except | worker-1 | worker-2 |
         """
         other_nodes = [node.name for node in self.context.lab.nodes if node.role != "head" and node.name not in workers]
         nodes_to_stop = [
@@ -67,7 +67,7 @@ class ScalingKeywords(Component):
 
     @keyword
     def at_most_one_worker_should_be_down(self, *workers: str, within: timedelta) -> None:
-        """Monitors a rolling restart that was started with `Begin Operation`, until it ends.
+        """Monitors a rolling restart that was started with `Start Background Operation`, until it ends.
 
         Fails if two workers are down at once, according to Ray or the cluster's journal. Also fails if the restart
         exceeds the time limit ``within``. The test is inconclusive if a listed worker is never seen to go down.

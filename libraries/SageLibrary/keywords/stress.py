@@ -77,14 +77,16 @@ class StressKeywords(Component):
             logger.info(render_table(("", "operation", "ended", "with the look", "the cluster is"), rows), html=True)
 
     @keyword
-    def parallel_callers_should_keep_the_cluster_consistent(self, callers: int, rounds: int, seed: str = "") -> None:
+    def concurrent_operations_should_keep_the_cluster_consistent(
+        self, callers: int, rounds: int, seed: str = ""
+    ) -> None:
         """Runs random operations on a running cluster from several threads and processes at once.
 
         ``callers`` is their total number. In odd rounds, callers do not wait for the cluster's lock: each must succeed
         or get an error that names the lock's holder. In even rounds, all callers wait and must succeed. Also fails if
         the cluster is not in the expected state after a round.
 
-        | Parallel Callers Should Keep The Cluster Consistent | 8 | 4 | seed=4711 |
+        | Concurrent Operations Should Keep The Cluster Consistent | 8 | 4 | seed=4711 |
         """
         model = self._build_stopped_cluster_model()
         model.apply(Operation(Action.START_ALL), time.monotonic())
@@ -109,14 +111,14 @@ class StressKeywords(Component):
             logger.info(render_table(("round", "waits", "caller", "operation", "ended"), rows), html=True)
 
     @keyword(tags=make_fault_tags("faults at random"))
-    def two_controllers_should_keep_the_cluster_consistent(self, number: int, seed: str = "") -> None:
+    def cluster_should_stay_consistent_when_two_operators_manage_it(self, number: int, seed: str = "") -> None:
         """Manages one cluster from two machines, the controllers, for ``number`` random steps.
 
         A step may run an operation, add or remove a worker or job, or kill or disconnect a controller. Fails if a stop,
         an addition or a removal is later undone, or if two heads stay up. Needs a stopped cluster and five workers, two
         of which act as the controllers.
 
-        | Two Controllers Should Keep The Cluster Consistent | 20 |
+        | Cluster Should Stay Consistent When Two Operators Manage It | 20 |
         """
         lab, config = self.context.lab, self.context.cluster.config.load_config()
         self.skip_unless_supported(Capability.UNPLUG)

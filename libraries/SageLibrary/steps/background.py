@@ -79,7 +79,7 @@ class BackgroundOperations:
     def last(self) -> BackgroundOperation:
         """Return the most recently started operation. Raises AssertionError if there is none."""
         if not self._operations:
-            raise AssertionError("no operation is running in the background; call 'Begin Operation' first")
+            raise AssertionError("no operation is running in the background; call 'Start Background Operation' first")
         return self._operations[-1]
 
     def messages(self) -> str:

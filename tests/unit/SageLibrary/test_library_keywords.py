@@ -95,7 +95,7 @@ GOOD = [
     "Setting Should Be Refused    head.head_port    99999    65535",
     "Adding A Worker Should Update The Config    workers_ssh_hosts: a    b    workers_ssh_hosts: a,b:22",
     "Removing A Worker Should Update The Config    workers_ssh_hosts: a,b    b    workers_ssh_hosts: a",
-    "Parallel Writes Should Lose Nothing    5",
+    "Concurrent Config File Edits Should All Be Saved    5",
     "Writers At Once Should Lose Nothing    5",  # an alias
 ]
 

@@ -50,13 +50,13 @@ def processes(*found: list[object]) -> str:
 
 def test_processes_that_cannot_be_read_are_no_clean_node(tmp_path: Path) -> None:
     with pytest.raises(NodeRefusedError, match="ended with status 126 and no answer: no python") as caught:
-        words(tmp_path, 126, stderr="no python\n").node_should_run_ray_processes("head")
+        words(tmp_path, 126, stderr="no python\n").node_should_run_only_these_ray_processes("head")
     assert isinstance(judged(caught.value), InfraError)
 
 
 def test_every_process_of_the_cluster_is_reported(tmp_path: Path) -> None:
-    words(tmp_path, 0, processes()).node_should_run_ray_processes("head")
-    words(tmp_path, 0, processes([7, "raylet"])).node_should_run_ray_processes("head", "raylet")
+    words(tmp_path, 0, processes()).node_should_run_only_these_ray_processes("head")
+    words(tmp_path, 0, processes([7, "raylet"])).node_should_run_only_these_ray_processes("head", "raylet")
     with pytest.raises(AssertionError, match=re.escape("Ray's processes on head were 9, sh, should be none")):
         words(tmp_path, 0, processes([9, "sh"])).node_should_have_stale_session_files("head")
 
