@@ -119,7 +119,10 @@ class ConfigManager:
         return [(worker.host, worker.port) for worker in self.load().workers]
 
     def get(self, key: str, default: Any = None) -> Any:  # noqa: ANN401 - a value of the file
-        """Look up a dotted key such as ``head.head_port``. Falls back to the built-in value, then to ``default``."""
+        """Return the value of a dotted key such as ``head.head_port``.
+
+        If the file does not set the key, return the schema's default. If the schema has none, return ``default``.
+        """
         document, config = self._read_cached()
         for source in (document.data, config.model_dump(mode="json")):
             value: Any = source
@@ -274,7 +277,10 @@ class ConfigManager:
             return self._cache_entry[1:]
 
     def _pin_names_before_removal(self, worker: Worker) -> None:
-        """Write explicit names for the workers whose default name would change once this worker is removed."""
+        """Keep the other workers from being renamed when ``worker`` is removed.
+
+        If the removal would change a default name, the current name is written to the configuration file.
+        """
 
         def change(data: ConfigData, document: Document) -> None:
             config = check(self._path, document)
@@ -296,7 +302,7 @@ class ConfigManager:
     def _update_file(
         self, change: Callable[[ConfigData, Document], ResultT], *, create_if_missing: bool = False
     ) -> ResultT:
-        """Edit the configuration file under its lock by calling ``change``, and return the result of that call."""
+        """Lock the file, call ``change`` to edit its data, and save the file. Return what ``change`` returns."""
         if not create_if_missing:
             # Fail before locking, which would create a directory and a lock file for a missing configuration.
             read_text(self._path)

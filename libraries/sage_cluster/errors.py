@@ -22,11 +22,11 @@ class ConfigNotFoundError(ConfigError, FileNotFoundError):
 
 
 class NewerFormatError(ConfigError):
-    """A newer release of sage-cluster-lab wrote the file."""
+    """A configuration or state file was written by a newer release of sage-cluster-lab."""
 
 
 class ConfigBusyError(ConfigError):
-    """Another process held the configuration's lock until the timeout."""
+    """Waiting for the lock on the configuration timed out, because another process held it."""
 
 
 class SshError(SageError):

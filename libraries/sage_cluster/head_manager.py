@@ -88,7 +88,7 @@ class HeadManager:
         return self._run_operation("restart", wait, restart, no_check=not check)
 
     def check_restart(self, *, nodes: bool = True) -> None:
-        """Raise NodeError unless the head and the running workers could start again.
+        """Check that the head and the running workers could start again after a stop. Raises NodeError if not.
 
         If ``nodes`` is false, only the configuration is checked. An invalid configuration raises ConfigError.
         """
@@ -169,7 +169,7 @@ class HeadManager:
         lines: int = 0,
         containing: str = "",
     ) -> None:
-        """Pass the last ``lines`` of a head log to ``on_output``, then follow the log for ``seconds``."""
+        """Stream one of the head's logs to ``on_output`` for ``seconds``, starting with the last ``lines`` lines."""
         self._nodes.follow_log(get_head_node(self._config.load()), name, on_output, seconds, lines, containing)
 
     def _run_operation(self, action: str, wait: float, work: OperationBody, **options: bool) -> OperationResult:

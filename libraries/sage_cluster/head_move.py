@@ -115,7 +115,7 @@ class HeadMove:
         self._coordinator.update_shared_config(changes)
 
     def transfer_to_new_head(self) -> bool:
-        """Copy the cluster's shared state to the new head, and name that head in the configuration file.
+        """Copy the cluster's shared state to the new head, and update ``head`` in the configuration file.
 
         Returns whether the cluster still has to be started with the new head.
         """

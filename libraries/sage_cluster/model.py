@@ -28,7 +28,7 @@ class NodeState(StrEnum):
 @accept_deprecated_arguments(compat.convert_node_status_arguments)
 @dataclass(frozen=True)
 class NodeStatus:
-    """The status of one node. ``name`` is its configured name, and ``ports`` are where its Ray processes listen.
+    """The status of one node. ``name`` is its configured name, and ``ports`` lists the ports of its Ray processes.
 
     ``resources`` holds the resources for tasks and actors under Ray's names ("CPU", "GPU", "memory" in bytes), and is
     empty unless Ray knows the node. Each of the ``warnings`` names the node and a condition that may soon break it.

@@ -1,4 +1,4 @@
-"""Warns about ``env`` values that contain shell syntax, such as ``$HOME``, that will not be expanded."""
+"""Warns when shell syntax in an ``env`` value, such as ``$HOME``, will not be expanded."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ SHELL_EXPANSION_PATTERN = re.compile(r"\$\{?[A-Za-z_]|(^|:)~(/|$)")
 
 
 def iter_unexpanded_variable_warnings(config: Config) -> Iterator[str]:
-    """Yield a warning for each ``env`` variable that uses `$` or `~` on a node where ``expand_env`` is not set.
+    """Yield a warning for each ``env`` value that contains `$` or `~`, unless its node sets ``expand_env``.
 
     The warnings do not show the variables' values.
     """

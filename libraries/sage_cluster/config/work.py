@@ -32,7 +32,10 @@ def check_serve_config(config: object) -> object:
 
 
 def read_serve_config(config_path: Path, name: str) -> object:
-    """Read a Serve config file. ``name`` is its path, relative to the cluster configuration. Raises ConfigError."""
+    """Read a Serve config file. Raises ConfigError.
+
+    ``name`` is the file's path, relative to the directory that holds the cluster configuration (``config_path``).
+    """
     path = config_path.resolve().parent / Path(name).expanduser()
     fix = "let work.serve name a file such as 'serve build' writes"
     try:

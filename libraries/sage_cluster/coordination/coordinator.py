@@ -93,7 +93,7 @@ class Coordinator:
 
     @property
     def problems(self) -> list[str]:
-        """The errors of the nodes that could not save the last lease update, as "name: reason" strings."""
+        """A "name: reason" string for each node that could not save the last lease update."""
         records = self._lease.records if self._lease else {}
         return [f"{name}: {record['problem']}" for name, record in records.items() if "problem" in record]
 
@@ -247,7 +247,7 @@ class Coordinator:
             self.check_lease_held()
 
     def record_applied_edits(self, key_filter: Callable[[SettingKey], bool]) -> None:
-        """Copy the selected edits from the local file to the cluster's shared configuration.
+        """Record the local edits whose keys pass ``key_filter`` in the cluster's shared configuration.
 
         Call this method after the edits have taken effect.
         """
@@ -296,7 +296,7 @@ class Coordinator:
             )
 
     def update_quorum_loss_timer(self, lease: Lease) -> None:
-        """Start a timer if the last lease request did not reach a majority of the nodes that store the lease.
+        """Start a timer if the last lease request failed to reach a majority. Only nodes that store the lease count.
 
         Repairs are postponed while the timer runs. It is cleared once a majority responds again.
         """

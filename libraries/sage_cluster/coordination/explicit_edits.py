@@ -13,7 +13,7 @@ from sage_cluster.errors import ConfigError
 
 @contextmanager
 def track_explicit_edits(file: ConfigManager, dotted_key: str) -> Iterator[list[SettingKey]]:
-    """Mark ``dotted_key`` and every key changed in the block as deliberately edited.
+    """Mark keys as deliberately edited: ``dotted_key``, and every key that the ``with`` block changes.
 
     The local values of these keys then override those recorded on the cluster. Yields a list that is filled with the
     affected keys when the block ends.

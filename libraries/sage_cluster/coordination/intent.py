@@ -1,4 +1,4 @@
-"""The operators' recorded decisions (the intent), such as which nodes should run, and their local caches."""
+"""Represents the operators' decisions (the intent), such as which nodes should run, and caches them locally."""
 
 from __future__ import annotations
 

@@ -42,7 +42,7 @@ RELEASE_TIMEOUT_SECONDS = 3.0
 
 
 def get_machine_id() -> str:
-    """Return an id for this machine's current boot and pid namespace.
+    """Return an id that is derived from the boot id of this machine and the pid namespace of this process.
 
     Processes with the same id can see each other's pids. Host names are not unique enough to guarantee that.
     """

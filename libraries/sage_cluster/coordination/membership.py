@@ -44,7 +44,7 @@ class Membership:
         return frozenset(self.read_last_starts())
 
     def read_last_starts(self) -> StartsByNode:
-        """Return the latest start of each node that should be running, keyed by node name."""
+        """Return the latest `NodeStartRecord` of each node that should be running, keyed by node name."""
         return self._file.read()
 
     def mark_wanted(self, names: Iterable[str]) -> None:

@@ -28,7 +28,7 @@ class ConfigEditProposal:
         self._owner = f"{get_user_at_host()} {shared_config.path.resolve()}"
 
     def get_other_operators_edits(self, min_clock: int) -> dict[SettingKey, Any]:
-        """Return the configuration edits that another operator left pending when running the same command.
+        """Return the configuration edits that are still pending from another operator's run of the same command.
 
         Edits are omitted if they are older than the logical timestamp ``min_clock``, or if the setting has changed
         since. The current user's own edits from the same file are omitted too, because the user may have interrupted

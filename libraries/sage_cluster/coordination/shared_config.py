@@ -195,7 +195,7 @@ class SharedConfig:
         self._save_base_digests({key: recorded_entries[key].history[-1] for key in keys if key in recorded_entries})
 
     def record_explicit_edits(self, keys: Collection[SettingKey]) -> None:
-        """Mark keys that a command has just changed as deliberately edited.
+        """Mark the keys as deliberately edited. Call this right after a command has changed them.
 
         This works even if the configuration file has never been compared with the cluster's settings.
         """

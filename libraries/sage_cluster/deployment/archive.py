@@ -27,7 +27,7 @@ MAX_ARCHIVE_BYTES = 100 * 1024**2
 
 @dataclass(frozen=True)
 class Archive:
-    """A zip file in memory. ``left_out`` lists the omitted files, with one line per reason."""
+    """A zip file in memory. ``left_out`` has one line for each reason why files were omitted."""
 
     data: bytes
     left_out: tuple[str, ...] = ()

@@ -1,4 +1,4 @@
-"""Packs the local directories and requirements files that the configured jobs and Serve applications refer to."""
+"""Packs the local directories and requirements files needed by the configured jobs and Serve applications."""
 
 from __future__ import annotations
 

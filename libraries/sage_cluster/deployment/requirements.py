@@ -43,7 +43,7 @@ class Requirements:
 
 
 def get_ray_serve_constraints(ray_version: str) -> tuple[str, ...]:
-    """Return extra version constraints for Ray Serve's dependencies. Some Ray releases fail to declare them."""
+    """Return the version constraints that Ray Serve's dependencies need but that this Ray release fails to declare."""
     return ("protobuf<7",) if Version(ray_version) < Version("2.56.1") else ()
 
 

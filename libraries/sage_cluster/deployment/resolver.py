@@ -119,7 +119,7 @@ def _is_enabled(settings: Mapping[str, str], key: str) -> bool:
 
 
 def _format_index_options(settings: Mapping[str, str]) -> list[str]:
-    """Format the index settings as lines of a requirements file, which keeps passwords off the command line."""
+    """Format pip's index settings as lines of a requirements file. The file keeps passwords off the command line."""
     is_offline = _is_enabled(settings, "no-index")
     keys = ("find-links",) if is_offline else ("index-url", "extra-index-url", "find-links")
     options = [

@@ -22,7 +22,10 @@ WheelFileName = Annotated[str, Field(pattern=r"^\w[\w.]*(-[\w.+!]+){4,5}\.whl$")
 
 
 class Platform(NamedTuple):
-    """A CPU architecture and the newest glibc minor version that packages may require."""
+    """A target platform for packages: a CPU architecture and a glibc version.
+
+    Packages for this platform may require at most glibc 2.N, where N is ``glibc_minor``.
+    """
 
     machine: str
     glibc_minor: int

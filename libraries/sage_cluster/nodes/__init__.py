@@ -1,1 +1,1 @@
-"""Runs commands that start, stop and query Ray on nodes, over SSH."""
+"""Starts, stops and queries Ray on nodes by running commands over SSH."""

@@ -102,7 +102,7 @@ class StartRequest:
 
     @classmethod
     def from_head_plan(cls, head: protocol.StartPlan, *, fence: bool, session: str = "") -> StartRequest:
-        """Create a request for a dry run of a worker's start. ``head`` is the result of the head's dry run.
+        """Create the request for starting a worker in a dry run. ``head`` is the result of the head's dry run.
 
         That result supplies the head's address and its Ray and Python versions.
         """
@@ -151,7 +151,7 @@ class RayNodes:
 
     @warn_on_clock_skew
     def plan_start(self, node: RayNode, request: StartRequest) -> protocol.StartPlan:
-        """Return what starting the node would do, without changing it or creating an authentication token."""
+        """Return the plan for starting Ray on the node. This changes nothing and creates no authentication token."""
         timeout = node.spec["answer_timeout"]
         spec = self._build_start_spec(node, request, timeout)
         token = (read(Path(node.auth_token_path)) or DRY_RUN_PLACEHOLDER) if node.auth_token_path else ""
@@ -177,7 +177,10 @@ class RayNodes:
         return self._call_with_env_on_stdin(node, start_head, spec, seconds, _load_auth_token(node), on_output)
 
     def stop(self, node: RayNode, *, grace: float) -> protocol.StopResponse:
-        """Stop Ray on the node, with SIGKILL after ``grace`` seconds. Raises NodeError if a process survives."""
+        """Stop Ray on the node, and send SIGKILL to any process that is still running after ``grace`` seconds.
+
+        Raises NodeError if a process survives.
+        """
         spec: protocol.StopSpec = {
             **node.spec,
             "grace": grace,
@@ -247,7 +250,7 @@ class RayNodes:
         return self._call(head, client_environ, head.spec, head.spec["answer_timeout"])["variables"]
 
     def fetch_token(self, head: RayNode) -> None:
-        """Download the authentication token from a running head, unless the local token file already has one.
+        """Download the authentication token from a running head, unless the local token file already holds a token.
 
         May raise ConfigError in addition to SSH errors.
         """
@@ -273,7 +276,7 @@ class RayNodes:
         shared_config_checksum: str = "",
         definition: str = "",
     ) -> protocol.SharedStateRecord:
-        """Update the shared cluster record that a node stores, and return the resulting record.
+        """Update a node's copy of the cluster's shared state, and return the updated copy.
 
         ``entries`` holds the serialized entries to merge. If ``lease`` is given, that lease is requested too.
         """
@@ -388,7 +391,7 @@ class RayNodes:
         stdin: str,
         on_output: Callable[[str], None] | None = None,
     ) -> Answer:
-        """Run a function on a node, sending ``spec["env"]`` on standard input before the ``stdin`` text."""
+        """Run a function on a node. Its standard input receives ``spec["env"]`` first, and then ``stdin``."""
         if not spec["env"]:
             return self._call(node, command, spec, timeout, stdin, on_output=on_output)
         stdin_with_env = f"{json.dumps(spec['env'])}\n{stdin}\n"

@@ -27,7 +27,7 @@ Answer = TypeVar("Answer")
 
 
 class NoPythonError(NodeError):
-    """The node answers over SSH, but has none of the configured Pythons."""
+    """The node is reachable over SSH, but has none of the configured Python interpreters."""
 
 
 class RemoteStdinConsumedError(NodeError):
@@ -133,7 +133,7 @@ class WatchStream:
         self._stream.send(lines)
 
     def listen(self, listener: Callable[[], float]) -> threading.Thread:
-        """Register a listener; see `SshStream.add_listener`."""
+        """Register a callback for new data, and return the thread that will call it. See `SshStream.add_listener`."""
         return self._stream.add_listener(listener)
 
     def messages(self) -> Iterator[protocol.WatchMessage]:

@@ -1,4 +1,4 @@
-"""Compares a node's clock with the controller's."""
+"""Compares a node's clock with this machine's clock."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ MAX_SKEW_SECONDS = 10.0
 
 
 def warn_on_clock_skew(request: Callable[Arguments, Answer]) -> Callable[Arguments, Answer]:
-    """Decorate a node request so that it checks for clock skew.
+    """Add a check for clock skew to a function that sends a request to a node.
 
     If the node's clock differs too much from the local clock, a warning is added to the reply. The ``clock`` field is
     always removed from the reply.

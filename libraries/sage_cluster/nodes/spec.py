@@ -86,7 +86,7 @@ def get_worker_nodes(config: Config, limit: int | None = None) -> list[RayNode]:
 
 
 def get_worker_nodes_by_name(config: Config, names: Iterable[str]) -> list[RayNode]:
-    """Return the named workers in the given order, without building the others. Raises KeyError for an unknown name."""
+    """Build a `RayNode` for each named worker only, in the given order. Raises KeyError for an unknown name."""
     workers = {config.worker_names_by_identity[worker.identity]: worker for worker in config.workers}
     return [_build_worker_node(config, workers[name], name) for name in names]
 
@@ -192,7 +192,7 @@ def _set_managed_environment(spec: NodeSpec, name: str) -> None:
 
 
 def _get_legacy_temp_dir(role: Role, name: str, ssh_address: tuple[str, int], settings: NodeSettings) -> str:
-    """Return the ``temp_dir`` that the node had by default in the first release of sage-cluster-lab.
+    """Return the node's default ``temp_dir`` as it was in the first release of sage-cluster-lab.
 
     Return "" if the node has a custom ``temp_dir``. Also return "" if it has a custom name, which that release did not
     support.

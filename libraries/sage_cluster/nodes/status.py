@@ -64,13 +64,13 @@ class NodeTableIndex:
 
 
 def build_head_status(head: RayNode, probe: ProbeResponse | SageError) -> NodeStatus:
-    """Build the head's status from its probe, which also contains Ray's node table."""
+    """Build the head's status from the result of probing it. That result also contains Ray's node table."""
     rows = [] if isinstance(probe, SageError) else probe.get("nodes", [])
     return build_node_status(head, probe, NodeTableIndex(rows))
 
 
 def build_node_status(node: RayNode, probe: ProbeResponse | SageError, rows: NodeTableIndex) -> NodeStatus:
-    """Build a node's status from its probe and Ray's node table.
+    """Build a node's status from Ray's node table and the result of probing the node.
 
     The raylet is looked up by node id, so that it is not confused with the node's earlier, dead entries.
     """

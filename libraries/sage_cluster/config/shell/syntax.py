@@ -101,7 +101,7 @@ class ShellWord:
         return result
 
     def _split_by_quoting(self) -> Iterator[tuple[str, str]]:
-        """Split this shell word into pieces, and yield each piece with the quote character that encloses it, or "".
+        """Split this shell word into (text, quote character) pairs. The quote character is "" for unquoted text.
 
         A backslash-escaped character is reported as single-quoted, because the shell takes both literally.
         """
@@ -264,7 +264,7 @@ class _SyntaxTreeConverter:
         return command
 
     def _join_into_words(self, nodes: Iterable[Node]) -> tuple[ShellWord, ...]:
-        """Join adjacent syntax nodes into shell words. tree-sitter splits some words, such as ``$A-$B/x``."""
+        """Join adjacent syntax nodes into shell words, because tree-sitter splits words such as ``$A-$B/x``."""
         spans: list[list[int]] = []
         for node in nodes:
             if spans and "\n" in self._get_source_text(spans[-1][1], node.start_byte + 1):
