@@ -143,7 +143,11 @@ def _parse_machine(entry: InventoryMapping, root: InventoryMapping) -> Inventory
 
 
 def _validate_machines(machines: list[InventoryMachine], root: InventoryMapping) -> None:
-    """Check that there is exactly one head, that no machine is listed twice, and that shared settings agree."""
+    """Check that the inventory has exactly one head and lists no machine twice.
+
+    All machines must also have the same ``user`` and ``key``. All except the head must have the same ``python`` and
+    ``ray``.
+    """
     heads = [machine.name for machine in machines if machine.role == "head"]
     if len(heads) != 1:
         raise root.make_error_for_key("machines", f"{len(heads)} machines have the role head", "give it to exactly one")

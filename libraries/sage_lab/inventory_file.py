@@ -23,7 +23,7 @@ _ANSIBLE_INI_PATTERN = re.compile(rb"^\[[\w.-]+(:vars|:children)?\]\s*([#;].*)?$
 
 
 def read_inventory_file(path: Path) -> InventoryMapping:
-    """Read the file's top-level mapping. Raises InventoryError."""
+    """Return an inventory file's top-level mapping. Raises InventoryError if the file is unreadable or invalid."""
     try:
         root, data = read_yaml(path)
     except OSError as error:

@@ -178,7 +178,10 @@ class Lab(compat.DeprecatedLabMixin):
 
     @property
     def ray_version(self) -> str:
-        """The Ray version on the head node, such as 2.49.2, or an empty string if Ray is missing. Raises LabError."""
+        """The Ray version on the head node, such as 2.49.2, or an empty string if Ray is missing.
+
+        Raises LabError if the head node cannot be queried.
+        """
         return self._kernel_and_ray_versions[1]
 
     @cached_property
@@ -442,7 +445,10 @@ class Lab(compat.DeprecatedLabMixin):
 
 @contextlib.contextmanager
 def _add_cleanup_error_as_note(error: BaseException) -> Iterator[None]:
-    """Attach a cleanup failure to ``error`` as a note, so that it does not hide the original error."""
+    """Catch a LabError from the cleanup code in a ``with`` block, and add it to ``error`` as a note.
+
+    This keeps a failed cleanup from hiding the original error.
+    """
     try:
         yield
     except LabError as cleanup_error:

@@ -45,7 +45,7 @@ UndoFunction = TypeVar("UndoFunction", bound=UndoCallback)
 
 
 class UndoHandler(NamedTuple):
-    """The undo function and the ownership check for one kind of resource."""
+    """Two functions for one kind of resource: one removes a resource, and one checks that the lab could own it."""
 
     undo: UndoCallback
     is_owned_by_lab: OwnershipCheck

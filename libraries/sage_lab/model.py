@@ -51,7 +51,7 @@ class LabNode:
 
 @dataclass(frozen=True)
 class Completed:
-    """The result of a command. ``returncode`` is negative if a signal killed it."""
+    """The result of a command. ``returncode`` is negative if a signal killed the command."""
 
     argv: tuple[str, ...]
     returncode: int

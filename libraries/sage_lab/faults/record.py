@@ -38,7 +38,7 @@ class FaultRecord:
 
 
 def write(directory: Path, record: FaultRecord) -> None:
-    """Save a fault's record, and register it for cleanup in the lab's ledger. Call this before changing any node."""
+    """Save a fault's record, and add the file to the lab's ledger for cleanup. Call this before changing any node."""
     path = get_record_path(directory, record.id)
     path.parent.mkdir(mode=0o700, exist_ok=True)
     Ledger(directory).record(LEDGER_KIND, path)

@@ -162,7 +162,7 @@ def _compare_node(
 
 
 def _determine_origin(item: str) -> Origin:
-    """Determine whether a fault created a leftover firewall table, mount or process.
+    """Return the origin of a firewall table, mount or process that was left behind on a node.
 
     Faults put a marker in the name of everything that they create. Returns ``Origin.LAB`` if ``item`` contains the
     marker, and ``Origin.UNKNOWN`` otherwise. The cluster is never blamed, because it lacks the privileges to create

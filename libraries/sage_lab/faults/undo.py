@@ -40,7 +40,10 @@ def discard_fault(target: str) -> bool | LeftoverMessage:
 
 
 def _heal_reachable_targets(path: Path) -> LeftoverMessage | None:
-    """Heal the fault that is recorded at ``path`` on all reachable targets. Raises SweepError if healing fails."""
+    """Heal a fault on each of its target nodes that is reachable. ``path`` is the fault's record file.
+
+    Returns a message if any target is unreachable, and None otherwise. Raises SweepError if healing fails.
+    """
     try:
         fault = next(candidate for candidate in record.read_all(path.parent.parent) if candidate.id == path.stem)
         try:

@@ -130,7 +130,7 @@ def set_cpu_shares(name: str, shares: int) -> None:
 
 
 def _update_parent_shares() -> None:
-    """Set the CPU shares of the labs' parent cgroup to the highest value among its children.
+    """Give the parent cgroup of all labs as many CPU shares as the lab that has the most.
 
     All labs together then have the CPU weight of a single lab, so that they cannot starve other programs.
     """
@@ -205,7 +205,7 @@ def _walk_cgroups(groups: list[Path]) -> list[Path]:
 
 
 def _kill_if_in_cgroup(pid: int, name: str) -> None:
-    """Kill a process only if it is still in the named cgroup, because its PID may have been reused."""
+    """Kill a process if it is still in the named cgroup. The check is needed because the PID may have been reused."""
     with contextlib.suppress(ProcessLookupError, FileNotFoundError):
         if f"/{name}" in Path(f"/proc/{pid}/cgroup").read_text(encoding="utf-8"):
             os.kill(pid, signal.SIGKILL)

@@ -73,9 +73,9 @@ def become_root(labs_directory: Path, call_on_host: Callable[[Callable[[], None]
 
 
 def path_exists_in_namespace(labs_directory: Path, path: Path) -> bool:
-    """Return whether ``path`` exists in the mount namespace of the rootless labs stored in ``labs_directory``.
+    """Return whether ``path`` exists in the mount namespace that rootless labs use.
 
-    The caller does not need to be in that namespace.
+    ``labs_directory`` is the directory that stores those labs. The caller does not need to be in that namespace.
     """
     holder_pid = detached.read_running_pid(_get_holder_pid_file(labs_directory))
     return holder_pid != 0 and Path(f"/proc/{holder_pid}/root{path}").exists()
@@ -111,7 +111,7 @@ def _get_holder_pid_file(labs_directory: Path) -> Path:
 
 
 def _get_lock_path(labs_directory: Path) -> Path:
-    """Return the path of the lock file that guards creating and removing the rootless namespaces.
+    """Return the path of the file to lock while creating or removing the namespaces of rootless labs.
 
     The name does not end in ``.lock``, because that suffix is reserved for the locks of individual labs.
     """

@@ -59,7 +59,7 @@ class Machine(LabNode, ABC):
 
     @property
     def filtered_at(self) -> str:
-        """The name of the host bridge port on which firewall rules for this node are installed.
+        """The name of this node's port on the host's bridge. Firewall rules for the node are installed on that port.
 
         The name is empty if the node can run its own firewall.
         """
@@ -153,7 +153,7 @@ class Machine(LabNode, ABC):
 
 
 class Provider(ABC):
-    """Base class for providers, which create the machines of a lab and store their files in the lab's directory.
+    """Base class for providers. A provider creates a lab's machines and stores their files in the lab's directory.
 
     A provider records each resource in the lab's `Ledger` before creating it. Providers need no teardown method,
     because the ledger removes all recorded resources.
@@ -235,7 +235,7 @@ class Provider(ABC):
         return f"sage-lab down --name {self.lab}, then bring it up again"
 
     def join(self) -> None:
-        """Ensure that this process has the privileges to manage the machines. Raises NotRootError."""
+        """Ensure that this process has the privileges to manage the machines. Raises NotRootError if it lacks them."""
         namespaces.require_root("this kind of lab")
 
     def enter_lab_network(self) -> None:

@@ -166,7 +166,7 @@ class NamespacedMachine(Machine):
 
     @in_host_namespaces
     def power_off(self) -> None:
-        """Kill all of the node's processes without sending a packet to its peers. The disk is preserved."""
+        """Kill all of the node's processes. The node's peers receive no packet from it, and its disk is preserved."""
         with lock.hold(self.provider.directory.with_suffix(".lock")):
             self._kill_container()
 

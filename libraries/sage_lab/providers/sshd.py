@@ -1,4 +1,4 @@
-"""Checks whether a node's SSH server answers, from inside the lab's network."""
+"""Connects to a node's SSH server from inside the lab's network, to check whether the server answers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Faults that make a separately mounted disk fail, or make its file system read-only as after a disk error."""
+"""Faults of a separately mounted disk.
+
+The disk either fails, or its file system becomes read-only, as it would after a disk error.
+"""
 
 from __future__ import annotations
 

@@ -29,7 +29,7 @@ class FullDisk(Effect):
         return [Path(directory, f".sage-fault-{self.fault}") for directory in self.plan["places"]]
 
     def prepare(self) -> dict[str, Any]:
-        """Choose the disks to fill, and return a directory on each.
+        """Choose the disks to fill. Return a list with one directory per disk, under the key ``places``.
 
         Healing reuses this list instead of choosing again, because directories and mounts may change in the meantime.
         """
@@ -66,7 +66,7 @@ class FullDisk(Effect):
         return next((f"{path} is still there" for path in self._filler_files if path.exists()), "")
 
     def _check_disk_full(self, file: Path) -> str:
-        """Return why the file's disk does not count as full, or an empty string if it does."""
+        """Check that the disk containing ``file`` is full. Return an empty string if it is, or else the reason."""
         free_bytes = _get_free_bytes(file.parent)
         if free_bytes > int(self.plan["leave"]) + _TOLERANCE_BYTES:
             return f"{free_bytes} bytes are free in {file.parent}"

@@ -119,7 +119,7 @@ class EmptiedTempDir(Effect):
 
     @property
     def _marker_file(self) -> Path:
-        """Return the path of the marker file that this fault leaves in the directory that it empties.
+        """The path of a marker file. The fault creates this file after emptying the directory.
 
         The marker distinguishes the fault from a normal cluster shutdown, which also deletes Ray's session files.
         """
@@ -249,5 +249,5 @@ def _move(source: Path, target: Path) -> None:
 
 
 def _get_partial_copy_path(target: Path) -> Path:
-    """Return the temporary path that a copy has until it is complete and is renamed to ``target``."""
+    """Return the temporary path for a copy in progress. The finished copy is renamed to ``target``."""
     return target.with_name(f"{target.name}.part")

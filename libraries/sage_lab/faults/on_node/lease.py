@@ -46,7 +46,10 @@ def start_heal_timer(effect: Effect, seconds: float) -> None:
 
 
 def cancel_heal_timer(fault: str) -> None:
-    """Kill a fault's timer process and the process that keeps the fault active, if they are still running."""
+    """Kill a fault's timer process and its background process, if they are still running.
+
+    The background process is the one that keeps the fault active.
+    """
     path = LEASE_DIRECTORY / f"{fault}.json"
     if not path.exists():
         return

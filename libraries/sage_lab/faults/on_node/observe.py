@@ -1,4 +1,4 @@
-"""Inspect the parts of a node's state that a fault could leave changed after it has been healed."""
+"""Inspect a node's state, in order to detect changes that remain after a fault has been healed."""
 
 from __future__ import annotations
 

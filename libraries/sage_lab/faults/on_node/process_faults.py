@@ -1,4 +1,4 @@
-"""Faults that kill, terminate, suspend or repeatedly kill processes."""
+"""Faults that kill, terminate or suspend processes. One fault simulates a crash loop by killing them repeatedly."""
 
 from __future__ import annotations
 

@@ -41,7 +41,7 @@ class ProbeRequest(TypedDict):
 
 
 class NodeObservation(TypedDict):
-    """The parts of a node's state that a fault could leave changed after it has been healed.
+    """A snapshot of a node's state, used to detect changes that remain after a fault has been healed.
 
     ``foreign`` holds the command lines of unexpected processes, keyed by pid and start time. ``free`` is the free disk
     space in bytes. ``clock`` is the Unix time. ``files`` holds the hashes of the files that faults may change.

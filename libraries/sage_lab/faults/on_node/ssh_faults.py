@@ -1,4 +1,4 @@
-"""Faults of the node's SSH server. None of them closes open connections."""
+"""Faults of the node's SSH server. Connections that are already open stay open."""
 
 from __future__ import annotations
 

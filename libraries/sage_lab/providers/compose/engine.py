@@ -40,7 +40,7 @@ class DockerEngine:
 
     @classmethod
     def from_environment(cls, project: str) -> DockerEngine:
-        """Create a client for the Docker engine that $DOCKER_HOST or the current Docker context selects.
+        """Create a client for the current Docker engine. $DOCKER_HOST or the Docker context selects that engine.
 
         Raises LabError if that engine cannot run a lab.
         """
@@ -197,7 +197,10 @@ class DockerEngine:
 
 @register_undo_handler("compose", is_owned_by_lab=lambda lab, target: target.split()[1:] == [lab.name])
 def remove_compose_project(target: str) -> bool:
-    """Remove the Compose project given as ``<engine address> <project>``. Raises SweepError on failure."""
+    """Remove a Compose project. ``target`` has the form ``<engine address> <project>``.
+
+    Raises SweepError on failure.
+    """
     address, project = target.split()
     try:
         return DockerEngine(address, project).remove()

@@ -37,7 +37,10 @@ class Network:
 
     @property
     def path(self) -> Path:
-        """The path of the network namespace with the lab's bridges. Local processes enter it to reach the nodes."""
+        """The path of the network namespace that contains the lab's bridges.
+
+        Local processes enter this namespace to reach the nodes.
+        """
         return NETNS_DIRECTORY / self.lab
 
     def get_namespace_name(self, node: LabNode) -> str:
@@ -185,7 +188,10 @@ def run_ip_batch(lines: list[str], *, namespace: str | None = None) -> None:
 
 
 def _disable_forwarding_and_ipv6(namespace: Path) -> None:
-    """Disable IPv6 and IP forwarding in a network namespace. A new namespace inherits forwarding from the host."""
+    """Disable IP forwarding and IPv6 in a network namespace.
+
+    A new namespace would otherwise inherit the host's forwarding setting.
+    """
 
     def write_sysctls() -> None:
         for key, value in (("ipv4/ip_forward", "0"), ("ipv6/conf/all/disable_ipv6", "1")):

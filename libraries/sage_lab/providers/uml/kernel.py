@@ -22,7 +22,7 @@ _BOOT_TIMEOUT = 60.0
 
 
 def get_image_cache_directory() -> Path:
-    """Return the directory that caches the kernel, disk image and Vagrant box. They are built on first use."""
+    """Return the cache directory for the kernel, disk image and Vagrant box. Each of these is built on first use."""
     return Path(os.environ.get("SAGE_BOX_DIRECTORY") or get_cache_directory() / "box").absolute()
 
 

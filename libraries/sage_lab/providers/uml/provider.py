@@ -274,7 +274,7 @@ class UmlMachine(ContainerMachine):
 
     @property
     def filtered_at(self) -> str:
-        """The name of the host bridge port on which firewall rules for this node are installed.
+        """The name of this node's port on the host's bridge. Firewall rules for the node are installed on that port.
 
         The rules cannot be installed on the node, because the User Mode Linux kernel cannot filter IP packets.
         """

@@ -90,7 +90,7 @@ def is_kvm_root_only() -> bool:
 
 
 def probe_kvm() -> KvmCheckResult:
-    """Check that KVM boots a guest, since /dev/kvm can exist without working."""
+    """Check that KVM can boot a guest. The existence of /dev/kvm does not prove that KVM works."""
     if not KVM_DEVICE.exists():
         return KvmCheckResult(False, f"no {KVM_DEVICE}", "switch virtualisation on in the firmware, then: modprobe kvm")
     if shutil.which(QEMU_EXECUTABLE, path=commands.SYSTEM_PATH) is None:

@@ -1,4 +1,7 @@
-"""Use machines that the user created with ``vagrant up`` as a lab. Removing the lab leaves them running."""
+"""Build a lab from machines that the user has already created with ``vagrant up``.
+
+The machines keep running when the lab is removed.
+"""
 
 from __future__ import annotations
 
