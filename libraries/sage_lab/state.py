@@ -63,7 +63,7 @@ def default_name(provider: str | None = None) -> str:
 
 
 def find_vagrant_project(name: str) -> VagrantProject | None:
-    """Return the Vagrant project in which the user created this lab with ``vagrant up``, or None if there is none."""
+    """Return the Vagrant project of a lab, or None if the user did not create the lab with ``vagrant up``."""
     if vagrant_directory := (read_description(get_state_directory() / name) or {}).get("adopted"):
         project = VagrantProject(Path(vagrant_directory))
         if "head" in project.machines():
@@ -117,9 +117,9 @@ def names() -> list[str]:
 
 
 def list_abandoned_labs() -> list[str]:
-    """Return the names of abandoned labs.
+    """Return the names of the labs that are incomplete and that no process has locked.
 
-    A lab is abandoned if it was partly built, partly removed or stopped by a reboot, and no process holds its lock.
+    A lab is incomplete if it was partly built, partly removed, or stopped by a reboot.
     """
     names_with_lock_file = {path.stem for path in get_state_directory().glob("*.lock")}
     return [

@@ -23,7 +23,10 @@ class VagrantProject:
 
     @classmethod
     def find(cls) -> VagrantProject | None:
-        """Return the Vagrant project of the current directory, or None if there is none with lab machines."""
+        """Return the Vagrant project of the current directory.
+
+        Return None if there is no project, or if the project has no lab machines.
+        """
         try:
             start_directory = Path(os.environ.get("VAGRANT_CWD") or ".").absolute()
         except FileNotFoundError:  # the working directory was removed

@@ -14,10 +14,10 @@ from sage_lab.errors import YamlFileError
 
 
 def read_yaml(path: Path) -> tuple[yaml.MappingNode, dict[Any, Any]]:
-    """Read a YAML file that contains a mapping. Return its root node, which has line numbers, and the parsed data.
+    """Read a YAML file that contains a mapping, and return (root node, parsed data).
 
-    Raises YamlFileError with the file name and line if the content is invalid. Raises OSError if the file cannot be
-    read.
+    The root node provides the line numbers. Raises YamlFileError with the file name and line if the content is invalid.
+    Raises OSError if the file cannot be read.
     """
     reader = YamlReader(
         YamlFileError, VerbatimScalarConstructor, max_depth=20, max_nodes=20_000, location="{}, line {}"

@@ -22,8 +22,9 @@ _LOGIN_TIMEOUT = 60.0
 class VmConnectionPool:
     """The SSH connections to all virtual machines of a lab.
 
-    ``login`` is a dictionary with the SSH ``user`` and ``key`` that give root access. If the machines run a second SSH
-    server for management, ``port`` is its port. ``root_prefix`` is prepended to every command that runs as root.
+    ``root_login`` is a dictionary with the SSH ``user`` and ``key`` that give root access. If the machines run a second
+    SSH server for management, ``port`` is its port. ``root_command_prefix`` is prepended to every command that runs as
+    root.
     """
 
     def __init__(
@@ -61,7 +62,10 @@ class VmConnectionPool:
         return self._connections[node.name, user]
 
     def add_known_hosts(self, nodes: Sequence[LabNode], host_keys: Sequence[str]) -> None:
-        """Add the host key of each node's management SSH server to the lab's known_hosts file."""
+        """Add the nodes' SSH host keys to the lab's known_hosts file.
+
+        Each key belongs to the SSH server through which the lab manages that node.
+        """
         with (self._directory / "known_hosts").open("a", encoding="utf-8") as known_hosts:
             for node, key in zip(nodes, host_keys, strict=True):
                 known_hosts.write(f"[{node.control_address}]:{self._port} {' '.join(key.split()[:2])}\n")

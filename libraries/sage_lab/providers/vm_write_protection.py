@@ -22,9 +22,9 @@ done
 
 
 def write_protect(connection: MachineSshClient, directory: str, *, protect: bool) -> None:
-    """Make a remote directory and its submounts read-only with a bind mount, or remove that mount.
+    """Make a remote directory and its submounts read-only, or undo this if ``protect`` is false.
 
-    Raises LabError with the command's error output on failure.
+    The directory is protected with a bind mount. Raises LabError with the command's error output on failure.
     """
     script = _PROTECT_SCRIPT if protect else _UNPROTECT_SCRIPT
     result = connection.run(["sh", "-euc", script, "sh", directory], root=True, timeout=_MOUNT_TIMEOUT)

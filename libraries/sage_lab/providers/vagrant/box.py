@@ -18,7 +18,7 @@ _BUILD_LOCK_TIMEOUT = 3600.0
 
 
 class Box(NamedTuple):
-    """A Vagrant box's name, and the URL to add it from if it is not installed."""
+    """The name and URL of a Vagrant box. If the box is not installed, Vagrant adds it from the URL."""
 
     name: str
     url: str | None = None

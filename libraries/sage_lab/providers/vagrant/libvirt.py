@@ -236,10 +236,10 @@ def remove_network(name: str) -> bool:
 
 @register_undo_handler("libvirt", is_owned_by_lab=lambda lab, target: target == lab.name)
 def remove_lab(lab: str) -> bool:
-    """Remove the machines and networks of a lab that the first release of sage-lab created.
+    """Remove a legacy lab's machines and networks.
 
-    That release recorded only the lab's name, so the objects are found by name prefix. Returns whether any existed.
-    Raises SweepError on failure.
+    A legacy lab is one built by the first release of sage-lab. That release recorded only the lab's name, so the
+    objects are found by name prefix. Returns whether any existed. Raises SweepError on failure.
     """
     try:
         domains = [

@@ -90,7 +90,7 @@ class VagrantProvider(Provider):
         box.get_or_build_box(report)
 
     def join(self) -> None:
-        """Become root, in a user namespace if necessary. Raises LabError on failure.
+        """Make this process root, in a user namespace if necessary. Raises LabError on failure.
 
         Root is needed to mount the hosts file that makes node names resolve.
         """
@@ -203,7 +203,10 @@ class VagrantProvider(Provider):
             )
 
     def _connect_to_machines(self, report: ProgressCallback) -> None:
-        """Find the machines that Vagrant has brought up, write the lab's files, and log in. Raises LabError."""
+        """Discover the machines that Vagrant started, write the lab's files, and check that SSH logins work.
+
+        Raises LabError on failure.
+        """
         with report_step(report, "addresses and host keys read"):
             self._discover_machines()
         with report_step(report, "all nodes answer over SSH"):
