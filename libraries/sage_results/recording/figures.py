@@ -261,9 +261,9 @@ def _seconds_since_injection(timestamp: float | None, fault: Fault) -> float | N
 def measure_ray_detection(
     fault: Fault, faults: Iterable[Fault], observations: Sequence[RayObservation]
 ) -> float | None:
-    """Return how many seconds Ray took to declare any of a fault's target nodes DEAD, or None if it never did.
+    """Return the seconds from a fault's injection until Ray first declared one of the target nodes DEAD.
 
-    A raylet that dies during a later fault does not count for this one.
+    Return None if Ray never did. A raylet that dies during a later fault does not count for this one.
 
     ``observations`` must cover the whole test run, oldest first, because Ray may report a dead raylet long after its
     node has been repaired.

@@ -1,4 +1,4 @@
-"""Parses the messages of the tests that `sage-test try` ran, and returns one result per fault.
+"""Turns the test messages of a `sage-test try` run into one result per fault.
 
 A result consists of a verdict, the fault's effect, the affected components, and advice. It is stored in the test's
 message because Robot preserves nothing else when it reruns tests and merges results.

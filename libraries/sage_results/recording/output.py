@@ -13,9 +13,10 @@ MAX_OUTPUT_CHARACTERS = 1_000_000
 
 @dataclass(frozen=True)
 class ApplicationOutput:
-    """The last ``lines`` of an application's output, as plain text. ``at`` is the monotonic time of recording.
+    """The last lines of an application's output, as plain text.
 
-    ``omitted`` is the number of earlier lines. ``failed`` is true if the keyword that recorded the output failed.
+    ``at`` is the monotonic time at which the output was recorded. ``omitted`` is the number of earlier lines.
+    ``failed`` is true if the keyword that recorded the output failed.
     """
 
     name: str

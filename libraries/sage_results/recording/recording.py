@@ -184,7 +184,10 @@ def collect(
 
 
 def _select_state_changes(observations: Iterable[Observation], begin: float, end: float) -> tuple[Observation, ...]:
-    """Return the state of each node at ``begin``, followed by the state changes and progress messages until ``end``."""
+    """Return the observations for the period from ``begin`` to ``end``.
+
+    The state of each node at ``begin`` comes first. The state changes and progress messages of the period follow.
+    """
     changes: list[Observation] = []
     latest_states: dict[str, str] = {}
     initial_states: dict[str, str] = {}

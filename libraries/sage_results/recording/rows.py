@@ -17,7 +17,7 @@ MAX_LABEL_CHARACTERS = 120
 
 
 def split_failures(message: str) -> list[str]:
-    """Split a Robot test message into its individual failures. Teardown failures that Robot appended are omitted."""
+    """Split a Robot test message into its individual failures. Omit any teardown failures that Robot appended."""
     test_message = message.partition(TEARDOWN_FAILURE_HEADING)[0].strip()
     return [
         failure

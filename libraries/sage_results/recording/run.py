@@ -108,7 +108,10 @@ class Run:
         return [(test, timings) for test in self.tests for timings in test.figures]
 
     def add_ray_detection_times(self, observations: Sequence[RayObservation]) -> None:
-        """Add Ray's detection time to each fault. ``observations`` must cover the whole run, oldest first."""
+        """Record for each fault how long Ray took to declare a target node DEAD.
+
+        ``observations`` must cover the whole run, oldest first.
+        """
         faults = list({timings.fault.id: timings.fault for _, timings in self.figures}.values())
         self.tests = [
             replace(
@@ -156,7 +159,10 @@ class Run:
 
     @staticmethod
     def read(directory: Path) -> Run:
-        """Read the run in a directory; raises ValueError if its files are incomplete or from a newer release."""
+        """Load the test run that is saved in ``directory``.
+
+        Raises ValueError if the run's files are incomplete or were written by a newer release.
+        """
         if not (directory / RUN_FILE_NAME).exists():
             return _read_legacy_run(directory / RECORDINGS_FILE_NAME)
         text = (directory / RUN_FILE_NAME).read_bytes()

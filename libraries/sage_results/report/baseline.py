@@ -26,7 +26,10 @@ VARYING_TEXT_PATTERN = re.compile(
 
 
 def save_baseline(results: Path, test: str, messages: Iterable[LogMessage]) -> None:
-    """Save checksums of the log messages of a test that passed. Later failures are compared with this baseline."""
+    """Save a baseline for a test that passed. The baseline holds a checksum of each log message.
+
+    If the test fails later, its messages are compared with the baseline.
+    """
     path = _get_baseline_path(results, test)
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text("\n".join(sorted({_compute_checksum(message) for message in messages})), encoding="utf-8")

@@ -28,7 +28,7 @@ Its keys are ``time``, ``commit``, ``ray`` (the Ray version) and ``seconds`` (th
 
 
 def save_if_passed(run: Run, directory: Path) -> None:
-    """If all tests passed, save the run as the reference that later runs of the suite are compared with."""
+    """Save the run if all its tests passed. Later runs of the suite are compared with the saved run."""
     if compute_overall_verdict(test.outcome for test in run.tests) is not Outcome.PASSED:
         return
     stored_runs = _read_stored_runs(directory)
@@ -65,7 +65,7 @@ def load_last_passing_run(directory: Path, suite: str) -> PassingRun | None:
 
 
 def describe_differences(run: Run, passing_run: PassingRun) -> list[str]:
-    """Return a list of sentences that describe how this run differs from the last run in which all tests passed."""
+    """Return sentences that describe how ``run`` differs from ``passing_run``, the last fully passing run."""
     old_durations: dict[str, float] = passing_run["seconds"]
     current_tests = {_make_test_key(test): test for test in run.tests}
     changes = [

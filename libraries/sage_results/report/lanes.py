@@ -74,7 +74,7 @@ class Lane:
 
 @dataclass(frozen=True)
 class ThroughputChart:
-    """An area chart of a workload's answers per second.
+    """An area chart that shows how many answers a workload received per second.
 
     ``areas`` has one polygon for each run of the workload, with coordinates as percentages of the chart's width and
     height. ``most`` is the highest rate. ``stalls`` marks the longest wait for an answer in each run.
@@ -175,7 +175,7 @@ def _is_node_absent(lane: Lane) -> bool:
 
 
 def _build_step_bars(node: str, recording: Recording, axis: TimeAxis) -> list[Bar]:
-    """Build a timeline bar for each operation step on a node.
+    """Build a timeline bar for each step that a cluster operation performed on a node.
 
     A bar ends at the next message about the node or at the end of the operation, whichever comes first.
     """
@@ -223,7 +223,7 @@ def _build_stall_bar(work: WorkloadStatistics, axis: TimeAxis) -> Bar:
 
 
 def _compute_area_corners(work: WorkloadStatistics, max_rate: int, axis: TimeAxis) -> list[tuple[float, float]]:
-    """Return the corners of the polygon that plots a workload's answers per second.
+    """Return the corners of the polygon that shows a workload's throughput, in answers per second.
 
     The outline is a step curve, because each rate covers a whole second.
     """

@@ -1,4 +1,4 @@
-"""Classifies log lines by severity, and recognises the lines that routine health checks produce."""
+"""Classifies log lines by severity. Lines from routine health checks get a level of their own."""
 
 from __future__ import annotations
 

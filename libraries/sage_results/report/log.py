@@ -23,5 +23,8 @@ def render_workload_table(workloads: Iterable[WorkloadStatistics], test_start_ti
 
 
 def render_links(text: str, files: Mapping[str, str]) -> str:
-    """Render the text as HTML with links. ``files`` maps link names to paths relative to the log's directory."""
+    """Render ``text`` as HTML, followed by a link to each file.
+
+    ``files`` maps the label of each link to the file's path. Paths are relative to the directory of Robot's log.
+    """
     return render_template("links", text=text, files=files)

@@ -90,7 +90,10 @@ def _read_log_messages(log_path: Path, start_time: datetime) -> Iterator[LogMess
 
 
 def _compute_clock_offset(log_path: Path, start_time: datetime) -> timedelta:
-    """Return how far a node's log timestamps are ahead of the local UTC clock. This includes any time zone offset."""
+    """Return how far a node's log timestamps are ahead of UTC on the machine that runs the tests.
+
+    The result includes any time zone offset.
+    """
     start_line = re.search(
         rf"^{LOG_HEADER_PREFIX}(.+) {TEST_START_MARKER}$",
         log_path.read_text(encoding="utf-8", errors="replace"),

@@ -187,7 +187,7 @@ def _summarise_times(
 
 
 def _build_anchors(entries: Sequence[ReportEntry]) -> dict[int, str]:
-    """Map each test's number to the HTML anchor that its evidence page links to.
+    """Map test numbers to HTML anchors in the report. A test's evidence page links back to the test's anchor.
 
     Anchors are based on test names, because the numbers change when runs are merged.
     """

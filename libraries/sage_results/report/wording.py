@@ -63,9 +63,10 @@ def format_repair_time(fault_timings: Figures) -> str:
 
 
 def describe_verdict(fault_timings: Figures) -> tuple[str, bool]:
-    """Return a label, such as "in time" or "too late", and a boolean that says whether a fault was handled in time.
+    """Return (label, ok) for the handling of a fault. The label is a verdict such as "in time" or "too late".
 
-    The label is empty if the test set no time limits.
+    ``ok`` is false if the fault had no effect, if it was handled too late, or if its test row failed. If ``ok`` is true
+    and the test set no time limits, the label is empty.
     """
     if fault_timings.fault.ineffective:
         return "no effect", False
