@@ -1,4 +1,4 @@
-"""Serve a lab's live status page, the page's JSON data, and Ray's dashboard on the loopback interface only."""
+"""Serve a lab's live status page, its JSON data and Ray's dashboard. Only the loopback interface is used."""
 
 from __future__ import annotations
 

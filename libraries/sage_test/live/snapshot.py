@@ -92,7 +92,11 @@ class LabStatusCollector:
         return self._last_snapshot
 
     def _describe_faults(self) -> list[dict[str, object]]:
-        """Describe each active fault, including its age, remaining time and time to detection in seconds."""
+        """Return a description of each active fault.
+
+        The description includes the fault's age, its remaining time, and how long it took to detect. All are in
+        seconds.
+        """
         try:
             faults = active(self._lab)
         except LabError as error:

@@ -18,7 +18,7 @@ _TEMPLATES_BY_PATH = {
 
 
 def render_project_files() -> dict[str, str]:
-    """Return a dictionary that maps the relative path of each file in a new project to the file's text."""
+    """Return the text of each file in a new project, keyed by the file's relative path."""
     copied_paths = ("robot/lifecycle.robot", "resources/topologies/default.yaml")
     sources = {path: get_bundled_path(path) for path in copied_paths} | {
         path: TEMPLATE_DIRECTORY / template_name for path, template_name in _TEMPLATES_BY_PATH.items()

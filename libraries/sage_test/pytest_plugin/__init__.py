@@ -151,7 +151,7 @@ def pytest_runtest_teardown(item: pytest.Item) -> Generator[None, None, None]:
 
 
 def _get_lab_of_test(item: pytest.Item) -> Lab | None:
-    """Return the lab that this plugin provided to a test, or None if the test does not use it.
+    """Return this plugin's lab if the test uses it, or None otherwise.
 
     The fixture's name alone is not enough, because a project may define an unrelated fixture named ``lab``.
     """

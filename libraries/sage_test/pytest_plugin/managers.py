@@ -35,7 +35,10 @@ def open_cluster_manager(lab: Lab, config: ConfigManager) -> Iterator[ClusterMan
 
 @contextmanager
 def preserve_configuration(lab: Lab) -> Iterator[ConfigManager]:
-    """Yield the lab's configuration. On exit, stop any added workers and restore the file."""
+    """Yield the lab's configuration, and restore the configuration file on exit.
+
+    Workers that were added in the ``with`` block are stopped first, unless the block raised an exception.
+    """
     config = ConfigManager(lab.config_path)
     original_content, original_workers = lab.config_path.read_bytes(), config.get_workers_ssh_hosts()
     try:

@@ -1,4 +1,4 @@
-"""Reference entries for the arguments of keywords and their values, such as faults, targets and node states."""
+"""Reference entries for keyword arguments and for the values they take, such as faults, targets and node states."""
 
 from __future__ import annotations
 
@@ -172,7 +172,7 @@ def list_value_entries() -> list[ReferenceEntry]:
 
 
 def _describe_option(kind: Kind, option: Option) -> str:
-    """Return a sentence that describes a fault's option and the default value that suites use for it."""
+    """Return a sentence that describes one option of a fault, including the option's default value in suites."""
     default = (
         _CLUSTER_DEPENDENT_DEFAULTS.get(option.of_cluster)
         or _MACHINE_DEPENDENT_DEFAULTS.get((kind.name, option.name))

@@ -178,9 +178,9 @@ def _read_attempts(outputs: Sequence[Path], directory: Path) -> dict[str, list[A
 
 
 class _AttemptSummarizer(ResultVisitor):  # type: ignore[misc]  # it has no type hints
-    """Sets the message of each test that was rerun to a plain-text list of its attempts and their outcomes.
+    """Rewrites the message of each rerun test. The new message lists the test's attempts and their outcomes.
 
-    This replaces the HTML message that Robot generates when it merges results.
+    This plain-text message replaces the HTML message that Robot generates when it merges results.
     """
 
     def __init__(self, attempts: dict[str, list[Attempt]]) -> None:

@@ -29,7 +29,7 @@ CLUSTER_PACKAGE_PATH = "libraries/sage_cluster"
 
 @dataclass(frozen=True)
 class RerunVariant:
-    """A setup in which to rerun a failed test, such as one with an older Ray release.
+    """A setup for rerunning a failed test. For example, a variant may use an older Ray release.
 
     ``root`` is the directory that contains the suites, and ``environ`` holds additional environment variables.
     """
@@ -69,7 +69,10 @@ def investigate_failure(
 
 
 def describe_likely_cause(counts_by_variant: Mapping[str, RunCounts]) -> str:
-    """Return a sentence that states the likely cause of a failure, based on which variants made the test pass."""
+    """Return a sentence that states the likely cause of a failure.
+
+    The cause is inferred from the rerun variants in which the test passed.
+    """
     baseline = counts_by_variant[BASELINE_VARIANT_NAME]
     if baseline.failure_count < baseline.run_count:
         return f"intermittent, or this machine was busy at the time: it {baseline}"

@@ -74,12 +74,15 @@ def plan(
 
 
 def describe_character_errors(paths: Sequence[str | Path]) -> list[str]:
-    """Return a message for each encoding error or look-alike character that would make Robot misread the suites."""
+    """Check the suites for text that Robot would misread, and return a message for each problem.
+
+    A problem is either a wrong file encoding or a look-alike character.
+    """
     return [f"{format_location(file, line)}: {cause}" for file, line, cause in find_character_errors(map(Path, paths))]
 
 
 class _ArgumentCollector:
-    """A Robot listener that records the arguments that each test passes to Robot keywords.
+    """A Robot listener that records the arguments of each test's keyword calls.
 
     It also records any faults that are declared in the tags of the called keywords.
     """

@@ -48,7 +48,10 @@ def _make_name_option(suites: Sequence[str]) -> list[str]:
 
 
 def exit_if_no_results(status: int, directory: Path) -> None:
-    """Exit the program if robot produced no complete results, because of invalid options or an early exit."""
+    """Exit the program if robot left no complete results.
+
+    This happens if robot was given invalid options or ended early.
+    """
     if status == USAGE_ERROR_EXIT_CODE:
         sys.exit(2)
     output = directory / OUTPUT_FILE_NAME

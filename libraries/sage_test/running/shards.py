@@ -1,4 +1,4 @@
-"""Splits a run into shards of similar duration for several machines, and merges their results."""
+"""Splits a run into shards of similar duration, so that several machines can share it. Merges the shards' results."""
 
 from __future__ import annotations
 

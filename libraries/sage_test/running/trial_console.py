@@ -68,7 +68,10 @@ class TrialProgress(Progress):
 
 
 def format_findings(findings: Sequence[Finding]) -> Iterator[str]:
-    """Yield the lines of the final summary, which give each fault's outcome, effect and targets, and any advice."""
+    """Yield the lines of the final summary.
+
+    For each fault, the summary gives the outcome, the effect, the targets and any advice.
+    """
     for finding in findings:
         yield f"  {finding.name}: {finding.outcome.value}. {finding.effect}"
         yield from (f"      {line}" for line in (*finding.details, *finding.coverage))

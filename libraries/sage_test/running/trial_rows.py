@@ -1,4 +1,4 @@
-"""Choose the faults that `sage-test try` tests, based on its command-line options."""
+"""Choose the faults to inject in `sage-test try`, based on the command's options."""
 
 from __future__ import annotations
 

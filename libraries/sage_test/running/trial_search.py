@@ -56,7 +56,7 @@ class RandomFaultSearch:
             (self.directory / name).unlink(missing_ok=True)
 
     def save_reproducer(self, render_suite: Callable[[Mapping[str, Sequence[str]]], str]) -> None:
-        """Write a suite that reproduces the failure that the search found. Do nothing if no failure was found."""
+        """If the search found a failure, write a suite that reproduces it."""
         search_result_file = self.directory / SEARCH_RESULT_FILE_NAME
         if not search_result_file.exists() or not (
             cells := json.loads(search_result_file.read_text(encoding="utf-8"))["found"]

@@ -96,7 +96,7 @@ def _plan_tests(suites: tuple[str, ...], durations: Durations, **robot_options: 
 
 
 def _check_histories(history_files: list[Path]) -> int:
-    """Check workload history files for violated guarantees, print the results, and return an exit status.
+    """Check whether the given workload histories violate any guarantee. Print the results and return an exit status.
 
     Each file records what a workload did during a test, and which guarantees the test required.
     """

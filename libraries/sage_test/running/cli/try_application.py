@@ -215,7 +215,10 @@ def _print_application_summary(kind: str, app: Application, all_requirements: tu
 
 
 def _uses_default_lab() -> bool:
-    """Return whether the run will build the default container lab, rather than use custom machines or topology."""
+    """Return whether the run will build the default container lab.
+
+    It will not if the lab already exists, or if the user has chosen a topology or another provider.
+    """
     from sage_lab.providers.registry import DEFAULT_PROVIDER
     from sage_lab.state import find_vagrant_project, get_lab_directory, is_complete
 
