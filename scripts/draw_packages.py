@@ -31,7 +31,7 @@ ImportEdge = tuple[str, str]
 
 
 def read_layers() -> dict[str, list[list[str]]]:
-    """Read the layers of each top-level package from pyproject.toml. The top layer comes first."""
+    """Read the import-linter layers of each top-level package from pyproject.toml. The top layer comes first."""
     project = tomllib.loads((REPOSITORY_ROOT / "pyproject.toml").read_text(encoding="utf-8"))
     return {
         contract["containers"][0]: [layer.split(" | ") for layer in contract["layers"]]
@@ -41,7 +41,10 @@ def read_layers() -> dict[str, list[list[str]]]:
 
 
 def find_import_edges(root_package: str, packages: list[str]) -> list[ImportEdge]:
-    """Return the imports between packages as (importer, imported) pairs, omitting those implied transitively."""
+    """Return the imports between packages as (importer, imported) pairs.
+
+    A pair is omitted if the importer also depends on the imported package indirectly.
+    """
     graph = grimp.build_graph(root_package, cache_dir=None)
     for package in packages:
         graph.squash_module(f"{root_package}.{package}")

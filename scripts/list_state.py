@@ -1,4 +1,4 @@
-"""Print the journal's events and the state files of sage-cluster as a page in Markdown.
+"""Print a Markdown page that documents the journal events and state files of sage-cluster.
 
 Names and keys come from the source, and their descriptions from docs/state.yaml.
 usage: python scripts/list_state.py >docs/state.md
@@ -97,7 +97,7 @@ def _find_assigned_values(name: str, module: ast.Module) -> Iterator[ast.expr]:
 
 
 def find_journal_events(sources: Iterable[str]) -> dict[str, set[str]]:
-    """Find the journal events that the given source code records, and map each event to its possible keys."""
+    """Find the journal events that are recorded in ``sources``. Map each event's name to the keys that it can have."""
     keys_by_event: dict[str, set[str]] = {}
     for module in (ast.parse(source) for source in sources if "journal.record(" in source):
         for call in ast.walk(module):

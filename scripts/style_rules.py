@@ -262,7 +262,10 @@ class SuiteStyleChecker(VisitorChecker):
 
 
 def _find_unchecked_commands(script: str) -> Iterator[str]:
-    """Yield the script's commands whose failure is ignored because another command follows unconditionally."""
+    """Yield each command in a shell script whose failure would go unnoticed.
+
+    A failure goes unnoticed if the next command runs regardless.
+    """
     masked_script = QUOTED_TEXT_PATTERN.sub(lambda match: "_" * len(match[0]), script)
     separator_positions = [match.start() for match in COMMAND_SEPARATOR_PATTERN.finditer(masked_script)]
     spans = zip([0, *(end + 1 for end in separator_positions)], [*separator_positions, len(masked_script)], strict=True)

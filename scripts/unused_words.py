@@ -77,7 +77,7 @@ def find_unused_terms(*suites: Path) -> set[str]:
 
 
 def main(*suites: str) -> int:
-    """Print how the unused terms differ from `ALLOWED_UNUSED_TERMS`. Return the exit status."""
+    """Compare the unused terms with `ALLOWED_UNUSED_TERMS`, print the differences, and return the exit status."""
     unused_terms = find_unused_terms(
         *(
             map(Path, suites)
