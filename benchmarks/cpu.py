@@ -24,7 +24,7 @@ IDLE_TIMEOUT_SECONDS = 90.0
 
 @dataclass(frozen=True)
 class CpuUsage:
-    """Cumulative CPU seconds of the machine, a lab's nodes, and this process."""
+    """A reading of three CPU time counters, in seconds: the whole machine's, the lab's and this process's."""
 
     machine_cpu_seconds: float
     lab: float

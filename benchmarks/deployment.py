@@ -171,7 +171,7 @@ def _deploy_with_manager(lab: Lab, directory: Path) -> dict[str, Any]:
 
 
 def _deploy_with_rsync(lab: Lab, site_packages: Path, tool: str) -> dict[str, Any]:
-    """Run one rsync per node in parallel, checking host keys as the manager does."""
+    """Run rsync to all nodes in parallel. Like sage-cluster, each rsync checks the node's host key."""
     settings = ConfigManager(lab.config_path).load().ssh
     program = shutil.which("rsync")
     if not program:

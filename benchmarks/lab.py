@@ -16,9 +16,9 @@ from sage_lab.machine.commands import with_parent_death_signal
 
 @contextmanager
 def temporary_lab(name: str, workers: int) -> Iterator[Lab]:
-    """Create a lab, join its network, and destroy the lab when the ``with`` block ends.
+    """Create a lab and enter its network namespace. The lab is destroyed when the ``with`` block ends.
 
-    A process can join only one lab. Raises LabError.
+    A process can enter only one lab. Raises LabError.
     """
     lab = Lab.up(Topology.of(workers=workers), name=name, report=log)
     try:

@@ -1,4 +1,4 @@
-"""Builds tables that compare sage-cluster with `ray up` and rsync, and that show how it scales with cluster size."""
+"""Builds the result tables for sage-cluster versus `ray up` and rsync, for scaling, and for command start-up."""
 
 from __future__ import annotations
 

@@ -85,7 +85,7 @@ def _install_application(lab: Lab, manager: ClusterManager) -> None:
 
 
 def _start_cluster(lab: Lab, manager: ClusterManager, variant: str) -> None:
-    """Start the cluster, prepared for either automatic or manual recovery according to ``variant``.
+    """Start the cluster. ``variant`` selects whether it is set up for automatic or for manual recovery.
 
     For automatic recovery, also add the Serve application to the configuration and install a supervisor on the head.
     """

@@ -1,4 +1,4 @@
-"""Checks which Ray nodes are alive and whether stopped nodes are clean, without relying on sage-cluster."""
+"""Checks a cluster without relying on sage-cluster: which nodes are alive, and whether Ray left anything behind."""
 
 from __future__ import annotations
 

@@ -81,7 +81,7 @@ def drop_overlapping_faults(faults: Sequence[dict[str, Any]]) -> list[dict[str, 
 
 
 def summarise_repair_ratios(runs: Iterable[dict[str, Any]]) -> dict[str, float | int | None]:
-    """Summarise how long raylet repairs took relative to a plain `ray start` in the same run.
+    """Summarise the ratios of raylet repair time to the time of a plain `ray start`. Both times come from one run.
 
     Each repair is timed from the detection of the dead raylet.
     """

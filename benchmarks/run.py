@@ -66,7 +66,7 @@ def run(
 def _plan_benchmarks(
     kinds: Sequence[str], repeat: int, *, is_quick_run: bool, is_full_run: bool
 ) -> Iterator[tuple[str, list[str], list[str]]]:
-    """Yield each measurement's name, the labs that it creates, and its command arguments."""
+    """Yield ``(name, labs, arguments)`` for each benchmark to run. ``labs`` names the labs that it will create."""
     repeat_option = ["--repeat", str(repeat)]
     for size in sorted(
         {

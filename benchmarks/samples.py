@@ -17,7 +17,7 @@ from sage_lab import LabError
 
 @dataclass(frozen=True)
 class Sample:
-    """One timed run. ``way`` labels the variant that was measured, such as "manager" or "rsync fresh".
+    """One timed run. The field ``way`` names the measured variant, such as "manager" or "rsync fresh".
 
     ``seconds`` is the wall time, which is meaningless if ``error`` is set. ``client_cpu`` and ``lab_cpu`` are the CPU
     seconds of this process and of the lab's nodes. ``others_cores`` is the average number of cores that other programs
@@ -148,7 +148,7 @@ def format_ratio(samples: Sequence[Sample], variant: str, baseline: str) -> str:
 
 
 def count_rounds_without_background_load(samples: Sequence[Sample]) -> int:
-    """Count the rounds that were unaffected by background load, even if they had failures."""
+    """Count the rounds in which no sample had background load. Rounds with failed samples count too."""
     rounds = {sample.round for sample in samples}
     return len(rounds - {sample.round for sample in samples if sample.has_background_load})
 

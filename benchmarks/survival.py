@@ -38,11 +38,11 @@ SUPERVISED_VARIANT, UNSUPERVISED_VARIANT = "supervised", "unsupervised"
 
 
 def measure_survival(name: str, rounds: int, selected_fault: FaultKind | None = None) -> dict[str, Any]:
-    """Measure how workloads are affected by faults on one of three workers.
+    """Inject faults into one of three workers, and measure the effect on running workloads.
 
-    Each fault is injected ``rounds`` times with a supervisor, and as often without one. If ``selected_fault`` is given,
-    only that fault is used. Returns the median results for each combination, and any workload guarantees that were
-    violated.
+    Each fault is injected ``rounds`` times with a supervisor and ``rounds`` times without one. If ``selected_fault`` is
+    given, only that fault is used. Returns the median results for each combination, and any workload guarantees that
+    were violated.
     """
     samples_by_case: dict[tuple[str, str, str], list[dict[str, Any]]] = defaultdict(list)
     violations: dict[tuple[str, str], list[str]] = defaultdict(list)

@@ -83,7 +83,7 @@ def _run_round(simulation_config: ConfigManager, directory: Path, rng: Random, k
 
 
 def _create_controller(simulation_config: ConfigManager, path: Path, output: Path) -> ControllerHarness:
-    """Write a configuration file to ``path`` and return a Controller for it.
+    """Write a configuration file to ``path`` and return a `ControllerHarness` that uses it.
 
     The last worker is left out of the file, so that scaling commands can add it.
     """

@@ -55,7 +55,7 @@ class SimulatedCluster:
         }
 
     def watch(self, address: str, on_raylet_exit: Callable[[], None]) -> Callable[[], None]:
-        """Register ``on_raylet_exit`` as a callback for a killed raylet. Returns a function to unregister it."""
+        """Register a callback to run when the node's raylet is killed. Return a function that unregisters it."""
         callbacks = self._exit_callbacks.setdefault(address, set())
         callbacks.add(on_raylet_exit)
         return lambda: callbacks.discard(on_raylet_exit)

@@ -71,7 +71,7 @@ async def serve(directory: Path, count: int) -> None:
 
 
 def _find_free_port() -> int:
-    """Pick one port for all nodes. Binding each to port 0 would give them different ports."""
+    """Return a free port for all nodes to share. If each node bound to port 0, they would get different ports."""
     with socket.create_server((make_loopback_addresses(1)[0], 0)) as probe_socket:
         return int(probe_socket.getsockname()[1])
 
