@@ -65,9 +65,10 @@ def reclassify_if_cpu_starved(error: Exception, starved_seconds: float, seconds:
 
 
 def reclassify_starvation_stalls(error: Exception, violations: Sequence[Violation], monitor: StallMonitor) -> Exception:
-    """Return an InfraError if every violation is a stall that would have met its limit without CPU starvation.
+    """Return an InfraError if CPU starvation explains all the violations. Otherwise, return ``error`` unchanged.
 
-    Otherwise, return ``error`` unchanged. Only starvation during the stall itself counts.
+    Starvation explains a violation if the violation is a workload stall that would otherwise have stayed within its
+    time limit. Only starvation during the stall itself counts.
     """
     classified_error = error
     for violation in violations:

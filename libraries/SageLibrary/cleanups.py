@@ -1,4 +1,4 @@
-"""Cleanup actions that run when the current test or suite ends, so that suites need no teardown for them."""
+"""Runs registered cleanup actions when the current test or suite ends. Suites need no teardown for these actions."""
 
 from __future__ import annotations
 

@@ -109,7 +109,7 @@ class Context:
         return hasattr(self.cluster, "supervision") and self.cluster.config.get("recovery.enabled") is not False
 
     def skip_unless_supervised(self) -> None:
-        """Skip the test if the cluster has no supervisor to report faults. Raises SkipExecution to do so."""
+        """Raise SkipExecution to skip the test if the cluster has no supervisor, which is needed to report faults."""
         if not self.is_supervised:
             raise SkipExecution("there is no supervisor to report it")
 
@@ -170,7 +170,7 @@ class Context:
         self._stall_monitor.start()
 
     def allow_disk_growth(self) -> None:
-        """Allow disk usage on the nodes to grow without being reported as a leak, until the test or suite ends."""
+        """Stop reporting growth in the nodes' disk usage as a leak. This lasts until the test or suite ends."""
         self.cleanups.add(partial(setattr, self.residue, "allows_files", self.residue.allows_files))
         self.residue.allows_files = True
 
@@ -203,7 +203,7 @@ class Context:
         self._saved_config = self.lab.config_path.read_bytes()
 
     def configure_for_suite(self, settings: Mapping[str, object]) -> None:
-        """Change configuration settings in a way that `restore_configuration` does not undo.
+        """Change settings in both the current and the saved configuration, so `restore_configuration` keeps them.
 
         A value of None removes the setting.
         """
@@ -223,7 +223,7 @@ class Context:
         self.lab.config_path.write_bytes(self._saved_config)
 
     def reset_configuration(self) -> None:
-        """Undo all configuration changes since the lab was attached, even those saved by `save_configuration`."""
+        """Restore the configuration as `attach_lab` left it. Changes saved by `save_configuration` are lost."""
         self._saved_config = self._initial_config
         self.restore_configuration()
 

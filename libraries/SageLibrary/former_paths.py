@@ -36,7 +36,7 @@ class _MovedModuleFinder(MetaPathFinder):
 
 
 class _AliasLoader(Loader):
-    """A loader that registers an existing module under its old name, so that its classes and state are shared."""
+    """A loader that registers a moved module under its old name. Both names then share the same classes and state."""
 
     def __init__(self, new_spec: ModuleSpec) -> None:
         self._new_spec = new_spec

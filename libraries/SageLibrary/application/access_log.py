@@ -1,4 +1,4 @@
-"""Filter Ray Serve's access log, which has one line for each of the many requests that a test sends."""
+"""Filter Ray Serve's access log. A test sends many requests, and each one adds a line to the log."""
 
 from __future__ import annotations
 

@@ -75,7 +75,7 @@ def describe_congestion(evaluation: WorkloadEvaluation, rate: float) -> str:
 
 
 def _describe_rate(rate: float) -> str:
-    """Format the actual request rate for a message. On a slow lab, this is ``rate`` divided by the slowdown factor."""
+    """Format the actual request rate for a message. A slow lab is sent fewer requests: ``rate / slowdown``."""
     if (slowdown := scale_seconds(1)) == 1:
         return f"{rate:g} requests a second"
     return f"{round(rate / slowdown, 2):g} requests a second (rate={rate:g}, slowdown {slowdown:g})"

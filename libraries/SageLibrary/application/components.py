@@ -91,7 +91,7 @@ class PlacementHistory:
         return peak_instance_counts
 
     def seconds_on_workers(self, end_time: float) -> dict[Component, float]:
-        """Return how many seconds each component ran on at least one worker node."""
+        """Return, for each component, the number of seconds during which it had an instance on any worker."""
         seconds: dict[Component, float] = defaultdict(float)
         intervals = pairwise([*(timestamp for timestamp, _ in self.changes), end_time])
         for (interval_start, interval_end), (_, placement) in zip(intervals, self.changes, strict=True):

@@ -40,16 +40,17 @@ class FaultCoverage:
         }
 
     def record_early_finish(self, target: Component, run_times: Mapping[Component, float]) -> None:
-        """Record the components' run times after a job finished too early for the fault to be injected.
+        """Record how long each component ran in a job that ended before the fault could be injected.
 
         If ``target`` is a task that was never observed, it is considered too short-lived and is not targeted again.
         """
         self.record_components(Counter(), {target: 0.0, **run_times} if target.kind == TASK_KIND else run_times)
 
     def record_moved_components(self, run_times: Mapping[Component, float], max_seconds: float) -> None:
-        """Record the run times of components that moved from the head node to a worker during a fault test.
+        """Record how long components ran on a worker, if they moved there from the head during a fault test.
 
-        The other components keep their earlier run times, because a fault distorts the measurement.
+        Each time is capped at ``max_seconds``. The other components keep their earlier times, because a fault distorts
+        the measurement.
         """
         moved_components = (self._peak_instance_counts.keys() - self.seconds.keys()) & run_times.keys()
         self.record_components(
@@ -63,7 +64,7 @@ class FaultCoverage:
 
     @property
     def remaining_targets(self) -> list[Component]:
-        """The application components that still need to be hit by a fault, those with the fewest instances first."""
+        """The components that a fault still has to hit. Components with fewer instances come first, and a task last."""
         targetable_components = [
             component for component, seconds in self.seconds.items() if seconds >= MIN_LIFETIME_SECONDS
         ]

@@ -1,4 +1,4 @@
-"""Run a server that an application depends on, using a lab node that is not part of the cluster."""
+"""Run a server, such as a database, that an application needs. The server runs on a lab node outside the cluster."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""Promises about a job, that is, requirements such as ``same output`` that the job must meet under a fault.
+"""Parse and check job promises. A promise is a requirement, such as ``same output``, that must hold under a fault.
 
-They are checked by comparing a run under the fault with a fault-free run.
+Promises are checked by comparing a run under the fault with a fault-free run.
 """
 
 from __future__ import annotations

@@ -158,7 +158,7 @@ class JobRunChecker:
         return differences
 
     def _is_caused_by_fault(self, run: JobRun) -> bool:
-        """Return whether a job's unexpected results were caused by the fault and not by nondeterminism.
+        """Return True if the fault caused the job's unexpected results, or False if the job's nondeterminism did.
 
         To find out, two fault-free runs are compared. If their results differ only in order, order is ignored. Raises
         InconclusiveError if their content differs or the second run fails.

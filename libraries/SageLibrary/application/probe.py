@@ -126,7 +126,10 @@ def _try_parse_json(text: str) -> Any:  # noqa: ANN401 - any JSON value
 
 
 def _iter_strings(value: object) -> Iterator[str]:
-    """Yield the decoded strings in a JSON value. A search of the raw body would miss text that JSON escapes."""
+    """Yield every string value in parsed JSON.
+
+    Callers search these strings because a search of the raw body would miss text with escaped characters.
+    """
     if isinstance(value, str):
         yield value
     elif isinstance(value, dict | list):

@@ -50,7 +50,7 @@ class WriteVerifier:
     """
 
     def __init__(self, templates: Sequence[RequestTemplate], endpoint: Endpoint) -> None:
-        """Send a trial write for each template, to learn how often a stored value occurs in a read response.
+        """Send one trial write per template, and read it back to count the value's occurrences in the response.
 
         Raises ApplicationError if a written value cannot be read back.
         """

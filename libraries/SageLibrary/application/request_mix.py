@@ -50,7 +50,7 @@ class RequestMix:
 
     @property
     def cannot_detect_duplicates(self) -> bool:
-        """Whether it is impossible to detect that the service stored a write twice.
+        """Whether a duplicate would go unnoticed if the service stored a write twice.
 
         This is true if all writes are read back using a value that the service returned, such as a record ID. Reading
         by ID returns one record even if a duplicate exists.

@@ -30,7 +30,10 @@ ParquetReader = Callable[[Sequence[bytes]], Sequence[list[str] | None]]
 
 @dataclass(frozen=True)
 class ResultContent:
-    """The content of the files that match a pattern. ``unit`` says whether ``items`` are rows, lines or files."""
+    """The combined content of the result files that match a glob pattern.
+
+    ``items`` holds the content, split into rows, lines or whole files. ``unit`` names the kind of item.
+    """
 
     items: list[str]
     unit: str

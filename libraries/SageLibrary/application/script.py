@@ -35,7 +35,7 @@ class Script:
 
     @property
     def imports(self) -> set[str]:
-        """The dotted names that the script imports, and the Ray functions that it calls."""
+        """The dotted names of everything that the script imports, and of the Ray functions that the script calls."""
         return {*self._aliases.values(), *(name for name in self._called_names(self._nodes) if name.startswith("ray."))}
 
     @property
@@ -64,7 +64,7 @@ class Script:
 
     @property
     def bound_application_name(self) -> str:
-        """The name of the last global variable that holds a bound Serve deployment, or an empty string."""
+        """The name of the last global variable set from a Serve ``.bind()`` call. Empty if there is none."""
         names = [
             ast.unparse(node.targets[0])
             for node in self._tree.body

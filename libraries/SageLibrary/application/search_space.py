@@ -1,4 +1,4 @@
-"""Generate the combinations of fault, target and start time that a fault search tries on an application."""
+"""Generate the scenarios for a fault search to try. Each combines a fault, a target and a start time."""
 
 from __future__ import annotations
 

@@ -41,7 +41,7 @@ class ServeStatus:
 
     @property
     def is_rolled_out(self) -> bool:
-        """Whether a rolling update has finished, so that all applications are running and no old replica remains."""
+        """Whether a rolling update has finished: all applications are running, and no old replica remains."""
         states = {application["state"] for application in self.applications.values()}
         return states == {RUNNING} and all(
             set(deployment["replicas"]) <= {RUNNING, "STARTING"} for _, deployment in self.deployments

@@ -137,7 +137,7 @@ def _describe_blocked_demand(demand: Mapping[str, Any]) -> str:
 
 
 def _is_for_starting_actor(shape: ResourceShape, demand: Mapping[str, Any]) -> bool:
-    """Return whether a resource request belongs to an actor that has enough resources and is merely starting.
+    """Return whether a request is pending only because its actor is still starting, not for lack of resources.
 
     Ray lists such a request as pending until the actor's process is running.
     """
@@ -158,7 +158,7 @@ def _is_for_starting_actor(shape: ResourceShape, demand: Mapping[str, Any]) -> b
 
 
 def _list_pending_shapes(demand: Mapping[str, Any]) -> list[ResourceShape]:
-    """Return the resources, such as ``{"CPU": 2}``, that each pending request or placement group bundle needs.
+    """Return one resource shape, such as ``{"CPU": 2}``, for each pending request and placement group bundle.
 
     Resources requested from within a placement group are left out, because the group's bundles already include them.
     """

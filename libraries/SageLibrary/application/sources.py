@@ -1,4 +1,4 @@
-"""Parse the keyword arguments that specify an application's files, requirements and environment variables."""
+"""Parse an application's files, requirements and environment variables from the arguments of a Robot keyword."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Determine which Ray release an application requires, and which installed packages only this test tool needs."""
+"""Find the Ray release that an application requires. Also find the packages that only this test tool depends on."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Validation of keyword arguments that depend on each other.
+"""Checks of a Robot keyword's arguments, for cases where one argument depends on another.
 
 A dry run applies these checks without running the keyword.
 """

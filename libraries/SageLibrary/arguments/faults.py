@@ -1,4 +1,4 @@
-"""The argument type that names the faults to inject, and the validation of fault options."""
+"""Defines `Faults`, the argument type that names the faults to inject. Also validates the options of those faults."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ class Faults(str):
 def group_options_by_fault(
     faults: Sequence[str], options: Mapping[str, object], arguments: Sequence[str] = ()
 ) -> dict[str, dict[str, object]]:
-    """Map each fault's name to the options that it accepts. One option can apply to several faults.
+    """Distribute ``options`` among the faults that accept them. One option can apply to several faults.
 
     Raises ValueError if an option has an invalid value or an unknown name. For an unknown name, the error suggests a
     similar one. ``arguments`` lists the keyword's other argument names, which may be suggested too.

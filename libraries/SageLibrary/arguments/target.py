@@ -57,7 +57,7 @@ class NoSuchNodeError(AssertionError):
 def _find_node_with(
     nodes: Sequence[Machine], required_name: str, description: str, list_names: Callable[[Machine], set[str]]
 ) -> Machine:
-    """Return the first node that has the actor, label or other item called ``required_name``.
+    """Return the first node that has an item called ``required_name``. An item is, for example, an actor or a label.
 
     ``list_names(node)`` returns the names of a node's items. If ``required_name`` is empty, any item matches. Raises
     NoSuchNodeError if no node matches.

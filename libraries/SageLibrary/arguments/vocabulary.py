@@ -20,7 +20,7 @@ def normalise_name(text: str) -> str:
 
 
 def format_suggestion(text: str, candidates: Iterable[str], *, keep_separators: bool = False) -> str:
-    """Return the ending of an error message about a misspelt word.
+    """Return a spelling suggestion for ``text``, formatted as the ending of an error message.
 
     The ending is "; did you mean 'X'?" if a candidate resembles ``text``, and "." otherwise. Set ``keep_separators`` to
     preserve hyphens and underscores when comparing names such as ``worker-1``.

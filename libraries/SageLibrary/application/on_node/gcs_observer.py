@@ -31,7 +31,7 @@ CRASH_REASONS = {"WORKER_DIED", "NODE_DIED"}
 
 
 class GcsReader:
-    """Reads the tables of Ray's GCS. Jobs that started before ``min_start_ms`` are ignored."""
+    """Reads the tables of Ray's GCS. Jobs that started before ``min_job_start_ms`` are ignored."""
 
     def __init__(self, ignore_pattern: str, min_job_start_ms: float) -> None:
         raylet = importlib.import_module("ray._raylet")
@@ -66,7 +66,10 @@ class GcsReader:
         }
 
     def read_resource_demand(self) -> dict[str, Any]:
-        """Return the pending resource requests, each node's resources, and the running and finished task counts."""
+        """Return the pending resource requests, each node's resources, and the numbers of running and finished tasks.
+
+        Return an empty dictionary if no request or placement group is pending.
+        """
         usage = self._gcs_pb2.ResourceUsageBatchData.FromString(self._tables.get_all_resource_usage() or b"")
         groups = self._list_placement_groups("PENDING")
         requests = [dict(entry.shape) for entry in usage.resource_load_by_shape.resource_demands]

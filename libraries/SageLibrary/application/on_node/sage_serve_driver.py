@@ -88,7 +88,7 @@ class ServeRunner:
             sys.exit(f"{argv[0]} ended without a successful serve.run")
 
     def report_status_changes(self, events: TextIO) -> None:
-        """Write each status change to ``events``. Exit the process when the stop file ``enough`` appears."""
+        """Write each status change to ``events``. Exit the process when a file named ``enough`` appears."""
         last_status = None
         try:
             while not (SCRIPT_DIRECTORY / "enough").exists():
