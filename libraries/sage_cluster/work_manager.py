@@ -101,7 +101,9 @@ class WorkManager:
         )
 
     def restore(self) -> list[WorkStatus]:
-        """Resubmit the most recently declared jobs and applications to a repaired head, without waiting for them.
+        """Resubmit jobs and applications to a repaired head, without waiting for them to start.
+
+        The most recently declared ones are used.
 
         Returns their statuses, or an empty list if the head already has them. Raises NodeError or SshError.
         """

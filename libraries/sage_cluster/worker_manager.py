@@ -311,7 +311,7 @@ class WorkerManager:
         return self._steps.stop(nodes, force)
 
     def _add_to_config(self, worker: Worker, name: str, *, was_cluster_member: bool) -> None:
-        """Add a worker that has joined to the configuration file and to the cluster's shared state.
+        """Record a newly joined worker in the configuration file and in the cluster's shared state.
 
         A worker that was already a member of the cluster keeps its recorded settings.
         """

@@ -341,7 +341,9 @@ class SshStream:
         self._pending_lines: list[str] = []
 
     def wait_for_marker(self, marker: str, seconds: float, repeated_input: str) -> bool:
-        """Wait for a line that contains ``marker``, and leave it unread. Returns False on timeout.
+        """Wait for a line that contains ``marker``. Returns False on timeout.
+
+        The next call to `lines` returns the matching line. Lines without the marker are discarded during the wait.
 
         ``repeated_input`` is sent to the command at intervals during the wait.
         """

@@ -1,4 +1,7 @@
-"""Long-lived commands that answer repeated requests on a node, to save the cost of starting a program."""
+"""Long-lived commands that run on a node and answer repeated requests.
+
+They save the cost of starting a program for each request.
+"""
 
 from __future__ import annotations
 

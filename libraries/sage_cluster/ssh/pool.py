@@ -171,7 +171,7 @@ class _ConnectionAttempt:
     ended_at: float = 0.0
 
     def get_error_since(self, monotonic_time: float) -> SshError | None:
-        """Return the error of the last connection attempt if it ended after ``monotonic_time``, otherwise None."""
+        """Return the error of the last connection attempt. Return None unless it failed after ``monotonic_time``."""
         return self.error if self.ended_at > monotonic_time else None
 
     def end_attempt(self, error: SshError | None) -> None:

@@ -1,4 +1,4 @@
-"""A paramiko transport that limits how much received data is buffered, and lets callers order host key algorithms."""
+"""A paramiko transport with a limit on its receive buffers. Callers can set the order of its host key algorithms."""
 
 from __future__ import annotations
 
@@ -91,7 +91,10 @@ class ClientTransport(paramiko.Transport):
             error.__traceback__ = error.__context__ = error.__cause__ = None
 
     def call_listeners(self) -> None:
-        """Call the listeners, and set the socket's timeout to the shortest time that they return."""
+        """Call the listeners, and update the socket's timeout.
+
+        Each listener returns the maximum number of seconds until its next call. The smallest value becomes the timeout.
+        """
         # During a key exchange, sending blocks until this thread has finished it, so a listener could deadlock.
         if self.listeners and self.clear_to_send.is_set():
             seconds = min(listener() for listener in list(self.listeners.values()))

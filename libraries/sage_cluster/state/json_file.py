@@ -1,4 +1,4 @@
-"""A JSON state file. If the file is unreadable, it is renamed with a warning, so that commands keep working."""
+"""A JSON state file. An unreadable file is moved aside so that commands keep working, and a warning is logged."""
 
 from __future__ import annotations
 
@@ -31,8 +31,8 @@ class JsonFile(Generic[Value]):
 
     A file written by a newer release raises NewerFormatError, and is left unchanged.
 
-    ``parse`` converts the decoded JSON, and raises ValueError if it is invalid. ``empty`` is the value to use if the
-    file is missing or unreadable. ``data_loss_warning`` tells the user what is lost if the file is unreadable.
+    ``parse`` converts the decoded JSON, and raises ValueError if it is invalid. ``empty_value`` is the value to use if
+    the file is missing or unreadable. ``data_loss_warning`` tells the user what is lost if the file is unreadable.
     """
 
     def __init__(self, path: Path, parse: Callable[[Any], Value], empty_value: Value, data_loss_warning: str) -> None:
@@ -60,7 +60,7 @@ class JsonFile(Generic[Value]):
             return self._empty_value
 
     def update(self, change: Callable[[Value], Value]) -> Value:
-        """Apply ``update`` to the file's content, then store and return the result. Raises ConfigError.
+        """Apply ``change`` to the file's content, then store and return the result. Raises ConfigError.
 
         If the result is empty, the file is removed. This works even on a full disk.
         """

@@ -31,7 +31,10 @@ def get_file_version(path: Path) -> tuple[int, ...]:
 
 
 def is_file_missing(path: Path) -> bool:
-    """Return whether the file definitely does not exist. Other errors, such as a network disk outage, return False."""
+    """Return whether the file definitely does not exist.
+
+    Returns False if the file cannot be checked, for example during a network disk outage.
+    """
     try:
         path.stat()
     except OSError as error:

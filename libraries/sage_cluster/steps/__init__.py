@@ -1,1 +1,1 @@
-"""The individual steps of cluster operations. Steps do not take locks or call the managers."""
+"""The individual steps of cluster operations. Steps do not take locks or call the manager classes."""

@@ -1,4 +1,4 @@
-"""Resolves the addresses of `scale add` and `scale remove` to workers."""
+"""Converts the address arguments of `scale add` and `scale remove` into worker nodes."""
 
 from __future__ import annotations
 

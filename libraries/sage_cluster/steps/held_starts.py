@@ -14,7 +14,7 @@ from sage_cluster.on_node.protocol import StartResponse
 
 
 class PreparedWorkerStarts:
-    """Worker start commands that have imported Ray and are waiting for the head.
+    """Commands that will start Ray on the workers. Each has already imported Ray and is waiting for the head.
 
     Each command has its own SSH connection, because a node may allow only one session per connection. Close this object
     to discard the unused commands.
@@ -27,7 +27,10 @@ class PreparedWorkerStarts:
         self._is_closed = False
 
     def begin(self, workers: Sequence[RayNode]) -> None:
-        """Log in to the workers and import Ray in the background. If that fails, the worker is started normally."""
+        """Log in to each worker and import Ray there, in the background.
+
+        If this fails for a worker, that worker is later started in the normal way.
+        """
         for node in workers:
             if node.name not in self._threads:
                 self._threads[node.name] = threading.Thread(target=self._prepare_start, args=(node,), daemon=True)

@@ -1,4 +1,4 @@
-"""Dry runs: run an operation's initial checks, and report what the operation would do to each node."""
+"""Dry runs, which perform an operation's initial checks and report the planned steps for each node."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ class DryRunPlanner:
         return (head_result, *self._plan_starts(workers, request, plans))
 
     def reconcile(self) -> tuple[NodeResult, ...]:
-        """Plan the start of all nodes, and the draining of nodes that are not configured."""
+        """Return the steps needed to start all configured nodes and to drain any nodes that are not configured."""
         unknown_nodes = self._steps.find_unknown_nodes()
         return (
             *self.start(),

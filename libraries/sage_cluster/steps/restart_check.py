@@ -1,4 +1,4 @@
-"""Checks before a restart that the head and the running workers could start again."""
+"""Checks that the head and the running workers could start again, before a restart stops them."""
 
 from __future__ import annotations
 

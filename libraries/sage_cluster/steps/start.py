@@ -24,7 +24,7 @@ from sage_cluster.waiting import SIGNAL_POLL_SECONDS, join_threads
 
 
 class ClusterStart:
-    """Starts the head and the workers listed in ``names``. The caller must hold the cluster's lock."""
+    """Starts the head, and the workers that are listed in ``names``. The caller must hold the cluster's lock."""
 
     def __init__(self, context: ClusterContext, names: Collection[str], request: StartRequest) -> None:
         self._request = request

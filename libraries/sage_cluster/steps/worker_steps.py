@@ -245,7 +245,7 @@ class WorkerSteps:
         return unknown_nodes(rows, [head, *workers])
 
     def drain_unknown_node(self, node: UnknownNode) -> Mapping[str, object]:
-        """Drain an unconfigured worker through Ray, because its SSH address is unknown.
+        """Drain a worker that is not in the configuration. Only Ray is used, as the worker's SSH address is unknown.
 
         Raises NodeError if the worker does not leave the cluster in time.
         """
@@ -279,7 +279,7 @@ def _verify_join(
     rows: Mapping[str, RayNodeInfo],
     connection_errors: Mapping[str, str],
 ) -> NodeResult:
-    """Return a worker's start result, changed to a failure if the worker did not join the cluster.
+    """Return ``result``, or a failed result if the worker started but did not join the cluster.
 
     A worker has joined if the head can reach it and Ray reports it as ALIVE.
     """

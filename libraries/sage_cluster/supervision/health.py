@@ -80,7 +80,10 @@ class NodeRecord:
     is_quarantined_by_check: bool = False  # quarantined by that check
 
     def is_new(self, now: float, settings: RecoveryConfig) -> bool:
-        """Return whether the node's first heartbeat is still expected, so that its health cannot be assessed yet."""
+        """Return whether the supervisor is still waiting for the node's first heartbeat.
+
+        The node's health cannot be assessed during this wait, which lasts at most ``settings.suspect_after`` seconds.
+        """
         return self.state is None and self.heartbeat is None and now - self.monitored_since <= settings.suspect_after
 
     @property
@@ -90,7 +93,10 @@ class NodeRecord:
         return {"state": str(state), "reason": self.reason or self.health_check_error, "tried": self.attempted_repairs}
 
     def discard_heartbeat(self, now: float) -> None:
-        """Discard the node's last heartbeat and failure time, because they describe a raylet that has been replaced."""
+        """Discard the node's last heartbeat and the time when it became unhealthy.
+
+        Call this when they are out of date, for example because the raylet has been replaced.
+        """
         self.monitored_since, self.heartbeat, self.unhealthy_since = now, None, None
 
     def reset(self, now: float) -> None:

@@ -75,7 +75,7 @@ class HealthChecks:
         return {name for name, check in self._checks.items() if check.is_unhealthy}
 
     def run_due_checks(self) -> list[RayNode]:
-        """Run the health checks that are due, and return the unhealthy workers to drain."""
+        """Run the health checks that are due, and return the unhealthy workers that need to be drained."""
         due_checks = [check for check in self._checks.values() if check.next_run_deadline.has_expired()]
         self._run_and_evaluate_checks(due_checks)
         return [check.node for check in due_checks if check.is_unhealthy and check.has_raylet]

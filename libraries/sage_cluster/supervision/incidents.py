@@ -1,4 +1,4 @@
-"""Reads each node's last incident from the journal: when it was detected, acted on and resolved."""
+"""Reads each node's last incident from the journal, with the times of its detection, repair and resolution."""
 
 from __future__ import annotations
 

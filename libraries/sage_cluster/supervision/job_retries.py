@@ -20,8 +20,7 @@ log = logging.getLogger(__name__)
 class _RetryDeadlines:
     """The deadlines for retrying a job.
 
-    The retry is due at the ``backoff_deadline`` deadline. While workers are missing, it is postponed until
-    ``worker_wait_deadline``.
+    The retry is due at ``backoff_deadline``. While workers are missing, it is postponed until ``worker_wait_deadline``.
     """
 
     backoff_deadline: Deadline

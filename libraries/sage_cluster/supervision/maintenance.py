@@ -1,4 +1,4 @@
-"""Background tasks of the active supervisor.
+"""Background tasks of the active supervisor, which is the one that holds the lease.
 
 The tasks restore jobs and applications, retry failed jobs, drain unhealthy workers and stop replaced heads.
 """

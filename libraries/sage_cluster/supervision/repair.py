@@ -69,7 +69,7 @@ class Repairer:
 
     @contextmanager
     def operation(self, names: str) -> Iterator[None]:
-        """Hold the cluster's lock during the block, sharing it with any running repair. Raises ClusterBusyError."""
+        """Hold the cluster's lock during the block. Concurrent repairs share the lock. Raises ClusterBusyError."""
         with self._hold_shared_lock(names), self._operations.reentrant():
             yield
 

@@ -116,7 +116,7 @@ class HeadService:
         self._nodes = context.nodes
 
     def install(self) -> list[NodeResult]:
-        """Install or upgrade the service. If a first installation fails, its SSH key is revoked again."""
+        """Install or upgrade the service. If a new installation fails, the service's SSH key is revoked."""
         was_installed, start_time = bool(self._coordinator.intent.value(SERVICE_DIGEST_KEY)), time.monotonic()
         service = self._call_on_head(home.prepare_home)
         try:
@@ -135,7 +135,10 @@ class HeadService:
         ]
 
     def refresh(self) -> list[NodeResult]:
-        """Update the installed service's configuration if it is outdated, and return the results of failed nodes."""
+        """Update the installed service's configuration if it is outdated.
+
+        Returns a result for each node on which the update failed.
+        """
         if self._coordinator.intent.value(SERVICE_DIGEST_KEY) in ("", self._compute_config_digest()):
             return []
         return [result for result in self._configure(self._call_on_head(home.prepare_home)) if not result.success]

@@ -230,7 +230,7 @@ class Supervisor:
             record.discard_heartbeat(time.monotonic() + RESUME_GRACE_SECONDS)
 
     def _sync_watchers(self) -> None:
-        """Start and stop watchers to match the nodes that should be running.
+        """Start a `NodeWatcher` for each node that should be running, and stop the watchers of all other nodes.
 
         Nothing changes if the configuration is invalid.
         """
