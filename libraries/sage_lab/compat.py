@@ -1,4 +1,4 @@
-"""Deprecated API of the first release. Each use warns and names the replacement."""
+"""Deprecated API of the first release. Each use emits a warning that names the replacement."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def convert_deprecated_kind_arguments(args: list[Any], kwargs: dict[str, Any]) -
 
 
 class DeprecatedLabMixin:
-    """Deprecated methods of Lab, which were renamed or moved to its nodes."""
+    """Deprecated methods of Lab. Each was either renamed or moved to the lab's node objects."""
 
     def power_off(self, node: str) -> None:
         """Cut a node's power. Deprecated: use ``lab.node(name).power_off()``."""

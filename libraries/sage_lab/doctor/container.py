@@ -70,7 +70,10 @@ def _check_program(program: str, package: str) -> Finding:
 
 
 def _check_kernel_feature(check: str, attempt: Callable[[], None], fix: str) -> Finding:
-    """Call ``attempt`` in temporary mount and network namespaces, and return its success or failure as a Finding."""
+    """Test a kernel feature by calling ``attempt``, and return the outcome as a Finding.
+
+    The call runs in a temporary mount namespace and a temporary network namespace.
+    """
 
     def enter_new_namespaces() -> None:
         kernel.unshare(kernel.CLONE_NEWNS)

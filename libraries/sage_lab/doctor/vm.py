@@ -91,7 +91,10 @@ def check_libvirt_host(topology: Topology) -> list[Finding]:
 
 
 def check_non_root_requirements(topology: Topology) -> list[Finding]:
-    """Check that a non-root user can run a rootless lab and `vagrant up`. Boots test kernels, but changes nothing."""
+    """Check that a non-root user can run both a rootless lab and `vagrant up`.
+
+    The checks boot test kernels, but change nothing.
+    """
     return [*check_rootless_requirements(topology), *_run_vagrant_checks(), _check_disk(topology.workers)]
 
 
@@ -198,7 +201,7 @@ def _is_available_from_apt(package: str) -> bool:
 
 
 def check_vagrant_box() -> Finding:
-    """Check that SAGE_BOX names a Vagrant box, or that the default box can be built."""
+    """Check that the default Vagrant box can be built. If SAGE_BOX names a box, the check always passes."""
     if box_name := os.environ.get("SAGE_BOX"):
         return _make_finding("box", True, f"SAGE_BOX is {box_name}", "")
     can_build, detail = search_command_output(
@@ -209,7 +212,7 @@ def check_vagrant_box() -> Finding:
 
 
 def check_kvm() -> Finding:
-    """Check that KVM boots a guest, since /dev/kvm can exist without working."""
+    """Check that KVM can boot a guest. /dev/kvm can exist even if KVM does not work."""
     result = probe_kvm()
     return _make_finding("KVM", result.passed, result.message, result.fix)
 

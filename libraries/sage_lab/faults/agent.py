@@ -92,7 +92,7 @@ def _add_module(module: str, sources: dict[str, str]) -> None:
 
 
 def cluster_processes(lab: Lab, node: str) -> list[tuple[int, str]]:
-    """Return the pid and name of each process that the cluster's user runs on a node.
+    """List a node's processes that run under the cluster's user account, as (pid, name) pairs.
 
     Processes of the SSH server are left out. Raises the same errors as `call_on_node`.
     """

@@ -1,4 +1,4 @@
-"""The catalogue of all faults, collected from the family modules."""
+"""The catalogue of all faults, collected from the modules in ``sage_lab.faults.families``."""
 
 from __future__ import annotations
 

@@ -30,4 +30,4 @@ class FaultNotHealedError(FaultError):
 
 
 class NodeRefusedError(FaultError):
-    """Code that was sent to a node to inject, check or heal a fault failed. The message says why."""
+    """The code that injects, checks or heals a fault has failed on a node. The message gives the reason."""

@@ -228,7 +228,7 @@ class Fault(DeprecatedFaultMixin):
         wait_for_probe(try_healing, deadline, lambda observation: self._make_not_healed_error(node, observation))
 
     def _undo_on_node(self, node: str) -> bool:
-        """Undo the fault on one node. Return False if the fault had already disappeared when the node lost power."""
+        """Undo the fault on one node. Return False if a power loss on the node has already cleared the fault."""
         if self._is_cleared_by_power_off(node):
             return False
         self._injector.heal(self.lab, node, self.id, self.record.plans[node])

@@ -65,7 +65,10 @@ class Injector(Protocol):
 
     @property
     def on_node(self) -> bool:
-        """Return whether the fault and the timer that heals it run on the node, rather than outside the node."""
+        """Return whether the fault runs on the node, rather than outside it.
+
+        The timer that heals the fault runs in the same place.
+        """
 
     @property
     def lasts(self) -> bool:

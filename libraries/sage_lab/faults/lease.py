@@ -36,7 +36,7 @@ def start_heal_timer(directory: Path, fault: str, seconds: float) -> None:
 
 
 def cancel_heal_timer(directory: Path, fault: str) -> None:
-    """Kill the watcher process that would heal the fault when its time limit expires.
+    """Kill the fault's watcher process, which would otherwise heal the fault when the time limit expires.
 
     If the watcher itself calls this function, it is left to exit normally.
     """

@@ -82,5 +82,5 @@ def make_loss_filter(percent: float) -> PacketFilter:
 
 
 def make_rate_limit_rules(kilobytes_per_second: int) -> list[str]:
-    """Return nftables rules that drop all traffic in excess of ``kilobytes_per_second`` per second."""
+    """Return nftables rules that drop all traffic above the rate ``kilobytes_per_second``."""
     return [f"limit rate over {kilobytes_per_second} kbytes/second burst 16 kbytes drop"]

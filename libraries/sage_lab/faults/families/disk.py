@@ -37,7 +37,7 @@ def _touch_probe_file(lab: Lab, node: str, plan: Plan) -> Completed:
 
 
 def _check_throttled(lab: Lab, node: str, plan: Plan) -> str:
-    """Check that uncached writes to the node's disk reach at most twice the requested speed limit."""
+    """Measure the speed of uncached writes to the node's disk. Check that it is at most twice the requested limit."""
     path = f"{plan['directory']}/.sage-fault-probe"
     limit = int(plan["kilobytes"]) * 1024
     argv = ["dd", "if=/dev/zero", f"of={path}", "bs=64k", f"count={max(4, limit // 65536)}", "oflag=direct"]

@@ -85,7 +85,7 @@ def _check_reordering(lab: Lab, node: str, _: Plan) -> str:
 
 
 def _check_rate_limited(lab: Lab, node: str, plan: Plan) -> str:
-    """Send traffic far above the bandwidth limit, and check that less than half of it arrives in each direction."""
+    """Send far more traffic than the bandwidth limit allows. Check that less than half arrives, in each direction."""
     traffic = _measure_link(lab, node, packets_per_burst=_compute_packets_per_burst(plan))
     delivered_fraction = max(
         packet_counts["received"] / max(1, packet_counts["sent"])

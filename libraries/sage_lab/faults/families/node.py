@@ -25,7 +25,7 @@ def _read_ssh_banner(lab: Lab, node: str) -> None:
 
 
 def _check_running(lab: Lab, node: str, _: Plan) -> str:
-    """Check that the node still runs commands and answers SSH over the control link."""
+    """Check that the node still runs commands, and that its SSH server answers over the control network."""
     try:
         lab.run(node, ["true"])
         _read_ssh_banner(lab, node)
@@ -35,7 +35,7 @@ def _check_running(lab: Lab, node: str, _: Plan) -> str:
 
 
 def _check_node_down(lab: Lab, node: str, _: Plan) -> str:
-    """Check that the node neither runs commands nor answers SSH over the control link."""
+    """Check that the node cannot run commands, and that its SSH server does not answer over the control network."""
     try:
         lab.run(node, ["true"])
     except NodeStateError:

@@ -32,7 +32,7 @@ _CONNECTION_LIMIT_ERRORS = (
 
 
 def _make_banner_error_check(expected_error: type[OSError]) -> Probe:
-    """Return a function that checks that reading a node's SSH banner raises ``expected_error``.
+    """Return a probe that reads a node's SSH banner. The probe passes only if the read raises ``expected_error``.
 
     The banner is read over the control network.
     """
