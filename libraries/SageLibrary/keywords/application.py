@@ -89,7 +89,7 @@ class ApplicationKeywords(Component):
         node: NodeName = SPARE_NODE,
         timeout: timedelta = DEPENDENCY_START_TIMEOUT,
     ) -> None:
-        """Runs a server on a spare node until the end of the test, or of the suite in a suite setup.
+        """Runs a server on a spare node until the test ends. In a suite setup, the server runs until the suite ends.
 
         ``postgresql`` and ``redis`` are built in; any other needs a shell ``command`` and its ``port``. Fails if the
         program is missing or the port is not ready within ``timeout``. Later jobs and services get the address in
@@ -106,7 +106,7 @@ class ApplicationKeywords(Component):
     def declare_worker(
         self, worker: NodeName, *, cpus: int | None = None, gpus: int | None = None, memory: str = "", labels: str = ""
     ) -> None:
-        """Gives a worker these Ray resources and labels until the end of the test, or of the suite in a suite setup.
+        """Sets a worker's Ray resources and labels until the test ends. In a suite setup, they last for the suite.
 
         Resources are logical: a GPU needs no hardware. If the cluster is running, the worker is restarted. Fails if the
         node is not a configured worker or the restart fails. Faults can then target ``a node with a GPU`` or
@@ -120,9 +120,10 @@ class ApplicationKeywords(Component):
     @keyword
     @with_argument_check(_check_text_is_not_empty)
     def log_should_contain(self, text: str, *, target: Target = EVERY_NODE, within: timedelta = LOG_TIMEOUT) -> None:
-        """Fails unless ``text`` appears in time in the job's output or a log of Ray, a task, an actor or a replica.
+        """Waits until ``text`` appears in a log. Fails after ``within``.
 
-        Searches the ``target`` nodes, and only lines written since the last job or service started.
+        The logs are the job's output, Ray's own logs, and the logs of tasks, actors and replicas. Searches the
+        ``target`` nodes, and only lines written since the last job or service started.
 
         | Log Should Contain | resumed from checkpoint | within=30 s |
         """

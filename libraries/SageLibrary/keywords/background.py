@@ -44,7 +44,9 @@ class BackgroundKeywords(Component):
 
     @keyword
     def background_operation_should_print(self, text: str, within: timedelta = DEFAULT_TIMEOUT) -> None:
-        """Fails unless the operation of the last `Start Background Operation` prints ``text`` in the time ``within``.
+        """Waits until the latest background operation prints ``text``.
+
+        Fails after ``within``, or if the operation ends without printing the text.
 
         | Background Operation Should Print | worker-1: starting |
         """
@@ -98,7 +100,7 @@ class BackgroundKeywords(Component):
 
     @keyword
     def interrupt_the_background_operation(self) -> None:
-        """Sends Ctrl-C to the operation of the last `Start Background Operation`, unless it has already ended.
+        """Sends Ctrl-C to the last operation started by `Start Background Operation`, unless it has already ended.
 
         Fails unless it exits with status 130 within a minute. Check its last output with `Background Operation Should
         Print`.

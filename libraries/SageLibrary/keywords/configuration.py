@@ -90,7 +90,7 @@ class ConfigurationKeywords(Component):
 
     @keyword
     def save_the_configuration(self) -> None:
-        """Saves the current configuration as the one that `Restore The Configuration` returns to.
+        """Saves the current configuration, so that `Restore The Configuration` can restore it later.
 
         Fails if no lab is up.
 
@@ -261,7 +261,9 @@ class ConfigFileKeywords(Component):
 
     @keyword
     def concurrent_config_file_edits_should_all_be_saved(self, writers: int) -> None:
-        """Lets ``writers`` threads each add a worker to one configuration file. Fails if a worker is missing.
+        """Adds workers to one configuration file from parallel threads. Fails if any worker is missing afterwards.
+
+        ``writers`` is the number of threads. Each thread adds one worker.
 
         | Concurrent Config File Edits Should All Be Saved | 8 |
         """

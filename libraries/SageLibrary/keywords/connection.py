@@ -268,7 +268,7 @@ class ConnectionKeywords(Component):
         within: timedelta = DEFAULT_TIMEOUT,
         port: int = 22,
     ) -> None:
-        """Fails unless the worker manager's ``execute_remote_command`` gives this ``answer``.
+        """Runs a command with the worker manager's ``execute_remote_command``. Fails unless the result is ``answer``.
 
         The answer is ``yes`` if the command succeeds on the node in the time ``within``, otherwise ``no``.
 

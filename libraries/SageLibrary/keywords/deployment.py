@@ -115,7 +115,9 @@ class DeploymentKeywords(Component):
 
     @keyword
     def write_project_file(self, path: str, text: str) -> None:
-        """Creates or replaces a file in the project of `Use A Directory As The Project`. Fails if that is impossible.
+        """Creates or replaces a file in the project selected by `Use A Directory As The Project`.
+
+        Fails if the file cannot be written.
 
         | Write Project File | src/greeting/words.py | GREETING = "Goodbye" |
         """
@@ -125,7 +127,7 @@ class DeploymentKeywords(Component):
 
     @keyword
     def put_random_files_into_the_project(self, count: int) -> None:
-        """Adds ``count`` incompressible files of 1 MB to the project of `Use A Directory As The Project`.
+        """Adds ``count`` incompressible files of 1 MB to the project selected by `Use A Directory As The Project`.
 
         Fails if the project has no directory ``src/NAME``, or already has such files.
 
@@ -191,7 +193,9 @@ class DeploymentKeywords(Component):
 
     @keyword
     def number_of_files_sent_should_be_less_than(self, node: NodeName, than: int) -> None:
-        """Fails unless the last deployment sent the node at least one file and fewer than the limit ``than``.
+        """Checks how many files the last deployment sent to the node.
+
+        Fails unless the number is at least one and below the limit, which is given as ``than``.
 
         | Number Of Files Sent Should Be Less Than | worker-1 | than=121 |
         """
@@ -206,9 +210,9 @@ class DeploymentKeywords(Component):
 
     @keyword
     def python_api_should_deploy_to_workers(self, *names: NodeName) -> None:
-        """Deploys with SAGE's Python calls, ``deploy_to_worker`` for each worker and then ``deploy_to_all_workers``.
+        """Deploys through SAGE's Python API: calls ``deploy_to_worker`` per worker, then ``deploy_to_all_workers``.
 
-        Fails unless they succeed on exactly the named workers.
+        Fails unless the calls succeed on exactly the named workers.
 
         | Python Api Should Deploy To Workers | worker-1 | worker-2 |
         """
@@ -222,7 +226,7 @@ class DeploymentKeywords(Component):
 
     @keyword
     def remove_every_release(self) -> None:
-        """Deletes all deployed releases from every node, including spares, for teardowns. Fails if a node is off.
+        """Deletes all deployed releases from every node, including spares. Meant for teardowns. Fails if a node is off.
 
         | Remove Every Release |
         """

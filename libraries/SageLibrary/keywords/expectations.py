@@ -65,7 +65,7 @@ class ExpectationKeywords(Component):
 
     @keyword
     def the_operation_should_have_started_no_node(self) -> None:
-        """Fails unless every node of the last operation was already running.
+        """Fails unless the last operation found all of its target nodes already running.
 
         | The Operation Should Have Started No Node |
         """

@@ -94,7 +94,9 @@ class JobKeywords(Component):
 
     @keyword
     def driver_script_output_should_be(self, answer: str, timeout: timedelta = JOB_TIMEOUT) -> None:
-        """Waits for the script of `Start Driver Script`. Fails unless it prints ``answer`` and this value in time.
+        """Waits for the script started by `Start Driver Script` to print its answer, and checks that answer.
+
+        Fails unless the script prints a line such as ``answer 42``, with the expected value, within ``timeout``.
 
         | Start Driver Script | sum_with_retries.py |
         | Driver Script Output Should Be | 333283335000 | timeout=2 minutes |

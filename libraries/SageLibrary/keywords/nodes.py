@@ -42,7 +42,7 @@ class NodeKeywords(Component):
 
     @keyword
     def node_should_have_stale_session_files(self, node: NodeName) -> None:
-        """Fails unless the node has the socket files of a Ray session but no process of the cluster.
+        """Checks that a Ray session's socket files remain on the node. Fails if none do, or if a cluster process runs.
 
         | Node Should Have Stale Session Files | worker-1 |
         """
@@ -56,7 +56,9 @@ class NodeKeywords(Component):
     def node_should_run_only_these_ray_processes(
         self, node: NodeName, *programs: Literal["raylet", "gcs_server"]
     ) -> None:
-        """Fails unless exactly these of ``raylet`` and ``gcs_server`` run on the node. Name none to expect neither.
+        """Checks whether ``raylet`` and ``gcs_server`` run on the node. Fails unless exactly the named ones run.
+
+        If no program is named, neither may be running.
 
         | Node Should Run Only These Ray Processes | head | gcs_server | raylet |
         """
@@ -71,7 +73,7 @@ class NodeKeywords(Component):
 
     @keyword
     def node_should_be_clean(self, *nodes: NodeName) -> None:
-        """Fails if a process, Ray session directory or listening port of the cluster's user is left on these nodes.
+        """Fails if the cluster's user has left a process, a Ray session directory or a listening port on these nodes.
 
         | Node Should Be Clean | worker-1 | worker-2 |
         """
@@ -94,9 +96,10 @@ class NodeKeywords(Component):
 
     @keyword
     def every_node_should_be_as_configured(self) -> None:
-        """Fails unless Ray has the configured CPUs and object store memory on each node, and ports on the head.
+        """Fails unless each node has the configured CPUs and object store memory in Ray.
 
-        Settings that the cluster manager does not support are not checked.
+        Also fails unless the head listens on the configured ports. Settings that the cluster manager does not support
+        are not checked.
 
         | Every Node Should Be As Configured |
         """

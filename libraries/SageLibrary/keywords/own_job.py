@@ -93,12 +93,12 @@ class OwnJobKeywords(Component):
         check_during: str = "",
         **options: str,
     ) -> None:
-        """Runs the job of `Submit Job` again and injects a fault while the job has work on the target.
+        """Reruns the job submitted with `Submit Job`, and injects a fault while the job is running work on the target.
 
         Fails unless the job ends as `Submit Job` requires, writes the same result files as without faults, and keeps
         the promises in ``should``: ``same output``, ``finish within 60 s``. The message suggests a Ray setting if one
         is known to help. The test is inconclusive if the fault missed the job. For the other arguments, see
-        `Work Should Survive`, and for ``check`` and ``check_during`` `Service Should Survive`.
+        `Work Should Survive`. For ``check`` and ``check_during``, see `Service Should Survive`.
 
         | Job Should Survive | power cut | the busiest worker | 5 s | same output | finish within 2 min |
         | Job Should Survive | rolling restart | all workers | 0 s |

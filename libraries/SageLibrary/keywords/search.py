@@ -33,7 +33,7 @@ def _check_search_arguments(arguments: Mapping[str, Any]) -> None:
 
 
 class SearchKeywords(Component):
-    """Searching for faults in your application."""
+    """Searching for faults that break your application."""
 
     @keyword(tags=make_fault_tags())
     @with_argument_check(_check_search_arguments)

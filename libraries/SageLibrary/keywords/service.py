@@ -124,7 +124,7 @@ class ServiceKeywords(Component):
         upgrade: str = "",
         **options: str,
     ) -> None:
-        """Sends requests to the service of `Serve Application` while a fault is injected and healed.
+        """Sends requests to the service deployed by `Serve Application` while a fault is injected and healed.
 
         Fails on a wrong answer, if a replica does not return, or if a promise in ``should`` is broken:
         ``answer at least 99 %``, ``stall at most 5 s`` (the longest gap between answers), ``p99 at most 500 ms``,

@@ -109,9 +109,9 @@ class SoakKeywords(Component):
         return "succeeded" if outcome.success else "failed"
 
     def _find_unhealthy_nodes(self) -> dict[str, str]:
-        """Map each unhealthy node to its states according to the status and the supervisor, such as "running, lost".
+        """Map each unhealthy node to a pair of states, such as "running, lost".
 
-        The supervisor's state may be out of date.
+        The first state comes from the cluster status. The second comes from the supervisor, and may be out of date.
         """
         status = self.context.cluster.status_cluster()
         supervisor_states = {

@@ -112,7 +112,7 @@ class StressKeywords(Component):
 
     @keyword(tags=make_fault_tags("faults at random"))
     def cluster_should_stay_consistent_when_two_operators_manage_it(self, number: int, seed: str = "") -> None:
-        """Manages one cluster from two machines, the controllers, for ``number`` random steps.
+        """Runs ``number`` random steps in which two machines, called controllers, manage the same cluster.
 
         A step may run an operation, add or remove a worker or job, or kill or disconnect a controller. Fails if a stop,
         an addition or a removal is later undone, or if two heads stay up. Needs a stopped cluster and five workers, two

@@ -82,7 +82,7 @@ class SupervisorKeywords(Component):
 
     @keyword
     def supervisor_should_report(self, node: NodeName, reason: str, within: timedelta) -> None:
-        """Fails unless the supervisor's reason for the node's state contains ``reason`` in the time ``within``.
+        """Waits until the supervisor's explanation of the node's state contains ``reason``. Fails after ``within``.
 
         | Supervisor Should Report | worker-1 | sshd does not listen | within=20 s |
         """
@@ -158,10 +158,10 @@ class SupervisorKeywords(Component):
 
     @keyword
     def supervisor_should_see_all_nodes_running(self, within: timedelta = HEALTH_TIMEOUT) -> None:
-        """Waits until the supervisor sees all nodes running. Fails after ``within``, or if the status disagrees.
+        """Waits until the supervisor sees all nodes running. Fails after ``within``.
 
-        Without a supervisor, waits for the cluster status alone. `Every Node Should Run` does not wait, but also
-        checks Ray and the nodes' processes.
+        Also fails if the cluster status is not healthy at that point. Without a supervisor, waits for the cluster
+        status alone. `Every Node Should Run` does not wait, but also checks Ray and the nodes' processes.
 
         | Supervisor Should See All Nodes Running | within=60 s |
         """
@@ -169,7 +169,7 @@ class SupervisorKeywords(Component):
 
     @keyword
     def supervisor_should_report_node_state(self, node: NodeName, state: Health, within: timedelta) -> None:
-        """Fails unless the supervisor sees the node in this state in the time ``within``.
+        """Waits until the supervisor reports the node in this state. Fails after ``within``.
 
         ``state`` is running, suspect, lost, recovering or quarantined.
 

@@ -30,7 +30,7 @@ class KnownRayBugKeywords(Component):
 
     @keyword
     def ray_bug_should_affect_only_listed_releases(self, issue: int, since: str = "0", until: str = "") -> None:
-        """Runs the reproduction of a Ray issue from ``resources/track-record`` in a new lab.
+        """Tries to reproduce a Ray issue in a new lab, using a script from ``resources/track-record``.
 
         Fails if the bug is missing on a release from ``since`` to ``until``, or shows on any other. Omit ``until`` for
         a bug that is not fixed. The test is inconclusive if the reproduction cannot run.

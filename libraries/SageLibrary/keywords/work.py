@@ -76,7 +76,7 @@ class WorkloadKeywords(Component):
 
     @keyword
     def the_work_should(self, *should: Promise) -> None:
-        """Stops the workload of `Start Workload` and checks it against promises such as ``lose nothing``.
+        """Stops the workload started by `Start Workload`, and checks it against promises such as ``lose nothing``.
 
         Fails if a promise is broken; ``sage-lab vocabulary promise`` lists them. Always fails if an answer is wrong, a
         request runs twice when it must not, an actor has two live copies, or a node runs more work than its CPUs allow.
@@ -90,7 +90,9 @@ class WorkloadKeywords(Component):
 
     @keyword
     def stop_workload(self) -> None:
-        """Stops the workload of `Start Workload` without checking it, for teardowns. Does not fail if none is running.
+        """Stops the workload started by `Start Workload` without checking it.
+
+        Meant for teardowns. Does not fail if no workload is running.
 
         | Stop Workload |
         """

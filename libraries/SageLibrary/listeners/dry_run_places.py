@@ -1,4 +1,4 @@
-"""Prefixes each error that a dry run finds with its file name and line number."""
+"""Adds the file name and line number to the start of each error message in a dry run."""
 
 from __future__ import annotations
 

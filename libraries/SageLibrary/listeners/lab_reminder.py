@@ -1,4 +1,4 @@
-"""Reminds the user of a lab that is still up because no suite called `Tear Down The Lab`."""
+"""Reminds the user that the lab is still up if no suite called `Tear Down The Lab`."""
 
 from __future__ import annotations
 

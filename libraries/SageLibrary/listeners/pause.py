@@ -25,7 +25,7 @@ class PauseListener:
         self._context = context
 
     def end_body_item(self, data: BodyItem, result: BodyItem) -> None:
-        """Pause until the user presses Enter if a top-level test step (a keyword, FOR or IF) has failed."""
+        """If a top-level test step (a keyword, FOR or IF) has failed, pause until the user presses Enter."""
         if not (
             os.environ.get(keep_lab.PAUSE_ON_FAIL_VARIABLE)
             and result.failed

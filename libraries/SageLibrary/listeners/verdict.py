@@ -1,4 +1,4 @@
-"""Checks that run automatically in every test.
+"""Automatic checks that apply to every test.
 
 A test must not leak resources on the nodes, and each operation's result must match the actual state of the nodes.
 """
@@ -39,7 +39,7 @@ ERROR_BY_LEAK_ORIGIN = {
 
 
 class VerdictListener:
-    """Fails a test if it leaks resources on the nodes, or if an operation's result contradicts their actual state.
+    """Fails a test if it leaks resources on the nodes, or if an operation's result contradicts the nodes' state.
 
     Register this listener before the listeners that record or count results.
     """

@@ -119,7 +119,7 @@ class CommandBasedManager:
         )
 
     def start_cluster(self, **_: float) -> OperationResult:
-        """Run the start command, and check that all nodes run."""
+        """Run the start command, and check that all nodes are running."""
         return self._run_operation("start", [self._head_host, *self._list_worker_hosts()], NodeState.RUNNING)
 
     def stop_cluster(self, **_: float) -> OperationResult:

@@ -1,1 +1,1 @@
-"""Observers that record Ray's state, host stalls, leftovers on the nodes and a timeline while a test runs."""
+"""Observers that run during a test. They record Ray's state, host stalls, leftovers on the nodes and a timeline."""

@@ -12,7 +12,7 @@ NO_AUTH_ENVIRON = {"RAY_AUTH_MODE": "disabled"}
 
 
 def get_driver_python_path(context: Context) -> str:
-    """Return the path of the head node's Python interpreter that has Ray installed."""
+    """Return the path of the Python interpreter that runs Ray on the head node."""
     if context.cluster.config.get("cluster.ray_version"):
         python = get_head_node(SharedConfig(context.cluster.config).load()).spec["python_path"]
         return python.replace("~/", "/home/sage/", 1)

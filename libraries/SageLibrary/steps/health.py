@@ -1,4 +1,4 @@
-"""Query and wait for the node states that the cluster manager and the supervisor report."""
+"""Query node states from the cluster manager and the supervisor, and wait for nodes to reach a given state."""
 
 from __future__ import annotations
 

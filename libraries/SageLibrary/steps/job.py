@@ -279,7 +279,10 @@ class SubmittedJob:
                 injection.faults += inject_and_heal(self._context, row.faults, target, row.lasting, row.options, check)
 
     def _await_busy_target(self, job: RunningJob, injection: _FaultInjection) -> Target | None:
-        """Wait until the job is busy on a fault target, and return that target. Return None if the job ends first."""
+        """Wait until the job is running work on a fault target, and return that target.
+
+        Return None if the job ends or the timeout expires first.
+        """
         target = poll(
             lambda: injection.find_target(job) or bool(job.driver.read("status")),
             Deadline(self._timeout),

@@ -171,7 +171,7 @@ def make_requirements_error(problem: str, python: str) -> ApplicationError:
 
 
 def _deploy(context: Context) -> None:
-    """Deploy the packages and restart a running cluster, because Ray sees new packages only after a restart."""
+    """Deploy the packages. If the cluster is running, restart it: Ray sees new packages only after a restart."""
     result = context.deployment.deploy(wait=scale_seconds(LOCK_WAIT_SECONDS))
     if result.success and context.cluster.status_cluster().head_running:
         result = context.cluster.restart_cluster(wait=scale_seconds(LOCK_WAIT_SECONDS))

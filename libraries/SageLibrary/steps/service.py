@@ -209,7 +209,7 @@ class ServedApplication:
         return replica_counts
 
     def _find_colocated_deployments(self) -> list[str]:
-        """Return the deployments whose replicas started on several nodes but now all run on one node.
+        """Return the deployments that were spread over several nodes at first, but now have all replicas on one node.
 
         This can happen after a fault, because Serve does not rebalance replicas.
         """
