@@ -59,7 +59,7 @@ def check_route_to_head(spec: StartSpec) -> None:
 
 
 def check_route_to_planned_head(spec: StartSpec) -> None:
-    """Raise StartError if this worker could not reach a head that has not been started yet.
+    """Raise StartError if this worker has no network route to the head. Use this before Ray is started on the head.
 
     A refused connection counts as success, because it proves that there is a route.
     """

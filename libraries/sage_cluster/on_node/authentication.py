@@ -30,7 +30,7 @@ FIRST_VERSION_WITH_DEFAULT_AUTH = (2, 61)
 
 
 class TokenError(CannotError):
-    """Ray's token authentication differs from the configuration; the message says what to do."""
+    """Ray's token authentication on this node does not match the configuration. The message says what to do."""
 
 
 def receive_token() -> str:

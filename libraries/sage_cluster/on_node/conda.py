@@ -57,9 +57,9 @@ def read_env_variables(env_dir: Path) -> dict[str, str]:
 
 
 def _iter_search_stages(name: str, environ: Mapping[str, str]) -> Iterator[tuple[list[Path], list[Path]]]:
-    """Yield a pair of lists for each stage of the search for a conda environment, fastest stage first.
+    """Yield the places to search for a conda environment, in stages. The fastest stage comes first.
 
-    The first list holds possible conda installations. The second holds possible directories of the environment.
+    Each stage is a pair of lists: possible conda installations, and possible directories of the environment.
     """
     if "/" in name:
         yield _list_install_roots(environ), [Path(name).expanduser()]

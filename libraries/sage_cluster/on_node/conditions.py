@@ -1,4 +1,4 @@
-"""Detects problems, such as a full disk, that can keep a node from running tasks although its raylet responds."""
+"""Detects problems, such as a full disk, that can keep a node from running tasks even while its raylet responds."""
 
 from __future__ import annotations
 

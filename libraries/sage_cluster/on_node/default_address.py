@@ -54,7 +54,7 @@ def write_address_file(address: str) -> list[str]:
 
 
 def remove_address_file(port: int) -> None:
-    """Remove Ray's cluster address file if it points to a stopped GCS on ``port``.
+    """Remove Ray's cluster address file if the address in it uses ``port`` and the GCS there has stopped.
 
     Otherwise `ray.init()` would wait for that GCS. A file that belongs to another user is not removed.
     """

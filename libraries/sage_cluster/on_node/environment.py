@@ -1,4 +1,7 @@
-"""Finds Ray on this node, in a conda environment, a virtual environment or a plain path, and activates it."""
+"""Finds Ray on this node and activates its environment.
+
+Ray may be installed in a conda environment, in a virtual environment or at a plain path.
+"""
 
 from __future__ import annotations
 
@@ -187,7 +190,10 @@ def _split_launcher(ray_command: str) -> tuple[str, str]:
 
 
 def _expand_variables(variables: Mapping[str, str], base_environ: Mapping[str, str]) -> dict[str, str]:
-    """Expand ``$NAME``, ``${NAME}`` and ``~`` as a shell would; ``$$`` is a dollar sign."""
+    """Return ``variables`` with ``$NAME``, ``${NAME}`` and ``~`` expanded in their values, as a shell would do.
+
+    Write ``$$`` for a literal dollar sign.
+    """
     expanded_variables: dict[str, str] = {}
 
     def look_up_variable(reference: re.Match[str]) -> str:

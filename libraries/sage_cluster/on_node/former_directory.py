@@ -1,4 +1,7 @@
-"""Detects whether Ray is still running in the old default ``temp_dir`` from sage-cluster-lab's first release."""
+"""Detects whether Ray is still running in the old default ``temp_dir``.
+
+That directory was the default in the first release of sage-cluster-lab.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Prepares a worker while the head is still starting, and starts it when the controller says so."""
+"""Prepares a worker while the head is still starting. The worker starts only when the controller tells it to."""
 
 from __future__ import annotations
 

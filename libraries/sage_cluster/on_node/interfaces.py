@@ -1,4 +1,4 @@
-"""Builds the environment variables that hold the IP address and network interface that Ray uses on this node."""
+"""Finds Ray's IP address and network interface on this node, and builds environment variables that hold them."""
 
 from __future__ import annotations
 

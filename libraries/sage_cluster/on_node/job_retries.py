@@ -1,4 +1,4 @@
-"""Counts the failures of the jobs declared in the configuration, and retries them. This runs on the head.
+"""Retries configured jobs that have failed, and counts their failures. This runs on the head.
 
 Each retry request names the failed run that it replaces. A duplicate request therefore has no effect, even if it comes
 from another supervisor.

@@ -1,4 +1,4 @@
-"""Identifies and submits the jobs declared in the configuration, and stores their failures."""
+"""Handles the configured jobs: builds their identifiers, submits them and stores their failures."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Captures a login shell's state after the ``setup_commands``: variables, limits, umask and working directory."""
+"""Runs the ``setup_commands`` in a login shell, and captures the shell's resulting state.
+
+The state consists of the environment variables, ulimits, umask and working directory.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Checks that find obstacles to starting Ray before anything is changed."""
+"""Checks whether Ray can be started on this node. The checks run before anything is changed."""
 
 from __future__ import annotations
 
@@ -312,7 +312,7 @@ def _check_no_other_cluster(spec: StartSpec, running_processes: list[Process]) -
 
 
 def _check_no_duplicate_raylet(spec: StartSpec, running_processes: list[Process]) -> None:
-    """Raise StartError if this node's raylet is already running with a different ``temp_dir`` or user."""
+    """Raise StartError if this node's raylet is already running in a different ``temp_dir`` or as a different user."""
     if not spec["counts_on"]:
         return
     session_pids = {process.pid for process in running_processes}
@@ -340,7 +340,7 @@ def _supports_ray_client(environment: RayEnvironment) -> bool:
 
 
 def _find_missing_modules(environment: RayEnvironment, *modules: str) -> list[str]:
-    """Return those of ``modules`` that are not installed in Ray's Python. Returns all of them if the query fails."""
+    """Return the names in ``modules`` that are not installed in Ray's Python. Returns every name if the query fails."""
     python = python_of_script(environment.ray, environment.environ.get("PATH")) or environment.python
     with suppress(OSError, subprocess.TimeoutExpired):
         result = run([python, "-c", FIND_MISSING_MODULES_PROGRAM, *modules], environment.environ, QUERY_TIMEOUT_SECONDS)

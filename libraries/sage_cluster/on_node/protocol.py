@@ -1,4 +1,7 @@
-"""Types of the JSON messages to and from nodes. Only the controller and type checkers import them."""
+"""Types of the JSON messages between the controller and the nodes.
+
+Only the controller and type checkers import this module.
+"""
 
 from __future__ import annotations
 
@@ -184,7 +187,7 @@ class RepeatedProbeSpec(ProbeSpec):
 
 
 class HeadSpec(NodeSpec):
-    """A request to the head. ``address`` is the head's own address, at which Ray is queried."""
+    """A request to the head. The head queries Ray at ``address``, which is its own address."""
 
     address: str
 
@@ -626,7 +629,7 @@ class KillResponse(TypedDict):
 
 
 class DrainResponse(TypedDict):
-    """Confirmation that Ray schedules no more work on the node."""
+    """Confirmation that Ray will schedule no new work on the drained node."""
 
     accepted: bool
 
@@ -652,7 +655,7 @@ class LogTailResponse(TypedDict):
 
 
 class ErrorResponse(TypedDict):
-    """An error response: why the request failed, and the name of the node's error class."""
+    """A node's response to a failed request. ``problem`` is the reason, and ``kind`` is the exception's class name."""
 
     problem: str
     kind: str
@@ -673,7 +676,7 @@ class Heartbeat(TypedDict):
 
 @final
 class HeartbeatMessage(TypedDict):
-    """The message that a monitored node sends at once, and then every ``heartbeat_interval`` seconds."""
+    """A message with a node's state. It is sent when monitoring starts, then every ``heartbeat_interval`` seconds."""
 
     heartbeat: Heartbeat
 
@@ -692,7 +695,7 @@ WatchMessage = HeartbeatMessage | ProcessExitMessage
 
 @final
 class ManifestRequest(TypedDict):
-    """A node's request for the full manifest of a deployment, after it has received the manifest's digest."""
+    """A node's request for the full manifest of a deployment. So far, the node has only the manifest's digest."""
 
     needs_manifest: bool
 
@@ -713,7 +716,7 @@ class ReleaseReadyMessage(TypedDict):
 
 @final
 class DeployHeartbeatMessage(TypedDict):
-    """A heartbeat of a running deployment."""
+    """A node's message that tells the controller that a deployment is still running."""
 
     heartbeat: bool
 

@@ -47,7 +47,7 @@ def get_port_option(arguments: Sequence[str], option: str, default: int = 0) -> 
 
 
 def get_resource_amount(configured_amount: int | None, arguments: Sequence[str], option: str) -> int | None:
-    """Return the integer value of ``option`` in ``arguments``.
+    """Return a resource amount, such as the number of GPUs, from the value of ``option`` in ``arguments``.
 
     Returns ``configured_amount`` if the option is missing or is not a number.
     """

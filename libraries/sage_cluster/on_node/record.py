@@ -1,4 +1,4 @@
-"""Stores this node's copy of the cluster's shared state, which is called the record.
+"""Stores this node's copy of the cluster's shared state. The shared state is also called the record.
 
 The record holds the desired state of the nodes, the cluster's definition and the leases. A node that stores a copy is
 called a witness.

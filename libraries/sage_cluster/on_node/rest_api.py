@@ -30,7 +30,7 @@ class WorkError(CannotError):
 
 
 class RayRestClient:
-    """A client for the dashboard's REST APIs on the head that runs the given raylet."""
+    """A client for the REST APIs of Ray's dashboard. ``raylet`` is the head's raylet."""
 
     def __init__(self, spec: NodeSpec, raylet: Process, timeout: float) -> None:
         self.node_id = raylet.node_id

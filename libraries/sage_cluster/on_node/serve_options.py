@@ -1,4 +1,4 @@
-"""The options that Serve reads only at startup. Serve accepts later changes to them, but ignores those changes."""
+"""Detects changes to the options that Ray Serve reads only at startup. A running Serve accepts but ignores them."""
 
 from __future__ import annotations
 

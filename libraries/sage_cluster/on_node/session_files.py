@@ -66,9 +66,10 @@ def create_session_symlinks(temp_dir: str, session: str) -> None:
 
 
 def link_external_sessions(temp_dir: str, processes: Sequence[Process]) -> None:
-    """Create symlinks in ``temp_dir`` to any session directories that these processes use outside of it.
+    """Create a symlink in ``temp_dir`` to each external session directory that these processes use.
 
-    The symlinks can be missing if an earlier version of sage-cluster-lab started Ray.
+    A session directory is external if it is outside ``temp_dir``. The symlinks can be missing if an earlier version of
+    sage-cluster-lab started Ray.
     """
     for session in {process.external_session for process in processes} - {
         "",
@@ -203,7 +204,7 @@ def _remove_session_directory(directory: Path) -> None:
 
 
 def list_unarchived_logs(temp_dir: str) -> list[Path]:
-    """Return the log directories of finished sessions that have not been moved out of ``temp_dir``, newest last."""
+    """Return the unarchived log directories that finished sessions left in ``temp_dir``, newest last."""
     return _find_owned_directories(temp_dir, f"{SAVED_LOGS_PREFIX}{SESSION_NAME_GLOB}")
 
 

@@ -185,7 +185,10 @@ def describe_processes(processes: Sequence[Process]) -> list[str]:
 
 
 def check_no_foreign_ray(other_user_processes: Sequence[Process], temp_dir: str) -> None:
-    """Raise ForeignRayError if the given list of other users' Ray processes is not empty."""
+    """Raise ForeignRayError if another user runs Ray in ``temp_dir``.
+
+    ``other_user_processes`` lists the Ray processes that other users run there.
+    """
     if other_user_processes:
         first_process = other_user_processes[0]
         raise ForeignRayError(
@@ -238,7 +241,10 @@ def _find_ancestor_raylet(process: Process, process_by_pid: dict[int, Process]) 
 
 
 def _belongs_to_other_node(process: Process, process_by_pid: dict[int, Process], temp_dir: str) -> bool:
-    """Return whether a process belongs to another node on this machine that shares the Ray session directory."""
+    """Return whether a process belongs to a node other than the one that uses ``temp_dir``.
+
+    Several nodes on one machine can share a Ray session directory.
+    """
     raylet = _find_ancestor_raylet(process, process_by_pid) if process.role == "agent" else None
     node_temp_dir = (raylet or process).node_temp_dir
     return bool(node_temp_dir) and not _is_same_path(node_temp_dir, temp_dir)
@@ -266,7 +272,10 @@ def _find_orphaned_agents(process_by_pid: dict[int, Process], temp_dir: str) -> 
 
 
 def _find_session_name(paths: Sequence[str], temp_dir: str) -> str:
-    """Return the name of the first Ray session in ``temp_dir`` that contains one of ``paths``, or "" if none does."""
+    """Find the first of ``paths`` that is in a Ray session directory under ``temp_dir``, and return the session's name.
+
+    Returns "" if there is no such path.
+    """
     prefix = temp_dir.rstrip("/") + "/"
     names = (path.removeprefix(prefix).partition("/")[0] for path in paths if path.startswith(f"{prefix}session_"))
     return next(names, "")

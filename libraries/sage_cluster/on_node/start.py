@@ -132,10 +132,10 @@ class RayStartFailedError(StartError):
 
 @with_lock_and_stop_check
 def start_head(spec: StartSpec) -> HeadStartResponse:
-    """Start the head, and wait until Ray reports it ALIVE and its dashboard answers, within ``timeout`` seconds.
+    """Start the head, and wait until Ray reports it ALIVE and its dashboard answers.
 
-    The wait ends early if the dashboard process has exited. Raises RayDoesNotAnswerError in addition to the errors of
-    `start`.
+    The start and the wait share a limit of ``timeout`` seconds. The wait ends early if the dashboard process has
+    exited. Raises RayDoesNotAnswerError in addition to the errors of `start`.
     """
     deadline = time.monotonic() + spec["timeout"]
     result = start_node(spec)
@@ -564,7 +564,7 @@ def _abort_start(process: subprocess.Popen[bytes], seconds: float, reason: str =
 
 
 def _read_fatal_log_lines(temp_dir: str) -> str:
-    """Return the first fatal line from the raylet's log and from the GCS's log.
+    """Return the first fatal error line of each of two logs: the raylet's and the GCS's.
 
     The whole log is searched, because its end holds only the stack trace.
     """

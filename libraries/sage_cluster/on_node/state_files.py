@@ -1,4 +1,4 @@
-"""Stores the files that a running or recovering cluster needs on this node.
+"""Stores the state files that this node needs while the cluster is running or recovering.
 
 The files are kept under ``~/.sage/state``, where programs that clean up /tmp do not delete them. Each combination of
 machine and ``temp_dir`` has its own subdirectory, because machines may share a home directory. The files are in

@@ -1,4 +1,4 @@
-"""Stop this node's Ray session: SIGTERM, wait, SIGKILL, and verify that nothing is left."""
+"""Stops this node's Ray session: sends SIGTERM, waits, sends SIGKILL, and verifies that nothing is left."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ GCS_GRACE_SECONDS = 3.0  # The GCS would wait forever for connected raylets, and
 
 
 class OtherClusterError(CannotError):
-    """Ray on this node belongs to another cluster of this user, so it was not stopped.
+    """Ray on this node was not stopped, because it belongs to a different cluster that the same user runs.
 
     The message names that cluster's head.
     """
@@ -43,7 +43,7 @@ class OtherClusterError(CannotError):
 
 @with_node_lock
 def stop(spec: StopSpec) -> StopResponse:
-    """Stop this user's Ray on this node, and delete its session directories, GCS tables and authentication token.
+    """Stop this user's Ray processes on this node, and delete Ray's session directories, GCS tables and auth token.
 
     Processes get ``grace`` seconds between SIGTERM and SIGKILL. The raylet is stopped first, so that it can unregister
     while the GCS is still running. Raises ForeignRayError if another user's Ray uses the same directory. Raises

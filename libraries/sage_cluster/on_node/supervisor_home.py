@@ -22,7 +22,7 @@ EXECUTABLE_PATH = "deploy/current/bin/sage-cluster"
 
 
 class SupervisorHomeError(CannotError):
-    """The supervisor's files cannot be made on the head; the message says why."""
+    """The supervisor's files cannot be created on the head; the message says why."""
 
 
 def prepare_home(spec: ServiceSpec) -> ServiceResponse:

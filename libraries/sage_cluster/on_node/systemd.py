@@ -1,4 +1,7 @@
-"""Installs and removes a systemd service that starts at boot. Root gets a system unit, and others a user unit."""
+"""Installs and removes a systemd service that starts at boot.
+
+The service is a system unit if the user is root, and a user unit otherwise.
+"""
 
 from __future__ import annotations
 

@@ -100,10 +100,10 @@ def query_ray_versions(environment: RayEnvironment) -> RayAndPythonVersions:
 
 
 def get_unsupported_option_reason(environment: RayEnvironment, option: str) -> str:
-    """Check whether the installed GCS supports a configuration option.
+    """Return the reason why a configuration option cannot be used with the installed GCS, or "" if it can.
 
-    Returns "" if it does. Otherwise returns a reason for the caller to insert into an error message. The GCS binary is
-    searched for the option's name, because the GCS silently ignores unknown options.
+    The caller inserts the reason into an error message. The GCS binary is searched for the option's name, because the
+    GCS silently ignores unknown options.
     """
     try:
         result = run(

@@ -206,9 +206,10 @@ def _find_failed_change(
     declared_work: WorkConfig,
     last_good_work: WorkConfig,
 ) -> WorkStatusRow | None:
-    """Return the status of a new or changed job or application that Ray could not start, or None.
+    """Find a job or Serve application that Ray could not start, and return its status. Returns None if there is none.
 
-    This check is needed because Ray accepts such a request with HTTP 200 and reports the failure only later.
+    Only new or changed jobs and applications are checked. The check is needed because Ray accepts them with HTTP 200
+    and reports the failure only later.
     """
     new_apps, old_apps = ((work["serve"] or {}).get("applications", ()) for work in (declared_work, last_good_work))
     failure_keys = {("DEPLOY_FAILED", app.get("name", "default")) for app in new_apps if app not in old_apps}
@@ -224,9 +225,9 @@ def _find_failed_change(
 
 @contextmanager
 def lock_work_file(spec: NodeSpec) -> Iterator[dict[str, Any]]:
-    """Lock the file that stores the head's jobs and Serve applications, and yield its content. Raises WorkError.
+    """Lock the file in which the head saves its configured jobs and Serve applications, and yield the file's content.
 
-    The lock is needed because a command from an interrupted controller may still be running.
+    The lock is needed because a command from an interrupted controller may still be running. Raises WorkError.
     """
     try:
         with open(f"{cluster_files.make_directory(spec)}/{WORK_FILE_NAME}.lock", "a") as lock:

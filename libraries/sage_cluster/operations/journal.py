@@ -150,7 +150,7 @@ class Journal(CallableJournal):
 
 
 def _parse_event(line: bytes) -> JournalEvent | None:
-    """Parse a line as an event. Returns None if it is not a valid event, so that readers can rely on the type."""
+    """Parse a journal line. Returns None unless the line is a valid event, so callers can rely on the field types."""
     try:
         event: JournalEvent = json.loads(line)
         _EVENT_ADAPTER.validate_python(event, strict=True)

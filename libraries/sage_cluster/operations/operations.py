@@ -135,7 +135,7 @@ class OperationRunner:
         return self._lock.get_current_holder()
 
     def interrupted(self) -> LockHolder | None:
-        """Return the details of the last operation if its process died before finishing it.
+        """Return the details of the last operation if it was interrupted, that is, if its process died partway through.
 
         Returns None if that operation finished, or if another one has begun since.
         """

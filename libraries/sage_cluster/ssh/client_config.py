@@ -1,4 +1,4 @@
-"""Reads the user's SSH configuration by running `ssh -G`, so that it is interpreted exactly as ssh does.
+"""Reads the user's SSH configuration by running `ssh -G`, so the settings are exactly those that ssh would use.
 
 Settings in the cluster configuration take precedence. However, port 22 counts as unset, so a port in ssh_config(5)
 overrides it.
@@ -129,7 +129,7 @@ def _load_host_options(host: str, port: int, settings: SshConfig) -> Mapping[str
 
 
 def _get_config_file_arguments() -> tuple[str, ...]:
-    """Return the `-F` arguments that ssh needs to find ~/.ssh/config, if any.
+    """Return the `-F` arguments that point ssh to ~/.ssh/config, or an empty tuple if they are not needed.
 
     They are needed when HOME differs from the home directory in the passwd database, because ssh ignores HOME.
     """

@@ -199,7 +199,10 @@ def link_configuration(store: ReleaseStore) -> str:
 
 
 def validate_release_path(path: str) -> str:
-    """Return ``path`` unchanged. Raises DeployError if it leaves the release directory or uses a reserved name."""
+    """Check a relative path from a release's manifest, and return it unchanged.
+
+    Raises DeployError if the path points outside the release directory or uses a reserved name.
+    """
     parts = path.split("/")
     if ".." in parts or parts[0] in ("", ".", MANIFEST_FILE_NAME, SIGNATURES_FILE_NAME):
         raise DeployError(f"the manifest names '{path}', which would lie outside of the release")

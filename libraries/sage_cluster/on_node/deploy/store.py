@@ -118,7 +118,7 @@ class ReleaseStore:
         return max((name for name in installed_releases if name < release), default="")
 
     def get_release_to_roll_back(self, operation_id: str) -> str:
-        """Return the name of the release to roll back from.
+        """Return the name of the release that a rollback should undo.
 
         This is normally the current release. A retry with the same ``operation_id`` gets the same name as the first
         attempt, so that it does not roll back twice.
@@ -160,7 +160,7 @@ class ReleaseStore:
         return self.releases / f"{max(release_numbers, default=0) + 1:04d}-{name}"
 
     def find_intact_blobs(self, digests: Iterable[str], verified_signatures: Mapping[str, str]) -> dict[str, str]:
-        """Find out which of ``digests`` have an undamaged file in the store.
+        """Check which of the files with these ``digests`` are in the store and undamaged.
 
         Returns the stat signature of each such file, keyed by digest. A file whose signature matches its entry in
         ``verified_signatures`` is not hashed again.
