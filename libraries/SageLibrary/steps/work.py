@@ -129,7 +129,7 @@ class WorkloadRunner:
         await_recovery: Callable[[], None] = lambda: None,
         on_requests_finished: Callable[[], None] = lambda: None,
     ) -> WorkloadEvaluation:
-        """Run a workload while faults are injected. Check its responses, and return the verdict.
+        """Run a workload while faults are injected. Check its responses, and return the result of the checks.
 
         ``inject_faults`` is called after a warm-up, and the workload continues until the cluster has recovered.
         ``on_requests_finished`` is called once the last request has finished.
@@ -159,10 +159,10 @@ class WorkloadRunner:
     def inject_row_faults(
         self, row: ScenarioRow, *cells: object, run_during_fault: Callable[[], object] = lambda: None
     ) -> None:
-        """Wait until the time given in ``row``, and then inject and heal its faults.
+        """Inject and heal the faults of one row of a table-driven test, starting at the time that the row specifies.
 
-        A Robot test row that reproduces the run is recorded too. ``cells`` are extra arguments for that row, such as
-        the workload's name.
+        This also records a Robot test row that reproduces the run. ``cells`` are extra arguments for the recorded row,
+        such as the workload's name.
         """
         with self._trigger_waiter.during(row.during, row.trigger) as elapsed:
             target = row.target.resolve_node_names(self._context.lab.nodes)
@@ -217,7 +217,10 @@ class WorkloadRunner:
             raise classified_error from None
 
     def raise_unless_passed(self, judgement: WorkloadEvaluation, *advice: str) -> None:
-        """Raise the error of a failed evaluation, or InfraError if CPU starvation explains all its violations."""
+        """Raise an error unless the workload passed its checks.
+
+        If every violation is a stall caused by CPU starvation on this machine, the error is an InfraError.
+        """
         try:
             judgement.raise_unless_passed(*advice)
         except AssertionError as error:

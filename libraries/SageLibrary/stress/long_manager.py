@@ -1,4 +1,4 @@
-"""A long-lived manager in a separate process, which runs operations one at a time on request."""
+"""Keeps one `ClusterManager` alive in a separate process. The process runs operations on request, one at a time."""
 
 from __future__ import annotations
 

@@ -65,9 +65,9 @@ class ClusterModel:
     detection_deadlines: dict[str, float] = field(default_factory=dict)
 
     def operations(self) -> list[Operation]:
-        """Return the candidates for a stress test's next random operation.
+        """Return the operations from which a stress test picks its next one at random.
 
-        Most candidates affect a single worker. Operations that are invalid in the current state are included too.
+        Most of them affect a single worker. Operations that are invalid in the current state are included too.
         """
         frequent_operations = [Operation(Action.STATUS)] * len(self.pool) + [Operation(Action.START_ALL)]
         if not self.head:  # favour a start, since little can happen to a stopped cluster

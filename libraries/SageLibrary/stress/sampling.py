@@ -136,7 +136,7 @@ class MetricTrend:
 
     @property
     def exceeds_limit(self) -> bool:
-        """Whether the metric increased by more than the tolerance for noise."""
+        """Whether the metric grew by more than ``allowed_increase``, which is the margin for noise."""
         return self.estimated_increase > self.allowed_increase
 
 

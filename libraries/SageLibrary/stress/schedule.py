@@ -11,9 +11,9 @@ from SageLibrary.stress.model import Action, Operation
 
 
 def _get_fault_duration_ranges(role: str) -> dict[FaultKind, tuple[float, float]]:
-    """Return the faults that the cluster recovers from on its own when they hit a node with this role.
+    """Return the minimum and maximum duration, in seconds, of each random fault for a node with this role.
 
-    Each fault is mapped to its minimum and maximum duration in seconds.
+    The cluster recovers from all of these faults on its own.
     """
     settings_by_kind = {FaultKind(kind.name): kind.at_random for kind in catalogue()}
     return {kind: settings.seconds for kind, settings in settings_by_kind.items() if settings and settings.role == role}
@@ -84,7 +84,7 @@ class Schedule:
 
     @property
     def seconds_until_healed(self) -> float:
-        """The seconds until the last fault is due to end. All faults are healed then."""
+        """The seconds from the start of the schedule to the end of its last fault, when all faults are healed."""
         return max((fault.after + fault.lasting for fault in self.faults), default=0.0)
 
     def to_robot_steps(self, should: Sequence[str]) -> str:

@@ -1,6 +1,7 @@
 """A stress test in which two controllers run random operations on the same cluster.
 
-During the operations, controllers and Ray processes are killed or disconnected from the network.
+A controller is a lab node that runs `sage-cluster`. During the operations, controllers and Ray processes are killed or
+disconnected from the network.
 """
 
 from __future__ import annotations

@@ -19,7 +19,7 @@ MAX_LISTED_REQUESTS = 8
 
 @dataclass(frozen=True)
 class Stall:
-    """A wait for an answer that began at the monotonic ``start_time`` and lasted more than ``limit`` seconds."""
+    """A wait of more than ``limit`` seconds for an answer. The wait began at ``start_time`` on the monotonic clock."""
 
     start_time: float
     seconds: float
@@ -76,7 +76,7 @@ def find_failed_custom_checks(history: History) -> Iterator[Violation]:
 
 
 def find_duplicate_executions(history: History) -> Iterator[Violation]:
-    """Check that requests without retries ran at most once."""
+    """Check that each non-retryable request ran at most once."""
     for request in history.requests:
         if not request.is_retryable and len(request.executions) > 1:
             yield Violation(
@@ -92,7 +92,7 @@ def has_counter_answer(request: Request) -> bool:
 
 
 def find_lost_increments(history: History) -> Iterator[Violation]:
-    """Check that a counter actor never returned the same count twice without being restarted.
+    """Check that a counter actor never repeated a count, unless the actor was restarted in between.
 
     A repeated count means that an increment was lost.
     """
@@ -171,7 +171,7 @@ INVARIANT_CHECKS: tuple[Check, ...] = (
 
 
 def format_violation(violation: Violation, history: History) -> str:
-    """Format a violation with a chronological list of the requests involved and the faults active at the time."""
+    """Format a violation, followed by a timeline of its requests and of the faults that overlapped them."""
     if not violation.requests:
         return violation.message
     start_time = min(request.sent_at for request in violation.requests)

@@ -107,7 +107,7 @@ def _find_longest_stall(
 def _compute_recovery_seconds(
     rates: Sequence[int], fault_bucket: int, baseline_rate: float | None, fault_offset_seconds: float
 ) -> float | None:
-    """Return the number of seconds from the fault until the throughput recovered permanently.
+    """Return how many seconds after the fault the throughput recovered without dropping again.
 
     Return None if it never recovered, or if the throughput before the fault is unknown.
     """

@@ -136,7 +136,7 @@ class History:
 
     @property
     def reference_time(self) -> float:
-        """The reference time for the relative times in messages.
+        """The moment that messages show as time zero.
 
         This is the start of the test. If that is unknown, it is the start of the first workload.
         """

@@ -91,7 +91,7 @@ def evaluate_history(history: History) -> WorkloadEvaluation:
 
 
 def _describe_unanswered_workload(history: History) -> str:
-    """Return a message if some workload received no answers at all, or else an empty string."""
+    """Return a message about the first workload that got no answers, or an empty string if there is none."""
     for work in history.start_times:
         requests = history.of(work)
         if not any(request.end is RequestOutcome.ANSWERED for request in requests):

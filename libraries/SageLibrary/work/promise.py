@@ -27,7 +27,7 @@ HistoryCheck = Callable[[History], Iterable[Violation]]
 
 
 def noop_check(_: History) -> Iterable[Violation]:
-    """Return no violations. This is a placeholder for a requirement that is always checked elsewhere."""
+    """Return no violations. ``be right`` needs no check of its own, because the built-in invariants always apply."""
     return ()
 
 
@@ -68,9 +68,11 @@ CHECK_BY_PHRASE: dict[str, HistoryCheck] = {
 
 @dataclass(frozen=True)
 class Promise:
-    """``be right``, ``lose nothing``, ``fail as documented``, ``stall at most 10 s``, ``answer at least 99 %``,
-    ``p99 at most 500 ms`` (any percentile of the latency), ``replicas return within 60 s``, ``lose no write``, or
-    ``duplicate no write``.
+    """A requirement that a workload must meet while faults are injected.
+
+    Write it as ``be right``, ``lose nothing``, ``fail as documented``, ``stall at most 10 s``,
+    ``answer at least 99 %``, ``p99 at most 500 ms`` (any percentile of the latency), ``replicas return within 60 s``,
+    ``lose no write``, or ``duplicate no write``.
     """
 
     phrase: str

@@ -27,7 +27,7 @@ READ_LOG_SCRIPT = (
 
 
 class RunningWorkloads:
-    """Running workloads, which send requests to a lab's cluster at a steady rate."""
+    """A group of workloads that are running on a lab's cluster. Each sends requests at a steady rate."""
 
     def __init__(
         self,

@@ -50,7 +50,7 @@ MAX_RESULT_BYTES = 50_000_000
 
 
 def start_program(directory: Path, request: dict[str, Any]) -> dict[str, Any]:
-    """Start the program, and return when all of its workloads are sending requests."""
+    """Start the program, and wait until all of its workloads are sending requests or it exits."""
     directory.mkdir(mode=0o700)
     for name, text in request["files"].items():
         (directory / name).write_text(text, encoding="utf-8")
