@@ -12,7 +12,7 @@ PROJECT_MARKERS = ("robot.toml", "Vagrantfile", "pyproject.toml", ".git")
 
 
 class DataNotFoundError(ValueError):
-    """A suite, job, workload, project or topology is neither in the user's project nor among the standard ones."""
+    """Raised when a suite, job, workload, project or topology is not in the user's project or the bundled files."""
 
 
 def find_checkout_root() -> Path | None:

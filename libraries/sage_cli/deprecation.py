@@ -17,7 +17,7 @@ ArgumentConverter = Callable[[list[Any], dict[str, Any]], None]
 
 
 def warn_deprecated(deprecated_name: str, replacement: str, *, stack_depth: int = 1) -> None:
-    """Issue a DeprecationWarning, attributed to the code ``stack_depth`` stack frames above the caller."""
+    """Issue a DeprecationWarning. It points to the line that is ``stack_depth`` frames above the caller."""
     warnings.warn(f"{deprecated_name} is deprecated: use {replacement}", DeprecationWarning, stacklevel=2 + stack_depth)
 
 
@@ -67,9 +67,9 @@ def accept_deprecated_arguments(
 ) -> Callable[[Class], Class]:
     """Return a class decorator that makes the constructor accept deprecated arguments.
 
-    ``translate(args, kwargs)`` is called before the constructor, and must replace the deprecated arguments in place. If
-    a deprecated argument can stand in for a required parameter, pass that parameter's name as ``optional_parameter``.
-    The signature then allows callers to omit it.
+    ``convert_arguments(args, kwargs)`` is called before the constructor, and must replace the deprecated arguments in
+    place. If a deprecated argument can stand in for a required parameter, pass that parameter's name as
+    ``optional_parameter``. The signature then allows callers to omit it.
     """
 
     def decorate(cls: Class) -> Class:
@@ -100,7 +100,7 @@ def accept_deprecated_arguments(
 def rename_deprecated_kwargs(kwargs: dict[str, Any], **names: str) -> None:
     """Rename deprecated keys of ``kwargs`` in place, with a warning. Pass each renaming as ``old="new"``.
 
-    Call this from the ``translate`` function of `accept_deprecated_arguments`.
+    Call this from the ``convert_arguments`` function of `accept_deprecated_arguments`.
     """
     for old_name, new_name in names.items():
         if old_name in kwargs and new_name not in kwargs:

@@ -1,4 +1,4 @@
-"""Importing this module exits with a clear message unless the system is Linux.
+"""Exits the program with a clear message if this module is imported on a system other than Linux.
 
 Import it before any module that would fail to load on other systems.
 """

@@ -27,7 +27,7 @@ _ALLOWED_YAML_TAGS = {"!!str", "!!int", "!!float", "!!bool", "!!null", "!!seq", 
 
 
 class YamlError(ExplainedError, ValueError):
-    """A configuration, topology, inventory or Serve config is not plain YAML."""
+    """Raised when a configuration, topology, inventory or Serve config cannot be read as plain YAML data."""
 
     def __init__(self, what: str, line: int = 0, *, where: str = "", fix: str = DEFAULT_YAML_ERROR_ADVICE) -> None:
         super().__init__(what, where=where, fix=fix)

@@ -39,7 +39,7 @@ class Typo:
 
 
 def needs_quotes(text: str) -> bool:
-    """Return whether a value contains a character that `find_typo` may report unless the value is quoted."""
+    """Return whether a value needs quotes to keep `find_typo` from reporting one of its characters as a typo."""
     return bool(_SUSPECT_CHARACTER_PATTERN.search(text))
 
 
