@@ -416,7 +416,7 @@ class ClusterManager:
         return replace(result, nodes=tuple(failures.get(node.name, node) for node in result.nodes))
 
     def _make_rollout(self, *, is_restart: bool = False, check: bool = True) -> EnvironmentRollout | None:
-        """Create a `EnvironmentRollout` that installs Python and Ray. Return None if the nodes provide their own."""
+        """Create an `EnvironmentRollout` that installs Python and Ray. Return None if the nodes provide their own."""
         if not self._shared_config.load().uses_managed_environment:
             return None
         from sage_cluster.environment_rollout import EnvironmentRollout  # noqa: PLC0415 - it loads the deployment
@@ -424,7 +424,7 @@ class ClusterManager:
         return EnvironmentRollout(self._context, is_restart=is_restart, check=check)
 
     def _install_environment(self, nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
-        """Install the cluster's Python and Ray versions on new nodes, and return the failed results.
+        """Install the cluster's Python and Ray versions on new nodes, and return a result for each failure.
 
         Does nothing if the nodes provide their own Python and Ray.
         """
@@ -450,7 +450,10 @@ class ClusterManager:
         )
 
     def _is_former_head(self, host: str) -> bool:
-        """Return whether the host is a replaced head that is not yet stopped and has not rejoined as a worker."""
+        """Return whether the host is a former head that still has to be stopped.
+
+        A former head that has rejoined the cluster as a worker does not count.
+        """
         if host in self.workers.list_workers():
             return False
         return bool(self._coordinator.intent.value(f"{FORMER_HEAD_PREFIX}{host}"))

@@ -31,9 +31,9 @@ def convert_cluster_status_arguments(_: list[Any], kwargs: dict[str, Any]) -> No
 
 
 def convert_node_status_arguments(args: list[Any], _: dict[str, Any]) -> None:
-    """Adapt positional NodeStatus arguments from callers that predate its ``resources`` field.
+    """Insert an empty ``resources`` argument if a positional call of NodeStatus leaves it out.
 
-    Such callers pass ``load`` directly after ``ports``.
+    Code that was written before this field existed passes ``load`` directly after ``ports``.
     """
     if len(args) > _RESOURCES_INDEX and not isinstance(args[_RESOURCES_INDEX], Mapping):
         warn_deprecated("passing load to NodeStatus by position", "keyword arguments", stack_depth=2)
@@ -41,7 +41,7 @@ def convert_node_status_arguments(args: list[Any], _: dict[str, Any]) -> None:
 
 
 class CallableJournal:
-    """Keeps ``operations.journal`` callable, because it used to be a method."""
+    """A base class of `Journal` that lets old code still call ``operations.journal``, which used to be a method."""
 
     def __call__(self, last: int = 100) -> list[dict[str, Any]]:
         """Return the most recent journal events in chronological order."""

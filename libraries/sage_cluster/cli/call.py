@@ -44,7 +44,7 @@ class CliInvocation:
         return ConfigManager(self.path)
 
     def nodes(self) -> dict[str, RayNode]:
-        """Return the head and all known workers, keyed by name."""
+        """Return the head and all workers, keyed by name. This includes workers that other operators added."""
         from sage_cluster.coordination.shared_config import SharedConfig
         from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
 
@@ -122,10 +122,10 @@ def _store_wait_seconds(context: click.Context, _parameter: click.Parameter, sec
 
 
 def with_operation_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Decorate a click command that changes the cluster.
+    """Add the options ``--wait``, ``--quiet`` and ``--json`` to a click command.
 
-    The command gains the options ``--wait``, ``--quiet`` and ``--json``. Its first argument is an object that holds the
-    global options, such as ``--config``.
+    Use this decorator on commands that change the cluster. The command's first argument is a `CliInvocation`, which
+    holds the global options, such as ``--config``.
     """
     add_wait_option = click.option("--wait", **WAIT_OPTION_SETTINGS, expose_value=False, callback=_store_wait_seconds)
     return add_wait_option(quiet_option()(json_option()(click.pass_obj(command))))

@@ -298,7 +298,7 @@ def _get_previous_value(manager: ConfigManager, key: str) -> object:
 
 
 def _print_change(key: str, old_value: object, new_value: object) -> None:
-    """Print the old and the new value, and when the change takes effect."""
+    """Print a key's old and new values, and say when the change takes effect."""
     needs_restart = f"{key}.".startswith(tuple(f"{prefix}." for prefix in KEYS_NEEDING_RESTART))
     activation_note = "when Ray starts again" if needs_restart and "health_check" not in key else "from now on"
     if (key == "recovery.enabled" and new_value) or key.partition(".")[0] == "work":

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class JobClient:
-    """A client for Ray's Jobs API, which is forwarded to a local port. A failed request raises NodeError."""
+    """A client that reaches Ray's Jobs API through a forwarded local port. A failed request raises NodeError."""
 
     port: int
     timeout: float
@@ -106,6 +106,6 @@ class JobClient:
 
 @contextmanager
 def connect(call: CliInvocation) -> Iterator[JobClient]:
-    """Open an SSH tunnel to the dashboard, and yield a client that uses it. Raises NodeError, SshError."""
+    """Open an SSH tunnel to the dashboard, and yield a client that uses it. Raises NodeError or SshError."""
     with closing(call.manager()) as manager, manager.head.tunnel() as port:
         yield JobClient(port, call.config.load().deploy.timeout, manager.head.token())

@@ -206,7 +206,10 @@ def journal(call: CliInvocation, last: int) -> None:
 
 
 def _raise_open_file_limit() -> None:
-    """Raise this process's open-file limit, within the hard limit. A supervisor started later inherits the limit."""
+    """Increase this process's soft limit on open files, within the hard limit.
+
+    A supervisor that is started later inherits the new limit.
+    """
     soft_limit, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     new_limit = OPEN_FILE_LIMIT if hard_limit == resource.RLIM_INFINITY else min(OPEN_FILE_LIMIT, hard_limit)
     if soft_limit != resource.RLIM_INFINITY and soft_limit < new_limit:

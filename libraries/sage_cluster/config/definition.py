@@ -91,7 +91,7 @@ def apply_overrides(
     *,
     mark_cluster_logins: bool,
 ) -> dict[str, Any]:
-    """Apply changes that were read from the cluster to a local configuration, and return the result as a dict.
+    """Return a local configuration as a dict, with ``changes`` applied. The changes were read from the cluster.
 
     A value of None in ``changes`` removes the setting. Changes to local settings, such as SSH keys, are ignored,
     because remote nodes must not control them. ``file_settings`` is the result of `extract_shared_settings` for

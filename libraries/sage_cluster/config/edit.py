@@ -276,7 +276,7 @@ class _YamlEditor:
 
 
 class _QuotingDumper(yaml.SafeDumper):
-    """A YAML dumper that quotes strings that look like YAML typos, so that the configuration reader accepts them."""
+    """A YAML dumper that quotes a string if the configuration reader might otherwise reject it as a typo."""
 
     def represent_scalar(self, tag: str, value: Any, style: str | None = None) -> ScalarNode:  # noqa: ANN401 - PyYAML's
         return super().represent_scalar(tag, value, style or ('"' if needs_quotes(value) else None))

@@ -1,4 +1,4 @@
-"""Names and selects managed environments, which are the Python and Ray installations made by sage-cluster."""
+"""Helpers for naming and selecting managed environments: the Python and Ray installations that sage-cluster makes."""
 
 from __future__ import annotations
 

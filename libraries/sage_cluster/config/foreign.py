@@ -47,7 +47,7 @@ def detect_foreign_format(data: Mapping[Any, Any]) -> str:
 
 
 def make_import_required_error(path: Path, kind: str) -> ConfigError:
-    """Build the error that tells the user to import another tool's file before using it as a configuration."""
+    """Build the error for a configuration file in another tool's format. It tells the user to run `config import`."""
     return ConfigError(
         f"is a cluster file of {FORMAT_DESCRIPTIONS[kind]}",
         where=str(path),

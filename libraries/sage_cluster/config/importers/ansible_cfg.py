@@ -18,7 +18,7 @@ _VARIABLE_BY_OPTION = {
 
 
 def read_ssh_defaults(inventory: Path, draft: DraftConfig) -> dict[str, str]:
-    """Return the SSH defaults in ansible.cfg as Ansible variables.
+    """Read the SSH defaults from ansible.cfg, and return them as Ansible variables.
 
     Adds a note to ``draft`` that says which file was used, or that the file could not be read.
     """

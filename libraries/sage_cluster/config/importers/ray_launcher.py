@@ -1,4 +1,4 @@
-"""Imports a cluster file of Ray's launcher (`ray up`) with the provider ``local``.
+"""Imports a `ray up` cluster file that uses the ``local`` provider.
 
 Reference: https://docs.ray.io/en/latest/cluster/vms/references/ray-cluster-configuration.html
 """

@@ -1,4 +1,4 @@
-"""Imports a node pool of SkyPilot.
+"""Imports a SkyPilot node pool.
 
 Reference: https://docs.skypilot.co/en/latest/reservations/existing-machines.html
 """

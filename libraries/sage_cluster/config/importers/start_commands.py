@@ -42,7 +42,7 @@ class StartCommandImporter:
         self._has_seen_ray_start = False
 
     def import_command(self, script: str) -> None:
-        """Import one start command. Raises ValueError if it is not valid bash, or an option has invalid JSON."""
+        """Import one start command. Raises ValueError if it is not valid bash, or if an option has invalid JSON."""
         statement = parse_script(script)
         changes_directory = any(command.program in {"cd", "pushd"} for command in iter_commands(statement))
         if changes_directory and not _count_ray_starts(statement) and not is_harmless(statement):
