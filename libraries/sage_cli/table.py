@@ -12,22 +12,22 @@ MIN_WRAPPED_COLUMN_WIDTH = 30
 """The minimum width of the last column when its text is wrapped."""
 
 
-def print_table(headings: Sequence[str], rows: Sequence[Sequence[str]], *, wrap_last_column: bool = False) -> None:
+def print_table(headings: Sequence[str], rows: Sequence[Sequence[str]], *, text: bool = False) -> None:
     """Print a table. Cells may be coloured with `click.style`.
 
-    If the terminal is too narrow, columns are dropped from the right. If ``wrap_last_column`` is true, the last column
+    If the terminal is too narrow, columns are dropped from the right. If ``text`` is true, the last column
     is wrapped instead. Output to a pipe or file has no width limit.
     """
     import shutil
 
     terminal_width = shutil.get_terminal_size().columns if sys.stdout.isatty() else 0
-    for line in _format_table([list(headings), *map(list, rows)], terminal_width, wrap_last_column=wrap_last_column):
+    for line in _format_table([list(headings), *map(list, rows)], terminal_width, text=text):
         click.echo(line)
 
 
-def _format_table(rows: list[list[str]], terminal_width: int, *, wrap_last_column: bool) -> list[str]:
+def _format_table(rows: list[list[str]], terminal_width: int, *, text: bool) -> list[str]:
     widths = [max(map(_cell_width, column)) for column in zip(*rows, strict=True)]
-    if wrap_last_column:
+    if text:
         width = (
             max(MIN_WRAPPED_COLUMN_WIDTH, terminal_width - sum(widths[:-1]) - len(COLUMN_SEPARATOR) * (len(widths) - 1))
             if terminal_width

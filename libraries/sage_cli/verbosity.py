@@ -21,11 +21,11 @@ def quiet_option() -> Callable[[CommandFunction], CommandFunction]:
     return make_global_flag("--quiet", "-q", help="Print only failures.")
 
 
-def log_options(package: str, extra_debug_logger: str) -> Callable[[CommandFunction], CommandFunction]:
+def log_options(package: str, more: str) -> Callable[[CommandFunction], CommandFunction]:
     """Return a decorator that adds the `--verbose` and `--debug` options to a command.
 
     Both options enable the logger named by ``package``. `--debug` also enables the logger named by
-    ``extra_debug_logger``.
+    ``more``.
     """
 
     def enable_verbose_output(_: click.Context, __: click.Parameter, is_set: bool) -> None:
@@ -34,7 +34,7 @@ def log_options(package: str, extra_debug_logger: str) -> Callable[[CommandFunct
 
     def enable_debug_log(_: click.Context, __: click.Parameter, path: str | None) -> None:
         if path:
-            _enable_loggers(path, package, extra_debug_logger)
+            _enable_loggers(path, package, more)
 
     verbose_option = click.option(
         "--verbose", "-v", is_flag=True, expose_value=False, callback=enable_verbose_output, help="Print every step."
@@ -45,7 +45,7 @@ def log_options(package: str, extra_debug_logger: str) -> Callable[[CommandFunct
         metavar="FILE",
         expose_value=False,
         callback=enable_debug_log,
-        help=f"Write a debug log, including that of {extra_debug_logger}, to FILE.",
+        help=f"Write a debug log, including that of {more}, to FILE.",
     )
     return lambda command: verbose_option(debug_option(command))
 

@@ -21,7 +21,7 @@ from sage_cluster.coordination.lease import (
 from sage_cluster.coordination.unfinished import list_unfinished_operations
 from sage_cluster.coordination.witnesses import find_latest_lease, merge_record_entries
 from sage_cluster.errors import ConfigError, SageError
-from sage_cluster.model import ClusterStatus, NodeState, SupervisorInfo, SupervisorView, WorkStatus
+from sage_cluster.model import ClusterStatus, NodeState, SupervisedBy, SupervisorView, WorkStatus
 from sage_cluster.nodes.fingerprint import find_changed_settings
 from sage_cluster.nodes.status import build_statuses, unknown_nodes
 from sage_cluster.on_node.intent import ALL_NODES_KEY, merge_entries
@@ -96,12 +96,12 @@ class ClusterReport:
         }
         return locally_desired_nodes | self._intent.wanted
 
-    def _get_active_supervisor(self) -> SupervisorInfo | None:
+    def _get_active_supervisor(self) -> SupervisedBy | None:
         if self._leader_lease is None:
             return None
         holder, lease_age = self._leader_lease["holder"], round(self._leader_lease["age"], 1)
         is_service = get_operation_kind(holder) is Kind.SERVICE
-        return SupervisorInfo(
+        return SupervisedBy(
             holder["user"], holder["host"], holder["pid"], is_service, lease_age, self._leader_lease["is_live"]
         )
 

@@ -176,10 +176,10 @@ class ConfigManager:
         def change(data: ConfigData, document: Document) -> bool:
             config = check(self._path, document)
             worker, unnamed_worker = make_worker(host, port, name=name), make_worker(host, port, user=user)
-            if config.resolve_worker(worker) is not worker:
+            if config.configured(worker) is not worker:
                 return False
-            config.resolve_worker_name(worker)  # raises if the name is taken
-            default_name = config.compute_worker_names([unnamed_worker])[unnamed_worker.identity]
+            config.name_of(worker)  # raises if the name is taken
+            default_name = config.worker_names([unnamed_worker])[unnamed_worker.place]
             section, key = _find_worker_lists(data)[0]
             entry = unnamed_worker if name in (None, default_name) else unnamed_worker.model_copy(update={"name": name})
             section[key] = add_to_worker_list(section.get(key), entry)
@@ -192,11 +192,11 @@ class ConfigManager:
 
         ``name`` is required if several workers share the host and port.
         """
-        worker = self.load().resolve_worker(make_worker(host, port, name=name))
+        worker = self.load().configured(make_worker(host, port, name=name))
         self._pin_names_before_removal(worker)
 
         def change(data: ConfigData, document: Document) -> bool:
-            if worker.identity not in check(self._path, document).compute_worker_names():
+            if worker.place not in check(self._path, document).worker_names():
                 return False
             worker_lists = _find_worker_lists(data)
             for section, key in worker_lists:
@@ -284,10 +284,10 @@ class ConfigManager:
 
         def change(data: ConfigData, document: Document) -> None:
             config = check(self._path, document)
-            names = config.compute_worker_names()
+            names = config.worker_names()
             names_after_removal = choose_node_names(
                 config.head.host,
-                (other_worker for other_worker in config.workers if other_worker.identity != worker.identity),
+                (other_worker for other_worker in config.workers if other_worker.place != worker.place),
             )
             if names_to_keep := {
                 worker_identity: names[worker_identity]

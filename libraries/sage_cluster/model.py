@@ -104,12 +104,12 @@ class WorkStatus:
     """The reason for the job's last failure. It remains set while a retry is running."""
 
     @property
-    def is_healthy(self) -> bool:
+    def is_well(self) -> bool:
         return self.state in ("RUNNING", "SUCCEEDED")
 
 
 @dataclass(frozen=True)
-class SupervisorInfo:
+class SupervisedBy:
     """Identifies the active supervisor process. ``age`` is the number of seconds since it last renewed its lease."""
 
     user: str
@@ -144,7 +144,7 @@ class ClusterStatus:
     supervisor: dict[str, SupervisorView] = field(default_factory=dict)
     incidents: dict[str, Incident] = field(default_factory=dict)
     warnings: tuple[str, ...] = ()
-    supervised_by: SupervisorInfo | None = None
+    supervised_by: SupervisedBy | None = None
     paused: str = ""
     work: tuple[WorkStatus, ...] = ()
 

@@ -95,7 +95,7 @@ class WorkManager:
             return OperationResult(OPERATION_LABEL, error=str(error))
         self._coordinator.record_intent({WORK_DIGEST_KEY: digest})
         self._coordinator.record_applied_edits(lambda key: key[0] in WORK_SECTIONS)
-        self._context.report("work", "running" if all(status.is_healthy for status in statuses) else "starting failed")
+        self._context.report("work", "running" if all(status.is_well for status in statuses) else "starting failed")
         return OperationResult(
             OPERATION_LABEL, tuple(_to_node_result(status, time.monotonic() - start_time) for status in statuses)
         )
@@ -203,7 +203,7 @@ def _serialise_for_head(work: dict[str, Any] | None) -> str:
 
 def _to_node_result(status: WorkStatus, seconds: float) -> NodeResult:
     name = f"{status.kind} {status.name}"
-    if status.is_healthy:
+    if status.is_well:
         return NodeResult(name, True, status.state.lower(), seconds)
     problem = NodeError(
         f"Ray calls it {status.state}: {status.message or 'no reason given'}",

@@ -40,7 +40,7 @@ class WorkerManager:
 
     def list_workers(self) -> list[str]:
         """Return the names of the workers in configuration order. Raises ConfigError."""
-        return list(self._config.load().worker_names_by_identity.values())
+        return list(self._config.load().names_by_place.values())
 
     @accept_deprecated_positional("names", "wait")
     def start_workers(
@@ -329,7 +329,7 @@ class WorkerManager:
 
         This includes workers that another operator has already removed but that are still in the local file.
         """
-        return {*self.list_workers(), *self._config.file.load().worker_names_by_identity.values()}
+        return {*self.list_workers(), *self._config.file.load().names_by_place.values()}
 
     def _select_workers(self, names: Sequence[str] | None) -> list[RayNode]:
         """Return the named workers, or all workers if ``names`` is None. Raises NodeError for an unknown name."""
@@ -339,7 +339,7 @@ class WorkerManager:
         if names is None:
             return get_worker_nodes(config)
         names = tuple(dict.fromkeys(names))  # drop duplicates: two commands on one node would kill each other
-        known_names = dict.fromkeys(config.worker_names_by_identity.values())
+        known_names = dict.fromkeys(config.names_by_place.values())
         if unknown_names := [name for name in names if name not in known_names]:
             raise NodeError(
                 f"no worker {', '.join(unknown_names)} in the configuration",

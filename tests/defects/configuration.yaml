@@ -1,7 +1,7 @@
 # The configuration file. Its suite needs no machine and takes seconds.
 - name: a worker takes its neighbour along
   file: config/workers.py
-  find: "if _identify_entry(entry) != worker.identity] if value else value"
+  find: "if _identify_entry(entry) != worker.place] if value else value"
   put: "if _identify_entry(entry)[0] != worker.host] if value else value"
   harm: Of two workers behind one address, the removal of one loses both.
   caught_by: configuration / Workers Keep Their Names When Another Worker On Their Host Is Removed
@@ -87,7 +87,7 @@
   caught_by: configuration / Ray Cluster Launcher YAML Is Imported
 - name: a new worker loses its login name in a list of texts
   file: config/workers.py
-  find: return [*entries, worker.full_address]
+  find: return [*entries, worker.login]
   put: return [*entries, str(worker)]
   harm: '`scale add admin@node7` works once; the next start logs in as another user.'
   caught_by: configuration / Adding A Worker Preserves The List Format

@@ -45,7 +45,7 @@
   caught_by: lifecycle / Conda Environment Is Activated Where Configured
 - name: the workers use the settings of the head
   file: nodes/spec.py
-  find: "ssh_address, config.resolve_worker_settings(worker), directory)"
+  find: "ssh_address, config.worker_settings(worker), directory)"
   put: "ssh_address, config.head, directory)"
   harm: Large workers give Ray only what the small head has.
   caught_by: lifecycle / Status Agrees With Ray And With The Running Processes

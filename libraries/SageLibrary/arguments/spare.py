@@ -16,12 +16,12 @@ from sage_lab.model import SPARE
 __all__ = ["SPARE", "need_nodes", "need_spare", "skip_without"]
 
 
-def need_spare(lab: Lab, arguments: Iterable[object]) -> None:
+def need_spare(lab: Lab, given: Iterable[object]) -> None:
     """Skip the test if it uses the spare node, ``new-worker``, and the lab does not have one.
 
-    ``arguments`` holds the arguments of a keyword. They may refer to the node as ``host`` or ``host:port``.
+    ``given`` holds the arguments of a keyword. They may refer to the node as ``host`` or ``host:port``.
     """
-    need_nodes(lab, [SPARE], arguments)
+    need_nodes(lab, [SPARE], given)
 
 
 def need_nodes(lab: Lab, expected: Iterable[str], given: Iterable[object]) -> None:

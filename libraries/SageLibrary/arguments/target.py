@@ -150,7 +150,7 @@ class Target(str):
             if part.startswith(f"{DEPENDENCY_TARGET_PREFIX} ")
         ]
 
-    def resolve_node_names(self, lab: Sequence[Machine]) -> Target:
+    def resolved(self, lab: Sequence[Machine]) -> Target:
         """Return a copy of this target in which descriptions such as ``one worker`` are replaced by node names.
 
         A description is replaced only if it matches exactly one node. ``dependency NAME`` is left unchanged. Raises

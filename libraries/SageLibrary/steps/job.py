@@ -296,7 +296,7 @@ class SubmittedJob:
         """Return the fault target in ``row`` if the job is running work on it now. Otherwise, return None."""
         nodes = self._context.lab.nodes
         try:
-            target = row.target.resolve_node_names(nodes)
+            target = row.target.resolved(nodes)
         except NoSuchNodeError:  # an actor that has not started yet
             return None
         affected_nodes_per_fault = [

@@ -279,7 +279,7 @@ class ServedApplication:
     ) -> WorkloadEvaluation:
         context = self._context
         self._await_replicas(0.0)  # for a current status
-        row = replace(row, target=row.target.resolve_node_names(context.lab.nodes))
+        row = replace(row, target=row.target.resolved(context.lab.nodes))
         targets = [] if row.faults == NO_FAULT else row.target.nodes(context.lab.nodes)
         targets_a_dependency = bool(get_targeted_dependencies(context, row.target))
         advice = [*self._serve_status.advice(self._count_max_replicas_per_node(targets)), *advice]

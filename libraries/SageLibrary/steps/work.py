@@ -165,7 +165,7 @@ class WorkloadRunner:
         such as the workload's name.
         """
         with self._trigger_waiter.during(row.during, row.trigger) as elapsed:
-            target = row.target.resolve_node_names(self._context.lab.nodes)
+            target = row.target.resolved(self._context.lab.nodes)
             trigger = Moment.after(elapsed) if row.during or row.trigger != Moment() else row.trigger
             self.record(
                 history.make_replay_event(time.monotonic(), replace(row, target=target, trigger=trigger).cells(*cells))

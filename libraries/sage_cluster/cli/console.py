@@ -123,7 +123,7 @@ def print_jobs_and_applications(work: Sequence[WorkStatus]) -> None:
         (
             item.name,
             item.kind,
-            click.style(item.state, fg="green" if item.is_healthy else "red"),
+            click.style(item.state, fg="green" if item.is_well else "red"),
             str(item.attempts or ""),
         )
         for item in work

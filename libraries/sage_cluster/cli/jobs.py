@@ -57,7 +57,7 @@ def list_jobs(call: CliInvocation) -> None:
         command = str(entry["entrypoint"]).removeprefix("(\n").partition("\n")[0]  # declared jobs are wrapped
         cells = entry["submission_id"] or entry["job_id"], entry["status"], start_time, command
         rows.append([escape_control_characters(str(cell)) for cell in cells])
-    print_json_or_text(jobs, lambda: print_table(("JOB", "STATUS", "STARTED", "COMMAND"), rows, wrap_last_column=True))
+    print_json_or_text(jobs, lambda: print_table(("JOB", "STATUS", "STARTED", "COMMAND"), rows, text=True))
 
 
 @job.command()

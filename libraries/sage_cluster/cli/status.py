@@ -29,7 +29,7 @@ def status(call: CliInvocation, watch: bool) -> None:
         call, lambda manager: _watch_status(manager.status_cluster) if watch else manager.status_cluster()
     )
     _show_status(cluster_status)
-    sys.exit(0 if cluster_status.healthy and all(work_status.is_healthy for work_status in cluster_status.work) else 1)
+    sys.exit(0 if cluster_status.healthy and all(work_status.is_well for work_status in cluster_status.work) else 1)
 
 
 @click.command("wait")

@@ -123,10 +123,7 @@ def iter_setting_warnings(config: Config) -> Iterator[str]:
     for key, port in ports.items():
         if port == head.ssh_port:
             yield f"head.{key} is {port}, as head.ssh_port is: unless SSH is port-forwarded, change one of them"
-    workers = {
-        config.worker_names_by_identity[worker.identity]: config.resolve_worker_settings(worker)
-        for worker in config.workers
-    }
+    workers = {config.names_by_place[worker.place]: config.worker_settings(worker) for worker in config.workers}
     nodes: dict[str, NodeSettings] = {head.host: head, **workers}
     nodes_by_problem: dict[str, list[str]] = {}
     for name, node in nodes.items():

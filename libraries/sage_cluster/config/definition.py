@@ -145,14 +145,14 @@ def describe_key(key: SettingKey) -> str:
 
 def _dump_workers_by_name(config: Config) -> dict[str, dict[str, Any]]:
     groups = {
-        worker.identity: {"group": name, **({"user": group.user} if group.user else {})}
+        worker.place: {"group": name, **({"user": group.user} if group.user else {})}
         for name, group in config.worker_groups.items()
         for worker in group.hosts or ()
     }
-    names = config.worker_names_by_identity
+    names = config.names_by_place
     return {
-        names[worker.identity]: {
-            **groups.get(worker.identity, {}),
+        names[worker.place]: {
+            **groups.get(worker.place, {}),
             **_dump_explicit_settings(worker),
             "port": worker.port,
         }

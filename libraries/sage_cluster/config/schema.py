@@ -400,7 +400,7 @@ class Config(Section):
         return tuple(chain.from_iterable(self.worker_lists.values()))
 
     @cached_property
-    def sections_by_worker(self) -> dict[WorkerIdentity, list[tuple[str, Section]]]:
+    def settings_of_lists(self) -> dict[WorkerIdentity, list[tuple[str, Section]]]:
         """A mapping from each worker's (host, port, name) to the configuration sections that describe the worker.
 
         The sections are given as (dotted key, section) pairs. The worker's own entry comes first, followed by its
@@ -411,66 +411,63 @@ class Config(Section):
             for name, group in self.worker_groups.items()
         }
         return {
-            worker.identity: [(f"{key}[{number}]", worker), *groups.get(key, [])]
+            worker.place: [(f"{key}[{number}]", worker), *groups.get(key, [])]
             for key, workers in self.worker_lists.items()
             for number, worker in enumerate(workers)
         }
 
-    def resolve_worker_settings(self, worker: Worker) -> WorkerConfig:
+    def worker_settings(self, worker: Worker) -> WorkerConfig:
         return WorkerConfig.model_construct(**{key: value for key, (value, _) in self.sources(worker).items()})
 
     def sources(self, worker: Worker) -> Mapping[str, tuple[Any, str]]:
         """Return a worker's effective settings and where each was set, as ``{name: (value, section name)}``."""
-        worker_layers = self.sections_by_worker.get(worker.identity) or [(str(worker), worker)]
+        worker_layers = self.settings_of_lists.get(worker.place) or [(str(worker), worker)]
         return merge_settings([*worker_layers, ("worker", self.worker), ("remote", self.remote)])
 
-    def resolve_worker(self, requested_worker: Worker) -> Worker:
+    def configured(self, requested_worker: Worker) -> Worker:
         """Look up a worker in the configuration by host, port and, if it has one, name.
 
         Return ``requested_worker`` unchanged if there is no match. Raises ConfigError if several workers match.
         """
-        names = self.worker_names_by_identity
+        names = self.names_by_place
         workers_at_address = [
             worker
             for worker in self.workers
             if (worker.host, worker.port) == (requested_worker.host, requested_worker.port)
         ]
         matching_workers = [
-            worker for worker in workers_at_address if requested_worker.name in (None, names[worker.identity])
+            worker for worker in workers_at_address if requested_worker.name in (None, names[worker.place])
         ]
         if len(matching_workers) > 1:
-            matching_names = ", ".join(names[worker.identity] for worker in matching_workers)
+            matching_names = ", ".join(names[worker.place] for worker in matching_workers)
             raise ConfigError(
                 f"several workers are at {requested_worker}: {matching_names}", fix="give the name of the one you mean"
             )
         return matching_workers[0] if matching_workers else requested_worker
 
     @cached_property
-    def worker_names_by_identity(self) -> dict[WorkerIdentity, str]:
+    def names_by_place(self) -> dict[WorkerIdentity, str]:
         """A mapping from each configured worker's (host, port, name) tuple to its node name."""
-        return self.compute_worker_names()
+        return self.worker_names()
 
-    def compute_worker_names(self, extra_workers: Iterable[Worker] = ()) -> dict[WorkerIdentity, str]:
+    def worker_names(self, extra_workers: Iterable[Worker] = ()) -> dict[WorkerIdentity, str]:
         """Return a mapping from each worker's (host, port, name) tuple to its node name.
 
         ``extra_workers`` lists additional workers that are not in the configuration yet.
         """
         workers: dict[WorkerIdentity, Worker] = {}
         for worker in (*self.workers, *extra_workers):
-            workers.setdefault(worker.identity, worker)
+            workers.setdefault(worker.place, worker)
         return choose_node_names(self.head.host, workers.values())
 
-    def resolve_worker_name(self, worker: Worker, *, other_new_workers: Iterable[Worker] = ()) -> str:
+    def name_of(self, worker: Worker, *, other_new_workers: Iterable[Worker] = ()) -> str:
         """Return the node name of a worker, which need not be configured yet.
 
         ``other_new_workers`` lists other workers that are being added at the same time. Raises ConfigError if a new
         worker's name is already taken.
         """
-        names = (
-            self.compute_worker_names([*map(self.resolve_worker, other_new_workers), worker])
-            | self.worker_names_by_identity
-        )
-        name = names.pop(worker.identity)
+        names = self.worker_names([*map(self.configured, other_new_workers), worker]) | self.names_by_place
+        name = names.pop(worker.place)
         if name in (self.head.host, *names.values()):
             raise ConfigError(f"another node is named {name}", where=f"worker {worker}", fix="give it another name")
         return name
@@ -478,17 +475,17 @@ class Config(Section):
     @model_validator(mode="after")
     def _check_nodes_are_distinct(self) -> Self:
         check_no_duplicate_workers(self.workers)
-        names = [self.head.host, *self.worker_names_by_identity.values()]
+        names = [self.head.host, *self.names_by_place.values()]
         duplicate_name = next((name for name, count in Counter(names).items() if count > 1), None)
         if duplicate_name:
             raise ValueError(f"unique node names, but two are named {duplicate_name}: give a worker another name")
         for worker in self.workers:
-            settings = self.resolve_worker_settings(worker)
+            settings = self.worker_settings(worker)
             try:
                 values.check_ray_start_args(settings.ray_args, dict(settings))
             except ValueError as error:
                 raise ValueError(f"in the ray_args of worker {worker} {error}") from error
-            values.check_socket_path_length(self.get_worker_temp_dir(worker), values.LONGEST_SOCKET_NAME)
+            values.check_socket_path_length(self.worker_directory(worker), values.LONGEST_SOCKET_NAME)
         return self
 
     @model_validator(mode="after")
@@ -497,16 +494,14 @@ class Config(Section):
             raise ValueError("head.dashboard to be true: the section work needs Ray's Serve and Jobs APIs")
         return self
 
-    def get_worker_temp_dir(self, worker: Worker) -> str:
+    def worker_directory(self, worker: Worker) -> str:
         """Return the path of Ray's temporary directory on a worker. The worker need not be in the configuration.
 
         If the worker might share its machine with another node, the path ends with the worker's name to make it unique.
         Adding or removing other workers on that machine does not change the path.
         """
-        directory = self.resolve_worker_settings(worker).temp_dir
-        name = (
-            self.worker_names_by_identity.get(worker.identity) or self.compute_worker_names([worker])[worker.identity]
-        )
+        directory = self.worker_settings(worker).temp_dir
+        name = self.names_by_place.get(worker.place) or self.worker_names([worker])[worker.place]
         is_on_head_host = worker.host == self.head.host or (is_loopback(worker.host) and is_loopback(self.head.host))
         if "{name}" not in directory and not worker.temp_dir and (name != worker.host or is_on_head_host):
             directory = f"{directory.rstrip('/')}-{{name}}"

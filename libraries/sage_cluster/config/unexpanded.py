@@ -15,7 +15,7 @@ def iter_unexpanded_variable_warnings(config: Config) -> Iterator[str]:
 
     The warnings do not show the variables' values.
     """
-    nodes = [config.head, *map(config.resolve_worker_settings, config.workers)]
+    nodes = [config.head, *map(config.worker_settings, config.workers)]
     names = (
         name
         for node in nodes

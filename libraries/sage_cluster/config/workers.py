@@ -48,7 +48,7 @@ class Worker(NodeSettings):
     """Node name. Default: the host, or host:port if another node already has that name."""
 
     @property
-    def identity(self) -> WorkerIdentity:
+    def place(self) -> WorkerIdentity:
         """The (host, SSH port, name) tuple that identifies this worker. The name is "" if none is configured."""
         return self.host, self.port, self.name or ""
 
@@ -56,7 +56,7 @@ class Worker(NodeSettings):
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
     @property
-    def full_address(self) -> str:
+    def login(self) -> str:
         """The worker as "name=user@host:port"; name and user appear only if set."""
         return f"{self.name}=" * bool(self.name) + f"{self.user}@" * bool(self.user) + str(self)
 
@@ -131,9 +131,9 @@ def check_no_duplicate_workers(workers: tuple[Worker, ...]) -> tuple[Worker, ...
     """Check that no worker is listed twice, and return the workers. Raises ValueError for a duplicate."""
     seen_workers: set[WorkerIdentity] = set()
     for worker in workers:
-        if worker.identity in seen_workers:
+        if worker.place in seen_workers:
             raise ValueError(f"each worker once, but {worker} is there twice: two on one host need names (name=host)")
-        seen_workers.add(worker.identity)
+        seen_workers.add(worker.place)
     return workers
 
 
@@ -155,8 +155,8 @@ def choose_node_names(head: str, workers: Iterable[Worker]) -> dict[WorkerIdenti
     used_names = {head, *(worker.name for worker in workers if worker.name)}
     names = {}
     for worker in workers:
-        names[worker.identity] = worker.name or (str(worker) if worker.host in used_names else worker.host)
-        used_names.add(names[worker.identity])
+        names[worker.place] = worker.name or (str(worker) if worker.host in used_names else worker.host)
+        used_names.add(names[worker.place])
     return names
 
 
@@ -182,13 +182,13 @@ def add_to_worker_list(value: object, worker: Worker) -> object:
     if isinstance(value, str):
         entries = list(_WORKER_ENTRY_PATTERN.finditer(value))
         if not entries:
-            return worker.full_address
+            return worker.login
         end = entries[-1].end()
         separator = value[entries[-2].end() : entries[-1].start()] if len(entries) > 1 else ","
-        return f"{value[:end]}{separator}{worker.full_address}{value[end:]}"
+        return f"{value[:end]}{separator}{worker.login}{value[end:]}"
     entries = value if isinstance(value, list) else []
     if entries and all(isinstance(entry, str) for entry in entries):
-        return [*entries, worker.full_address]
+        return [*entries, worker.login]
     optional_fields = {key: setting for key in ("name", "user") if (setting := getattr(worker, key))}
     return [*entries, {"host": worker.host, "port": worker.port, **optional_fields}]
 
@@ -196,12 +196,10 @@ def add_to_worker_list(value: object, worker: Worker) -> object:
 def remove_from_worker_list(value: object, worker: Worker) -> object:
     """Return a worker list with one worker removed. The list keeps its format, such as a comma-separated string."""
     if not isinstance(value, str):
-        return (
-            [entry for entry in _split_entries(value) if _identify_entry(entry) != worker.identity] if value else value
-        )
+        return [entry for entry in _split_entries(value) if _identify_entry(entry) != worker.place] if value else value
     entries = list(_WORKER_ENTRY_PATTERN.finditer(value))
     for index, entry in enumerate(entries):
-        if _identify_entry(entry[0]) == worker.identity:
+        if _identify_entry(entry[0]) == worker.place:
             start = entries[index - 1].end() if index else entry.start()
             end = entries[1].start() if index == 0 and len(entries) > 1 else entry.end()
             return value[:start] + value[end:]
@@ -216,7 +214,7 @@ def _split_entries(value: object) -> list[Any]:
 
 def _identify_entry(entry: object) -> WorkerIdentity:
     """Return the (host, port, name) tuple that identifies an entry of a validated worker list."""
-    return Worker.model_validate(split_worker_address(entry.strip()) if isinstance(entry, str) else entry).identity
+    return Worker.model_validate(split_worker_address(entry.strip()) if isinstance(entry, str) else entry).place
 
 
 WorkerList = Annotated[

@@ -71,29 +71,29 @@ def get_worker_node(config: Config, worker: Worker, *, other_new_workers: Sequen
     """Build the `RayNode` for a worker, which need not be in the configuration yet.
 
     ``other_new_workers`` lists other workers that are being added at the same time. The node's name comes from
-    `Config.compute_worker_names`; adding workers later does not change it.
+    `Config.worker_names`; adding workers later does not change it.
 
     Raises ConfigError if ``worker`` matches several configured workers, or if it is new and its name is taken.
     """
-    worker = config.resolve_worker(worker)
-    return _build_worker_node(config, worker, config.resolve_worker_name(worker, other_new_workers=other_new_workers))
+    worker = config.configured(worker)
+    return _build_worker_node(config, worker, config.name_of(worker, other_new_workers=other_new_workers))
 
 
 def get_worker_nodes(config: Config, limit: int | None = None) -> list[RayNode]:
     """Return the worker nodes in configuration order. If ``limit`` is given, return at most that many."""
-    names = config.worker_names_by_identity
-    return [_build_worker_node(config, worker, names[worker.identity]) for worker in config.workers[:limit]]
+    names = config.names_by_place
+    return [_build_worker_node(config, worker, names[worker.place]) for worker in config.workers[:limit]]
 
 
 def get_worker_nodes_by_name(config: Config, names: Iterable[str]) -> list[RayNode]:
     """Build a `RayNode` for each named worker only, in the given order. Raises KeyError for an unknown name."""
-    workers = {config.worker_names_by_identity[worker.identity]: worker for worker in config.workers}
+    workers = {config.names_by_place[worker.place]: worker for worker in config.workers}
     return [_build_worker_node(config, workers[name], name) for name in names]
 
 
 def _build_worker_node(config: Config, worker: Worker, name: str) -> RayNode:
-    ssh_address, directory = (worker.host, worker.port), config.get_worker_temp_dir(worker)
-    node = _build_node(config, "worker", name, ssh_address, config.resolve_worker_settings(worker), directory)
+    ssh_address, directory = (worker.host, worker.port), config.worker_directory(worker)
+    node = _build_node(config, "worker", name, ssh_address, config.worker_settings(worker), directory)
     if LOGIN_FROM_CLUSTER_FLAG in (worker.model_extra or ()):
         node.spec["needs_mark"] = True
     return node

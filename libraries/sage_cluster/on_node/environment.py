@@ -55,16 +55,16 @@ class RayEnvironment:
     resource limits, umask and working directory that the ``setup_commands`` set.
     """
 
-    def __init__(self, ray: str, python: str, activation_prefix: tuple[str, ...], environ: dict[str, str]) -> None:
+    def __init__(self, ray: str, python: str, activate: tuple[str, ...], environ: dict[str, str]) -> None:
         self.ray = ray
         self.python = python
-        self.activate = activation_prefix
+        self.activate = activate
         self.shell_state = build_shell_state_prefix(environ)
         self.environ = {name: value for name, value in environ.items() if name != SHELL_STATE_VARIABLE}
 
 
 def run(
-    argv: Sequence[str], environ: Mapping[str, str], timeout_seconds: float, cwd: str | None = "/"
+    argv: Sequence[str], environ: Mapping[str, str], seconds: float, cwd: str | None = "/"
 ) -> subprocess.CompletedProcess[str]:
     """Run a program with ``environ`` added to this process's variables. Raises OSError, subprocess.TimeoutExpired."""
     return subprocess.run(
@@ -74,7 +74,7 @@ def run(
         capture_output=True,
         encoding="utf-8",
         errors="replace",
-        timeout=timeout_seconds,
+        timeout=seconds,
         cwd=cwd,
         check=False,
     )

@@ -25,7 +25,7 @@ def resolve_worker_nodes(config: Config, workers: Sequence[Worker]) -> list[RayN
 def resolve_nodes_to_remove(shared_config: SharedConfig, address: str) -> list[RayNode]:
     config = shared_config.load()
     named_workers = [
-        (source.worker_names_by_identity[entry.identity], entry)
+        (source.names_by_place[entry.place], entry)
         for source in (shared_config.file.load(), config)
         for entry in source.workers
     ]

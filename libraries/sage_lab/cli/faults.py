@@ -50,7 +50,7 @@ def list_command() -> None:
     for kind in catalogue():
         options = [f"{option.name}={option.default}: {option.meaning}" for option in kind.options]
         rows.append([kind.family.value, kind.name, "\n".join([kind.does, *options])])
-    print_table(("FAMILY", "FAULT", "EFFECT AND OPTIONS"), rows, wrap_last_column=True)
+    print_table(("FAMILY", "FAULT", "EFFECT AND OPTIONS"), rows, text=True)
 
 
 @faults.command("inject")
@@ -187,7 +187,7 @@ def matrix_command(name: str | None) -> None:
                 _format_reasons(reason_by_provider),
             ]
         )
-    print_table(("FAULT", *(lab.upper() for lab in PROVIDERS), "WHY NOT"), rows, wrap_last_column=True)
+    print_table(("FAULT", *(lab.upper() for lab in PROVIDERS), "WHY NOT"), rows, text=True)
 
 
 def _format_reasons(reasons: dict[str, str]) -> str:

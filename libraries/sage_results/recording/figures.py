@@ -99,12 +99,10 @@ class Figures:
 
         The limit is measured from the end of the fault.
         """
-        return self._compare_with_limit(
-            self.seconds_from_heal_to_repair, self.repaired_limit, self.watched - self._fault_duration
-        )
+        return self._compare_with_limit(self.repaired_after, self.repaired_limit, self.watched - self._fault_duration)
 
     @property
-    def seconds_from_heal_to_repair(self) -> float | None:
+    def repaired_after(self) -> float | None:
         """Return the seconds from the end of the fault until all affected nodes had recovered.
 
         A test's recovery limit is measured in the same way. The result is 0 if the nodes recovered before the fault
@@ -123,7 +121,7 @@ class Figures:
         return self.fault.limits.repaired if self.fault.limits else None
 
     @property
-    def has_test_row_failed(self) -> bool:
+    def row_failed(self) -> bool:
         return self.fault.limits is not None and self.fault.limits.failed
 
     def to_dict(self) -> dict[str, Any]:
@@ -165,7 +163,7 @@ class Figures:
     def _compare_with_limit(self, seconds: float | None, limit: float | None, observed_seconds: float) -> BudgetVerdict:
         if limit is None:
             return BudgetVerdict.NO_BUDGET
-        if not self.has_test_row_failed:
+        if not self.row_failed:
             return BudgetVerdict.WITHIN_BUDGET  # the test step passed, so it has already checked this limit
         if seconds is None:
             return BudgetVerdict.OVER_BUDGET if observed_seconds > limit else BudgetVerdict.UNDECIDED

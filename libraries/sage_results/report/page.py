@@ -169,8 +169,7 @@ def summarise_fault_timings(run: Run) -> list[TimingSummary]:
         (timings.noticed, timings.noticed_limit, timings.noticed_kept) for timings in timings_with_limits
     ]
     repair_results = [
-        (timings.seconds_from_heal_to_repair, timings.repaired_limit, timings.repaired_kept)
-        for timings in timings_with_limits
+        (timings.repaired_after, timings.repaired_limit, timings.repaired_kept) for timings in timings_with_limits
     ]
     return [*_summarise_times("Detected", detection_results), *_summarise_times("Repaired", repair_results)]
 

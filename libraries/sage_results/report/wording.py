@@ -54,8 +54,8 @@ def format_detection_time(fault_timings: Figures) -> str:
 
 def format_repair_time(fault_timings: Figures) -> str:
     """Format the time from the end of a fault until recovery. If the nodes did not recover, describe what happened."""
-    if fault_timings.seconds_from_heal_to_repair is not None:
-        return format_seconds(fault_timings.seconds_from_heal_to_repair)
+    if fault_timings.repaired_after is not None:
+        return format_seconds(fault_timings.repaired_after)
     if fault_timings.quarantined is not None:
         return f"quarantined after {format_seconds(fault_timings.quarantined)}"
     is_repair_expected = fault_timings.noticed is not None or fault_timings.repaired_limit is not None
@@ -72,7 +72,7 @@ def describe_verdict(fault_timings: Figures) -> tuple[str, bool]:
         return "no effect", False
     if BudgetVerdict.OVER_BUDGET in {fault_timings.noticed_kept, fault_timings.repaired_kept}:
         return "too late", False
-    if fault_timings.has_test_row_failed:
+    if fault_timings.row_failed:
         return "failed", False
     return ("in time" if fault_timings.fault.limits else ""), True
 

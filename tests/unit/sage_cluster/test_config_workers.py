@@ -174,7 +174,7 @@ def test_a_bad_worker_never_reaches_the_file(tmp_path: Path) -> None:
 def names_of(manager: ConfigManager) -> dict[tuple[str, int], str]:
     """The name of each worker by its place."""
     config = manager.load()
-    return {(worker.host, worker.port): config.compute_worker_names()[worker.identity] for worker in config.workers}
+    return {(worker.host, worker.port): config.worker_names()[worker.identity] for worker in config.workers}
 
 
 @pytest.mark.parametrize(
@@ -191,7 +191,7 @@ def names_of(manager: ConfigManager) -> dict[tuple[str, int], str]:
 )
 def test_no_two_nodes_have_one_name(head: str, workers: object, names: list[str]) -> None:
     config = Config.model_validate({"head": {"host": head}, "workers_ssh_hosts": workers})
-    assert list(config.compute_worker_names().values()) == names
+    assert list(config.worker_names().values()) == names
 
 
 @pytest.mark.parametrize(
@@ -278,7 +278,7 @@ def test_a_worker_has_a_directory_of_its_own_where_another_node_may_be(
 ) -> None:
     data = {"head": {"host": head}, "worker": {"temp_dir": "/tmp/r"}, "workers_ssh_hosts": workers}
     config = Config.model_validate(data)
-    assert [config.get_worker_temp_dir(worker) for worker in config.workers] == directories
+    assert [config.worker_directory(worker) for worker in config.workers] == directories
 
 
 def test_one_of_several_workers_on_one_host_comes_and_goes_by_its_name(tmp_path: Path) -> None:

@@ -135,4 +135,4 @@ def test_an_argument_that_another_place_says_is_refused() -> None:
 def test_a_directory_that_one_worker_is_given_is_taken_as_it_is() -> None:
     workers = [{"host": "localhost", "name": "w1", "temp_dir": "/tmp/w"}, {"host": "localhost", "name": "w2"}]
     config = Config.model_validate({"worker": {"temp_dir": "/tmp/r"}, "workers_ssh_hosts": workers})
-    assert [config.get_worker_temp_dir(worker) for worker in config.workers] == ["/tmp/w", "/tmp/r-w2"]
+    assert [config.worker_directory(worker) for worker in config.workers] == ["/tmp/w", "/tmp/r-w2"]
