@@ -91,7 +91,7 @@ def remove(name: str) -> bool:
 def kill_process_group(pid: int, name: str) -> None:
     """Kill the process group led by ``pid``, if that process is still in the cgroup ``name``."""
     with contextlib.suppress(ProcessLookupError, FileNotFoundError):
-        is_member = f"/{name}" in Path(f"/proc/{pid}/cgroup").read_text(encoding="utf-8")
+        is_member = _contains_cgroup(Path(f"/proc/{pid}/cgroup").read_text(encoding="utf-8"), name)
         if is_member and os.getpgid(pid) == pid:
             os.killpg(pid, signal.SIGKILL)
 
@@ -207,8 +207,13 @@ def _walk_cgroups(groups: list[Path]) -> list[Path]:
 def _kill_if_in_cgroup(pid: int, name: str) -> None:
     """Kill a process if it is still in the named cgroup. The check is needed because the PID may have been reused."""
     with contextlib.suppress(ProcessLookupError, FileNotFoundError):
-        if f"/{name}" in Path(f"/proc/{pid}/cgroup").read_text(encoding="utf-8"):
+        if _contains_cgroup(Path(f"/proc/{pid}/cgroup").read_text(encoding="utf-8"), name):
             os.kill(pid, signal.SIGKILL)
+
+
+def _contains_cgroup(proc_cgroup_text: str, name: str) -> bool:
+    """Return whether the text of /proc/PID/cgroup lists the named cgroup or one of its descendants."""
+    return any(f"/{name}/" in f"{line}/" for line in proc_cgroup_text.splitlines())
 
 
 def _list_pids(groups: list[Path]) -> set[int]:

@@ -58,3 +58,10 @@ def test_swap_is_forbidden_by_the_files_that_the_kernel_has(
     monkeypatch.setattr(cgroups, "list_hierarchies", lambda: [tmp_path / "pids", tmp_path / "memory"])
     cgroups.disable_swap("node")
     assert {file.name: file.read_text().strip() for file in group.iterdir()} == before | changed
+
+
+@pytest.mark.parametrize(
+    ("path", "is_member"), [("/labs/worker-1", True), ("/labs/worker-1/ray", True), ("/labs/worker-10", False)]
+)
+def test_membership_compares_whole_cgroup_names(path: str, is_member: bool) -> None:
+    assert cgroups._contains_cgroup(f"4:memory:{path}\n0::/\n", "labs/worker-1") is is_member
