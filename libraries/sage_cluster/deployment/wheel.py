@@ -127,7 +127,7 @@ def read_wheel(path: Path) -> Wheel:
         with path.open("rb") as file, zipfile.ZipFile(file) as archive:
             return _parse_wheel(path, archive, file.fileno())
     except (OSError, zipfile.BadZipFile, zlib.error, NotImplementedError, RuntimeError, EOFError) as error:
-        raise _make_damaged_wheel_error(path, f"it cannot be read: {error or type(error).__name__}") from error
+        raise _make_damaged_wheel_error(path, f"it cannot be read: {str(error) or type(error).__name__}") from error
 
 
 def _parse_wheel(path: Path, archive: zipfile.ZipFile, descriptor: int) -> Wheel:

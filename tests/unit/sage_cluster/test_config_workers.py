@@ -174,7 +174,7 @@ def test_a_bad_worker_never_reaches_the_file(tmp_path: Path) -> None:
 def names_of(manager: ConfigManager) -> dict[tuple[str, int], str]:
     """The name of each worker by its place."""
     config = manager.load()
-    return {(worker.host, worker.port): config.worker_names()[worker.identity] for worker in config.workers}
+    return {(worker.host, worker.port): config.worker_names()[worker.place] for worker in config.workers}
 
 
 @pytest.mark.parametrize(

@@ -170,3 +170,13 @@ def test_a_damaged_index_is_ignored(tmp_path: Path, text: str) -> None:
     path = make_wheel(tmp_path)
     path.with_suffix(wheel_index.INDEX_SUFFIX).write_text(text)
     assert wheel_index.read_cached_wheel(path) == read_wheel(path)
+
+
+def test_a_read_error_without_a_message_is_named_by_its_type(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def fail(*_: object) -> None:
+        raise EOFError
+
+    path = make_wheel(tmp_path)
+    monkeypatch.setattr(zipfile, "ZipFile", fail)
+    with pytest.raises(DeploymentError, match="it cannot be read: EOFError"):
+        read_wheel(path)
