@@ -13,7 +13,8 @@ options = parser.parse_args()
 
 ray.init()
 ray.data.DataContext.get_current().enable_progress_bars = False
-numbers = ray.data.range(options.rows, override_num_blocks=12)
+# Unlike ray.data.range, this starts no read tasks, to which --max-retries would not apply.
+numbers = ray.data.from_items([{"id": number} for number in range(options.rows)], override_num_blocks=12)
 retries = {} if options.max_retries is None else {"max_retries": options.max_retries}
 rows = numbers.map_batches(square, batch_size=None, **retries).take_all()
 Path("squares.csv").write_text("".join(sorted(f"{row['id']},{row['square']}\n" for row in rows)))
