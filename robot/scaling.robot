@@ -211,7 +211,7 @@ Scaling Is Refused During Another Operation Unless Told To Wait
     And Node Should Be Clean    ${SPARE}
 
 Rolling Restart Triggers No Repair
-    Given Automatic Repair Is Enabled
+    Given Enable Automatic Repair
     And Start Driver Script    rounds_until_told.py
     When Start Background Operation    restart    --rolling
     Then Background Operation Should Print    worker-1: draining
@@ -279,7 +279,7 @@ The Cluster Is Running With Only These Workers
     Stop And Remove All Workers Except    @{workers}
     The Cluster Is Running
 
-Automatic Repair Is Enabled
+Enable Automatic Repair
     [Documentation]    From now on the supervisor repairs what fails, and repairs are counted.
     Configure    recovery.enabled    true
     The Cluster Is Running

@@ -60,7 +60,7 @@ class ClusterReport:
             workers=workers,
             unknown_nodes=tuple(node.name for node in unknown_nodes(rows, [head, *workers])),
             problem=head.problem,
-            supervisor=self._get_supervisor_views(),
+            supervisor=self._get_supervised_node_states(),
             incidents=find_last_incidents(self._context.journal.last(MAX_EVENTS_TO_SCAN)),
             warnings=tuple(
                 self._collect_warnings({node.name for node in (head, *workers) if node.state is NodeState.STOPPED})
@@ -105,7 +105,7 @@ class ClusterReport:
             holder["user"], holder["host"], holder["pid"], is_service, lease_age, self._leader_lease["is_live"]
         )
 
-    def _get_supervisor_views(self) -> dict[str, SupervisorView]:
+    def _get_supervised_node_states(self) -> dict[str, SupervisorView]:
         """Return each node's state as seen by the active supervisor. The result is empty if that data is stale."""
         if self._leader_lease is None or not self._is_held_by_other_controller(self._leader_lease):
             return {} if self._leader_lease and not self._leader_lease["is_live"] else self._supervision.states()

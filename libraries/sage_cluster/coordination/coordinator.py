@@ -25,8 +25,8 @@ from sage_cluster.coordination.proposal import ConfigEditProposal
 from sage_cluster.coordination.shared_config import SharedConfig
 from sage_cluster.coordination.three_way import ORIGIN_KEY
 from sage_cluster.coordination.unfinished import (
-    encode_unfinished_list_with_operation,
-    encode_unfinished_list_without_operation,
+    encode_after_adding,
+    encode_after_removing,
     find_first_attempt,
 )
 from sage_cluster.coordination.witnesses import WitnessClient, find_latest_lease, get_witnesses, merge_record_entries
@@ -125,9 +125,7 @@ class Coordinator:
                     if not (comparison := self.config.compare()).has_origin_record:
                         self.update_shared_config({ORIGIN_KEY: list(comparison.get_unrecorded_edits())})
             self._save_unfinished_operations_on_release(
-                initial_unfinished_json
-                if self.is_refused
-                else encode_unfinished_list_without_operation(self.intent, operation)
+                initial_unfinished_json if self.is_refused else encode_after_removing(self.intent, operation)
             )
         except SageError:  # it was refused, not interrupted
             if self._lease is initial_lease:
@@ -162,9 +160,7 @@ class Coordinator:
             self.record_intent(
                 {
                     **extra_intent_values,
-                    UNFINISHED_OPERATIONS_KEY: encode_unfinished_list_with_operation(
-                        self.intent, lease.operation, lease.clock
-                    ),
+                    UNFINISHED_OPERATIONS_KEY: encode_after_adding(self.intent, lease.operation, lease.clock),
                 },
                 send_immediately=True,
             )

@@ -62,6 +62,6 @@ def run(command: Callable[[Any], Any], spec_json: str) -> str:
 
 
 def send(text: str, frame: str) -> None:
-    """Write one line to standard output. The prefix ``frame`` lets the controller tell it from other output."""
+    """Write one line to standard output. ``frame`` is a prefix that distinguishes it from other output."""
     sys.stdout.write(f"{frame}{text}\n")
     sys.stdout.flush()

@@ -9,7 +9,7 @@ from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import NEW_HEAD_KEY
 from sage_cluster.model import SupervisorView
 from sage_cluster.on_node.intent import ALL_NODES_KEY
-from sage_cluster.operation import SERVICE_OPERATION, SUPERVISE_OPERATION
+from sage_cluster.operation import SUPERVISE_AS_SERVICE, SUPERVISE_OPERATION
 from sage_cluster.supervision.alerts import AlertDispatcher
 from sage_cluster.supervision.event_command import EventCommand
 from sage_cluster.supervision.health_checks import HealthChecks
@@ -29,7 +29,7 @@ class SupervisorComponents:
         self.is_service = is_service
         self._context = context
         self._coordinator = context.coordinator
-        self._leadership = Leadership(context, SERVICE_OPERATION if is_service else SUPERVISE_OPERATION)
+        self._leadership = Leadership(context, SUPERVISE_AS_SERVICE if is_service else SUPERVISE_OPERATION)
         self._metrics = Metrics(context, self._leadership)
         self._command = EventCommand(context)
         self._alerts = AlertDispatcher(context, self._leadership, [self._metrics, self._command])

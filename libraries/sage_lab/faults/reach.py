@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from sage_lab.faults.agent import call_on_node
 from sage_lab.faults.errors import FaultError
 from sage_lab.faults.on_node import connection_probe, exchange
-from sage_lab.faults.on_node.protocol import ExchangeRequest, ProbeRequest
+from sage_lab.faults.on_node.protocol import ProbeRequest, UdpExchangeRequest
 from sage_lab.lab import Lab
 
 CONTROLLER_NAME = "controller"
@@ -61,7 +61,7 @@ def measure_traffic(
     """
     node_address = (lab.node(node).cluster_address, port or random.choice(_RANDOM_PORT_RANGE))  # noqa: S311 - no secret
     peer_address = (_get_peer_address(lab, peer), port or random.choice(_RANDOM_PORT_RANGE))  # noqa: S311
-    node_request: ExchangeRequest = {
+    node_request: UdpExchangeRequest = {
         "local": node_address,
         "peer": peer_address,
         "token": secrets.token_hex(8),
@@ -69,7 +69,7 @@ def measure_traffic(
         "burst": packets_per_burst,
         "seconds": seconds,
     }
-    peer_request: ExchangeRequest = {
+    peer_request: UdpExchangeRequest = {
         **node_request,
         "local": peer_address,
         "peer": node_address,

@@ -12,14 +12,14 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from sage_lab.faults.on_node.protocol import ExchangeRequest
+    from sage_lab.faults.on_node.protocol import UdpExchangeRequest
 
 _DATAGRAM_HEADER = struct.Struct("!16sI")
 _SEND_INTERVAL = 0.01
 _RECEIVE_TIMEOUT = 0.002
 
 
-def exchange_datagrams(request: ExchangeRequest, should_stop: Callable[[], bool]) -> dict[str, int]:
+def exchange_datagrams(request: UdpExchangeRequest, should_stop: Callable[[], bool]) -> dict[str, int]:
     """Send numbered datagrams to a peer and receive datagrams from it, until ``should_stop`` returns true.
 
     Returns the counts ``sent``, ``received``, ``missing``, ``duplicates`` and ``disordered``. ``received`` does not
@@ -68,7 +68,7 @@ def count_packets(sequence_numbers: Sequence[int]) -> dict[str, int]:
     }
 
 
-def handle_request(request: ExchangeRequest) -> dict[str, int]:
+def handle_request(request: UdpExchangeRequest) -> dict[str, int]:
     """Exchange datagrams with a peer for the requested number of seconds, and return the packet counts."""
     deadline = time.monotonic() + request["seconds"]
     return exchange_datagrams(request, lambda: time.monotonic() >= deadline)

@@ -18,7 +18,7 @@ class EffectRequest(TypedDict):
     lease: float
 
 
-class ExchangeRequest(TypedDict):
+class UdpExchangeRequest(TypedDict):
     """The settings for one of two machines that exchange UDP datagrams.
 
     Every 10 ms, the machine sends ``burst`` datagrams from the address ``local`` to the address ``peer``. Each datagram
