@@ -85,7 +85,7 @@ class PipePool:
     def stream(self, _: Target, argv: list[str], greeting: str) -> PipeStream:
         return PipeStream(argv, self.spoil)
 
-    def drop(self, target: Target) -> None:
+    def disconnect(self, target: Target) -> None:
         self.dropped.append(target)
 
 

@@ -35,8 +35,8 @@ class BackgroundKeywords(Component):
     def start_background_operation(self, *words: str) -> None:
         """Starts ``sage-cluster`` with these arguments in the background, one argument per cell.
 
-        Does not fail if the operation does: follow it with `Background Operation Should End` and `The Operation Should
-        Succeed`.
+        Does not fail if the operation does: follow it with `Background Operation Should End` and
+        `The Operation Should Succeed`.
 
         | Start Background Operation | scale | add | new-worker |
         """
@@ -102,8 +102,8 @@ class BackgroundKeywords(Component):
     def interrupt_the_background_operation(self) -> None:
         """Sends Ctrl-C to the last operation started by `Start Background Operation`, unless it has already ended.
 
-        Fails unless it exits with status 130 within a minute. Check its last output with `Background Operation Should
-        Print`.
+        Fails unless it exits with status 130 within a minute. Check its last output with
+        `Background Operation Should Print`.
 
         | Interrupt The Background Operation |
         """

@@ -424,49 +424,45 @@ class Config(Section):
         worker_layers = self.settings_of_lists.get(worker.place) or [(str(worker), worker)]
         return merge_settings([*worker_layers, ("worker", self.worker), ("remote", self.remote)])
 
-    def configured(self, requested_worker: Worker) -> Worker:
+    def configured(self, wanted: Worker) -> Worker:
         """Look up a worker in the configuration by host, port and, if it has one, name.
 
-        Return ``requested_worker`` unchanged if there is no match. Raises ConfigError if several workers match.
+        Return ``wanted`` unchanged if there is no match. Raises ConfigError if several workers match.
         """
         names = self.names_by_place
         workers_at_address = [
-            worker
-            for worker in self.workers
-            if (worker.host, worker.port) == (requested_worker.host, requested_worker.port)
+            worker for worker in self.workers if (worker.host, worker.port) == (wanted.host, wanted.port)
         ]
-        matching_workers = [
-            worker for worker in workers_at_address if requested_worker.name in (None, names[worker.place])
-        ]
+        matching_workers = [worker for worker in workers_at_address if wanted.name in (None, names[worker.place])]
         if len(matching_workers) > 1:
             matching_names = ", ".join(names[worker.place] for worker in matching_workers)
             raise ConfigError(
-                f"several workers are at {requested_worker}: {matching_names}", fix="give the name of the one you mean"
+                f"several workers are at {wanted}: {matching_names}", fix="give the name of the one you mean"
             )
-        return matching_workers[0] if matching_workers else requested_worker
+        return matching_workers[0] if matching_workers else wanted
 
     @cached_property
     def names_by_place(self) -> dict[WorkerIdentity, str]:
         """A mapping from each configured worker's (host, port, name) tuple to its node name."""
         return self.worker_names()
 
-    def worker_names(self, extra_workers: Iterable[Worker] = ()) -> dict[WorkerIdentity, str]:
+    def worker_names(self, more: Iterable[Worker] = ()) -> dict[WorkerIdentity, str]:
         """Return a mapping from each worker's (host, port, name) tuple to its node name.
 
-        ``extra_workers`` lists additional workers that are not in the configuration yet.
+        ``more`` lists additional workers that are not in the configuration yet.
         """
         workers: dict[WorkerIdentity, Worker] = {}
-        for worker in (*self.workers, *extra_workers):
+        for worker in (*self.workers, *more):
             workers.setdefault(worker.place, worker)
         return choose_node_names(self.head.host, workers.values())
 
-    def name_of(self, worker: Worker, *, other_new_workers: Iterable[Worker] = ()) -> str:
+    def name_of(self, worker: Worker, *, beside: Iterable[Worker] = ()) -> str:
         """Return the node name of a worker, which need not be configured yet.
 
-        ``other_new_workers`` lists other workers that are being added at the same time. Raises ConfigError if a new
+        ``beside`` lists other workers that are being added at the same time. Raises ConfigError if a new
         worker's name is already taken.
         """
-        names = self.worker_names([*map(self.configured, other_new_workers), worker]) | self.names_by_place
+        names = self.worker_names([*map(self.configured, beside), worker]) | self.names_by_place
         name = names.pop(worker.place)
         if name in (self.head.host, *names.values()):
             raise ConfigError(f"another node is named {name}", where=f"worker {worker}", fix="give it another name")

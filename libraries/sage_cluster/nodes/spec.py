@@ -76,7 +76,7 @@ def get_worker_node(config: Config, worker: Worker, *, other_new_workers: Sequen
     Raises ConfigError if ``worker`` matches several configured workers, or if it is new and its name is taken.
     """
     worker = config.configured(worker)
-    return _build_worker_node(config, worker, config.name_of(worker, other_new_workers=other_new_workers))
+    return _build_worker_node(config, worker, config.name_of(worker, beside=other_new_workers))
 
 
 def get_worker_nodes(config: Config, limit: int | None = None) -> list[RayNode]:

@@ -63,13 +63,13 @@ _FAULT_MARKER_PATTERN = re.compile(
 class NodeSnapshot:
     """A snapshot of one node's state.
 
-    ``observation`` is None unless the node is running. ``clock`` holds a lower and an upper bound, in seconds, for the
+    ``observed`` is None unless the node is running. ``clock`` holds a lower and an upper bound, in seconds, for the
     offset between the node's clock and this machine's clock.
     """
 
     state: State
     plugged: bool
-    observation: NodeObservation | None = None
+    observed: NodeObservation | None = None
     clock: tuple[float, float] = (0.0, 0.0)
 
 
@@ -125,7 +125,7 @@ def _compare_node(
                 Origin.TEST,
             )
         )
-    old_state, new_state = snapshot_before.observation, snapshot_after.observation
+    old_state, new_state = snapshot_before.observed, snapshot_after.observed
     if old_state is None or new_state is None:
         return changes
     for key, label in _LABELS_BY_FIELD.items():

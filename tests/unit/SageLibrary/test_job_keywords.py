@@ -35,7 +35,7 @@ def job(tmp_path, monkeypatch):
         return JobKeywords(context)
 
     yield write
-    context.cleanups.close()
+    context.cleanups.close_scope()
 
 
 def test_a_job_gets_the_address_and_the_slowdown(job, monkeypatch):
@@ -65,13 +65,13 @@ def test_a_job_outlives_its_test_and_is_removed_with_the_suite(job, tmp_path):
     link = tmp_path / "directory"
     keywords = job("os.symlink(os.getcwd(), sys.argv[2]); print('running'); print('answer 1'); time.sleep(60)")
     cleanups = keywords.context.cleanups
-    cleanups.open()
-    cleanups.open()
+    cleanups.open_scope()
+    cleanups.open_scope()
     keywords.start_driver_script(SCRIPT, str(link))
-    cleanups.close()
+    cleanups.close_scope()
     keywords.driver_script_output_should_be("1")
     assert link.exists()
-    cleanups.close()
+    cleanups.close_scope()
     assert not link.exists()
     with pytest.raises(AssertionError, match="call 'Start Driver Script' first"):
         keywords.driver_script_output_should_be("1")

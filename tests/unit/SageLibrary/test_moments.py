@@ -28,7 +28,7 @@ class Operation:
         self.known.append(f"worker-{len(self.known)}: draining")
         return "\n".join(self.known)
 
-    def await_end(self, _: object) -> None:
+    def await_last_result(self, _: object) -> None:
         self.known.append("let end")
 
     def kill_all(self) -> None:

@@ -187,7 +187,11 @@ def test_a_kept_worker_that_cannot_find_its_head_any_more_is_repaired(last: dict
 def test_a_node_that_a_person_started_again_is_not_judged_by_the_trouble_before() -> None:
     """It had been in trouble for minutes: without a new beginning, Ray's late view alone would fence it at once."""
     node = record(
-        last=beats(), state=Health.QUARANTINED, unhealthy_since=NOW - 60, attempts=2, tried=["start: started"]
+        last=beats(),
+        state=Health.QUARANTINED,
+        unhealthy_since=NOW - 60,
+        attempts=2,
+        attempted_repairs=["start: started"],
     )
     node.reset(NOW)
     node.state = Health.SUSPECT

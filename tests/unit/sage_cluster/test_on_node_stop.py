@@ -78,7 +78,7 @@ def test_a_head_with_several_addresses_is_one_cluster(
     fakes: Fakes, tmp_path: Path, head: socket.socket, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     addresses = iter(["192.0.2.1", "192.0.2.2"])
-    monkeypatch.setattr(stop_module, "resolve", lambda _: next(addresses))
+    monkeypatch.setattr(stop_module, "resolve_host", lambda _: next(addresses))
     raylet = fakes.raylet(
         tmp_path, f"--gcs-address=127.0.0.1:{head.getsockname()[1]}", environ={HEAD_HOST_VARIABLE: "head"}
     )
