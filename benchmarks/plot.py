@@ -82,26 +82,31 @@ def _save_svg(figure: Figure, output: Path) -> None:
 def _iter_comparisons(measurements: dict[str, Any]) -> Iterator[tuple[str, list[float]]]:
     """Yield a (label, ratios) pair for each comparison. A ratio is another tool's time divided by sage-cluster's."""
     our_client, *other_clients = CLIENT_NAMES
-    fanout = measurements.get("fanout", {})
-    for case in fanout.get("cases", ()):
-        for name in fanout.get("clients", other_clients):
+    fanout_results = measurements.get("fanout", {})
+    for case in fanout_results.get("cases", ()):
+        for name in fanout_results.get("clients", other_clients):
             if name != our_client:
-                yield f"{name}, {case}", _load_ratios(fanout, f"{name} {case}", f"{our_client} {case}")
+                yield (
+                    f"{name}, {case}",
+                    _compute_measurement_ratios(fanout_results, f"{name} {case}", f"{our_client} {case}"),
+                )
     ray_up_results = measurements.get("ray-up", {})
     for operation in ("start", "stop"):
         yield (
             f"{RAY_UP_VARIANT}, {operation}",
-            _load_ratios(ray_up_results, f"{RAY_UP_VARIANT} {operation}", f"{MANAGER_VARIANT} {operation}"),
+            _compute_measurement_ratios(
+                ray_up_results, f"{RAY_UP_VARIANT} {operation}", f"{MANAGER_VARIANT} {operation}"
+            ),
         )
     deployment = measurements.get("deployment", {})
     for case in deployment.get("cases", ()):
         yield (
             f"{RSYNC_VARIANT}, {case}",
-            _load_ratios(deployment, f"{RSYNC_VARIANT} {case}", f"{MANAGER_VARIANT} {case}"),
+            _compute_measurement_ratios(deployment, f"{RSYNC_VARIANT} {case}", f"{MANAGER_VARIANT} {case}"),
         )
 
 
-def _load_ratios(measurement: dict[str, Any], variant: str, baseline: str) -> list[float]:
+def _compute_measurement_ratios(measurement: dict[str, Any], variant: str, baseline: str) -> list[float]:
     return compute_time_ratios(
         [Sample.from_dict(sample) for sample in measurement.get("samples", ())], variant, baseline
     )

@@ -11,12 +11,14 @@ from sage_lab import Lab
 from sage_results.recording.recording import ALIVE
 from SageLibrary.observers.ray_watch import QUERY_ERRORS, query_nodes
 
-ALIVE_TIMEOUT_SECONDS = 30.0
+NODES_ALIVE_TIMEOUT_SECONDS = 30.0
 POLL_SECONDS = 0.1
 QUERY_TIMEOUT_SECONDS = 5.0
 
 
-def wait_for_all_nodes_alive(lab: Lab, config: Config, timeout: float = ALIVE_TIMEOUT_SECONDS) -> list[dict[str, Any]]:
+def wait_for_all_nodes_alive(
+    lab: Lab, config: Config, timeout: float = NODES_ALIVE_TIMEOUT_SECONDS
+) -> list[dict[str, Any]]:
     """Wait until all of the lab's nodes, and no others, are ALIVE in Ray. Raises BenchmarkError on timeout."""
     expected_names = sorted(node.name for node in lab.nodes)
     head_address = lab.node("head").cluster_address

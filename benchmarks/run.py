@@ -51,12 +51,14 @@ def run(
     and the others still run.
     """
     results: dict[str, Any] = {**describe_machine(command), "repeat": repeat, "measurements": {}}
-    for name, labs, arguments in _plan_benchmarks(kinds, repeat, is_quick_run=is_quick_run, is_full_run=is_full_run):
+    for name, lab_names, arguments in _plan_benchmarks(
+        kinds, repeat, is_quick_run=is_quick_run, is_full_run=is_full_run
+    ):
         log(f"== {name}")
         try:
             results["measurements"][name] = _run_benchmark(arguments)
         finally:  # remove the labs even on Ctrl-C
-            for lab in labs:
+            for lab in lab_names:
                 sweep(lab)
         output.parent.mkdir(parents=True, exist_ok=True)
         output.write_text(json.dumps(results, indent=1) + "\n", encoding="utf-8")

@@ -12,13 +12,13 @@ from benchmarks.simulation.nodes import simulated_nodes
 
 OPERATIONS = ("start", "status", "supervise")
 WORKER_COUNTS = (10, 100, 1000)
-LINEAR_METRICS = ("cpu", "watch_cores", "memory", "threads", "files")
+LINEAR_GROWTH_METRICS = ("cpu", "watch_cores", "memory", "threads", "files")
 """The metrics that must grow at most linearly with the number of nodes.
 
 Wall time is excluded because other programs affect it. ``cpu_next`` (the CPU time of a repeated status call) is
 excluded because it is only 0.02 s for ten nodes, which is less than the noise between runs.
 """
-EXEMPT_OPERATION_AND_METRIC = ("supervise", "cpu")
+GROWTH_CHECK_EXEMPTION = ("supervise", "cpu")
 """The operation and metric that are exempt from the check for linear growth.
 
 During start-up, the supervisor already watches some nodes while it logs in to the rest.
@@ -61,8 +61,8 @@ def find_superlinear_growth(rows: list[dict[str, Any]]) -> list[str]:
         operation_rows = [row for row in rows if row["operation"] == operation]
         for smaller_run, larger_run in pairwise(operation_rows):
             worker_count_ratio = larger_run["workers"] / smaller_run["workers"]
-            for metric in LINEAR_METRICS:
-                if (operation, metric) == EXEMPT_OPERATION_AND_METRIC:
+            for metric in LINEAR_GROWTH_METRICS:
+                if (operation, metric) == GROWTH_CHECK_EXEMPTION:
                     continue
                 if (
                     metric in smaller_run

@@ -129,20 +129,20 @@ class _NodeStateTracker:
             self._states = {name: state["state"] for name, state in states.items()}
             self._state_changed.notify_all()
 
-    def wait_for_state(self, names: list[str], state: str, *, negate: bool = False) -> None:
-        """Wait until all named nodes are in ``state``. If ``negate`` is true, wait until none of them is.
+    def wait_for_state(self, names: list[str], state: str, *, until_state_is_left: bool = False) -> None:
+        """Wait until all named nodes are in ``state``. If ``until_state_is_left`` is true, wait until none of them is.
 
         Raises BenchmarkError on timeout.
         """
 
         def list_pending_nodes() -> list[str]:
-            return [name for name in names if (self._states.get(name) == state) is negate]
+            return [name for name in names if (self._states.get(name) == state) is until_state_is_left]
 
         with self._state_changed:
             if not self._state_changed.wait_for(lambda: not list_pending_nodes(), STATE_TIMEOUT_SECONDS):
                 pending_nodes = [f"{name}: {self._states.get(name)}" for name in list_pending_nodes()]
                 raise BenchmarkError(
-                    f"{len(pending_nodes)} nodes are {'still' if negate else 'not'} {state} "
+                    f"{len(pending_nodes)} nodes are {'still' if until_state_is_left else 'not'} {state} "
                     f"after {STATE_TIMEOUT_SECONDS:g} s: {pending_nodes[:5]}",
                     where="supervise",
                     fix="-",
@@ -178,7 +178,7 @@ def _measure_supervisor(config: ConfigManager) -> dict[str, Any]:
         nodes.probe(target)  # log in now, so that it does not count as detection time
         killed_at = time.monotonic()
         nodes.kill_raylet(target)
-        state_tracker.wait_for_state(names[-1:], "running", negate=True)
+        state_tracker.wait_for_state(names[-1:], "running", until_state_is_left=True)
         metrics["noticed"] = time.monotonic() - killed_at
         state_tracker.wait_for_state(names[-1:], "running")
         metrics["repaired"] = time.monotonic() - killed_at

@@ -37,14 +37,16 @@ def build_targets_table(measurements: dict[str, Any]) -> Table:
         num_rounds_with_aborts = sum(bool(sample.error or sample.details["retries"]) for sample in samples)
         label = f"{measurements['burst']['workers']} workers started at once"
         table.add_row(label, f"aborts in {num_rounds_with_aborts} of {len(samples)} rounds", "no abort in 10 rounds")
-    if stalls := {
+    if stall_seconds := {
         stall_row["way"]: stall_row["stall"]
         for stall_row in measurements.get("stall", {}).get("rows", ())
         if stall_row["work"] == "actors"
     }:
         label = "an actor's stall after a killed raylet, with the supervisor / without"
         table.add_row(
-            label, f"{stalls[SUPERVISED_VARIANT]:.1f} s / {stalls[UNSUPERVISED_VARIANT]:.1f} s", "never worse with it"
+            label,
+            f"{stall_seconds[SUPERVISED_VARIANT]:.1f} s / {stall_seconds[UNSUPERVISED_VARIANT]:.1f} s",
+            "never worse with it",
         )
     for row in measurements.get("scale", {}).get("rows", ()):
         if (row["operation"], row["workers"]) == ("supervise", SIMULATED_WORKER_COUNT):

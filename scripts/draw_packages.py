@@ -73,9 +73,9 @@ def find_import_edges(root_package: str, packages: list[str]) -> list[ImportEdge
     ]
 
 
-def _imports_directly(graph: grimp.ImportGraph, root_package: str, importer: str, imported: str) -> bool:
+def _imports_directly(graph: grimp.ImportGraph, root_package: str, importer: str, imported_package: str) -> bool:
     return bool(
-        graph.direct_import_exists(importer=f"{root_package}.{importer}", imported=f"{root_package}.{imported}")
+        graph.direct_import_exists(importer=f"{root_package}.{importer}", imported=f"{root_package}.{imported_package}")
     )
 
 

@@ -17,7 +17,7 @@ from benchmarks.errors import BenchmarkError
 from sage_cluster import ClusterManager
 from sage_lab.machine import kernel
 
-PAUSE_SECONDS = 3.0
+SUSPEND_DURATION_SECONDS = 3.0
 """How long processes are paused to simulate a suspended machine.
 
 This is longer than the benchmark's ``recovery.silent_after`` setting, after which a silent node counts as lost.
@@ -84,7 +84,7 @@ def inject_suspend(controller: ControllerHarness, rng: Random) -> None:
     for pid in (supervisor_pid, process.pid or 0):
         with suppress(ProcessLookupError):
             os.kill(pid, signal.SIGSTOP)
-    time.sleep(PAUSE_SECONDS)  # the simulated sleep
+    time.sleep(SUSPEND_DURATION_SECONDS)  # the simulated sleep
     for pid in (supervisor_pid, process.pid or 0):
         with suppress(ProcessLookupError):
             os.kill(pid, signal.SIGCONT)

@@ -86,13 +86,13 @@ def collect(
     journal: Path | None = None,
     faults: Path | None = None,
 ) -> Recording:
-    """Build a `Recording`. This is a backward-compatible wrapper for `sage_results.recording.recording.collect`."""
-    return _to_legacy_recording(recording.collect(begin, end, sights, marks, journal, faults))
+    """Build a `Recording`. A backward-compatible wrapper for `sage_results.recording.recording.build_recording`."""
+    return _to_legacy_recording(recording.build_recording(begin, end, sights, marks, journal, faults))
 
 
 def draw(recording: recording.Recording, title: str = "States of the nodes over time", ident: str = "t") -> str:  # noqa: ARG001 - today's picture has no ids
-    """Draw a chart of node states. This is a backward-compatible wrapper for `sage_results.report.lanes.draw`."""
-    return lanes.draw(recording, title)
+    """Draw a chart of node states. A backward-compatible wrapper for `sage_results.report.lanes.render_timeline`."""
+    return lanes.render_timeline(recording, title)
 
 
 class Timeline:
@@ -117,13 +117,13 @@ class Timeline:
         return list(self.current.ray)
 
     def measure(self, what: str, seconds: float) -> None:
-        self.current.measure(what, seconds)
+        self.current.record_duration(what, seconds)
 
     def measures(self) -> dict[str, list[float]]:
         return dict(self.current.measures)
 
     def mark(self, text: str) -> None:
-        self.current.mark(text)
+        self.current.add_marker(text)
 
     def recording(
         self, begin: float | None = None, journal: Path | None = None, faults: Path | None = None
@@ -131,14 +131,14 @@ class Timeline:
         return _to_legacy_recording(self.current.recording(begin, journal, faults))
 
     def svg(self) -> str:
-        return self.current.picture()
+        return self.current.render_html_chart()
 
 
 class Recorder:
-    """A backward-compatible wrapper for `SageLibrary.listeners.recorder.Recorder`."""
+    """A backward-compatible wrapper for `SageLibrary.listeners.recorder.RunRecorder`."""
 
     def __init__(self, source: Timeline) -> None:
-        self._current = recorder.Recorder(source.current)
+        self._current = recorder.RunRecorder(source.current)
 
     def start_test(self, name: str, suite: str) -> None:
         self._current.start_test(name, suite)

@@ -54,7 +54,7 @@ from SageLibrary.keywords.work import WorkloadKeywords
 from SageLibrary.listeners.cleanup import CleanupListener
 from SageLibrary.listeners.dry_run_places import ErrorLocationListener
 from SageLibrary.listeners.evidence import EvidenceListener
-from SageLibrary.listeners.lab_reminder import LabReminder
+from SageLibrary.listeners.lab_reminder import LabRemovalReminder
 from SageLibrary.listeners.literal_equals import LiteralEqualsListener
 from SageLibrary.listeners.live import ProgressFileListener
 from SageLibrary.listeners.paramiko_unchanged import RestoreParamikoListener
@@ -111,7 +111,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
         self.ROBOT_LIBRARY_LISTENER = [
             TimeoutListener(context),
             VerdictListener(context),
-            LabReminder(context),
+            LabRemovalReminder(context),
             EvidenceListener(context),
             ProgressFileListener(context),
             ErrorLocationListener(),

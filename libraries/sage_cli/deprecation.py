@@ -11,7 +11,7 @@ from typing import Any, ParamSpec, TypeVar
 
 Parameters = ParamSpec("Parameters")
 Result = TypeVar("Result")
-Class = TypeVar("Class", bound=type)
+ClassT = TypeVar("ClassT", bound=type)
 ArgumentConverter = Callable[[list[Any], dict[str, Any]], None]
 """A function that converts deprecated arguments to the current signature by modifying args and kwargs in place."""
 
@@ -64,7 +64,7 @@ def accept_deprecated_positional(*names: str) -> Callable[[Callable[Parameters, 
 
 def accept_deprecated_arguments(
     convert_arguments: ArgumentConverter, *, optional_parameter: str = ""
-) -> Callable[[Class], Class]:
+) -> Callable[[ClassT], ClassT]:
     """Return a class decorator that makes the constructor accept deprecated arguments.
 
     ``convert_arguments(args, kwargs)`` is called before the constructor, and must replace the deprecated arguments in
@@ -72,7 +72,7 @@ def accept_deprecated_arguments(
     ``optional_parameter``. The signature then allows callers to omit it.
     """
 
-    def decorate(cls: Class) -> Class:
+    def decorate(cls: ClassT) -> ClassT:
         original_init = cls.__init__  # type: ignore[misc]
 
         @functools.wraps(original_init)

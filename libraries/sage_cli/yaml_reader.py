@@ -73,7 +73,7 @@ class YamlReader:
         except YamlError as error:
             raise self._make_error_with_location(source_name, error) from error
 
-    def compose(self, text: str) -> Node | None:
+    def compose_root_node(self, text: str) -> Node | None:
         """Return the root node of YAML text without resolving merge keys. Validate the text with `parse` first."""
         root: Node | None = _Loader(self, text).get_single_node()
         return None if isinstance(root, ScalarNode) and root.value == "" and root.style is None else root
@@ -82,7 +82,7 @@ class YamlReader:
         if typo := find_typo(text, partial(_Loader, self)):
             raise YamlError(typo.message, typo.line, fix=typo.fix)
         try:
-            if (root := self.compose(text)) is None:
+            if (root := self.compose_root_node(text)) is None:
                 return None, None
             node_count, depth = _validate_node(root, {})
             if node_count > self.max_nodes:

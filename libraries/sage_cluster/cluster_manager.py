@@ -30,7 +30,7 @@ from sage_cluster.options import check_options
 from sage_cluster.progress import ProgressCallback, log_progress
 from sage_cluster.state.holder import current_timestamp
 from sage_cluster.steps.addresses import make_scale_operation, resolve_nodes_to_add, resolve_nodes_to_remove
-from sage_cluster.steps.former_heads import FormerHeads
+from sage_cluster.steps.former_heads import FormerHeadTracker
 from sage_cluster.steps.plan import DryRunPlanner
 from sage_cluster.steps.start import ClusterStart
 from sage_cluster.supervision.process import SupervisorProcess
@@ -180,7 +180,7 @@ class ClusterManager:
 
         def plan() -> Sequence[NodeResult]:
             with self._shared_config.assume_edited(get_keys_to_override()):
-                return self._plan_start(self._plans.reconcile)
+                return self._plan_start(self._plans.plan_reconcile)
 
         if dry_run:
             return self._dry_run("reconcile cluster", plan)
@@ -191,7 +191,7 @@ class ClusterManager:
             ) and not self._shared_config.adopted_edits:  # adopted edits come from another file
                 self._shared_config.mark_edited(keys)
                 self._coordinator.publish_operation()
-            warnings = FormerHeads(self._context).stop_reachable_heads()
+            warnings = FormerHeadTracker(self._context).stop_reachable_heads()
             results = self._start(is_reconcile=True)
             results[0] = _with_warnings(results[0], warnings)
             return [*results, self.workers.drain_unknown()] if _any_node_succeeded(results[0]) else results
@@ -459,7 +459,7 @@ class ClusterManager:
         return bool(self._coordinator.intent.value(f"{FORMER_HEAD_PREFIX}{host}"))
 
     def _forget_former_head(self, host: str) -> list[OperationResult]:
-        FormerHeads(self._context).forget(host)
+        FormerHeadTracker(self._context).forget_head(host)
         return [OperationResult("forget former head", (NodeResult(host, True, "forgotten"),))]
 
     def _set_paused(self, operation: str, pause_timestamp: str, wait: float) -> OperationResult:
@@ -482,13 +482,13 @@ class ClusterManager:
         The service's SSH key is also revoked on ``removed_workers``.
         """
 
-        def update() -> None:
+        def update_head_service() -> None:
             if self._coordinator.intent.value(SERVICE_DIGEST_KEY):
                 _make_head_service(self._context).revoke_key(removed_workers)
-                for failure in _make_head_service(self._context).refresh():
+                for failure in _make_head_service(self._context).update_config_if_outdated():
                     raise NodeError(f"the supervisor on the head cannot repair {failure.error}")
 
-        return _run_step("update supervisor", update)
+        return _run_step("update supervisor", update_head_service)
 
     def _stop_supervisor_unless_service(self) -> OperationResult:
         """Stop the supervisor process, unless it is a systemd service.
@@ -574,7 +574,7 @@ class ClusterManager:
         return [
             supervisor_result,
             workers_result,
-            _with_warnings(head_result, FormerHeads(self._context).stop_reachable_heads()),
+            _with_warnings(head_result, FormerHeadTracker(self._context).stop_reachable_heads()),
         ]
 
 

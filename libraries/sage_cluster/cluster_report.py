@@ -219,8 +219,8 @@ class ClusterReport:
         for author, names in stopped_nodes_by_operator.items():
             if author != get_user_at_host():
                 is_cluster_stopped = intent.value(ALL_NODES_KEY) and not intent.wanted
-                stopped_nodes = "all nodes" if is_cluster_stopped else _format_truncated_list(names)
-                yield f"{author} stopped or removed {stopped_nodes}"
+                stopped_nodes_text = "all nodes" if is_cluster_stopped else _format_truncated_list(names)
+                yield f"{author} stopped or removed {stopped_nodes_text}"
 
     def _iter_config_drift_warnings(self) -> Iterator[str]:
         nodes_by_changed_settings: dict[str, list[str]] = {}

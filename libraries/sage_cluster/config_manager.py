@@ -33,7 +33,7 @@ from sage_cluster.errors import ConfigError, NewerFormatError
 from sage_cluster.state.writing import ConcurrentWriteError, get_file_version, lock_for_writing, write_text_atomically
 
 LOCK_TIMEOUT_SECONDS = 10.0
-DEFAULT_PATHS = ("~/.sage/config.yaml", "~/.sage/cluster.yaml")
+DEFAULT_CONFIG_PATHS = ("~/.sage/config.yaml", "~/.sage/cluster.yaml")
 """The default locations of the configuration file, in order of preference.
 
 If neither file exists, the first path is used. The second path is the default of newer SAGE releases.
@@ -267,13 +267,13 @@ class ConfigManager:
     def _read_cached(self) -> tuple[Document, Config]:
         with self._cache_lock:
             # Stat before reading: a change in between then causes a second read, never a stale result.
-            file_identity = get_file_version(self._path)
-            if self._cache_entry is None or not file_identity or self._cache_entry[0] != file_identity:
+            file_version = get_file_version(self._path)
+            if self._cache_entry is None or not file_version or self._cache_entry[0] != file_version:
                 text = read_text(self._path)
                 if is_ini_inventory(text):
                     raise make_import_required_error(self._path, "ansible")
                 document = parse(self._path, text)
-                self._cache_entry = (file_identity, document, check(self._path, document))
+                self._cache_entry = (file_version, document, check(self._path, document))
             return self._cache_entry[1:]
 
     def _pin_names_before_removal(self, worker: Worker) -> None:
@@ -358,7 +358,8 @@ class ConfigManager:
 
 
 def _find_default_path() -> str:
-    return next((path for path in DEFAULT_PATHS if os.path.exists(os.path.expanduser(path))), DEFAULT_PATHS[0])  # noqa: PTH110, PTH111 - as above
+    paths = DEFAULT_CONFIG_PATHS
+    return next((path for path in paths if os.path.exists(os.path.expanduser(path))), paths[0])  # noqa: PTH110, PTH111 - as above
 
 
 def _find_worker_lists(data: ConfigData) -> list[tuple[ConfigData, str]]:

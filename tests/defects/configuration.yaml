@@ -81,7 +81,7 @@
   subtle: true
 - name: config import forgets who logs in, and with which key
   file: config/importers/ray_launcher.py
-  find: "draft.set(\"ssh\", ssh_setting, auth.get(auth_key),"
+  find: "draft.set(\"ssh\", ssh_setting, auth_section.get(auth_key),"
   put: "draft.set(\"ssh\", ssh_setting, None,"
   harm: The configuration made of a file of `ray up` reaches no node.
   caught_by: configuration / Ray Cluster Launcher YAML Is Imported

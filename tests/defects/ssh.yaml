@@ -142,8 +142,8 @@
   subtle: true
 - name: a revoked host key is accepted
   file: ssh/host_keys.py
-  find: "entry.blob in (key.blob, authority)"
-  put: "entry.blob == authority"
+  find: "entry.blob in (key.blob, ca_public_key)"
+  put: "entry.blob == ca_public_key"
   harm: Whoever has stolen a host's key is trusted, though it was revoked.
   caught_by: connection / Changed Host Key Is Refused
   subtle: true

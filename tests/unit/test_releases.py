@@ -22,7 +22,7 @@ from sage_lab.providers.registry import Choice
 from sage_lab.state import is_complete, read_description
 from sage_results.recording import history
 from sage_results.recording.figures import measure
-from sage_results.recording.recording import collect
+from sage_results.recording.recording import build_recording
 from sage_results.recording.run import Run
 from sage_results.report import green
 from sage_results.report.merged import write_report_with_reruns
@@ -122,7 +122,9 @@ def test_its_lab_opens_whole(stored):
     assert {entry.kind for entry in Ledger(directory).entries()} <= set(UNDO_HANDLERS)
     assert [(fault.kind, fault.targets) for fault in record.read_all(directory)] == [("sshd down", ("new-worker",))]
     killed, _ = measure(
-        collect(0, 1e12, journal=directory / "config.journal.jsonl", faults=directory / events.EVENT_LOG_FILE_NAME)
+        build_recording(
+            0, 1e12, journal=directory / "config.journal.jsonl", faults=directory / events.EVENT_LOG_FILE_NAME
+        )
     )
     assert list(killed.fault.injected_at) == ["worker-1"]
     assert 0 <= killed.noticed < killed.repaired

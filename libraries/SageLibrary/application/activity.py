@@ -21,7 +21,7 @@ from SageLibrary.work.running import parse_node_events
 
 SAMPLER_SCRIPT = Path(__file__).parent / "on_node/activity.py"
 STOP_TIMEOUT_SECONDS = 5.0
-Span = tuple[float, float]
+TimeSpan = tuple[float, float]
 
 
 @dataclass(frozen=True)
@@ -31,11 +31,11 @@ class NodeActivity:
     Times are on the local monotonic clock. A span that has not finished ends at infinity.
     """
 
-    spans: Mapping[str, Sequence[Span]]
+    spans: Mapping[str, Sequence[TimeSpan]]
 
     @classmethod
     def of(cls, events: Mapping[str, Iterable[Event]]) -> Self:
-        spans: dict[str, list[Span]] = {node: [] for node in events}
+        spans: dict[str, list[TimeSpan]] = {node: [] for node in events}
         for node, node_events in events.items():
             for event in node_events:
                 if event.name == "busy":

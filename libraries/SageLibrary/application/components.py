@@ -71,7 +71,7 @@ class PlacementHistory:
             else:
                 instances_by_source[source] = [
                     (component, node_names_by_address.get(address, HEAD_NODE_NAME))
-                    for component, address in _component_instances(event)
+                    for component, address in _iter_component_instances(event)
                 ]
             placement: dict[Component, Counter[str]] = defaultdict(Counter)
             for component, node in (instance for instances in instances_by_source.values() for instance in instances):
@@ -83,7 +83,7 @@ class PlacementHistory:
     def latest_placement(self) -> Placement:
         return self.changes[-1][1] if self.changes else {}
 
-    def copies(self) -> Counter[Component]:
+    def get_peak_instance_counts(self) -> Counter[Component]:
         """Return the peak number of simultaneous instances of each component."""
         peak_instance_counts: Counter[Component] = Counter()
         for _, placement in self.changes:
@@ -146,7 +146,7 @@ def format_short_list(items: Iterable[object]) -> str:
     )
 
 
-def _component_instances(event: Event) -> Iterable[tuple[Component, str]]:
+def _iter_component_instances(event: Event) -> Iterable[tuple[Component, str]]:
     for class_name, address, _ in event.details["actors"]:
         name = strip_locals_prefix(class_name)
         deployment = name.removeprefix("ServeReplica:")
@@ -156,11 +156,11 @@ def _component_instances(event: Event) -> Iterable[tuple[Component, str]]:
         )
     for name, bundle, address in event.details["groups"]:
         # Generated names differ between runs, so a group without a user-defined name is identified by its resources.
-        shape = " + ".join(f"{amount:g} {resource}" for resource, amount in sorted(bundle.items()))
+        resources_text = " + ".join(f"{amount:g} {resource}" for resource, amount in sorted(bundle.items()))
         yield (
             Component(
                 PLACEMENT_GROUP_KIND,
-                name if name and not _GENERATED_NAME_PATTERN.search(name) else f"bundle of {shape}",
+                name if name and not _GENERATED_NAME_PATTERN.search(name) else f"bundle of {resources_text}",
             ),
             address,
         )

@@ -85,7 +85,7 @@ REDIS = Dependency(
 BUILT_IN_DEPENDENCIES = {dependency.name: dependency for dependency in (POSTGRESQL, REDIS)}
 
 
-def create_dependency(name: str, command: str = "", port: int | None = None, init: str = "") -> Dependency:
+def create_dependency(name: str, command: str = "", port: int | None = None, init_file: str = "") -> Dependency:
     """Create the definition of a dependency server.
 
     If ``name`` is a built-in dependency, the other arguments override its defaults. Raises ValueError for invalid
@@ -96,9 +96,9 @@ def create_dependency(name: str, command: str = "", port: int | None = None, ini
         raise ValueError(f"'{name}' cannot name a dependency; use letters, digits and hyphens, such as order-queue")
     if port is not None and not MIN_PORT <= port <= MAX_PORT:
         raise ValueError(f"a dependency cannot listen on port {port}; choose one from {MIN_PORT} to {MAX_PORT}")
-    file = locate_path(init, "init file") if init else None
+    file = locate_path(init_file, "init file") if init_file else None
     if file and not file.is_file():
-        raise ValueError(f"init={init} is a directory; name a file")
+        raise ValueError(f"init={init_file} is a directory; name a file")
     program = next((token for token in split_shell_words(command) if "=" not in token), "")
     if built_in_dependency := BUILT_IN_DEPENDENCIES.get(name):
         return replace(

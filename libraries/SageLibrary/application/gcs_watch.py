@@ -24,13 +24,15 @@ class GcsMonitor:
     that a Ray driver needs to connect.
     """
 
-    def __init__(self, lab: Lab, python: str, environ: Mapping[str, str], *, all_jobs: bool = False) -> None:
+    def __init__(
+        self, lab: Lab, python: str, environ: Mapping[str, str], *, include_existing_jobs: bool = False
+    ) -> None:
         self._lab = lab
         self._driver = Driver(
             lab,
             python,
             [OBSERVER_SCRIPT],
-            [OBSERVER_SCRIPT.name, INTERNAL_TITLE_PATTERN, "all" if all_jobs else "new"],
+            [OBSERVER_SCRIPT.name, INTERNAL_TITLE_PATTERN, "all" if include_existing_jobs else "new"],
             environ,
         )
 

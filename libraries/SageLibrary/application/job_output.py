@@ -16,12 +16,12 @@ _TRACEBACK_HEADER = "Traceback (most recent call last):"
 
 def get_last_line(output: str) -> str:
     """Return the last line that the job printed. If the job printed nothing, return Ray's last log line."""
-    return _truncate_line((_application_lines(output) or _nonblank_lines(output) or ["nothing"])[-1])
+    return _truncate_line((_list_application_lines(output) or _list_nonblank_lines(output) or ["nothing"])[-1])
 
 
 def last_error(output: str) -> str:
     """Return the last exception message in a job's output, or the last line if there is no exception."""
-    lines, error_index, in_traceback = _application_lines(output), None, False
+    lines, error_index, in_traceback = _list_application_lines(output), None, False
     for index, line in enumerate(lines):
         if not line[0].isspace():
             if line != _TRACEBACK_HEADER and (in_traceback or _EXCEPTION_PATTERN.match(line)):
@@ -36,14 +36,14 @@ def last_error(output: str) -> str:
     return _truncate_line(error)
 
 
-def _nonblank_lines(output: str) -> list[str]:
+def _list_nonblank_lines(output: str) -> list[str]:
     return [line.rstrip() for line in ANSI_ESCAPE_PATTERN.sub("", output).splitlines() if line.strip()]
 
 
-def _application_lines(output: str) -> list[str]:
+def _list_application_lines(output: str) -> list[str]:
     """Return the lines of a job's output, excluding Ray's log messages and their indented continuation lines."""
     program_lines, is_from_ray = [], False
-    for line in _nonblank_lines(output):
+    for line in _list_nonblank_lines(output):
         is_from_ray = bool(FORWARDED_LINE_PREFIX_PATTERN.match(line) or _RAY_LOG_PATTERN.match(line)) or (
             is_from_ray and line[0].isspace()
         )

@@ -35,7 +35,7 @@ class JobRun:
     which the run ended.
     """
 
-    ended: ProgramResult
+    program_result: ProgramResult
     activity: NodeActivity
     placement_history: PlacementHistory
     outcome_counts: OutcomeCounts
@@ -69,7 +69,7 @@ class JobRunChecker:
         Raises AssertionError if the faults broke the run, or InconclusiveError if there is too little evidence to
         decide.
         """
-        result, problem = run.ended, self.job.problem_of(run.ended, conditions)
+        result, problem = run.program_result, self.job.problem_of(run.program_result, conditions)
         if result.status is None:
             raise AssertionError(f"{timeout:.0f} s after the fault {problem}")
         if result.status != self.job.status:
@@ -95,13 +95,13 @@ class JobRunChecker:
 
     def describe(self, run: JobRun) -> str:
         """Return a one-line summary of a successful run."""
-        result = run.ended
+        result = run.program_result
         outcome = (
             "finished correctly"
             if self.has_result_check
             else f"ended with status {result.status} (no result was compared)"
         )
-        slowdown = result.seconds / max(self.baseline.ended.seconds, 0.1)
+        slowdown = result.seconds / max(self.baseline.program_result.seconds, 0.1)
         files = "".join(
             f"; '{name}' has the same {len(content.items)} {content.unit}" for name, content in run.results.items()
         )
@@ -110,7 +110,7 @@ class JobRunChecker:
 
     def _raise_if_inconclusive(self, run: JobRun) -> None:
         """Raise InconclusiveError if there is too little information to tell whether the job lost work or state."""
-        if JobPromise(SAME_OUTPUT_PHRASE) in self.should and not extract_driver_output(run.ended):
+        if JobPromise(SAME_OUTPUT_PHRASE) in self.should and not extract_driver_output(run.program_result):
             raise InconclusiveError(f"'{SAME_OUTPUT_PHRASE}' has nothing to compare: the job printed nothing")
         if self.has_result_check:
             return
@@ -119,7 +119,9 @@ class JobRunChecker:
                 append_advice(f"{INCOMPLETE_RECORD_MESSAGE}, and no result was compared", EXPECTED_RESULT_ADVICE)
             )
         restarted_actors = run.outcome_counts.restarted_actors - self.baseline.outcome_counts.restarted_actors
-        if restarted_actors and (difference := describe_output_difference(self.baseline.ended, run.ended)):
+        if restarted_actors and (
+            difference := describe_output_difference(self.baseline.program_result, run.program_result)
+        ):
             problem = (
                 f"actor {format_short_list(restarted_actors)} was restarted and may have lost its state; {difference}"
             )
@@ -153,7 +155,12 @@ class JobRunChecker:
         ]
         if JobPromise(SAME_OUTPUT_PHRASE) in self.should:
             differences += filter(
-                None, [describe_output_difference(self.baseline.ended, run.ended, ignores_order=ignores_order)]
+                None,
+                [
+                    describe_output_difference(
+                        self.baseline.program_result, run.program_result, ignores_order=ignores_order
+                    )
+                ],
             )
         return differences
 
@@ -164,11 +171,11 @@ class JobRunChecker:
         InconclusiveError if their content differs or the second run fails.
         """
         control_run = self.get_control_run()
-        if problem := self.job.problem_of(control_run.ended, RunConditions.NO_FAULT):
+        if problem := self.job.problem_of(control_run.program_result, RunConditions.NO_FAULT):
             raise InconclusiveError(
                 append_advice(f"a second run without faults failed: {problem}", NONDETERMINISM_ADVICE)
             )
-        if self.job.problem_of(run.ended) or not self._compare_with_baseline(control_run):
+        if self.job.problem_of(run.program_result) or not self._compare_with_baseline(control_run):
             return True
         for pattern, content in self.baseline.results.items():
             control_run_content, fault_run_content = control_run.results[pattern], run.results[pattern]

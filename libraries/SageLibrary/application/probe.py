@@ -106,7 +106,7 @@ class Probe:
         finally:
             connection.close()
 
-    def problem_of(self, response: Response, *, is_upgraded: bool = False) -> str:
+    def describe_response_problem(self, response: Response, *, is_upgraded: bool = False) -> str:
         """Return a message that says what is wrong with a response, or an empty string if it is correct."""
         if response.status != self.status:
             return f"'{self.call}' with {response.outcome} {response.body_tail}, should be status {self.status}"

@@ -65,8 +65,8 @@ class WriteVerifier:
         pending_writes = list(writes)
 
         def is_pending(write: SentWrite) -> bool:
-            copies = events[write.request].details["copies"]
-            return copies is None or (write.is_acknowledged and not copies)
+            stored_copy_count = events[write.request].details["copies"]
+            return stored_copy_count is None or (write.is_acknowledged and not stored_copy_count)
 
         def read_back_pending_writes() -> list[SentWrite]:
             events.update(self._read_all(pending_writes, endpoint))

@@ -45,7 +45,7 @@ class RequestMix:
         self._credits = [0.0] * len(self.templates)
 
     @property
-    def write_templates(self) -> list[RequestTemplate]:
+    def write_request_templates(self) -> list[RequestTemplate]:
         return [template for template in self.templates if template.pattern.read_back_call]
 
     @property
@@ -75,9 +75,9 @@ class RequestMix:
         self._credits[index] -= sum(template.weight for template in self.templates)
         return self.templates[index]
 
-    def iter_probes(self, times: int = 1) -> Iterator[Probe]:
-        """Yield ``times`` requests from every template, ignoring the weights."""
-        return (template.next_probe() for template in self.templates * times)
+    def iter_probes(self, probes_per_template: int = 1) -> Iterator[Probe]:
+        """Yield ``probes_per_template`` requests from every template, ignoring the weights."""
+        return (template.next_probe() for template in self.templates * probes_per_template)
 
 
 def _read_templates(path: Path, defaults: Mapping[str, str]) -> list[RequestTemplate]:

@@ -36,7 +36,10 @@ class Script:
     @property
     def imports(self) -> set[str]:
         """The dotted names of everything that the script imports, and of the Ray functions that the script calls."""
-        return {*self._aliases.values(), *(name for name in self._called_names(self._nodes) if name.startswith("ray."))}
+        return {
+            *self._aliases.values(),
+            *(name for name in self._find_called_function_names(self._nodes) if name.startswith("ray.")),
+        }
 
     @property
     def possible_input_paths(self) -> set[str]:
@@ -54,13 +57,13 @@ class Script:
 
     @property
     def calls_serve_run(self) -> bool:
-        return bool(self._called_names(self._nodes) & SERVE_RUN_FUNCTIONS)
+        return bool(self._find_called_function_names(self._nodes) & SERVE_RUN_FUNCTIONS)
 
     @property
     def connects_on_import(self) -> bool:
         """Whether importing the script would call a driver-only function such as ``ray.init``."""
         values = (node.value for node in self._tree.body if isinstance(node, ast.Expr | ast.Assign | ast.AnnAssign))
-        return bool(self._called_names(values) & {*SERVE_RUN_FUNCTIONS, "ray.init", "ray.serve.start"})
+        return bool(self._find_called_function_names(values) & {*SERVE_RUN_FUNCTIONS, "ray.init", "ray.serve.start"})
 
     @property
     def bound_application_name(self) -> str:
@@ -68,7 +71,8 @@ class Script:
         names = [
             ast.unparse(node.targets[0])
             for node in self._tree.body
-            if isinstance(node, ast.Assign) and any(name.endswith(".bind") for name in self._called_names([node.value]))
+            if isinstance(node, ast.Assign)
+            and any(name.endswith(".bind") for name in self._find_called_function_names([node.value]))
         ]
         return names[-1] if names and "ray.serve" in self.imports else ""
 
@@ -86,7 +90,7 @@ class Script:
                 packages += parse_package_list(ast.literal_eval(value))
         return packages
 
-    def _called_names(self, nodes: Iterable[ast.AST | None]) -> set[str]:
+    def _find_called_function_names(self, nodes: Iterable[ast.AST | None]) -> set[str]:
         names = (ast.unparse(node.func).partition(".") for node in nodes if isinstance(node, ast.Call))
         return {
             self._aliases.get(root_name, root_name) + dot + attribute_path for root_name, dot, attribute_path in names

@@ -23,7 +23,7 @@ SIMPLIFICATIONS: tuple[Callable[[ScenarioRow], ScenarioRow], ...] = (
 
 
 @dataclass(frozen=True)
-class Attempt:
+class ScenarioAttempt:
     """The result of running one fault scenario. ``error`` is None if the application passed."""
 
     row: ScenarioRow
@@ -52,15 +52,15 @@ class Attempt:
 class ScenarioSearch:
     """Runs fault scenarios until a deadline, and records the result of each attempt."""
 
-    def __init__(self, run: Callable[[ScenarioRow], Attempt], deadline: Deadline) -> None:
+    def __init__(self, run: Callable[[ScenarioRow], ScenarioAttempt], deadline: Deadline) -> None:
         self._run, self._deadline = run, deadline
-        self.attempts: list[Attempt] = []
+        self.attempts: list[ScenarioAttempt] = []
 
     @property
     def has_no_recent_verdict(self) -> bool:
         return not any(attempt.has_verdict for attempt in self.attempts[-MAX_RUNS_WITHOUT_VERDICT:])
 
-    def find(self, rows: Iterable[ScenarioRow]) -> Attempt | None:
+    def find(self, rows: Iterable[ScenarioRow]) -> ScenarioAttempt | None:
         """Run fault scenarios until one fails, and return the failed attempt, or None if none failed.
 
         At least one scenario is run, even if the deadline has passed.
@@ -74,7 +74,7 @@ class ScenarioSearch:
                 break
         return None
 
-    def shrink(self, failure: Attempt) -> Attempt:
+    def shrink(self, failure: ScenarioAttempt) -> ScenarioAttempt:
         """Simplify a failing fault scenario, and return the simplest version that fails reproducibly.
 
         Simplification stops at the deadline, but the reruns that confirm a failure may continue past it. If no version
@@ -107,6 +107,6 @@ class ScenarioSearch:
         }
         return [combination for combination in combinations if combination not in tested_combinations]
 
-    def _run_attempt(self, row: ScenarioRow) -> Attempt:
+    def _run_attempt(self, row: ScenarioRow) -> ScenarioAttempt:
         self.attempts.append(self._run(row))
         return self.attempts[-1]

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-RUNNING = "RUNNING"
+RUNNING_STATE = "RUNNING"
 
 
 @dataclass(frozen=True)
@@ -22,7 +22,7 @@ class ServeStatus:
     @property
     def running_replica_count(self) -> int:
         """The total number of running replicas."""
-        return sum(deployment["replicas"].get(RUNNING, 0) for _, deployment in self.deployments)
+        return sum(deployment["replicas"].get(RUNNING_STATE, 0) for _, deployment in self.deployments)
 
     @property
     def is_complete(self) -> bool:
@@ -31,7 +31,7 @@ class ServeStatus:
         An autoscaling deployment needs only its minimum number of replicas.
         """
         # After a loss, Serve calls an application unhealthy until it has all replicas that the autoscaler wants.
-        allowed_states = {RUNNING, "UNHEALTHY"} if self.autoscales else {RUNNING}
+        allowed_states = {RUNNING_STATE, "UNHEALTHY"} if self.uses_autoscaling else {RUNNING_STATE}
         states = {application["state"] for application in self.applications.values()}
         return (
             bool(states)
@@ -43,12 +43,12 @@ class ServeStatus:
     def is_rolled_out(self) -> bool:
         """Whether a rolling update has finished: all applications are running, and no old replica remains."""
         states = {application["state"] for application in self.applications.values()}
-        return states == {RUNNING} and all(
-            set(deployment["replicas"]) <= {RUNNING, "STARTING"} for _, deployment in self.deployments
+        return states == {RUNNING_STATE} and all(
+            set(deployment["replicas"]) <= {RUNNING_STATE, "STARTING"} for _, deployment in self.deployments
         )
 
     @property
-    def autoscales(self) -> bool:
+    def uses_autoscaling(self) -> bool:
         return any(deployment.get("min_replicas") is not None for _, deployment in self.deployments)
 
     @property
@@ -62,12 +62,12 @@ class ServeStatus:
         return "\n".join(dict.fromkeys(status["message"].strip() for status in statuses if status["message"]))
 
     def __str__(self) -> str:
-        replicas = [
+        replica_summaries = [
             f"{name} has {', '.join(f'{count} {state}' for state, count in status['replicas'].items()) or 'no replica'}"
             for name, status in self.deployments
         ]
         states = [f"{name} is {application['state']}" for name, application in self.applications.items()]
-        return "; ".join([*states, *replicas]) or "no application is deployed"
+        return "; ".join([*states, *replica_summaries]) or "no application is deployed"
 
     def advice(self, replicas_on_faulted_nodes: Mapping[str, int]) -> list[str]:
         """Suggest Serve settings that would help the service survive a fault.
@@ -76,7 +76,7 @@ class ServeStatus:
         """
         suggestions = []
         for name, deployment in self.deployments:
-            count = deployment["replicas"].get(RUNNING, 0)
+            count = deployment["replicas"].get(RUNNING_STATE, 0)
             setting = "num_replicas" if deployment.get("min_replicas") is None else "autoscaling_config.min_replicas"
             if count == 1 and replicas_on_faulted_nodes:
                 suggestions.append(
@@ -88,6 +88,6 @@ class ServeStatus:
 
 
 def _has_enough_replicas(deployment: Mapping[str, Any]) -> bool:
-    if (minimum := deployment.get("min_replicas")) is None:
-        return deployment["state"] != "UNHEALTHY" and set(deployment["replicas"]) <= {RUNNING}
-    return bool(deployment["replicas"].get(RUNNING, 0) >= minimum)
+    if (min_replicas := deployment.get("min_replicas")) is None:
+        return deployment["state"] != "UNHEALTHY" and set(deployment["replicas"]) <= {RUNNING_STATE}
+    return bool(deployment["replicas"].get(RUNNING_STATE, 0) >= min_replicas)

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 from SageLibrary.arguments.faults import Faults, group_options_by_fault
 from SageLibrary.arguments.target import Target
 
-Method = TypeVar("Method", bound=Callable[..., Any])
+MethodT = TypeVar("MethodT", bound=Callable[..., Any])
 ArgumentCheck = Callable[[Mapping[str, Any]], object]
 """A function that validates a keyword's arguments and raises ValueError if they are invalid.
 
@@ -20,10 +20,10 @@ The function receives a mapping of argument names to values, which includes the 
 """
 
 
-def with_argument_check(check: ArgumentCheck) -> Callable[[Method], Method]:
+def with_argument_check(check: ArgumentCheck) -> Callable[[MethodT], MethodT]:
     """Return a decorator that attaches an argument check to a keyword."""
 
-    def attach_check(method: Method) -> Method:
+    def attach_check(method: MethodT) -> MethodT:
         vars(method)["argument_check"] = check
         return method
 

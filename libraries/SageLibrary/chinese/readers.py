@@ -107,9 +107,9 @@ def parse_promise(text: str) -> Promise:
     副本恢复不超过 60 秒、写入不丢失、写入不重复。
     """
     translations = load_translations().promises
-    at_most_in_chinese = translations[LATENCY_PHRASE].removeprefix("p99")
+    chinese_at_most_phrase = translations[LATENCY_PHRASE].removeprefix("p99")
     english_text = re.sub(
-        rf"^(p[\d.]+) ?{at_most_in_chinese}", r"\1 at most ", _translate_prefix(to_half_width(text), translations)
+        rf"^(p[\d.]+) ?{chinese_at_most_phrase}", r"\1 at most ", _translate_prefix(to_half_width(text), translations)
     )
     try:
         return Promise.parse(_translate_units(english_text))

@@ -19,7 +19,7 @@ from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.arguments.spare import SPARE
 from SageLibrary.arguments.target import Target
 from SageLibrary.keywords.component import Component
-from SageLibrary.observers.metrics import scrape, sum_metric
+from SageLibrary.observers.metrics import scrape_metrics, sum_metric
 from SageLibrary.steps.dependencies import start_dependency
 from SageLibrary.steps.packages import install_requirements
 from SageLibrary.steps.staging import list_cluster_nodes
@@ -156,7 +156,7 @@ class ApplicationKeywords(Component):
         token = cluster.head.token() if cluster.config.get("cluster.auth_token_path") else ""
 
         def read_metric() -> float | str:
-            samples_per_node = (scrape(node, self.context.ray_directory(node.name), token) for node in nodes)
+            samples_per_node = (scrape_metrics(node, self.context.ray_directory(node.name), token) for node in nodes)
             return sum_metric(metric, (sample for node_samples in samples_per_node for sample in node_samples))
 
         def is_expected(observed_value: float | str) -> bool:

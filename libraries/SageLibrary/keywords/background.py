@@ -50,7 +50,7 @@ class BackgroundKeywords(Component):
 
         | Background Operation Should Print | worker-1: starting |
         """
-        operation = self._operations.last()
+        operation = self._operations.get_last_operation()
         end_marker = "(it ended)"
 
         def read_output() -> str:
@@ -89,7 +89,7 @@ class BackgroundKeywords(Component):
 
         | Kill The Background Operation |
         """
-        operation = self._operations.last()
+        operation = self._operations.get_last_operation()
         exit_status = operation.process.poll()
         if exit_status is not None:
             raise InconclusiveError(f"'{operation.command}' had ended with status {exit_status} before it was killed")
@@ -107,7 +107,7 @@ class BackgroundKeywords(Component):
 
         | Interrupt The Background Operation |
         """
-        operation = self._operations.last()
+        operation = self._operations.get_last_operation()
         if operation.process.poll() is not None:
             return
         operation.process.send_signal(signal.SIGINT)

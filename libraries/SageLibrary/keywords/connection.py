@@ -105,7 +105,7 @@ class ConnectionKeywords(Component):
         target = Target(host, port, user=user, key_path=key)  # these take precedence over the settings of all nodes
         ssh_options = {"known_hosts": known_hosts, "connect_timeout": scale_seconds(3), "host_keys": host_keys}
         overrides = {name: value for name, value in ssh_options.items() if value is not None}
-        with self._pool(overrides) as pool, _expect_ssh_error(f"logging in to {host}:{port}", problem, host):
+        with self._open_ssh_pool(overrides) as pool, _expect_ssh_error(f"logging in to {host}:{port}", problem, host):
             pool.run(target, ["true"], timeout=scale_seconds(10))
 
     @keyword
@@ -118,7 +118,7 @@ class ConnectionKeywords(Component):
 
         | Remote Command Should Exit With | worker-1 | hostname | 0 | worker-1 |
         """
-        with self._pool({}) as pool:
+        with self._open_ssh_pool({}) as pool:
             result = pool.run(Target(node), ["sh", "-c", command], timeout=scale_seconds(timeout))
         if (result.returncode, result.stdout.strip()) != (status, output):
             raise AssertionError(
@@ -138,7 +138,10 @@ class ConnectionKeywords(Component):
         unique_sleep_seconds = f"3600.{time.monotonic_ns() % 1_000_000}"
         seconds = deadline.total_seconds()
         start_time = time.monotonic()
-        with self._pool({}) as pool, _expect_ssh_error("a command of an hour", SshProblem.COMMAND_TOO_SLOW, node):
+        with (
+            self._open_ssh_pool({}) as pool,
+            _expect_ssh_error("a command of an hour", SshProblem.COMMAND_TOO_SLOW, node),
+        ):
             pool.run(Target(node), ["sh", "-c", f"{command} sleep {unique_sleep_seconds}"], timeout=seconds)
         elapsed = time.monotonic() - start_time
         if elapsed > seconds + scale_seconds(3):
@@ -156,7 +159,10 @@ class ConnectionKeywords(Component):
         | Command Should Not Rerun After A Disconnect | worker-1 |
         """
         counter_file = f"/var/tmp/ran-{time.monotonic_ns()}"
-        with self._pool({}) as pool, _expect_ssh_error("a command that breaks its connection", SshProblem.BROKEN, node):
+        with (
+            self._open_ssh_pool({}) as pool,
+            _expect_ssh_error("a command that breaks its connection", SshProblem.BROKEN, node),
+        ):
             pool.run(Target(node), ["sh", "-c", DISCONNECT_SCRIPT, counter_file], timeout=scale_seconds(10))
         run_markers = self.shell_on(node, f"cat {counter_file}; rm {counter_file}").split()
         if run_markers != ["ran"]:
@@ -173,7 +179,7 @@ class ConnectionKeywords(Component):
             "for _ in range(n):\n  os.write(1, block[:1048576]) ; os.write(2, block[:1048576])"
         )
         python = self.context.cluster.config.get("head.python_path")
-        with self._pool({}) as pool:
+        with self._open_ssh_pool({}) as pool:
             argv = [python, "-c", program, str(megabytes)]
             # Read slowly, so that much output is still unread when the command exits.
             result = pool.run(Target(node), argv, timeout=scale_seconds(60), on_output=lambda _: time.sleep(0.01))
@@ -195,7 +201,7 @@ class ConnectionKeywords(Component):
         """
         require_at_least_one_node(nodes)
         targets = [Target(nodes[number % len(nodes)], port) for number in range(count)]
-        with self._pool({}) as pool:
+        with self._open_ssh_pool({}) as pool:
             start_time = time.monotonic()
             results = map_in_parallel(
                 targets, lambda target: pool.run(target, ["sleep", "1"], timeout=scale_seconds(30)), count
@@ -218,7 +224,7 @@ class ConnectionKeywords(Component):
         address = self.context.lab.node(node).cluster_address, port
         wait_for_refusal_script = f"until grep -q MaxStartups /run/{port}.log; do sleep 0.1; done"
         with (
-            self._pool({}) as pool,
+            self._open_ssh_pool({}) as pool,
             socket.create_connection(address, scale_seconds(5)) as first_client,
             ThreadPoolExecutor() as executor,
         ):
@@ -237,7 +243,7 @@ class ConnectionKeywords(Component):
         | Connection Should Survive A Power Cycle | worker-2 |
         """
         self.skip_unless_supported(Capability.POWER)
-        with self._pool({}) as pool:
+        with self._open_ssh_pool({}) as pool:
             pool.run(Target(node), ["true"], timeout=scale_seconds(10))
             self.context.lab.node(node).power_off()
             self.context.lab.node(node).power_on()
@@ -254,9 +260,9 @@ class ConnectionKeywords(Component):
         | New Host Key Should Be Accepted And Kept | worker-1 | ${OUTPUT DIR}/known_hosts |
         """
         known_hosts.write_text("# the hosts of this lab")
-        with self._pool({"known_hosts": str(known_hosts), "host_keys": "accept-new"}) as pool:
+        with self._open_ssh_pool({"known_hosts": str(known_hosts), "host_keys": "accept-new"}) as pool:
             pool.run(Target(node), ["true"], timeout=scale_seconds(10))
-        with self._pool({"known_hosts": str(known_hosts)}) as pool:
+        with self._open_ssh_pool({"known_hosts": str(known_hosts)}) as pool:
             pool.run(Target(node), ["true"], timeout=scale_seconds(10))
 
     @keyword
@@ -381,7 +387,7 @@ class ConnectionKeywords(Component):
         self.context.cluster.config.set("ssh.key_path", str(path))
 
     @contextmanager
-    def _pool(self, ssh_options: dict[str, Any]) -> Iterator[SshPool]:
+    def _open_ssh_pool(self, ssh_options: dict[str, Any]) -> Iterator[SshPool]:
         with TemporaryDirectory() as directory:
             overrides = {"key_path": str(self._copy_key_with_untrusted_certificate(Path(directory))), **ssh_options}
             settings = self.context.cluster.config.load().ssh.model_copy(update=overrides)

@@ -26,7 +26,7 @@ from SageLibrary.tags import make_fault_tags
 from SageLibrary.waiting import format_for_message, scale_seconds, wait_until
 
 ZERO_DURATION = timedelta(seconds=0)
-SHORT_TIMEOUT = timedelta(seconds=10)
+NODE_STATE_TIMEOUT = timedelta(seconds=10)
 KILL_TIMEOUT_SECONDS = 10.0
 KILL_ALL_SCRIPT = """
 spared=" $$ "
@@ -154,7 +154,9 @@ class FaultKeywords(Component):
         | Fault Should Do No Harm | lossy | all workers | 4 s | percent=10 |
         """
         if not self.context.is_supervised:
-            if restarted_nodes := self._inject_fault_without_supervisor(kind, target, lasting, SHORT_TIMEOUT, options):
+            if restarted_nodes := self._inject_fault_without_supervisor(
+                kind, target, lasting, NODE_STATE_TIMEOUT, options
+            ):
                 raise AssertionError(
                     f"the nodes restarted during '{kind.value}' were {format_for_message(restarted_nodes)}, "
                     "should be none"
@@ -192,7 +194,7 @@ class FaultKeywords(Component):
         target: Target,
         node: NodeName,
         state: NodeState,
-        within: timedelta = SHORT_TIMEOUT,
+        within: timedelta = NODE_STATE_TIMEOUT,
         **options: str,
     ) -> None:
         """Starts the cluster, injects a fault, checks the state of ``node``, and heals the fault.
@@ -209,7 +211,7 @@ class FaultKeywords(Component):
         finally:
             fault.heal()
 
-    @keyword(tags=make_fault_tags(left_broken=True))
+    @keyword(tags=make_fault_tags(leaves_fault_active=True))
     @with_argument_check(check_fault_arguments)
     def inject_fault(self, kind: FaultKind, target: Target, **options: str) -> None:
         """Injects a fault and verifies its effect. It lasts until `Heal Every Fault`, or five minutes at most.

@@ -130,10 +130,10 @@ class LabKeywords(Component):
 
         | Show The Timeline |
         """
-        timeline_html = self.context.timeline.picture()
+        timeline_html = self.context.timeline.render_html_chart()
         logger.info(timeline_html or "no node was seen in any state", html=bool(timeline_html))
 
-    @keyword(tags=make_fault_tags("unplugged", left_broken=True))
+    @keyword(tags=make_fault_tags("unplugged", leaves_fault_active=True))
     def unplug(self, node: NodeName) -> None:
         """Disconnects the node from the cluster network until `Plug In`. The lab's control link stays up.
 
@@ -186,7 +186,7 @@ class LabKeywords(Component):
             self.context.cleanups.add(partial(self.shell_on, node.name, RESTORE_PYTHON_SCRIPT))
             self.shell_on(node.name, DISABLE_PYTHON_SCRIPT)
 
-    @keyword(tags=make_fault_tags("power cut", left_broken=True))
+    @keyword(tags=make_fault_tags("power cut", leaves_fault_active=True))
     def cut_the_power(self, node: NodeName) -> None:
         """Powers the node off without a shutdown, until `Restore The Power`. Its disk is kept.
 

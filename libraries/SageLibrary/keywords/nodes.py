@@ -177,7 +177,7 @@ class NodeKeywords(Component):
         seconds = time.monotonic() - start_time
         if result.returncode:
             raise AssertionError(f"'ray start' on {worker} ended with status {result.returncode}, should be 0")
-        self.context.timeline.measure(MANUAL_START_LABEL, round(seconds, 3))
+        self.context.timeline.record_duration(MANUAL_START_LABEL, round(seconds, 3))
         return seconds
 
     @keyword

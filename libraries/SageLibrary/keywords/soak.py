@@ -151,4 +151,4 @@ class SoakKeywords(Component):
         logger.info(f"judged without the warm-up: {render_table(headers, rows)}", html=True)
         for name in samples[0][1]:
             chart = trend.TrendChart.of(name, [(f"{elapsed:.0f} s", values[name]) for elapsed, values in samples], "")
-            logger.info(name + trend.draw(chart), html=True)
+            logger.info(name + trend.render_chart(chart), html=True)

@@ -99,7 +99,7 @@ class StressKeywords(Component):
                 current_round = ConcurrentRound.of(callers, model, rng, lock_wait_seconds)
                 call_results = run_round(self.context.cluster, self.context.lab.config_path, current_round)
                 rows += [
-                    (number, f"{lock_wait_seconds:g} s", call.caller, str(call.operation), call.ended)
+                    (number, f"{lock_wait_seconds:g} s", call.caller, str(call.operation), call.outcome_text)
                     for call in call_results
                 ]
                 problems = current_round.apply_results(
@@ -143,7 +143,7 @@ class StressKeywords(Component):
             for step in range(1, number + 1):
                 rows.append((step, run.step()))
                 logger.console(f"  {step:3} {rows[-1][1]}")
-            run.finish()
+            run.check_final_start_and_stop()
         finally:
             logger.info(render_table(("", "what happened"), rows), html=True)
             for controller in controllers:

@@ -23,11 +23,16 @@ from sage_results.recording.run import EVIDENCE_HEADING, RecordedTest
 from sage_results.recording.verdict import NOT_RUN_MESSAGE_PATTERN
 from sage_results.report import baseline
 from sage_results.report.failures import RAY_LOGS_FILE_NAME, get_evidence_path, write_evidence_page
-from sage_results.report.lanes import draw
+from sage_results.report.lanes import render_timeline
 from sage_results.report.moments import LogMessage, read_messages
 from sage_results.report.page import REPORT_FILE_NAME as RUN_PAGE
-from SageLibrary.listeners.recorder import Recorder
-from SageLibrary.observers.evidence import EventLogPaths, collect, copy_configuration_and_log, copy_event_logs
+from SageLibrary.listeners.recorder import RunRecorder
+from SageLibrary.observers.evidence import (
+    EventLogPaths,
+    collect_node_evidence,
+    copy_configuration_and_log,
+    copy_event_logs,
+)
 
 if TYPE_CHECKING:
     from SageLibrary.context import Context
@@ -40,7 +45,7 @@ class EvidenceListener:
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._recorder = Recorder(context.timeline)
+        self._recorder = RunRecorder(context.timeline)
         self._started_with_lab = False
         self._results_directory: Path | None = None
         self._suite_start_times: dict[str, float] = {}
@@ -72,7 +77,7 @@ class EvidenceListener:
         test = self._record_test(data.name, result, files, "" if data.template else _describe_failed_step(data, result))
         if not lab:
             return
-        timeline_html = draw(test.recording, f"States of the nodes in {data.name}")
+        timeline_html = render_timeline(test.recording, f"States of the nodes in {data.name}")
         if timeline_html:
             logger.info(timeline_html, html=True)
         if (
@@ -90,7 +95,7 @@ class EvidenceListener:
             )
         elif result.passed:
             with TemporaryDirectory() as directory:
-                collect(lab, Path(directory), test.recording.begin, [RAY_LOGS_FILE_NAME])
+                collect_node_evidence(lab, Path(directory), test.recording.begin, [RAY_LOGS_FILE_NAME])
                 baseline.save_baseline(
                     self._results_directory,
                     result.full_name,
@@ -147,7 +152,7 @@ class EvidenceListener:
 
     def _write_evidence_bundle(self, lab: Lab, directory: Path, test: RecordedTest, result: result.TestCase) -> None:
         start_time, results_directory = test.recording.begin, self._context.results()
-        collect(lab, directory, start_time)
+        collect_node_evidence(lab, directory, start_time)
         status_file = directory / "status.json"
         try:
             status_file.write_text(json.dumps(self._context.cluster.status_cluster().to_dict(), indent=2))

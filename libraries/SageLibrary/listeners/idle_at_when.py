@@ -48,8 +48,8 @@ class NoOpWhenStepListener:
         """Enable cluster operations again for the next test."""
         self._set_operations_disabled(False)
 
-    def _set_operations_disabled(self, are_disabled: bool) -> None:
-        if are_disabled:
+    def _set_operations_disabled(self, are_operations_disabled: bool) -> None:
+        if are_operations_disabled:
             os.environ[NO_OP_MODE_VARIABLE] = "yes"
         else:
             os.environ.pop(NO_OP_MODE_VARIABLE, None)

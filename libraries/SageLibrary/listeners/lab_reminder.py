@@ -8,7 +8,7 @@ from SageLibrary.context import Context
 from SageLibrary.keep_lab import format_down_command
 
 
-class LabReminder:
+class LabRemovalReminder:
     """Tells the user how to remove the lab if it is still up at the end of the test run."""
 
     ROBOT_LISTENER_API_VERSION = 3

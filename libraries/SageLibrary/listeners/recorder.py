@@ -27,7 +27,7 @@ class LocationFields(TypedDict, total=False):
     log: str
 
 
-class Recorder:
+class RunRecorder:
     """Records one run. Not thread-safe, since Robot calls listeners from a single thread."""
 
     def __init__(self, timeline: Timeline) -> None:

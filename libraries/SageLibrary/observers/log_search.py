@@ -43,7 +43,7 @@ class LogOffsets:
 
     def save_log_sizes(self, node: Machine, ray_directory: str) -> None:
         """Save the current sizes of the node's logs, so that `find` searches only newer lines."""
-        self.sizes[node.name] = self._query(node, ray_directory, "")["sizes"]
+        self.sizes[node.name] = self._run_search_script(node, ray_directory, "")["sizes"]
 
     def find(self, node: Machine, ray_directory: str, text: str) -> str:
         """Search a node's logs for ``text``, skipping the lines that were written before `save_log_sizes` was called.
@@ -54,8 +54,8 @@ class LogOffsets:
             for line in self.job_output.splitlines():
                 if text in line:
                     return f"the job's output: {line}"
-        return redact(str(self._query(node, ray_directory, text)["found"] or ""))
+        return redact(str(self._run_search_script(node, ray_directory, text)["found"] or ""))
 
-    def _query(self, node: Machine, ray_directory: str, text: str) -> Any:  # noqa: ANN401 - the program's answer
+    def _run_search_script(self, node: Machine, ray_directory: str, text: str) -> Any:  # noqa: ANN401 - the program's answer
         request = {"directory": ray_directory, "text": text, "offsets": self.sizes.get(node.name, {})}
         return json.loads(node.run([node.python, "-c", SEARCH_SCRIPT], user="sage", stdin=json.dumps(request)).stdout)

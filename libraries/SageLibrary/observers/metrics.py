@@ -17,7 +17,7 @@ from SageLibrary.waiting import scale_seconds
 SCRAPE_TIMEOUT_SECONDS = 5.0
 
 
-def scrape(node: Machine, ray_directory: str, token: str = "") -> list[Sample]:
+def scrape_metrics(node: Machine, ray_directory: str, token: str = "") -> list[Sample]:
     """Fetch all Prometheus samples from a node. Return an empty list if Ray does not respond there.
 
     The calling thread must be in the lab's network. Since Ray 2.61, a cluster with authentication requires ``token``

@@ -40,7 +40,7 @@ class NodeRayState:
     """
 
     raylets: tuple[str, ...] = ()
-    gcs_servers: int = 0
+    gcs_server_count: int = 0
     sessions: frozenset[str] = frozenset()
     directories: frozenset[str] = frozenset()
     is_writable_by_others: bool = False
@@ -48,7 +48,7 @@ class NodeRayState:
 
     @property
     def is_running(self) -> bool:
-        return bool(self.raylets or self.gcs_servers or self.sessions)
+        return bool(self.raylets or self.gcs_server_count or self.sessions)
 
     @classmethod
     def read(cls, text: str) -> NodeRayState:
@@ -62,7 +62,7 @@ class NodeRayState:
                 for name, line in programs
                 if name == "raylet"
             ),
-            gcs_servers=sum(name == "gcs_server" for name, _ in programs),
+            gcs_server_count=sum(name == "gcs_server" for name, _ in programs),
             sessions=frozenset(_SESSION_NAME_PATTERN.findall(processes)),
             directories=frozenset(PurePath(line).name for line in directories.splitlines() if "/" in line),
             is_writable_by_others=directories.startswith("open\n"),

@@ -14,10 +14,10 @@ from sage_results.recording.recording import (
     RayObservation,
     Recording,
     TimelineMarker,
-    collect,
+    build_recording,
 )
 from sage_results.recording.work import WorkloadStatistics
-from sage_results.report.lanes import draw
+from sage_results.report.lanes import render_timeline
 
 PLANNED_STOP_STATES = {"stopping", "restarting", "removing", "draining"}
 
@@ -54,7 +54,7 @@ class Timeline:
 
     def start_test(self, name: str) -> None:
         """Record the start of a test."""
-        self.mark(name)  # before test_start_time, so that the test's own chart omits this mark
+        self.add_marker(name)  # before test_start_time, so that the test's own chart omits this mark
         self.test_start_time = time.monotonic()
         self._in_test = True
 
@@ -73,7 +73,7 @@ class Timeline:
         """Return the latest state of each node, in the order in which the nodes were first observed."""
         return {observation.node: observation.state for observation in self._observations}
 
-    def measure(self, what: str, seconds: float) -> None:
+    def record_duration(self, what: str, seconds: float) -> None:
         self.measures.setdefault(what, []).append(seconds)
 
     def record_workload_statistics(self, statistics: WorkloadStatistics) -> None:
@@ -112,7 +112,7 @@ class Timeline:
             if recorded_at >= begin:
                 self._limits[fault] = recorded_at, replace(limits, failed=True)
 
-    def mark(self, text: str) -> None:
+    def add_marker(self, text: str) -> None:
         """Record an event that concerns all nodes, such as the start of a test."""
         self._marks.append(TimelineMarker(text, time.monotonic()))
 
@@ -131,11 +131,13 @@ class Timeline:
                 [observation.at for observation in self._observations] + [marker.at for marker in self._marks],
                 default=now,
             )
-        return collect(begin, now, self._observations, self._marks, journal, faults, limits, self.ray, self._work)
+        return build_recording(
+            begin, now, self._observations, self._marks, journal, faults, limits, self.ray, self._work
+        )
 
-    def picture(self) -> str:
+    def render_html_chart(self) -> str:
         """Render the observations since the last `clear` as an HTML chart.
 
         Return an empty string if no node was observed.
         """
-        return draw(replace(self.recording(), ray=(), work=()))
+        return render_timeline(replace(self.recording(), ray=(), work=()))

@@ -76,7 +76,7 @@ class BackgroundOperations:
         files = {"result": f"operations/{result_path.name}", "progress": f"operations/{progress_path.name}"}
         logger.info(render_links(f"process {process.pid}", files), html=True)
 
-    def last(self) -> BackgroundOperation:
+    def get_last_operation(self) -> BackgroundOperation:
         """Return the most recently started operation. Raises AssertionError if there is none."""
         if not self._operations:
             raise AssertionError("no operation is running in the background; call 'Start Background Operation' first")
@@ -84,11 +84,11 @@ class BackgroundOperations:
 
     def messages(self) -> str:
         """Return the progress messages of the most recently started operation."""
-        return self.last().messages()
+        return self.get_last_operation().messages()
 
     def await_last_result(self, timeout: timedelta) -> OperationResult:
         """Wait for the last operation, and store its result for later checks. Raises AssertionError on timeout."""
-        operation = self.last()
+        operation = self.get_last_operation()
         operation.wait(timeout)
         logger.info(operation.messages())
         return store_result(self._context, operation.result())

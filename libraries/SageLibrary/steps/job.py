@@ -84,18 +84,18 @@ class SubmittedJob:
         self._context, self._job, self._runner = context, job, JobRunner(context, job)
         self._hints: list[str] = []
         self._baseline_run = run = self._runner.run(partial(self._await_job_exit, scale_seconds(timeout)), 0.0)
-        self.baseline = run.ended
-        if problem := job.problem_of(run.ended, RunConditions.NO_FAULT):
+        self.baseline = run.program_result
+        if problem := job.problem_of(run.program_result, RunConditions.NO_FAULT):
             message = f"the job '{job.command}' fails without any fault: {problem}"
-            if run.ended.status is None:  # it may have been starved
+            if run.program_result.status is None:  # it may have been starved
                 advice = f"if it needs more than {scale_seconds(timeout):g} s, raise timeout="
                 raise AssertionError(append_advice("\n".join([message, *self._hints]), advice))
             raise ApplicationError(message)
-        self._timeout = 3 * run.ended.seconds + scale_seconds(PATIENCE_SECONDS)
+        self._timeout = 3 * run.program_result.seconds + scale_seconds(PATIENCE_SECONDS)
         self._control_run = cache(partial(self._runner.run, lambda _: None, self._timeout))
         self._coverage = FaultCoverage()
         self._coverage.record_components(
-            run.placement_history.copies(), run.placement_history.seconds_on_workers(run.end)
+            run.placement_history.get_peak_instance_counts(), run.placement_history.seconds_on_workers(run.end)
         )
         context.applications.append(self)
         context.cleanups.add(context.applications.pop)
@@ -139,7 +139,7 @@ class SubmittedJob:
                 runs += self._run_with_fault_on_component(row, checker, component)
             if not runs and not self._coverage.remaining_targets:  # all of them are too short-lived to aim at
                 runs.append(self._run_with_fault_on_target(replace(row, target=BUSIEST_WORKER), checker))
-        message = checker.describe(max(runs, key=lambda run: run.ended.seconds)) + self._coverage.summary
+        message = checker.describe(max(runs, key=lambda run: run.program_result.seconds)) + self._coverage.summary
         if "power cut" in row.faults.names and self._keepalive_ms != DEFAULT_KEEPALIVE_MS:
             setting = f"{KEEPALIVE_ENV_VAR}={self._keepalive_ms} (or cluster.keepalive)"
             return append_advice(message, f"set {setting} on your nodes too: by default, Ray can wait 5 minutes here")
@@ -231,7 +231,7 @@ class SubmittedJob:
             self._coverage.hit |= run.placement_history.find_components_on(
                 fault.targets, fault.injected - scale_seconds(ACTIVITY_WINDOW_SECONDS), fault.injected
             )
-        if not injection.faults and (problem := self._job.problem_of(run.ended, RunConditions.NO_FAULT)):
+        if not injection.faults and (problem := self._job.problem_of(run.program_result, RunConditions.NO_FAULT)):
             raise ApplicationError(
                 append_advice(f"this run failed before any fault was injected: {problem}", REPEATABILITY_ADVICE)
             )
@@ -273,7 +273,9 @@ class SubmittedJob:
                 interval_seconds=scale_seconds(2 * POLL_SECONDS),
             )
             injection.find_target(job)  # discards the use of a dependency during the delay
-        with TriggerWaiter(self._context).during(row.during, row.trigger, extra_seconds=self.baseline.seconds):
+        with TriggerWaiter(self._context).wait_for_trigger(
+            row.during, row.trigger, extra_seconds=self.baseline.seconds
+        ):
             if target := self._await_busy_target(job, injection):
                 logger.info(f"{STEP_PREFIX}running the job, with the fault on {target}")
                 injection.faults += inject_and_heal(self._context, row.faults, target, row.lasting, row.options, check)

@@ -28,7 +28,7 @@ class TriggerWaiter:
         self._operations = BackgroundOperations(context)
 
     @contextmanager
-    def during(self, operation: str, trigger: Moment, extra_seconds: float = 0.0) -> Iterator[float]:
+    def wait_for_trigger(self, operation: str, trigger: Moment, extra_seconds: float = 0.0) -> Iterator[float]:
         """Wait for ``trigger``, and then run the ``with`` block. Yield the number of seconds waited.
 
         ``operation`` is an optional ``sage-cluster`` command. It is started in the background before the wait, and

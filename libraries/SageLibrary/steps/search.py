@@ -16,7 +16,7 @@ from sage_lab import LabError
 from sage_lab.faults import heal_all
 from sage_results.recording.findings import SEARCH_SUMMARY_PREFIX
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, WrongResultError
-from SageLibrary.application.search import Attempt, ScenarioSearch
+from SageLibrary.application.search import ScenarioAttempt, ScenarioSearch
 from SageLibrary.application.search_space import FaultTargetPair, SupportsFaultSearch, generate_random_scenarios
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.row import ScenarioRow
@@ -50,8 +50,8 @@ class FaultSearch:
         Raises WrongResultError if a fault broke the application, or InconclusiveError if the runs gave no verdict.
         """
         search = ScenarioSearch(self._run_attempt, Deadline(time_limit.total_seconds()))
-        space = self._application.get_search_space()
-        combinations = space.list_fault_target_pairs(faults)
+        search_space = self._application.get_search_space()
+        combinations = search_space.list_fault_target_pairs(faults)
         if not (supported_pairs := [combination for combination in combinations if self._is_supported(combination[0])]):
             raise InconclusiveError("none of these faults applies to this application on this lab; choose others")
         if self._template_row.check or self._template_row.upgrade:  # their own failure must not be blamed on a fault
@@ -59,7 +59,7 @@ class FaultSearch:
         rng, failure = random.Random(seed), None  # noqa: S311 - repeatable, not secret
         try:
             if failure := search.find(
-                generate_random_scenarios(rng, supported_pairs, space.seconds, self._template_row)
+                generate_random_scenarios(rng, supported_pairs, search_space.seconds, self._template_row)
             ):
                 logger.info("shrinking and replaying the failure", also_console=True)
                 failure = search.shrink(failure)
@@ -86,14 +86,14 @@ class FaultSearch:
             return False
         return True
 
-    def _run_attempt(self, row: ScenarioRow) -> Attempt:
-        start_time, attempt = time.monotonic(), Attempt(row, None)
+    def _run_attempt(self, row: ScenarioRow) -> ScenarioAttempt:
+        start_time, attempt = time.monotonic(), ScenarioAttempt(row, None)
         try:
             self._application.check_survival(row, self._should)
         except (NoSuchNodeError, ApplicationError) as error:  # both come before the fault
-            attempt = Attempt(row, InconclusiveError(str(error)))
+            attempt = ScenarioAttempt(row, InconclusiveError(str(error)))
         except (AssertionError, LabError) as error:
-            attempt = Attempt(row, reclassify_if_lab_failed(judged(error), self._context, start_time))
+            attempt = ScenarioAttempt(row, reclassify_if_lab_failed(judged(error), self._context, start_time))
         heal_all(self._context.lab)
         logger.info(str(attempt), also_console=True)
         return attempt

@@ -114,7 +114,7 @@ class ServedApplication:
         """The deployments that began with replicas on several nodes."""
         context.cleanups.add(self.shut_down)
         self._deploy()
-        self._read_back = WriteVerifier(request_mix.write_templates, self._choose_endpoint())
+        self._read_back = WriteVerifier(request_mix.write_request_templates, self._choose_endpoint())
         context.applications.append(self)
         context.cleanups.add(context.applications.pop)
 
@@ -236,7 +236,7 @@ class ServedApplication:
         """The request history of a few seconds of fault-free traffic at the full request rate."""
         logger.info(f"{STEP_PREFIX}measuring the service without faults")
         deadline = Deadline(
-            scale_seconds(SCALE_UP_TIMEOUT_SECONDS if self._serve_status.autoscales else WARM_UP_SECONDS)
+            scale_seconds(SCALE_UP_TIMEOUT_SECONDS if self._serve_status.uses_autoscaling else WARM_UP_SECONDS)
         )
         while True:
             traffic_generator = TrafficGenerator(self._request_mix, self._choose_endpoint(), self._read_back)
@@ -264,9 +264,9 @@ class ServedApplication:
             raise InconclusiveError(append_advice(f"without any fault, {violation.message}", advice))
 
     def _locate_components(self) -> Placement:
-        if self._serve_status.autoscales:  # it may have scaled to zero
+        if self._serve_status.uses_autoscaling:  # it may have scaled to zero
             self._await_correct_responses(self._choose_endpoint())
-        gcs = start_gcs_monitor(self._context, all_jobs=True)
+        gcs = start_gcs_monitor(self._context, include_existing_jobs=True)
         try:
             return PlacementHistory.of(
                 gcs.wait_for_events(), {}, get_node_names_by_address(self._context)
@@ -379,7 +379,7 @@ class ServedApplication:
             {"SAGE_SERVE_CONFIG": config},
         )
         self._progress = ProgramProgress(is_running=True, output="", errors="")
-        gcs = start_gcs_monitor(self._context, all_jobs=True)
+        gcs = start_gcs_monitor(self._context, include_existing_jobs=True)
         try:
             if not self._await_replicas(self._timeout, gcs):
                 is_still_starting = (
@@ -412,7 +412,7 @@ class ServedApplication:
 
         def find_problem() -> str:
             problems = (
-                request.problem_of(request.send(endpoint), is_upgraded=self._is_upgraded)
+                request.describe_response_problem(request.send(endpoint), is_upgraded=self._is_upgraded)
                 for request in self._request_mix.iter_probes(rounds)
             )
             return next(filter(None, problems), "")

@@ -52,8 +52,13 @@ def get_node_names_by_address(context: Context) -> dict[str, str]:
     return {address: node.name for node in context.lab.nodes for address in (node.cluster_address, node.name)}
 
 
-def start_gcs_monitor(context: Context, *, all_jobs: bool = False) -> GcsMonitor:
-    return GcsMonitor(context.lab, get_driver_python_path(context), _get_cluster_environ(context), all_jobs=all_jobs)
+def start_gcs_monitor(context: Context, *, include_existing_jobs: bool = False) -> GcsMonitor:
+    return GcsMonitor(
+        context.lab,
+        get_driver_python_path(context),
+        _get_cluster_environ(context),
+        include_existing_jobs=include_existing_jobs,
+    )
 
 
 def _get_cluster_environ(context: Context) -> dict[str, str]:

@@ -164,7 +164,7 @@ class WorkloadRunner:
         This also records a Robot test row that reproduces the run. ``cells`` are extra arguments for the recorded row,
         such as the workload's name.
         """
-        with self._trigger_waiter.during(row.during, row.trigger) as elapsed:
+        with self._trigger_waiter.wait_for_trigger(row.during, row.trigger) as elapsed:
             target = row.target.resolved(self._context.lab.nodes)
             trigger = Moment.after(elapsed) if row.during or row.trigger != Moment() else row.trigger
             self.record(

@@ -45,7 +45,7 @@ class CallResult:
         return self.pid, LABEL_AND_ARGS_BY_ACTION[self.operation.action][0].format(self.operation.worker)
 
     @property
-    def ended(self) -> str:
+    def outcome_text(self) -> str:
         return "succeeded" if self.success else next(iter(self.output.splitlines()), "failed without output")
 
 

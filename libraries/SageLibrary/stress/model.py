@@ -89,8 +89,8 @@ class ClusterModel:
         """
         worker_handlers = {
             Action.ADD_TO_CONFIG: self._add_to_config,
-            Action.ADD: self._add,
-            Action.REMOVE: self._remove,
+            Action.ADD: self._add_worker,
+            Action.REMOVE: self._remove_worker,
             Action.START: self._start,
             Action.STOP: self._stop,
         }
@@ -137,7 +137,7 @@ class ClusterModel:
         self.detection_deadlines[worker] = now + DEATH_DETECTION_SECONDS
         return True
 
-    def _add(self, worker: str) -> bool:
+    def _add_worker(self, worker: str) -> bool:
         if not self.head:
             return False
         self.running_workers.add(worker)
@@ -146,14 +146,14 @@ class ClusterModel:
             self.configured_workers.append(worker)
         return True
 
-    def _remove(self, worker: str) -> bool:
+    def _remove_worker(self, worker: str) -> bool:
         if not self._stop(worker):  # a running worker is always configured
             return False
         self.configured_workers.remove(worker)
         return True
 
     def _start(self, worker: str) -> bool:
-        return worker in self.configured_workers and self._add(worker)
+        return worker in self.configured_workers and self._add_worker(worker)
 
     def _stop(self, worker: str) -> bool:
         if worker not in self.configured_workers:

@@ -77,7 +77,7 @@ class MultiControllerRun:
         steps += [self._add_or_remove_worker, self._change_job] * 2
         return f"{self._rng.choice(steps)(controller, other_controller)}; {self._heal_and_verify()}"
 
-    def finish(self) -> None:
+    def check_final_start_and_stop(self) -> None:
         """Check that a single ``start`` brings the whole cluster up, and that a single ``stop`` shuts it down.
 
         Raises AssertionError otherwise.

@@ -14,7 +14,7 @@ RECOVERED_THROUGHPUT_FRACTION = 0.9
 """A workload counts as recovered once its throughput reaches this fraction of the throughput before the fault."""
 
 
-def measure(history: History, work: str) -> WorkloadStatistics:
+def compute_workload_statistics(history: History, work: str) -> WorkloadStatistics:
     requests = history.of(work)
     start_time = history.start_times[work]
     end_time = history.end_times.get(work) or max((request.ended_at for request in requests), default=start_time)

@@ -8,7 +8,7 @@ from sage_results.recording.findings import append_advice
 from sage_results.recording.verdict import InconclusiveError, WrongResultError
 from sage_results.recording.work import WorkloadStatistics
 from SageLibrary.work.checks import INVARIANT_CHECKS, Violation, format_violation
-from SageLibrary.work.figures import measure
+from SageLibrary.work.figures import compute_workload_statistics
 from SageLibrary.work.history import History, RequestOutcome
 from SageLibrary.work.promise import Promise
 
@@ -73,7 +73,7 @@ class WorkloadEvaluation:
 
 def evaluate_history(history: History) -> WorkloadEvaluation:
     """Check a request history against the built-in invariants and the requirements that the test specified."""
-    workload_stats = [measure(history, work) for work in history.start_times]
+    workload_stats = [compute_workload_statistics(history, work) for work in history.start_times]
     for fault in history.faults:
         if fault.kind in NODE_KILLING_FAULTS and "head" in fault.targets:
             reason = f"'{fault.kind}' on the head ended the workload's own driver, which runs there; target a worker"

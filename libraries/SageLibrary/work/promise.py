@@ -89,7 +89,7 @@ class Promise:
         if phrase in CHECK_BY_PHRASE:
             return cls(phrase)
         if match := re.fullmatch(rf"{STALL_PHRASE} (.+)", phrase):
-            return cls.stall_at_most(parse_timedelta(match[1]))
+            return cls.from_max_stall(parse_timedelta(match[1]))
         if (match := re.fullmatch(rf"{ANSWER_RATE_PHRASE} {PERCENT_PATTERN} ?%", phrase)) and float(match[1]):
             return cls(f"{ANSWER_RATE_PHRASE} {float(match[1]):g} %", percent=float(match[1]))
         if (match := re.fullmatch(rf"p{PERCENT_PATTERN} at most (.+)", phrase)) and float(match[1]):
@@ -110,7 +110,7 @@ class Promise:
         )
 
     @classmethod
-    def stall_at_most(cls, limit: timedelta) -> Self:
+    def from_max_stall(cls, limit: timedelta) -> Self:
         """Create the requirement that a workload never waits longer than ``limit`` for an answer."""
         return cls(f"{STALL_PHRASE} {limit.total_seconds():g} s", limit)
 

@@ -78,8 +78,8 @@ def _describe_write(write: WriteRecord, history: History) -> str:
         reference_time, event = min(fault.injected for fault in history.faults), "the fault began"
     else:
         reference_time, event = history.start_times[request.work], "the traffic began"
-    relation = "before" if request.sent_at < reference_time else "after"
-    send_time_text = f"{abs(request.sent_at - reference_time):.2f} s {relation} {event}"
+    before_or_after = "before" if request.sent_at < reference_time else "after"
+    send_time_text = f"{abs(request.sent_at - reference_time):.2f} s {before_or_after} {event}"
     outcome = "acknowledged" if write.is_acknowledged else f"failed with {request.error}"
     copies_note = f", stored {write.copies} times" if write.copies else ""
     return (

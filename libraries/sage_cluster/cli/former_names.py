@@ -102,8 +102,8 @@ def _make_scale_alias(action: str) -> click.Command:
     @addresses_argument
     @click.pass_context
     def command(context: click.Context, addresses: tuple[str, ...]) -> None:
-        scale = _find_command(cast(click.Group, context.find_root().command), "scale")
-        context.invoke(scale, action=action, addresses=addresses)
+        scale_command = _find_command(cast(click.Group, context.find_root().command), "scale")
+        context.invoke(scale_command, action=action, addresses=addresses)
 
     return command
 

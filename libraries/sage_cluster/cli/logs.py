@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from sage_cluster.cluster_manager import ClusterManager
     from sage_cluster.nodes.spec import RayNode
 
-DEFAULT_LOGS = {"head": "gcs_server.out", "worker": "raylet.out"}
+DEFAULT_LOG_BY_ROLE = {"head": "gcs_server.out", "worker": "raylet.out"}
 
 
 @click.command()
@@ -36,7 +36,7 @@ def logs(call: CliInvocation, nodes: tuple[str, ...], log: str | None, lines: in
     """
     selected_nodes = [call.node(name) for name in nodes] or list(call.nodes().values())
     name_width = max(len(node.name) for node in selected_nodes) if len(selected_nodes) > 1 else 0
-    readers = [_LogReader(node, log or DEFAULT_LOGS[node.role], grep, name_width) for node in selected_nodes]
+    readers = [_LogReader(node, log or DEFAULT_LOG_BY_ROLE[node.role], grep, name_width) for node in selected_nodes]
 
     def read_logs(manager: ClusterManager) -> None:
         if follow:

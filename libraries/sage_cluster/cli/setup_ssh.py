@@ -29,8 +29,8 @@ def setup_ssh(call: CliInvocation) -> None:
     Generates a key if there is none. OpenSSH itself prompts for passwords and unknown host keys; sage-cluster stores no
     password. Without a terminal, the commands are printed instead of run. Exits with 0 if you can log in to every node.
     """
-    nodes, default_key = _get_nodes_in_config_file(call), _choose_private_key(call)
-    keys = {name: Path(node.target.key_path or default_key).expanduser() for name, node in nodes.items()}
+    nodes, default_key_path = _get_nodes_in_config_file(call), _choose_private_key(call)
+    keys = {name: Path(node.target.key_path or default_key_path).expanduser() for name, node in nodes.items()}
     for key in dict.fromkeys(keys.values()):
         if not key.exists():
             key.parent.mkdir(mode=0o700, parents=True, exist_ok=True)

@@ -68,7 +68,7 @@ def read_text(path: Path) -> str:
 def parse(path: Path, text: str, expected: str = "sections such as 'head:'") -> Document:
     """Parse the YAML text of a configuration file. Raises ConfigError, which reports the path and line number."""
     _, data = _YAML_READER.parse(str(path), text)
-    root = _YAML_READER.compose(text)  # edits need the graph as written, with its "<<" keys
+    root = _YAML_READER.compose_root_node(text)  # edits need the graph as written, with its "<<" keys
     if root is None:
         return Document(text, {}, None, {})
     if not isinstance(root, MappingNode):

@@ -252,10 +252,10 @@ class _YamlEditor:
         position = spans[-1][1]
         self.text_edits.append((position, position, separator + new_text))
 
-    def _insert_lines(self, after_offset: int, block: str, indent: str) -> None:
+    def _insert_lines(self, after_offset: int, yaml_block: str, indent: str) -> None:
         line_end = self.text.find("\n", after_offset)
         position = len(self.text) if line_end < 0 else line_end - len(self.newline) + 1
-        self.text_edits.append((position, position, self.newline + indent + block))
+        self.text_edits.append((position, position, self.newline + indent + yaml_block))
 
     def _find_end_offset(self, node: Node) -> int:
         """Return the offset at which a YAML node's text ends.

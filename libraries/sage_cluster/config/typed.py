@@ -47,7 +47,9 @@ def _resolve_scalars(data: object, expected_type: Any) -> object:  # noqa: ANN40
         return [_resolve_scalars(item, _get_item_type(expected_type, index)) for index, item in enumerate(data)]
     if not isinstance(data, YamlScalar):
         return data
-    if expected_type in {str, _AlwaysString} and (expected_type is _AlwaysString or not isinstance(data.value, bool)):
+    if expected_type in {str, _StringOnlyMarker} and (
+        expected_type is _StringOnlyMarker or not isinstance(data.value, bool)
+    ):
         # A value that round-trips to the same text keeps its type, so that `set` of the number 4 reads back as 4.
         return data.value if format_yaml_scalar(data.value) == data.text else data.text
     if is_octal_or_sexagesimal(data.text):
@@ -55,7 +57,7 @@ def _resolve_scalars(data: object, expected_type: Any) -> object:  # noqa: ANN40
     return data.value
 
 
-class _AlwaysString:
+class _StringOnlyMarker:
     """A marker type for the values of environment variables and labels, which are always read as strings.
 
     For example, an unquoted ``no`` becomes the string "no". Other settings read ``no`` as a boolean, which is why
@@ -69,7 +71,7 @@ def _get_item_type(container_type: Any, part: object) -> Any:  # noqa: ANN401 - 
         return dict[str, str]
     if get_origin(container_type) is dict:
         item_type = _unwrap_type(get_args(container_type)[1])
-        return _AlwaysString if item_type is str else item_type
+        return _StringOnlyMarker if item_type is str else item_type
     if get_origin(container_type) is tuple:
         # Refuse a number in a list of strings: it often comes from a string split at a comma, as in [--ports=1,2].
         item_type = _unwrap_type(get_args(container_type)[0])

@@ -23,10 +23,10 @@ from sage_cluster.coordination.lease import (
 )
 from sage_cluster.coordination.proposal import ConfigEditProposal
 from sage_cluster.coordination.shared_config import SharedConfig
-from sage_cluster.coordination.three_way import ORIGIN_KEY
+from sage_cluster.coordination.three_way import UNAPPLIED_INITIAL_SETTINGS_KEY
 from sage_cluster.coordination.unfinished import (
-    encode_after_adding,
-    encode_after_removing,
+    encode_with_operation_added,
+    encode_with_operation_removed,
     find_first_attempt,
 )
 from sage_cluster.coordination.witnesses import WitnessClient, find_latest_lease, get_witnesses, merge_record_entries
@@ -123,9 +123,11 @@ class Coordinator:
                 with suppress(ConfigError):  # the file was broken meanwhile, and the result still stands
                     self.update_shared_config(proposal.build_update_to_delete_edits())
                     if not (comparison := self.config.compare()).has_origin_record:
-                        self.update_shared_config({ORIGIN_KEY: list(comparison.get_unrecorded_edits())})
+                        self.update_shared_config(
+                            {UNAPPLIED_INITIAL_SETTINGS_KEY: list(comparison.get_unrecorded_edits())}
+                        )
             self._save_unfinished_operations_on_release(
-                initial_unfinished_json if self.is_refused else encode_after_removing(self.intent, operation)
+                initial_unfinished_json if self.is_refused else encode_with_operation_removed(self.intent, operation)
             )
         except SageError:  # it was refused, not interrupted
             if self._lease is initial_lease:
@@ -160,7 +162,7 @@ class Coordinator:
             self.record_intent(
                 {
                     **extra_intent_values,
-                    UNFINISHED_OPERATIONS_KEY: encode_after_adding(self.intent, lease.operation, lease.clock),
+                    UNFINISHED_OPERATIONS_KEY: encode_with_operation_added(self.intent, lease.operation, lease.clock),
                 },
                 send_immediately=True,
             )
@@ -180,10 +182,10 @@ class Coordinator:
         This lets the running operation continue after the head has moved. Raises ClusterBusyError.
         """
         if lease := self._lease:
-            move_clock, _ = self.intent.version(NEW_HEAD_KEY)
+            head_move_clock, _ = self.intent.version(NEW_HEAD_KEY)
             self._save_unfinished_operations_on_release("")
             self._end_operation()
-            self.config.copy_to_new_head(lease.config.head.host, config.head.host, move_clock)
+            self.config.copy_to_new_head(lease.config.head.host, config.head.host, head_move_clock)
             self._begin_operation(lease.operation, 2 * config.cluster.lease_timeout, config, lease.clock + 1)
 
     def check_lease_held(self) -> None:
@@ -221,7 +223,7 @@ class Coordinator:
         entries = {key: (lease.clock, step, value, author) for key, value in values.items()}
         self._cache.add(lease.config.head.host, entries)
         if send_immediately:
-            self._renew(lease)
+            self._renew_lease(lease)
         return send_immediately and lease.is_stored_on_any_witness and not self._lease_loss_reason
 
     def update_shared_config(self, values: Mapping[SettingKey, object]) -> None:
@@ -238,8 +240,8 @@ class Coordinator:
         This includes nodes that could not store it earlier because Python was not installed yet.
         """
         if lease := self._lease:
-            self._renew(lease, wait_for_all=True)  # the answers show which witnesses lack it
-            self._renew(lease)
+            self._renew_lease(lease, wait_for_all=True)  # the answers show which witnesses lack it
+            self._renew_lease(lease)
             self.check_lease_held()
 
     def record_applied_edits(self, key_filter: Callable[[SettingKey], bool]) -> None:
@@ -317,7 +319,7 @@ class Coordinator:
             raise ClusterBusyError(f"cannot {operation.label}: {reason}", where="cluster", fix="it will be retried")
         self._stop_renewing = threading.Event()
         threading.Thread(
-            target=self._keep_renewing, args=(lease, self._stop_renewing), name="lease", daemon=True
+            target=self._run_lease_renewal_loop, args=(lease, self._stop_renewing), name="lease", daemon=True
         ).start()
 
     def _save_unfinished_operations_on_release(self, unfinished_json: str) -> None:
@@ -366,14 +368,14 @@ class Coordinator:
             return "most witnesses are silent, and may know of a stop"
         return "repairs are paused" if self.intent.value(PAUSED_KEY) else ""
 
-    def _keep_renewing(self, lease: Lease, stop_event: threading.Event) -> None:
+    def _run_lease_renewal_loop(self, lease: Lease, stop_event: threading.Event) -> None:
         while not stop_event.wait(lease.renewal_interval):
             try:
-                self._renew(lease, wait_for_all=True)
+                self._renew_lease(lease, wait_for_all=True)
             except SageError as error:
                 log.debug("the lease was not renewed: %s", error)
 
-    def _renew(self, lease: Lease, *, wait_for_all: bool = False) -> None:
+    def _renew_lease(self, lease: Lease, *, wait_for_all: bool = False) -> None:
         if self._lease_loss_reason:
             return
         is_still_held = lease.renew(wait_for_all=wait_for_all)

@@ -47,12 +47,12 @@ def get_machine_id() -> str:
     Processes with the same id can see each other's pids. Host names are not unique enough to guarantee that.
     """
     boot_id = Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii")
-    return _digest(f"{boot_id} {Path('/proc/self/ns/pid').readlink()}")
+    return _compute_short_hash(f"{boot_id} {Path('/proc/self/ns/pid').readlink()}")
 
 
 def get_controller_id(config_path: Path) -> str:
     """Return an id that is the same for all processes on this machine that use the given configuration file."""
-    return _digest(f"{get_machine_id()} {os.path.realpath(config_path)}")
+    return _compute_short_hash(f"{get_machine_id()} {os.path.realpath(config_path)}")
 
 
 def get_user_name() -> str:
@@ -280,5 +280,5 @@ class Lease:
         return next((lease["holder"] for lease in competing_leases if lease), None)
 
 
-def _digest(text: str) -> str:
+def _compute_short_hash(text: str) -> str:
     return hashlib.sha256(os.fsencode(text)).hexdigest()[:16]

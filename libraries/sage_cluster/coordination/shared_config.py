@@ -30,7 +30,7 @@ from sage_cluster.config_manager import ConfigManager
 from sage_cluster.coordination.intent import Intent, SharedConfigCache
 from sage_cluster.coordination.three_way import (
     ABSENT_VALUE_DIGEST,
-    ORIGIN_KEY,
+    UNAPPLIED_INITIAL_SETTINGS_KEY,
     RecordedSetting,
     decode_settings,
     digest,
@@ -277,7 +277,7 @@ class SharedConfig:
         file_mtime_ms = 0
         base_digests = self.copy.read(_baseline_cache_key(config.head.host))
         edits = self.copy.read(_edits_cache_key(config.head.host))
-        if origin := recorded_entries.pop(ORIGIN_KEY, None):
+        if origin := recorded_entries.pop(UNAPPLIED_INITIAL_SETTINGS_KEY, None):
             recorded_entries |= infer_removals(origin, recorded_entries, base_digests)
         try:
             serve_config = read_serve_config(self.path, serve_config) if isinstance(serve_config, str) else serve_config

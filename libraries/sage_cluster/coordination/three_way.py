@@ -16,7 +16,7 @@ from sage_cluster.coordination.intent import Intent, VersionedEntry
 
 MAX_HISTORY_LENGTH = 50
 """The maximum number of earlier values that are remembered for each key."""
-ORIGIN_KEY: SettingKey = ("origin", "unapplied")
+UNAPPLIED_INITIAL_SETTINGS_KEY: SettingKey = ("origin", "unapplied")
 """Key for the settings that the cluster's first configuration file had, and that its first operation did not apply."""
 _KEY_ADAPTER = TypeAdapter(SettingKey)
 _KEY_SET_ADAPTER = TypeAdapter(set[SettingKey])
@@ -77,7 +77,9 @@ def infer_removals(
     """
     removals = {}
     with suppress(ValueError):  # a damaged entry
-        known_keys = _KEY_SET_ADAPTER.validate_python(origin.value).union(recorded_keys, [ORIGIN_KEY])
+        known_keys = _KEY_SET_ADAPTER.validate_python(origin.value).union(
+            recorded_keys, [UNAPPLIED_INITIAL_SETTINGS_KEY]
+        )
         for name in baseline.entries:
             if (key := _KEY_ADAPTER.validate_json(name)) not in known_keys:
                 history = [baseline.value(name), ABSENT_VALUE_DIGEST]

@@ -34,13 +34,13 @@ class UnfinishedOperation(NamedTuple):
     clock: int
 
 
-_LIST_ADAPTER = TypeAdapter(list[UnfinishedOperation])
+_OPERATION_LIST_ADAPTER = TypeAdapter(list[UnfinishedOperation])
 
 
 def list_unfinished_operations(intent: Intent) -> list[UnfinishedOperation]:
     """Return the unfinished operations, oldest first. Return an empty list if the stored data is damaged."""
     try:
-        return _LIST_ADAPTER.validate_json(intent.value(UNFINISHED_OPERATIONS_KEY) or "[]")
+        return _OPERATION_LIST_ADAPTER.validate_json(intent.value(UNFINISHED_OPERATIONS_KEY) or "[]")
     except ValueError:
         return []
 
@@ -49,7 +49,7 @@ def find_first_attempt(intent: Intent, operation: Operation) -> UnfinishedOperat
     return next((entry for entry in list_unfinished_operations(intent) if entry.command == operation.command), None)
 
 
-def encode_after_adding(intent: Intent, operation: Operation, clock: int) -> str:
+def encode_with_operation_added(intent: Intent, operation: Operation, clock: int) -> str:
     """Return the list of unfinished operations as JSON, with ``operation`` added."""
     new_entries = (
         []
@@ -59,7 +59,7 @@ def encode_after_adding(intent: Intent, operation: Operation, clock: int) -> str
     return json.dumps([*list_unfinished_operations(intent), *new_entries][-MAX_UNFINISHED_OPERATIONS:])
 
 
-def encode_after_removing(intent: Intent, operation: Operation) -> str:
+def encode_with_operation_removed(intent: Intent, operation: Operation) -> str:
     """Return the list of unfinished operations as JSON, with ``operation`` removed.
 
     Operations that it makes obsolete are removed too, such as an interrupted install after an uninstall. Returns an

@@ -10,7 +10,7 @@ from sage_cluster.errors import DeploymentError, NodeError
 from sage_cluster.on_node.protocol import PythonInfo
 
 MIN_GLIBC_MINOR = 5  # manylinux1, see https://peps.python.org/pep-0600/
-UV_GLIBC_MINORS = (17, 28, *range(31, 41))
+UV_GLIBC_MINOR_VERSIONS = (17, 28, *range(31, 41))
 UV_ARCHITECTURES = ("x86_64", "aarch64")
 LEGACY_MANYLINUX_TAGS = {17: "manylinux2014", 12: "manylinux2010", 5: "manylinux1"}
 
@@ -46,7 +46,7 @@ class NodePlatform:
         """The version of Ray on the node; empty if Ray is not installed in this Python."""
         return dict(self.installed).get("ray", "")
 
-    def pip_options(self) -> list[str]:
+    def build_pip_options(self) -> list[str]:
         """Return the options that make pip select wheels for this platform instead of the local machine."""
         minor_version = ".".join(self.python.split(".")[:2])
         abi = f"{self.implementation}{minor_version.replace('.', '')}"
@@ -62,7 +62,7 @@ class NodePlatform:
             options += ["--platform", tag]
         return options
 
-    def uv_options(self) -> list[str]:
+    def build_uv_options(self) -> list[str]:
         """Return the options that make uv resolve dependencies for this platform.
 
         Raises DeploymentError if the CPU architecture is not supported.
@@ -71,7 +71,7 @@ class NodePlatform:
         if self.machine in UV_ARCHITECTURES:
             supported_glibc_minors = [
                 minor
-                for minor in UV_GLIBC_MINORS
+                for minor in UV_GLIBC_MINOR_VERSIONS
                 if f"manylinux_2_{minor}_{self.machine}" in self._list_platform_tags()
             ]
             platform_suffix = (

@@ -77,7 +77,7 @@ def resolve_requirements(
         )
         argv = [
             *UV_COMPILE_COMMAND,
-            *platform.uv_options(),
+            *platform.build_uv_options(),
             *["--prerelease=allow"] * _is_enabled(settings, "pre"),
             str(requirements_file),
         ]

@@ -26,7 +26,7 @@ from sage_cluster.errors import DeploymentError
 CHUNK_BYTES = 127 * 1024  # just fits into four SSH packets
 IGNORED_TOP_LEVEL_MODULES = {"tests", "test", "docs", "examples"}  # names that many wheels bring along by mistake
 MODULE_SUFFIXES = (".py", ".so", ".pyd")
-MAX_IN_MEMORY_BYTES = 1 << 18
+MAX_IN_MEMORY_FILE_BYTES = 1 << 18
 _LOCAL_HEADER_BYTES = 30
 
 
@@ -84,10 +84,10 @@ class PackageFile:
     def of(cls, path: str, data: bytes) -> PackageFile:
         """Create a package file from bytes in memory. The bytes are sent uncompressed."""
 
-        def chunks() -> Iterator[bytes]:
+        def iter_chunks() -> Iterator[bytes]:
             return (data[start : start + CHUNK_BYTES] for start in range(0, len(data) or 1, CHUNK_BYTES))
 
-        return cls(path, hashlib.sha256(data).hexdigest(), len(data), False, len(data), False, chunks)
+        return cls(path, hashlib.sha256(data).hexdigest(), len(data), False, len(data), False, iter_chunks)
 
     @classmethod
     def read(cls, path: str, source: Path) -> PackageFile:
@@ -96,7 +96,7 @@ class PackageFile:
         Small files are read into memory, so that editing them does not disturb a running deployment.
         """
         executable = os.access(source, os.X_OK)
-        if source.stat().st_size <= MAX_IN_MEMORY_BYTES:
+        if source.stat().st_size <= MAX_IN_MEMORY_FILE_BYTES:
             return replace(cls.of(path, source.read_bytes()), executable=executable)
         with source.open("rb") as file:
             digest, size = hashlib.file_digest(file, "sha256").hexdigest(), file.tell()

@@ -107,7 +107,7 @@ class WheelCache:
         with tempfile.TemporaryDirectory(prefix="sage-fetch-") as temp_dir:
             write_lines(file := Path(temp_dir, "pins.txt"), [*options, *pins.values()])
             download_args = ["download", "--no-deps", "--require-hashes", "--dest", str(directory), "-r", str(file)]
-            self._run_pip([*download_args, *platform.pip_options()], f"fetch {', '.join(pins)}")
+            self._run_pip([*download_args, *platform.build_pip_options()], f"fetch {', '.join(pins)}")
 
     def _get_or_create_entry(self, kind: str, key: str, populate: Callable[[Path], None]) -> Path:
         """Return the directory of a cache entry. A missing entry is created atomically by calling ``populate``."""

@@ -335,7 +335,7 @@ class RayNodes:
         spec: protocol.SpecWithTimeout = {**node.spec, "timeout": timeout}
         return self._call(node, ray_view.await_raylet_end, spec, timeout + node.spec["answer_timeout"])["ended"]
 
-    def forget(self, node: RayNode) -> None:
+    def disconnect(self, node: RayNode) -> None:
         """Drop the connection to a node, so that the next call makes a new one."""
         self._pool.disconnect(node.target)
 

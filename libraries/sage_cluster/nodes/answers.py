@@ -132,7 +132,7 @@ class WatchStream:
         """Send complete lines to the node's monitoring process. Raises ConnectionLostError."""
         self._stream.send(lines)
 
-    def listen(self, listener: Callable[[], float]) -> threading.Thread:
+    def add_listener(self, listener: Callable[[], float]) -> threading.Thread:
         """Register a callback for new data, and return the thread that will call it. See `SshStream.add_listener`."""
         return self._stream.add_listener(listener)
 

@@ -51,7 +51,7 @@ main, command = sys.modules[{entry!r}], getattr(sys.modules[{command!r}], sys.ar
 main.send(main.run(command, sys.argv[2]), {answer!r} + sys.argv[3])
 """
 """The source of the loader that runs on the node. It compiles modules on first import, so unused ones cost no time."""
-MIN_PYTHON = (3, 9)
+MIN_PYTHON_VERSION = (3, 9)
 """The minimum Python version on a node. `sage_cluster.on_node` uses str.removeprefix, which was added in 3.9."""
 BOOTSTRAP_TEMPLATE = (
     "import binascii,json,sys,zlib;"
@@ -113,10 +113,10 @@ def build_program(module_name: str) -> str:
     )
     return BOOTSTRAP_TEMPLATE.format(
         packed=json.dumps(b64encode(zlib.compress(text.encode())).decode()),
-        oldest=MIN_PYTHON,
+        oldest=MIN_PYTHON_VERSION,
         answer=json.dumps(ANSWER_PREFIX),
         kind=json.dumps("PythonTooOldError"),
-        problem=json.dumps(PYTHON_TOO_OLD_MESSAGE.format(*MIN_PYTHON)),
+        problem=json.dumps(PYTHON_TOO_OLD_MESSAGE.format(*MIN_PYTHON_VERSION)),
     )
 
 

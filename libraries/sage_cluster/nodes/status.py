@@ -32,10 +32,10 @@ def query_all_nodes(nodes: RayNodes, config: Config) -> tuple[NodeStatus, tuple[
 
     Return the head's status, the workers' statuses in configuration order, and Ray's node table.
     """
-    return build_statuses(probe_all(nodes, config))
+    return build_statuses(probe_all_nodes(nodes, config))
 
 
-def probe_all(nodes: RayNodes, config: Config) -> ProbeResults:
+def probe_all_nodes(nodes: RayNodes, config: Config) -> ProbeResults:
     """Probe all nodes in parallel. The results list the head first, then the workers in configuration order."""
     return map_in_parallel([get_head_node(config), *get_worker_nodes(config)], nodes.probe, config.ssh.max_connections)
 

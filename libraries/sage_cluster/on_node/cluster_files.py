@@ -51,36 +51,36 @@ def read(spec: NodeSpec, name: str) -> dict[str, Any]:
     return dict(content)
 
 
-def write(spec: NodeSpec, name: str, content: dict[str, Any], *, durable: bool = True) -> None:
+def write(spec: NodeSpec, name: str, content: dict[str, Any], *, sync_to_disk: bool = True) -> None:
     """Atomically write ``content`` to the JSON file ``name`` in this node's cluster data directory.
 
-    If ``durable`` is true, the file is synced to disk so that it survives a power cut. Raises OSError.
+    If ``sync_to_disk`` is true, the file is synced to disk so that it survives a power cut. Raises OSError.
     """
     text = json.dumps({**content, "format_version": FORMAT_VERSION})
-    replace_private_file(f"{make_directory(spec)}/{name}.json", text, durable=durable)
+    replace_private_file(f"{make_cluster_data_dir(spec)}/{name}.json", text, sync_to_disk=sync_to_disk)
 
 
-def make_directory(spec: NodeSpec) -> str:
+def make_cluster_data_dir(spec: NodeSpec) -> str:
     """Create this node's cluster data directory with mode 0700, and return its path. Raises OSError."""
     directory = get_cluster_data_dir(spec)
     os.makedirs(directory, mode=0o700, exist_ok=True)
     return directory
 
 
-def replace_private_file(path: str, text: str, *, durable: bool = True) -> None:
+def replace_private_file(path: str, text: str, *, sync_to_disk: bool = True) -> None:
     """Atomically write ``text`` to a file that only this user can read. Raises OSError."""
     temp_path = f"{path}.{os.getpid()}"
     try:
         with open(os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
             file.write(text.encode(errors="surrogateescape"))
-            if durable:
+            if sync_to_disk:
                 file.flush()
                 os.fsync(file.fileno())
         os.replace(temp_path, path)
     finally:
         if os.path.lexists(temp_path):
             os.unlink(temp_path)
-    if durable:
+    if sync_to_disk:
         sync_directory(os.path.dirname(path))
 
 

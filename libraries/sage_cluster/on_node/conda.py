@@ -17,7 +17,7 @@ CONDA_PREFIXES = (
     *("/opt/conda", "/opt/miniconda3", "/opt/miniforge3", "/opt/mambaforge", "/opt/anaconda3"),
     *("/usr/local/miniconda3", "/usr/local/anaconda3"),
 )
-CONDA_SCRIPT = "etc/profile.d/conda.sh"
+CONDA_INIT_SCRIPT_PATH = "etc/profile.d/conda.sh"
 QUERY_TIMEOUT_SECONDS = 30.0
 
 
@@ -37,7 +37,9 @@ def find_conda_env(name: str, environ: Mapping[str, str]) -> tuple[Path, Path | 
                 env_dir = candidate.absolute()
                 # An unrelated conda must not activate a micromamba environment.
                 fallback_install_dirs = () if env_dir.parent.parent in install_dirs else install_dirs
-                scripts = (root / CONDA_SCRIPT for root in (env_dir, env_dir.parent.parent, *fallback_install_dirs))
+                scripts = (
+                    root / CONDA_INIT_SCRIPT_PATH for root in (env_dir, env_dir.parent.parent, *fallback_install_dirs)
+                )
                 return env_dir, next((script for script in scripts if script.is_file()), None)
     available_names = sorted({env_path.name for root in install_dirs for env_path in (root / "envs").glob("*")})
     hint = (

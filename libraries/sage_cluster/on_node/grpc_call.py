@@ -17,7 +17,7 @@ HTTP2_PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 DATA_FRAME, HEADERS_FRAME, RST_STREAM_FRAME, SETTINGS_FRAME, GOAWAY_FRAME, WINDOW_UPDATE_FRAME = 0, 1, 3, 4, 7, 8
 END_STREAM_FLAG, END_HEADERS_FLAG = 1, 4
 FRAME_HEADER_BYTES, MESSAGE_HEADER_BYTES = 9, 5
-WINDOW_SIZE_SETTING_ID, WINDOW_BYTES = 4, 1 << 30
+WINDOW_SIZE_SETTING_ID, FLOW_CONTROL_WINDOW_BYTES = 4, 1 << 30
 """The HTTP/2 window setting, and a size so large that no reply has to be acknowledged."""
 WIRE_TYPE_VARINT, WIRE_TYPE_LENGTH_DELIMITED = 0, 2
 SIZE_BY_WIRE_TYPE = {1: 8, 5: 4}
@@ -46,8 +46,8 @@ def call(address: str, port: int, method: str, request: bytes, timeout: float, t
     with socket.create_connection((address, port), timeout) as connection:
         connection.sendall(
             HTTP2_PREFACE
-            + _encode_frame(SETTINGS_FRAME, 0, 0, struct.pack(">HI", WINDOW_SIZE_SETTING_ID, WINDOW_BYTES))
-            + _encode_frame(WINDOW_UPDATE_FRAME, 0, 0, struct.pack(">I", WINDOW_BYTES))
+            + _encode_frame(SETTINGS_FRAME, 0, 0, struct.pack(">HI", WINDOW_SIZE_SETTING_ID, FLOW_CONTROL_WINDOW_BYTES))
+            + _encode_frame(WINDOW_UPDATE_FRAME, 0, 0, struct.pack(">I", FLOW_CONTROL_WINDOW_BYTES))
             + _encode_frame(HEADERS_FRAME, END_HEADERS_FLAG, 1, header_block)
             + _encode_frame(DATA_FRAME, END_STREAM_FLAG, 1, struct.pack(">BI", 0, len(request)) + request)
         )

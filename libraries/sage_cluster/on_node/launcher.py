@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 RAY_SCRIPT_IMPORT_LINE = b"from ray.scripts.scripts import main"
 """The line that identifies pip's `ray` script. Any other `ray`, such as a wrapper, is run directly."""
-MAX_SCRIPT_BYTES = 1000
+MAX_SCRIPT_READ_BYTES = 1000
 VARIABLES_READ_AFTER_IMPORT = frozenset(
     {"RAY_AUTH_TOKEN_PATH", ADDRESS_VARIABLE, INTERFACE_VARIABLE, GLOO_INTERFACE_VARIABLE}
 )
@@ -69,7 +69,7 @@ def get_launcher_prefix(environment: RayEnvironment, environ: Mapping[str, str])
     Returns an empty list if `ray` is not the standard script that pip installs.
     """
     with suppress(OSError), open(environment.ray, "rb") as file:
-        script = file.read(MAX_SCRIPT_BYTES)
+        script = file.read(MAX_SCRIPT_READ_BYTES)
         python = python_of_script(environment.ray, environ.get("PATH"))
         shebang_has_options = len(script.partition(b"\n")[0].split()) > 1 and not script.startswith(b"#!/usr/bin/env ")
         if python and RAY_SCRIPT_IMPORT_LINE in script and not shebang_has_options:

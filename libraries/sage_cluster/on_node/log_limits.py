@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 SECONDS_PER_DAY = 86400
-TAIL_BYTES = 2**20
+MAX_KEPT_TAIL_BYTES = 2**20
 TRUNCATION_NOTICE = b"[earlier lines were removed: cluster.log_max_size]\n"
 DEFAULT_WARNING_THRESHOLD_BYTES = 10**9
 SCAN_TIMEOUT_SECONDS = 0.2
@@ -63,7 +63,7 @@ def _shrink_logs(session: Path, available_bytes: int, *, may_delete_files: bool)
     """Try to make a session's logs fit into ``available_bytes``, and return their size."""
     original_stat = session.stat()
     size_by_path = {path: size for size, path in sorted(_iter_file_sizes(str(session)), reverse=True)}
-    total_bytes, tail_bytes = sum(size_by_path.values()), min(TAIL_BYTES, available_bytes // 10)
+    total_bytes, tail_bytes = sum(size_by_path.values()), min(MAX_KEPT_TAIL_BYTES, available_bytes // 10)
     for path, size in size_by_path.items():
         if total_bytes > available_bytes and size > tail_bytes + len(TRUNCATION_NOTICE):
             with suppress(OSError):

@@ -14,7 +14,7 @@ from sage_cluster.on_node.sessions import find_session_processes
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import LogSpec, LogTailResponse
 
-RAYLET_LOG = "raylet.out"
+RAYLET_LOG_FILE_NAME = "raylet.out"
 
 
 class LogNotFoundError(CannotError):
@@ -26,7 +26,7 @@ def read_log(spec: LogSpec) -> LogTailResponse:
     temp_dir, log_name = spec["temp_dir"], spec["log"]
     for raylet in (process for process in find_session_processes(temp_dir) if process.external_session):
         temp_dir = os.path.dirname(raylet.external_session)
-        if log_name == RAYLET_LOG:  # Ray adds a number to this name if several nodes share a session.
+        if log_name == RAYLET_LOG_FILE_NAME:  # Ray adds a number to this name if several nodes share a session.
             log_name = os.path.basename(raylet.options.get("--stdout-filepath", log_name))
     live_log_dirs = list_session_log_dirs(temp_dir)
     saved_log_dirs = sorted(Path(spec["log_dir"]).expanduser().glob(SESSION_NAME_GLOB))

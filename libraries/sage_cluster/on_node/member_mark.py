@@ -32,7 +32,9 @@ def write_member_marker(spec: NodeSpec) -> None:
     If ``spec`` has a ``next_cluster`` that the machine is about to join, the marker is created for that cluster.
     """
     with suppress(OSError):  # The marker is not needed if the operator's configuration lists this worker.
-        directory = cluster_files.make_directory({**spec, "cluster": spec.get("next_cluster") or spec["cluster"]})
+        directory = cluster_files.make_cluster_data_dir(
+            {**spec, "cluster": spec.get("next_cluster") or spec["cluster"]}
+        )
         os.close(os.open(f"{directory}/{MARKER_FILE_NAME}", os.O_WRONLY | os.O_CREAT, 0o600))
 
 

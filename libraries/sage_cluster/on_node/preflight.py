@@ -223,7 +223,7 @@ def check_ports(spec: StartSpec, environment: RayEnvironment, stopping_processes
         for option in ALL_PORT_OPTIONS
     )
     required_ports = {key: port for key, port in ports_from_ray_args if port}
-    freed_ports = (
+    ports_being_freed = (
         ports.find_listening_ports(process.pid for process in stopping_processes) if stopping_processes else {}
     )
     if spec["role"] == "head":
@@ -234,7 +234,7 @@ def check_ports(spec: StartSpec, environment: RayEnvironment, stopping_processes
             configured_port = spec["ray_client_server_port"]
             client_port = configured_port or DEFAULT_PORT_BY_OPTION[CLIENT_PORT_OPTION]
             if (
-                configured_port or not (client_port in freed_ports or _is_port_free(client_port))
+                configured_port or not (client_port in ports_being_freed or _is_port_free(client_port))
             ) and _supports_ray_client(environment):
                 required_ports["head.ray_client_server_port"] = client_port
             elif configured_port:
@@ -244,7 +244,7 @@ def check_ports(spec: StartSpec, environment: RayEnvironment, stopping_processes
                 )
     for key, port in required_ports.items():
         try:
-            holder = "" if port in freed_ports else ports.describe_port_owner(port)
+            holder = "" if port in ports_being_freed else ports.describe_port_owner(port)
         except PermissionError as error:
             raise StartError(f"port {port} ({key}) is for root alone; configure one from 1024") from error
         if holder:

@@ -701,7 +701,7 @@ class ManifestRequest(TypedDict):
 
 
 @final
-class MissingFiles(TypedDict):
+class MissingFilesMessage(TypedDict):
     """The digests of the files that are missing on a node."""
 
     lacking: FailFastList[str]
@@ -741,7 +741,9 @@ class PlatformInfoMessage(TypedDict):
     facts: PythonInfo
 
 
-DeployMessage = PlatformInfoMessage | ManifestRequest | MissingFiles | ReleaseReadyMessage | DeployHeartbeatMessage
+DeployMessage = (
+    PlatformInfoMessage | ManifestRequest | MissingFilesMessage | ReleaseReadyMessage | DeployHeartbeatMessage
+)
 
 
 class Manifest(TypedDict):

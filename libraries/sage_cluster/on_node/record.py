@@ -50,7 +50,7 @@ def exchange(spec: StateSyncSpec) -> SharedStateRecord:
     if not received_entries and not spec["lease"]:
         return _attach_shared_config(spec, _build_record(_load_desired_state(spec), {}), spec["definition_tag"])
     try:
-        with open(f"{cluster_files.make_directory(spec)}/lock", "a") as lock:
+        with open(f"{cluster_files.make_cluster_data_dir(spec)}/lock", "a") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             if definition:
                 cluster_files.write(
@@ -64,7 +64,7 @@ def exchange(spec: StateSyncSpec) -> SharedStateRecord:
             leases = cluster_files.read(spec, LEASES_FILE_NAME)
             outcome = _apply_lease_request(leases, spec["lease"]) if spec["lease"] else "none"
             if spec["lease"]:
-                cluster_files.write(spec, LEASES_FILE_NAME, leases, durable=False)
+                cluster_files.write(spec, LEASES_FILE_NAME, leases, sync_to_disk=False)
             record = _attach_shared_config(spec, _build_record(entries, leases), spec["definition_tag"])
     except OSError as error:
         problem = f"{cluster_files.get_cluster_data_dir(spec)} cannot be written: {error.strerror}"

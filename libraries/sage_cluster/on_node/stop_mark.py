@@ -39,7 +39,7 @@ def write_stop_marker(spec: NodeSpec) -> None:
     if version := spec.get("version"):
         old_timestamps = [old_timestamp for old_timestamp in list_stop_timestamps(spec) if old_timestamp != version]
         with suppress(OSError):
-            directory = cluster_files.make_directory(spec)
+            directory = cluster_files.make_cluster_data_dir(spec)
             os.close(os.open(_get_marker_path(spec, version), os.O_WRONLY | os.O_CREAT, 0o600))
             for old_timestamp in old_timestamps:
                 os.unlink(_get_marker_path(spec, old_timestamp))

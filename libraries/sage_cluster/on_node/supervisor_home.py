@@ -34,7 +34,7 @@ def prepare_home(spec: ServiceSpec) -> ServiceResponse:
     systemd.ensure_services_start_at_boot()
     directory = _get_supervisor_directory(spec)
     try:
-        cluster_files.make_directory(spec)
+        cluster_files.make_cluster_data_dir(spec)
         os.makedirs(directory, mode=0o700, exist_ok=True)
         if not os.path.exists(f"{directory}/{SSH_KEY_FILE_NAME}"):
             argv = [

@@ -230,7 +230,7 @@ def lock_work_file(spec: NodeSpec) -> Iterator[dict[str, Any]]:
     The lock is needed because a command from an interrupted controller may still be running. Raises WorkError.
     """
     try:
-        with open(f"{cluster_files.make_directory(spec)}/{WORK_FILE_NAME}.lock", "a") as lock:
+        with open(f"{cluster_files.make_cluster_data_dir(spec)}/{WORK_FILE_NAME}.lock", "a") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             yield cluster_files.read(spec, WORK_FILE_NAME)
     except OSError as error:

@@ -34,7 +34,7 @@ def store_package(spec: PackageUploadSpec) -> PackageUploadResponse:
     path = _get_package_path(spec, spec["package"])
     try:
         if CHUNK_DATA_KEY in spec["env"]:
-            directory = cluster_files.make_directory(spec)
+            directory = cluster_files.make_cluster_data_dir(spec)
             with open(os.open(f"{path}.part", os.O_RDWR | os.O_CREAT, 0o600), "r+b") as file:
                 file.seek(spec["offset"])
                 file.write(base64.b64decode(spec["env"][CHUNK_DATA_KEY]))

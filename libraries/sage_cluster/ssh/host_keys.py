@@ -277,13 +277,13 @@ class KnownHosts:
 
 
 def _classify_key(entries: Iterable[_KnownKey], key: HostKey, host: str) -> _KeyStatus:
-    authority = key.get_ca_public_key()
+    ca_public_key = key.get_ca_public_key()
     status = _KeyStatus.NEW
     for entry in entries:
-        if entry.marker == REVOKED_MARKER and entry.blob in (key.blob, authority):
+        if entry.marker == REVOKED_MARKER and entry.blob in (key.blob, ca_public_key):
             return _KeyStatus.REVOKED
         if key.certificate is not None:
-            if entry.marker == CERT_AUTHORITY_MARKER and entry.blob == authority:
+            if entry.marker == CERT_AUTHORITY_MARKER and entry.blob == ca_public_key:
                 status = _KeyStatus.OK if key.is_certified_for(host) else _KeyStatus.CHANGED
         elif not entry.marker and status is not _KeyStatus.OK:
             status = _KeyStatus.OK if entry.blob == key.blob else _KeyStatus.CHANGED

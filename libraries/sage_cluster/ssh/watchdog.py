@@ -70,7 +70,7 @@ class _WatchdogThread(threading.Thread):
 
     def add(self, watchdog: Watchdog) -> None:
         with self._queue_changed:
-            self._drop_finished()
+            self._drop_finished_watchdogs()
             heapq.heappush(self._queue, (watchdog.deadline, next(self._sequence_numbers), watchdog))
             if watchdog.deadline < self._next_wake_time:
                 self._queue_changed.notify()
@@ -81,11 +81,11 @@ class _WatchdogThread(threading.Thread):
                 while not self._queue or self._queue[0][0] > time.monotonic():
                     self._next_wake_time = self._queue[0][0] if self._queue else math.inf
                     self._queue_changed.wait(self._next_wake_time - time.monotonic() if self._queue else None)
-                    self._drop_finished()
+                    self._drop_finished_watchdogs()
                 watchdog = heapq.heappop(self._queue)[2]
             watchdog.fire()
 
-    def _drop_finished(self) -> None:
+    def _drop_finished_watchdogs(self) -> None:
         """Remove finished watchdogs from the front of the queue.
 
         Most watchdogs are cancelled long before their deadline, and would otherwise wake this thread needlessly.

@@ -12,7 +12,7 @@ from sage_cluster.errors import ConfigError
 from sage_cluster.state.writing import lock_for_writing, make_file_error, write_text_atomically
 
 LOCK_TIMEOUT_SECONDS = 10.0
-TOKEN_BYTES = 32
+TOKEN_LENGTH_BYTES = 32
 TOKEN_PATTERN = re.compile(r"[!-~]{16,4096}")
 """A token must be valid in an HTTP header."""
 GROUP_AND_OTHER_PERMISSIONS = stat.S_IRWXG | stat.S_IRWXO
@@ -27,7 +27,7 @@ def read_or_create_token(path: Path, known_token: str = "") -> str:
     with lock_for_writing(path, LOCK_TIMEOUT_SECONDS) as target:
         token = read(target)
         if not token:
-            token = known_token if TOKEN_PATTERN.fullmatch(known_token) else secrets.token_hex(TOKEN_BYTES)
+            token = known_token if TOKEN_PATTERN.fullmatch(known_token) else secrets.token_hex(TOKEN_LENGTH_BYTES)
             write_text_atomically(target, token, private=True)
     return token
 

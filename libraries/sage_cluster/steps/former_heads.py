@@ -12,7 +12,7 @@ from sage_cluster.nodes.spec import RayNode, get_head_node_at_address
 from sage_cluster.on_node.intent import ALL_NODES_KEY, INTENT_STOPPED, pack_entries
 
 
-class FormerHeads:
+class FormerHeadTracker:
     """Tracks and stops the old heads that `head move` has replaced."""
 
     def __init__(self, context: ClusterContext) -> None:
@@ -51,7 +51,7 @@ class FormerHeads:
                 warnings.append(f"the former head {head.name} may still run: {error.what}; {fix}")
         return warnings
 
-    def forget(self, host: str) -> None:
+    def forget_head(self, host: str) -> None:
         """Stop tracking a former head that is permanently gone. The caller must hold the cluster's lock."""
         self._coordinator.record_intent({f"{FORMER_HEAD_PREFIX}{host}": ""})
 

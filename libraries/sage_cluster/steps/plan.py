@@ -53,7 +53,7 @@ class DryRunPlanner:
         request = StartRequest.from_head_plan(plan, fence=restart, session=session)
         return (head_result, *self._plan_starts(workers, request, plans))
 
-    def reconcile(self) -> tuple[NodeResult, ...]:
+    def plan_reconcile(self) -> tuple[NodeResult, ...]:
         """Return the steps needed to start all configured nodes and to drain any nodes that are not configured."""
         unknown_nodes = self._steps.find_unknown_nodes()
         return (

@@ -88,10 +88,10 @@ class ClusterStart:
 
     def _start_head(self) -> None:
         # Workers that survived a head crash get the head's whole start time to reconnect, so nothing overlaps.
-        keeps_workers = self._request.recover and self._config.recovery.keep_workers
+        should_keep_workers = self._request.recover and self._config.recovery.keep_workers
         try:
             self._head_future.set_result(
-                start_head(self._context, self._request, None if keeps_workers else self._on_stage)
+                start_head(self._context, self._request, None if should_keep_workers else self._on_stage)
             )
         except BaseException as error:  # noqa: BLE001 - raised in the calling thread
             self._head_future.set_exception(error)

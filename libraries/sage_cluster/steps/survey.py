@@ -5,13 +5,13 @@ from __future__ import annotations
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.witnesses import WITNESS_WORKER_COUNT
 from sage_cluster.errors import SageError
-from sage_cluster.nodes.status import ProbeResults, probe_all
+from sage_cluster.nodes.status import ProbeResults, probe_all_nodes
 
 
 def probe_cluster(context: ClusterContext) -> ProbeResults:
     """Probe every node. If the cluster turns out to have a newer configuration, probe again with that configuration."""
     config = context.config.load()
-    probes, local_checksum = probe_all(context.nodes, config), context.config.copy.read(config.head.host).tag
+    probes, local_checksum = probe_all_nodes(context.nodes, config), context.config.copy.read(config.head.host).tag
     records = [
         (witness, probe["record"])
         for witness, probe in probes[: 1 + WITNESS_WORKER_COUNT]
@@ -21,4 +21,4 @@ def probe_cluster(context: ClusterContext) -> ProbeResults:
         [node for node, record in records if record.get("definition_tag", "") not in ("", local_checksum)]
     )
     new_config = context.config.load()
-    return probes if new_config == config else probe_all(context.nodes, new_config)
+    return probes if new_config == config else probe_all_nodes(context.nodes, new_config)

@@ -97,7 +97,9 @@ class WorkerSteps:
         ]
         timeout = config.cluster.answer_timeout
         try:
-            ray_view = self._nodes.ray_view(head, address=request.head_address, new_raylets=endpoints, timeout=timeout)
+            node_list_response = self._nodes.ray_view(
+                head, address=request.head_address, new_raylets=endpoints, timeout=timeout
+            )
         except (NodeError, SshError) as error:
             problem = f"the head does not say whether it joined: {error}"
             return tuple(_mark_join_failed(result, problem, head_answered=False) for result in results)
@@ -105,16 +107,16 @@ class WorkerSteps:
         workers_unreachable_from_head = [
             worker
             for worker in nodes
-            if (reply := start_replies.get(worker.name)) and reply["node_id"] in ray_view["blocked"]
+            if (reply := start_replies.get(worker.name)) and reply["node_id"] in node_list_response["blocked"]
         ]
         self.stop(
             [node for node in workers_unreachable_from_head if not start_replies[node.name]["already_running"]],
             force=True,
         )
-        rows_by_id = {row["node_id"]: row for row in ray_view["nodes"]}
+        rows_by_id = {row["node_id"]: row for row in node_list_response["nodes"]}
         results_by_name = {
             node_result.name: _verify_join(
-                node_result, start_replies.get(node_result.name), rows_by_id, ray_view["blocked"]
+                node_result, start_replies.get(node_result.name), rows_by_id, node_list_response["blocked"]
             )
             for node_result in results
         }

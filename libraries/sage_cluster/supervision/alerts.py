@@ -73,7 +73,7 @@ class AlertDispatcher:
         node, kind = event.get("node", ""), event.get("state") or event["event"]
         if kind == "lost" and node not in self._open_incidents and node not in self._pending_incidents:
             if not self._pending_incidents:
-                self._leadership.refresh()
+                self._leadership.refresh_lease()
             self._pending_incidents[node] = event
         elif kind == "repairing":
             self._announce_incident(node)

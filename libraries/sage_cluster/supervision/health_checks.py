@@ -43,7 +43,7 @@ class _CheckState:
         )
 
 
-class HealthChecks:
+class HealthCheckRunner:
     """Runs the nodes' health checks. Only `run_due_checks` and `run_before_repair` block on the network."""
 
     def __init__(self, context: ClusterContext) -> None:

@@ -27,7 +27,7 @@ class _RetryDeadlines:
     worker_wait_deadline: Deadline
 
 
-class JobRetries:
+class JobRetrier:
     """Retries failed jobs.
 
     The attempt counts are stored on the head, so they are not lost if another supervisor takes over.

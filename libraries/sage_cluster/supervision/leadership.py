@@ -74,7 +74,7 @@ class Leadership:
     def refresh_soon(self) -> None:
         self._wake_event.set()
 
-    def refresh(self) -> None:
+    def refresh_lease(self) -> None:
         """Renew or acquire the supervisor lease now. If the request fails, the current state is kept."""
         with self._lock:
             try:
@@ -86,12 +86,14 @@ class Leadership:
     def _run(self) -> None:
         while not self._is_stopping:
             try:
-                self.refresh()
+                self.refresh_lease()
             except Exception:  # without this thread nothing would be repaired again
                 log.exception("renewing the supervisor's lease failed and is retried")
-            is_waiting = self.other_operator_is_active or not self._lease.has_majority
+            are_repairs_blocked = self.other_operator_is_active or not self._lease.has_majority
             seconds = (
-                min(self._lease.renewal_interval, FAST_RENEWAL_SECONDS) if is_waiting else self._lease.renewal_interval
+                min(self._lease.renewal_interval, FAST_RENEWAL_SECONDS)
+                if are_repairs_blocked
+                else self._lease.renewal_interval
             )
             deadline = Deadline(seconds * random.uniform(0.8, 1.0))  # noqa: S311 - breaks ties, no secret
             while not self._wake_event.wait(min(FAST_RENEWAL_SECONDS, deadline.remaining_seconds())):

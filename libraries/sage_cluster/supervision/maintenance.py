@@ -14,11 +14,11 @@ from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import WORK_DIGEST_KEY
 from sage_cluster.errors import ClusterBusyError, ConfigError, SageError
 from sage_cluster.nodes.spec import get_head_node
-from sage_cluster.steps.former_heads import FormerHeads
+from sage_cluster.steps.former_heads import FormerHeadTracker
 from sage_cluster.steps.parallel import run_on_nodes
 from sage_cluster.steps.worker_steps import WorkerSteps
-from sage_cluster.supervision.health_checks import HealthChecks
-from sage_cluster.supervision.job_retries import JobRetries
+from sage_cluster.supervision.health_checks import HealthCheckRunner
+from sage_cluster.supervision.job_retries import JobRetrier
 from sage_cluster.supervision.leadership import Leadership
 from sage_cluster.supervision.repair import Repairer
 from sage_cluster.work_manager import WorkManager
@@ -34,7 +34,7 @@ class MaintenanceTasks:
     """
 
     def __init__(
-        self, repairer: Repairer, leadership: Leadership, checks: HealthChecks, may_repair: Callable[[], bool]
+        self, repairer: Repairer, leadership: Leadership, checks: HealthCheckRunner, may_repair: Callable[[], bool]
     ) -> None:
         self._context: ClusterContext = repairer.context
         self._repairer = repairer
@@ -42,7 +42,7 @@ class MaintenanceTasks:
         self._checks = checks
         self._may_repair = may_repair
         self._coordinator = self._context.coordinator
-        self._retries = JobRetries(repairer)
+        self._retries = JobRetrier(repairer)
         self.has_all_workers = False
         """False while a missing worker may still be repaired."""
         self._head_id = self._restored_head_id = ""
@@ -56,7 +56,7 @@ class MaintenanceTasks:
             ("heads", self._stop_leftover_heads, self._stop_event),
         ):
             threading.Thread(
-                target=self._repeat, args=(name, task, wake_event), name=f"task-{name}", daemon=True
+                target=self._run_task_loop, args=(name, task, wake_event), name=f"task-{name}", daemon=True
             ).start()
 
     def stop(self) -> None:
@@ -69,7 +69,7 @@ class MaintenanceTasks:
             self._head_id = node_id
             self._head_changed.set()
 
-    def _repeat(self, name: str, task: Callable[[], None], wake_event: threading.Event) -> None:
+    def _run_task_loop(self, name: str, task: Callable[[], None], wake_event: threading.Event) -> None:
         delay_seconds, last_error = POLL_SECONDS, ""
         while not self._stop_event.is_set():
             num_interruptions_before = self._repairer.interruptions
@@ -129,8 +129,8 @@ class MaintenanceTasks:
         if self._leadership.head_missed_stop:
             with self._repairer.operation("stop"):
                 self._stop_head_if_requested()
-            self._leadership.refresh()
-        former_heads = FormerHeads(self._context)
+            self._leadership.refresh_lease()
+        former_heads = FormerHeadTracker(self._context)
         for head in former_heads.list_heads_to_stop():
             if former_heads.is_reachable(head):
                 with self._repairer.operation(head.name):

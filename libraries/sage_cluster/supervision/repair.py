@@ -98,12 +98,12 @@ class Repairer:
         self.context.close()
 
     def _start(
-        self, due_repairs: dict[str, RepairAction], wanted_names: set[str], initial_interruptions: int
+        self, due_repairs: dict[str, RepairAction], wanted_names: set[str], num_interruptions_before: int
     ) -> dict[str, str]:
         """Start the nodes, and record the results in the journal.
 
-        ``initial_interruptions`` is the value that ``self.interruptions`` had when the repair began. If the counter has
-        changed since, failures are recorded as "repair interrupted".
+        ``num_interruptions_before`` is the value that ``self.interruptions`` had when the repair began. If the counter
+        has changed since, failures are recorded as "repair interrupted".
         """
         head = get_head_node(self.context.config.load()).name
         for name, repair in due_repairs.items():
@@ -121,7 +121,7 @@ class Repairer:
                 if names:
                     results.append(self._workers.start_workers(names=names, fence=fence))
         # An interruption breaks the connections on purpose, which must not raise an alert.
-        failure_event = "repair failed" if self.interruptions == initial_interruptions else "repair interrupted"
+        failure_event = "repair failed" if self.interruptions == num_interruptions_before else "repair interrupted"
         return self._record_results(due_repairs, results, time.monotonic() - start_time, failure_event)
 
     def _record_results(

@@ -134,7 +134,7 @@ class HeadService:
             *results[1:],
         ]
 
-    def refresh(self) -> list[NodeResult]:
+    def update_config_if_outdated(self) -> list[NodeResult]:
         """Update the installed service's configuration if it is outdated.
 
         Returns a result for each node on which the update failed.

@@ -34,7 +34,7 @@ from sage_cluster.supervision.health import (
     compute_backoff,
     get_ray_node_states,
 )
-from sage_cluster.supervision.health_checks import HealthChecks
+from sage_cluster.supervision.health_checks import HealthCheckRunner
 from sage_cluster.supervision.repair import Repairer, RepairOutcome
 from sage_cluster.supervision.team import SupervisorComponents
 from sage_cluster.supervision.watcher import NodeWatcher
@@ -85,7 +85,7 @@ class Supervisor:
         self._journal = context.journal
         self._nodes = self._context.nodes
         self._repairer = Repairer(context.with_new_ssh_pool())
-        self._checks = HealthChecks(self._context)
+        self._checks = HealthCheckRunner(self._context)
         self._publish = publish
         self._event_queue = NodeEventQueue()
         self._records: dict[str, NodeRecord] = {}

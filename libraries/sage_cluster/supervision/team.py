@@ -12,7 +12,7 @@ from sage_cluster.on_node.intent import ALL_NODES_KEY
 from sage_cluster.operation import SUPERVISE_AS_SERVICE, SUPERVISE_OPERATION
 from sage_cluster.supervision.alerts import AlertDispatcher
 from sage_cluster.supervision.event_command import EventCommand
-from sage_cluster.supervision.health_checks import HealthChecks
+from sage_cluster.supervision.health_checks import HealthCheckRunner
 from sage_cluster.supervision.leadership import Leadership
 from sage_cluster.supervision.maintenance import MaintenanceTasks
 from sage_cluster.supervision.metrics import Metrics
@@ -37,7 +37,7 @@ class SupervisorComponents:
         self._initial_stop_entry = self._coordinator.intent.entries.get(ALL_NODES_KEY)
         self._is_enabled = True
 
-    def start(self, repairer: Repairer, checks: HealthChecks) -> None:
+    def start(self, repairer: Repairer, checks: HealthCheckRunner) -> None:
         self._coordinator.yield_to_operator = repairer.interrupt
         self._maintenance = MaintenanceTasks(repairer, self._leadership, checks, self._may_run_maintenance)
         for component in (self._leadership, self._alerts, self._maintenance):

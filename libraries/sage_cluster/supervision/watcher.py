@@ -22,7 +22,7 @@ EventCallback = Callable[[NodeEvent], None]
 POLL_SECONDS = 2.0  # max delay until `stop` is noticed
 PING_INTERVAL_SECONDS = 5.0  # interval of the pings that tell the node that the supervisor is listening
 HEARTBEAT_OVERDUE_FACTOR = 1.5  # heartbeat intervals of silence, after which pings let TCP detect a dead node
-RETRY_SECONDS = 1.0
+WATCH_RETRY_DELAY_SECONDS = 1.0
 SSHD_CHECK_INTERVAL_SECONDS = 5.0  # each check adds a line to the node's sshd log
 MAX_SSHD_CHECKS_PER_SECOND = 20  # cluster-wide: each check is a TCP connection, which costs more than a heartbeat
 SSHD_RECHECK_SECONDS = 1.0  # a restarting sshd listens again within this time
@@ -102,7 +102,7 @@ class NodeWatcher:
             self._handle_watch_end({**_make_failure_event(error), "sshd_refuses": is_refused})
         else:
             with self._lock:
-                self._thread = stream.listen(lambda: self._listen_or_close(stream))
+                self._thread = stream.add_listener(lambda: self._listen_or_close(stream))
 
     def _listen_or_close(self, stream: WatchStream) -> float:
         """Process the node's messages, or close the stream if monitoring has stopped or failed.
@@ -150,9 +150,9 @@ class NodeWatcher:
         """Report why monitoring ended, and schedule a reconnect unless `stop` was called."""
         self._on_event(reason)
         if not self._keeps_connection:
-            self._nodes.forget(self._node)
+            self._nodes.disconnect(self._node)
         if not self._stop_event.is_set():
-            self.start(RETRY_SECONDS)
+            self.start(WATCH_RETRY_DELAY_SECONDS)
 
 
 def _make_failure_event(error: Exception) -> ConnectionStatus:

@@ -229,24 +229,24 @@ class MachineSshClient:
             return client
 
     def _connect(self, user: str) -> paramiko.SSHClient:
-        access = self.access
+        login_settings = self.access
         client = paramiko.SSHClient()
         try:
             client.set_log_channel(_TRANSPORT_LOG.name)
-            name = format_host_name(access.address, access.port)
-            for key_type, key in look_up_host_keys(Path(access.known_hosts), name).items():
+            name = format_host_name(login_settings.address, login_settings.port)
+            for key_type, key in look_up_host_keys(Path(login_settings.known_hosts), name).items():
                 client.get_host_keys().add(name, key_type, key)
             client.set_missing_host_key_policy(paramiko.RejectPolicy())
             client.connect(
-                access.address,
-                access.port,
+                login_settings.address,
+                login_settings.port,
                 username=user,
-                key_filename=access.key,
+                key_filename=login_settings.key,
                 allow_agent=False,
                 look_for_keys=False,
-                timeout=access.timeout,
-                banner_timeout=access.timeout,
-                auth_timeout=access.timeout,
+                timeout=login_settings.timeout,
+                banner_timeout=login_settings.timeout,
+                auth_timeout=login_settings.timeout,
             )
             transport = client.get_transport()
             if transport is not None:

@@ -136,7 +136,7 @@ class Recording:
         return sorted(names, key=lambda node: (node != "head", node))
 
 
-def collect(
+def build_recording(
     begin: float,
     end: float,
     observations: Iterable[Observation] = (),

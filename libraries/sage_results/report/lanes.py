@@ -29,7 +29,7 @@ class TimeAxis:
     start_time: float
     end_time: float
 
-    def at(self, timestamp: float) -> float:
+    def get_position_percent(self, timestamp: float) -> float:
         """Return the position of a time on the axis, clamped to the visible range."""
         return 100 * min(max((timestamp - self.start_time) / max(self.end_time - self.start_time, 0.001), 0.0), 1.0)
 
@@ -43,7 +43,7 @@ class TimeAxis:
         span = self.end_time - self.start_time
         step = next((step for step in TICK_INTERVALS_SECONDS if span / step <= MAX_TICKS), span / MAX_TICKS)
         times = [number * step for number in range(int(span / step + 1e-9) + 1)]
-        return [(self.at(self.start_time + time), f"{time:g} s") for time in times]
+        return [(self.get_position_percent(self.start_time + time), f"{time:g} s") for time in times]
 
 
 @dataclass(frozen=True)
@@ -104,7 +104,7 @@ class TimelineLayout:
         return list(dict.fromkeys(kind for lane in self.lanes for kind, _, _ in lane.moments))
 
 
-def draw(recording: Recording, title: str = "States of the nodes over time") -> str:
+def render_timeline(recording: Recording, title: str = "States of the nodes over time") -> str:
     """Render a timeline chart as HTML and CSS for Robot's log. Return an empty string if there is nothing to draw."""
     layout = compute_layout(recording, title)
     return render_template("timeline_in_log", picture=layout) if layout else ""
@@ -134,7 +134,9 @@ def compute_layout(
         for operation in recording.operations
     ]
     states = {bar.label: bar.kind for lane in lanes for bar in lane.states}
-    event_markers = [(axis.at(mark.at), f"{mark.text}, at {axis.text(mark.at)}") for mark in recording.marks]
+    event_markers = [
+        (axis.get_position_percent(mark.at), f"{mark.text}, at {axis.text(mark.at)}") for mark in recording.marks
+    ]
     return TimelineLayout(
         title,
         axis,
@@ -227,12 +229,12 @@ def _compute_area_corners(work: WorkloadStatistics, max_rate: int, axis: TimeAxi
 
     The outline is a step curve, because each rate covers a whole second.
     """
-    corners = [(axis.at(work.begin), 100.0)]
+    corners = [(axis.get_position_percent(work.begin), 100.0)]
     for elapsed_seconds, rate in enumerate(work.rates):
         y_percent = 100 - 100 * rate / max_rate
         corners += [
-            (axis.at(work.begin + elapsed_seconds), y_percent),
-            (axis.at(work.begin + elapsed_seconds + 1), y_percent),
+            (axis.get_position_percent(work.begin + elapsed_seconds), y_percent),
+            (axis.get_position_percent(work.begin + elapsed_seconds + 1), y_percent),
         ]
     return [*corners, (corners[-1][0], 100.0)]
 
@@ -270,10 +272,10 @@ def _get_state_category(state: str) -> str:
 
 
 def _build_bar(axis: TimeAxis, start_time: float, end_time: float, label: str, hint: str, kind: str = "") -> Bar:
-    left_percent = axis.at(start_time)
+    left_percent = axis.get_position_percent(start_time)
     return Bar(
         left_percent,
-        axis.at(end_time) - left_percent,
+        axis.get_position_percent(end_time) - left_percent,
         label,
         f"{hint}, {axis.text(start_time)} to {axis.text(end_time)}",
         kind,
@@ -297,7 +299,11 @@ def _build_event_markers(timings: Figures, node: str, axis: TimeAxis) -> list[tu
         ("quarantined", times.quarantined),
     )
     return [
-        (kind, axis.at(injection_time + delay), f"fault {timings.number} {kind} after {wording.format_seconds(delay)}")
+        (
+            kind,
+            axis.get_position_percent(injection_time + delay),
+            f"fault {timings.number} {kind} after {wording.format_seconds(delay)}",
+        )
         for kind, delay in events
         if delay is not None and injection_time + delay >= axis.start_time
     ]

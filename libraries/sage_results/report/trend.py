@@ -68,5 +68,5 @@ def build_charts(runs: list[dict[str, Any]]) -> list[TrendChart]:
     return trend_charts
 
 
-def draw(chart: TrendChart) -> str:
+def render_chart(chart: TrendChart) -> str:
     return render_template("chart", chart=chart)

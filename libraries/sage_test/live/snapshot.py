@@ -19,7 +19,7 @@ from sage_lab.faults import events as fault_events
 from sage_lab.lab import Lab
 from sage_results.recording.events import PROGRESS_FILE_NAME, read_events
 from sage_results.recording.figures import measure
-from sage_results.recording.recording import collect
+from sage_results.recording.recording import build_recording
 
 EVENT_MESSAGES = {
     "observed": "is {state}",
@@ -104,7 +104,7 @@ class LabStatusCollector:
         if not faults:
             return []
         now = time.monotonic()
-        recording = collect(
+        recording = build_recording(
             now, now, journal=self._journal.path, faults=self._lab.directory / fault_events.EVENT_LOG_FILE_NAME
         )
         timings = {timing.fault.id: timing for timing in measure(recording)}

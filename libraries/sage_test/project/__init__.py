@@ -32,7 +32,7 @@ def write_project(directory: Path) -> dict[str, bool]:
 
     Returns a dictionary that maps each file name to whether the file was written. Raises OSError if writing fails.
     """
-    was_file_written = {}
+    is_new_by_file_name = {}
     for name, text in render_project_files().items():
         path = directory / name
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -40,7 +40,7 @@ def write_project(directory: Path) -> dict[str, bool]:
             with path.open("x", encoding="utf-8") as file:
                 file.write(text)
         except FileExistsError:
-            was_file_written[name] = False
+            is_new_by_file_name[name] = False
         else:
-            was_file_written[name] = True
-    return was_file_written
+            is_new_by_file_name[name] = True
+    return is_new_by_file_name

@@ -170,15 +170,17 @@ def run_mutation_tests(defects: dict[int, Defect], max_parallel_runs: int, direc
         defect, lab = defects[number], f"defect-{os.getpid()}-{number}"
         defect_result = run(defect, lab, results_directory, whole_suite=whole_suite)
         if defect_result.verdict is DefectVerdict.CAUGHT:
-            selection = defect.caught_by.partition(" / ")[0] if whole_suite else defect.caught_by
-            if selection not in control_results:
+            suite_or_test_name = defect.caught_by.partition(" / ")[0] if whole_suite else defect.caught_by
+            if suite_or_test_name not in control_results:
                 no_op_defect = replace(defect, put=defect.find)
-                control_results[selection] = run(
+                control_results[suite_or_test_name] = run(
                     no_op_defect, lab, Path(f"{results_directory}-control"), whole_suite=whole_suite
                 )
-            if control_results[selection].verdict is not DefectVerdict.SURVIVED:
+            if control_results[suite_or_test_name].verdict is not DefectVerdict.SURVIVED:
                 defect_result = replace(
-                    defect_result, verdict=DefectVerdict.CONTROL_RUN_FAILED, message=control_results[selection].message
+                    defect_result,
+                    verdict=DefectVerdict.CONTROL_RUN_FAILED,
+                    message=control_results[suite_or_test_name].message,
                 )
         results_by_number[number] = defect_result
         click.echo(f"{number:4}  {defect_result.verdict:17}  {defect_result.seconds:6.1f} s  {defect_result.defect}")

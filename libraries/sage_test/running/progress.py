@@ -35,8 +35,8 @@ if TYPE_CHECKING:
 
 REFRESHES_PER_SECOND = 2
 MAX_MESSAGE_LINES = 12
-LARGE_RUN_THRESHOLD, MAX_SLOW_TESTS_SHOWN = 10, 5
-"""If a run has more than LARGE_RUN_THRESHOLD tests, its slowest tests are listed at the end."""
+LARGE_RUN_TEST_THRESHOLD, MAX_SLOW_TESTS_SHOWN = 10, 5
+"""If a run has more than LARGE_RUN_TEST_THRESHOLD tests, its slowest tests are listed at the end."""
 STYLES_BY_STATUS = {"PASS": "green", "FAIL": "bold red", "SKIP": "yellow"}
 
 
@@ -187,7 +187,7 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
             counts = result.statistics
             totals_text = f"{counts.passed} passed, {counts.failed} failed, {counts.skipped} skipped"
             self._print(Text(f"\n{totals_text}, in {self._tracker.elapsed}"))
-            if len(self._durations) > LARGE_RUN_THRESHOLD:
+            if len(self._durations) > LARGE_RUN_TEST_THRESHOLD:
                 slowest_tests = (
                     f"{seconds:.0f} s {name}"
                     for seconds, name in sorted(self._durations, reverse=True)[:MAX_SLOW_TESTS_SHOWN]

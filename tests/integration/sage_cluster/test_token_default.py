@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from SageLibrary.observers.metrics import scrape
+from SageLibrary.observers.metrics import scrape_metrics
 from tests.support.waiting import wait_for
 
 pytestmark = pytest.mark.lab
@@ -60,4 +60,4 @@ def test_metrics_need_the_token_unless_a_node_is_told_to_skip_it(lab, cluster, t
         return lab.run("head", [config.get("head.python_path"), "-c", METRICS.format(node)]).stdout.strip()
 
     wait_for(lambda: [status("head"), status("worker-1")], ["401", "200"], 60)
-    wait_for(lambda: bool(scrape(lab.node("head"), "", cluster.head.token())), True, 60)
+    wait_for(lambda: bool(scrape_metrics(lab.node("head"), "", cluster.head.token())), True, 60)

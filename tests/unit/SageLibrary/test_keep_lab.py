@@ -15,7 +15,7 @@ from SageLibrary import keep_lab
 from SageLibrary.cleanups import CleanupStack
 from SageLibrary.context import Context
 from SageLibrary.keywords.lab import LabKeywords
-from SageLibrary.listeners.lab_reminder import LabReminder
+from SageLibrary.listeners.lab_reminder import LabRemovalReminder
 from tests.support.terminal import at_terminal
 
 NODES = ["head", "worker-1", "worker-11"]
@@ -79,7 +79,7 @@ def test_a_lab_that_no_suite_has_left_is_named_when_the_run_ends(monkeypatch: py
     said: list[str] = []
     monkeypatch.setattr(logger, "console", said.append)
     context = SimpleNamespace(has_lab=True, owns_lab=True, lab=SimpleNamespace(name="lab-x-1"), timeline=None)
-    LabReminder(cast("Context", context)).close()
+    LabRemovalReminder(cast("Context", context)).close()
     assert said[0].endswith("sage-lab down --name lab-x-1")
 
 

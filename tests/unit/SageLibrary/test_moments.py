@@ -60,27 +60,27 @@ def found(monkeypatch: pytest.MonkeyPatch) -> TriggerWaiter:
 
 def test_the_fault_comes_when_the_operation_is_at_the_node_and_the_operation_ends(found: TriggerWaiter) -> None:
     operation = cast("Operation", found._operations)
-    with found.during("restart --rolling", Moment.parse("worker-3 is draining")):
+    with found.wait_for_trigger("restart --rolling", Moment.parse("worker-3 is draining")):
         assert operation.known == ["restart --rolling", *(f"worker-{n}: draining" for n in (1, 2, 3))]
     assert operation.known[-2:] == ["let end", "ended"]
 
 
 def test_the_fault_comes_when_a_log_has_a_line_more_with_the_text(found: TriggerWaiter) -> None:
-    with found.during("", Moment.parse("log says 'to be draining'")):
+    with found.wait_for_trigger("", Moment.parse("log says 'to be draining'")):
         assert cast("Logs", found.context.lab).looks == 4
 
 
 def test_old_logs_that_a_restart_removes_do_not_hide_the_new_line(found: TriggerWaiter) -> None:
     logs = cast("Logs", found.context.lab)
     logs.lines = ["2", "2", "0", "1"]
-    with found.during("restart", Moment.parse("log says 'to be draining'")):
+    with found.wait_for_trigger("restart", Moment.parse("log says 'to be draining'")):
         assert logs.looks == 4
 
 
 def test_a_moment_that_does_not_come_proves_nothing(found: TriggerWaiter) -> None:
     with (
         pytest.raises(InconclusiveError, match="'worker-1 is sleeping' did not come within"),
-        found.during("start", Moment.parse("worker-1 is sleeping")),
+        found.wait_for_trigger("start", Moment.parse("worker-1 is sleeping")),
     ):
         pytest.fail("the fault came")
     assert cast("Operation", found._operations).known[-1] == "ended"
@@ -88,5 +88,5 @@ def test_a_moment_that_does_not_come_proves_nothing(found: TriggerWaiter) -> Non
 
 def test_a_long_job_extends_the_wait_for_its_log(found, monkeypatch):
     monkeypatch.setattr("SageLibrary.steps.moments.TRIGGER_TIMEOUT_SECONDS", 0)
-    with found.during("", Moment.parse("log says 'to be draining'"), extra_seconds=60):
+    with found.wait_for_trigger("", Moment.parse("log says 'to be draining'"), extra_seconds=60):
         assert found.context.lab.looks == 4

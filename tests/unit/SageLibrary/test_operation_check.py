@@ -46,7 +46,7 @@ def done(phase: str, name: str = "worker-1", elapsed: float = 4.0, **details: An
 
 
 def test_a_look_is_read_from_processes_and_directories() -> None:
-    assert NodeRayState.read(OUTPUT) == raylet("abc1", gcs_servers=1)
+    assert NodeRayState.read(OUTPUT) == raylet("abc1", gcs_server_count=1)
     assert NodeRayState.read("sshd: sage@notty\n\n") == STOPPED
 
 

@@ -83,7 +83,7 @@ def test_a_watch_without_a_dashboard_ends_when_told() -> None:
 def test_what_ray_said_survives_the_end_of_a_suite(tmp_path: Path) -> None:
     timeline = Timeline()
     timeline.ray.append(alive("a", 1))
-    timeline.measure("plain ray start", 4.5)
+    timeline.record_duration("plain ray start", 4.5)
     timeline.clear()
     assert timeline.ray == [alive("a", 1)]
     assert timeline.measures == {"plain ray start": [4.5]}

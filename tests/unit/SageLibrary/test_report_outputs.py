@@ -16,7 +16,7 @@ from sage_results.report import failures
 from sage_results.report.page import REPORT_FILE_NAME, render_report
 from sage_results.report.summary import FinishedTest
 from sage_results.report.tracebacks import find_exception_line_indexes
-from SageLibrary.listeners.recorder import Recorder
+from SageLibrary.listeners.recorder import RunRecorder
 from SageLibrary.observers.timeline import Timeline
 from tests.support.pages import Page
 from tests.support.recorded_runs import NOWHERE, TRACEBACK, a_test, run_of
@@ -83,7 +83,7 @@ def test_a_card_has_the_outputs_of_its_test_or_of_the_setup_that_failed(tmp_path
 
 def test_megabytes_from_a_terminal_become_a_few_plain_lines(tmp_path: Path) -> None:
     timeline = Timeline()
-    recorder = Recorder(timeline)
+    recorder = RunRecorder(timeline)
     recorder.start_test("One", "Shop")
     end = "\x1b]0;title\x07 10 %\r100 %\r\n\x1b[1;31m<b>red</b>\x1b[0m\x00\x08 \udcff\n" + "x" * 100_000 + "end\n"
     timeline.record_output("job <i>a</i>.py", "a line of output\n" * 300_000 + end)

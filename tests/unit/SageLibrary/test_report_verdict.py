@@ -33,7 +33,7 @@ from sage_results.recording.verdict import (
 )
 from SageLibrary import SageLibrary
 from SageLibrary.blame import raised_by_the_lab
-from SageLibrary.listeners.recorder import EventLogPaths, Recorder
+from SageLibrary.listeners.recorder import EventLogPaths, RunRecorder
 from SageLibrary.observers.timeline import Timeline
 
 
@@ -114,7 +114,7 @@ def test_the_pass_rate_leaves_out_what_was_skipped() -> None:
 
 def test_a_recorder_leaves_a_page_the_recordings_and_a_line_of_history(tmp_path: Path) -> None:
     timeline = Timeline()
-    recorder = Recorder(timeline)
+    recorder = RunRecorder(timeline)
     files = EventLogPaths.of(tmp_path / "config.yaml", tmp_path)
     assert files == EventLogPaths(Journal(tmp_path / "config.yaml").path, tmp_path / "faults.jsonl")
     timeline.record("w1", "running")
@@ -135,13 +135,13 @@ def test_a_recorder_leaves_a_page_the_recordings_and_a_line_of_history(tmp_path:
 
 
 def test_a_recorder_without_tests_writes_nothing(tmp_path: Path) -> None:
-    assert Recorder(Timeline()).close(tmp_path) is None
+    assert RunRecorder(Timeline()).close(tmp_path) is None
     assert list(tmp_path.iterdir()) == []
 
 
 def test_a_test_that_was_not_started_cannot_end() -> None:
     with pytest.raises(RuntimeError, match="call start_test first"):
-        Recorder(Timeline()).end_test("One", "Robot", "PASS", "", None)
+        RunRecorder(Timeline()).end_test("One", "Robot", "PASS", "", None)
 
 
 def test_an_unforeseen_error_is_that_of_its_last_caller() -> None:

@@ -16,13 +16,13 @@ from sage_lab.faults import events
 from sage_results.recording.recording import FaultTimeLimits
 from sage_results.report.colours import classify_state
 from SageLibrary import SageLibrary
-from SageLibrary.listeners.recorder import Recorder
+from SageLibrary.listeners.recorder import RunRecorder
 from SageLibrary.observers.timeline import Timeline
 from tests.support.pages import bars, hints, place
 
 
 def picture(timeline: Timeline) -> ET.Element:
-    return ET.fromstring(timeline.picture())
+    return ET.fromstring(timeline.render_html_chart())
 
 
 def lanes(root: ET.Element) -> dict[str, list[ET.Element]]:
@@ -35,8 +35,8 @@ def lanes(root: ET.Element) -> dict[str, list[ET.Element]]:
 
 def test_nothing_seen_is_no_picture() -> None:
     timeline = Timeline()
-    timeline.mark("a test")
-    assert timeline.picture() == ""
+    timeline.add_marker("a test")
+    assert timeline.render_html_chart() == ""
 
 
 def test_each_node_has_one_lane_of_its_own_with_its_states_in_order() -> None:
@@ -75,9 +75,9 @@ def test_an_unknown_state_is_drawn_and_told() -> None:
 
 def test_tests_are_marked_in_order() -> None:
     timeline = Timeline()
-    timeline.mark("first")
+    timeline.add_marker("first")
     timeline.record("head", "running")
-    timeline.mark("second")
+    timeline.add_marker("second")
     marks = bars(picture(timeline), "mark")
     assert [hint.partition(",")[0] for hint in hints(marks)] == ["first", "second"]
     assert [mark.text for mark in marks] == ["1", "2"]
@@ -86,7 +86,7 @@ def test_tests_are_marked_in_order() -> None:
 def test_clearing_begins_anew() -> None:
     timeline = Timeline()
     timeline.record("head", "running")
-    timeline.mark("x")
+    timeline.add_marker("x")
     timeline.clear()
     timeline.record("w1", "stopped")
     root = picture(timeline)
@@ -96,7 +96,7 @@ def test_clearing_begins_anew() -> None:
 
 def test_the_clock_starts_with_the_suite_and_again_with_each_test() -> None:
     timeline = Timeline()
-    recorder = Recorder(timeline)
+    recorder = RunRecorder(timeline)
     for name in ("of the first suite", "of the second suite"):
         before = time.monotonic()
         timeline.clear()

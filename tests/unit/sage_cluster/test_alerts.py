@@ -54,7 +54,7 @@ def test_an_incident_is_announced_once_however_many_repairs_it_takes(context, re
 
 
 def test_a_node_that_another_operator_stopped_is_no_incident(context, leadership, received):
-    leadership.refresh = lambda: context.membership.mark_unwanted(["a"])
+    leadership.refresh_lease = lambda: context.membership.mark_unwanted(["a"])
     for node in "ab":
         context.journal.record("observed", node=node, state="lost")
     wait_for(lambda: received, ["b incident"])

@@ -22,7 +22,7 @@ from sage_cluster.on_node import cluster_files, intent, record, stop_mark
 from sage_cluster.operation import SUPERVISE_OPERATION, Kind, Operation, get_operation_kind
 from sage_cluster.operations.operations import OperationRunner
 from sage_cluster.ssh.pool import SshPool
-from sage_cluster.steps.former_heads import FormerHeads
+from sage_cluster.steps.former_heads import FormerHeadTracker
 from sage_cluster.supervision.health import RepairAction
 from sage_cluster.supervision.leadership import Leadership
 from sage_cluster.supervision.repair import Repairer
@@ -100,7 +100,7 @@ def wanted(manager):
 
 def leadership(manager):
     made = Leadership(ClusterContext.of(manager.config), SUPERVISE_OPERATION)
-    made.refresh()
+    made.refresh_lease()
     return made
 
 
@@ -200,11 +200,11 @@ def test_one_supervisor_leads_until_it_is_silent_or_ends(alice, bob, nodes, monk
     nodes.running.discard("a")
     assert repair(bob, "a").is_deferred
     later(monkeypatch, 21)
-    second.refresh()
-    first.refresh()
+    second.refresh_lease()
+    first.refresh_lease()
     assert (first.is_leader, second.is_leader) == (False, True)
     second.stop()
-    first.refresh()
+    first.refresh_lease()
     assert first.is_leader
 
 
@@ -212,7 +212,7 @@ def test_status_shows_another_controllers_supervisor_and_its_silence(alice, bob,
     bob.config.set("recovery.enabled", True)
     leader = leadership(alice)
     leader.publish_states({"a": {"state": "quarantined", "reason": "five repairs", "tried": []}})
-    leader.refresh()
+    leader.refresh_lease()
     status = bob.status_cluster()
     assert (status.supervised_by.is_fresh, status.warnings) == (True, ())
     assert (status.supervisor["a"]["state"], status.supervisor["b"]["state"]) == ("quarantined", "running")
@@ -261,7 +261,7 @@ def test_the_head_moves_to_a_worker_and_the_old_one_is_stopped_later(alice, bob,
     nodes.away.clear()
     assert bob.reconcile_cluster().success
     assert nodes.running == {"a", "b", "c"}
-    assert FormerHeads(bob._context).list_heads_to_stop() == []
+    assert FormerHeadTracker(bob._context).list_heads_to_stop() == []
 
 
 def test_a_head_that_could_not_start_is_not_moved_to(alice, nodes):
@@ -318,7 +318,7 @@ def test_a_witness_cannot_write_to_the_terminal_or_name_an_option_as_a_host(alic
     cluster_files.write(first, "intent", {"entries": {"former head -oProxyCommand=x": [1, 1, "22", ""]}})
     assert bob.status_cluster().paused == ""
     leadership(bob)
-    assert FormerHeads(bob._context).list_heads_to_stop() == []
+    assert FormerHeadTracker(bob._context).list_heads_to_stop() == []
 
 
 def test_an_operation_that_was_cut_off_from_all_witnesses_notices_that_it_lost_its_lease(

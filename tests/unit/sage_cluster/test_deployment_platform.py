@@ -24,19 +24,19 @@ from tests.support.wheels import make_wheel
 
 
 def test_pip_gets_the_nodes_platform_and_not_its_own() -> None:
-    options = HERE.pip_options()
+    options = HERE.build_pip_options()
     assert options[options.index("--python-version") + 1] == "3.11.7"
     assert {"cp311", "abi3", "none"} <= set(options)
     assert "manylinux_2_36_x86_64" in options
     assert "manylinux2014_x86_64" in options
     assert "manylinux_2_37_x86_64" not in options
-    musl = replace(HERE, libc="musl").pip_options()
+    musl = replace(HERE, libc="musl").build_pip_options()
     assert "musllinux_1_2_x86_64" in musl
     assert not any(one.startswith("manylinux") for one in musl)
 
 
 def test_a_node_cannot_make_pip_options_without_end() -> None:
-    assert len(replace(HERE, libc="glibc 2.99999").pip_options()) < 30
+    assert len(replace(HERE, libc="glibc 2.99999").build_pip_options()) < 30
 
 
 @pytest.mark.parametrize(

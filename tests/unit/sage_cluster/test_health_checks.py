@@ -10,7 +10,7 @@ from sage_cluster.errors import ConnectionLostError
 from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.health_check import run_health_check
-from sage_cluster.supervision.health_checks import HealthChecks
+from sage_cluster.supervision.health_checks import HealthCheckRunner
 from sage_cluster.supervision.incidents import find_last_incidents
 
 GPU = "echo 'GPU 0: Model (UUID: GPU-1)';"
@@ -54,7 +54,7 @@ class Cluster:
         config = Config.model_validate({"head": settings, "worker": settings, "workers_ssh_hosts": "a,b,c"})
         self.failing, self.stopped, self.silent, self.events = (), (), (), []
         journal = SimpleNamespace(record=lambda _, node, **__: self.events.append(node))
-        self.checks = HealthChecks(
+        self.checks = HealthCheckRunner(
             SimpleNamespace(nodes=self, journal=journal, config=SimpleNamespace(load=lambda: config))
         )
         self.nodes = [get_head_node(config), *get_worker_nodes(config)]

@@ -403,7 +403,7 @@ def test_a_configuration_that_cannot_be_looked_at_is_not_gone(
 
 
 def test_a_watch_survives_an_unforeseen_error(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("sage_cluster.supervision.watcher.RETRY_SECONDS", 0.01)
+    monkeypatch.setattr("sage_cluster.supervision.watcher.WATCH_RETRY_DELAY_SECONDS", 0.01)
     errors = [ValueError("no JSON"), NodeError("away"), KeyError("x")]
 
     class Nodes:
@@ -425,7 +425,7 @@ def test_a_watch_survives_an_unforeseen_error(monkeypatch: pytest.MonkeyPatch) -
 
 
 def test_a_watch_that_runs_needs_no_thread_of_its_own(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("sage_cluster.supervision.watcher.RETRY_SECONDS", 0.01)
+    monkeypatch.setattr("sage_cluster.supervision.watcher.WATCH_RETRY_DELAY_SECONDS", 0.01)
     listeners: list[Callable[[], float]] = []
     sent: list[str] = []
     events: list[Any] = []

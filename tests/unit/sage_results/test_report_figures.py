@@ -13,7 +13,7 @@ from benchmarks.reliability_tables import TIME_BUDGET_BY_FAULT
 from sage_lab.faults import catalogue
 from sage_results.recording.events import read_events
 from sage_results.recording.figures import BudgetVerdict, Figures, NodeTimings, measure
-from sage_results.recording.recording import Fault, FaultTimeLimits, Observation, Recording, collect
+from sage_results.recording.recording import Fault, FaultTimeLimits, Observation, Recording, build_recording
 from sage_results.report import wording
 
 
@@ -41,7 +41,7 @@ RUNNING = [observed(50, "w1", "running"), observed(50, "w2", "running")]
 def recorded(
     tmp_path: Path, journal: list[dict[str, Any]], faults: list[dict[str, Any]], limits: FaultTimeLimits | None = None
 ) -> Recording:
-    return collect(
+    return build_recording(
         90,
         200,
         journal=write(tmp_path / "config.journal.jsonl", *journal),
@@ -220,7 +220,7 @@ def test_states_are_changes_only_with_the_one_brought_along(tmp_path: Path) -> N
     observations = [
         Observation("w1", state, at) for at, state in [(1, "starting"), (2, "running"), (11, "running"), (12, "hung")]
     ]
-    recording = collect(10, 20, observations)
+    recording = build_recording(10, 20, observations)
     assert recording.observations == (Observation("w1", "running", 10), Observation("w1", "hung", 12))
 
 
@@ -257,11 +257,11 @@ def test_torn_lines_are_counted_and_the_rotated_file_is_read_first(tmp_path: Pat
     read = read_events(path)
     assert [(e.at, e.name) for e in read.events] == [(1, "begin"), (2, "end")]
     assert read.unreadable_line_count == 3
-    assert collect(0, 9, journal=path).unreadable == 3
+    assert build_recording(0, 9, journal=path).unreadable == 3
 
 
 def test_missing_files_are_no_events(tmp_path: Path) -> None:
-    recording = collect(0, 9, journal=tmp_path / "none.jsonl", faults=tmp_path / "none too.jsonl")
+    recording = build_recording(0, 9, journal=tmp_path / "none.jsonl", faults=tmp_path / "none too.jsonl")
     assert (recording.faults, recording.operations, recording.nodes) == ((), (), [])
 
 

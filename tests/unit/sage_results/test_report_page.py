@@ -8,11 +8,11 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from sage_results.recording.recording import Fault, Observation, Operation, Recording, TimelineMarker, collect
+from sage_results.recording.recording import Fault, Observation, Operation, Recording, TimelineMarker, build_recording
 from sage_results.recording.run import RecordedTest, Run
 from sage_results.recording.verdict import Outcome
 from sage_results.report.green import PassingRun
-from sage_results.report.lanes import draw
+from sage_results.report.lanes import render_timeline
 from sage_results.report.log import render_workload_table
 from sage_results.report.page import format_headline, render_report, summarise_fault_timings
 from tests.support.pages import Page, bars, hints, place
@@ -22,7 +22,7 @@ NASTY = "<script>alert(\"1\")</script> & 'x'"
 
 
 def timeline(of: Recording, title: str = "Of a test") -> ET.Element:
-    return ET.fromstring(draw(of, title))
+    return ET.fromstring(render_timeline(of, title))
 
 
 def test_a_fault_lies_over_its_lane_from_injection_to_healing() -> None:
@@ -101,12 +101,12 @@ def test_the_steps_of_an_operation_end_with_it(operations: tuple[Operation, ...]
 
 
 def test_a_later_test_has_no_lane_of_a_finished_operation() -> None:
-    later = collect(50, 100, [*DEPLOYMENT, Observation("new-worker", "removed", 30)])
+    later = build_recording(50, 100, [*DEPLOYMENT, Observation("new-worker", "removed", 30)])
     assert hints(bars(timeline(later))) == ["head: running, 0.0 s to 50.0 s"]
 
 
 def test_a_step_is_shown_for_each_operation() -> None:
-    twice = collect(0, 100, [Observation("controller", "packaging", at) for at in (10, 60)])
+    twice = build_recording(0, 100, [Observation("controller", "packaging", at) for at in (10, 60)])
     assert [place(bar)[0] for bar in bars(timeline(twice), "step")] == [10, 60]
 
 

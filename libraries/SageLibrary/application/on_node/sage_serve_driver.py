@@ -24,7 +24,7 @@ from pathlib import Path
 from typing import Any, TextIO
 
 POLL_SECONDS = 0.5 * float(os.environ.get("SAGE_SLOWDOWN", "1"))
-SETTLE_SECONDS = 3.0
+NEXT_SERVE_RUN_WAIT_SECONDS = 3.0
 """How long to wait for another ``serve.run`` call before assuming that a script has finished deploying."""
 SCRIPT_DIRECTORY = Path(__file__).absolute().parent
 
@@ -163,7 +163,7 @@ class ServeRunner:
         self.ready_at = math.inf
         options.pop("blocking", None)
         handle = original_run(*(False if argument is True else argument for argument in arguments), **options)
-        self.ready_at = time.monotonic() + SETTLE_SECONDS
+        self.ready_at = time.monotonic() + NEXT_SERVE_RUN_WAIT_SECONDS
         return handle
 
 

@@ -99,7 +99,7 @@ class RunningWorkload:
         write("begun", work=self.name)
         start_time = stable_period_start = time.monotonic()
         interval = self.program.EVERY_SECONDS * self._slowdown
-        slow_seconds = getattr(self.program, "SLOW_SECONDS", SLOW_SECONDS) * self._slowdown
+        slow_answer_threshold_seconds = getattr(self.program, "SLOW_SECONDS", SLOW_SECONDS) * self._slowdown
         stable_period_seconds = STABLE_PERIOD_SECONDS * self._slowdown
         drain_timeout = MAX_DRAIN_SECONDS * self._slowdown
         stop_time = 0.0
@@ -110,11 +110,16 @@ class RunningWorkload:
             requests.append(asyncio.ensure_future(Request(self, len(requests)).perform()))
             await asyncio.sleep(max(0.0, start_time + len(requests) * interval - time.monotonic()))
             now = time.monotonic()
-            if now - min([now, *self.pending_start_times.values(), *self.failure_start_times.values()]) > slow_seconds:
+            if (
+                now - min([now, *self.pending_start_times.values(), *self.failure_start_times.values()])
+                > slow_answer_threshold_seconds
+            ):
                 stable_period_start = now
             if not stop_time and (SCRIPT_DIRECTORY / "enough").exists():
                 stop_time = stable_period_start = now  # a very recent fault may not have delayed any answer yet
-        _, pending_requests = await asyncio.wait(requests, timeout=stable_period_seconds + slow_seconds)
+        _, pending_requests = await asyncio.wait(
+            requests, timeout=stable_period_seconds + slow_answer_threshold_seconds
+        )
         for request in pending_requests:
             request.cancel()
         await asyncio.gather(*requests)

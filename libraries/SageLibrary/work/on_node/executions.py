@@ -50,7 +50,7 @@ def write(run: str, event: str, **details: object) -> None:
 
 
 @contextlib.contextmanager
-def executing(run: str, request: str, cpus: float = 0.0) -> Iterator[None]:
+def log_execution(run: str, request: str, cpus: float = 0.0) -> Iterator[None]:
     """Log the start and end of a request's execution on this node, with the CPUs that it reserves."""
     execution_id = uuid.uuid4().hex
     write(run, "execution began", request=request, execution=execution_id, cpus=cpus)
@@ -58,7 +58,7 @@ def executing(run: str, request: str, cpus: float = 0.0) -> Iterator[None]:
     write(run, "execution ended", request=request, execution=execution_id)
 
 
-COUNTER = {"num_cpus": 0, "memory": 1_000_000, "max_restarts": -1}
+COUNTER_ACTOR_OPTIONS = {"num_cpus": 0, "memory": 1_000_000, "max_restarts": -1}
 """The Ray options for a `Counter` actor.
 
 They request some memory, because Ray may place an actor that requests no resources on any node.
@@ -77,7 +77,7 @@ class Counter:
         self._count = 0
 
     def add(self, request: str) -> dict[str, str | int]:
-        with executing(self._run, request):
+        with log_execution(self._run, request):
             self._count += 1
             return {"incarnation": self._incarnation, "count": self._count}
 

@@ -82,7 +82,7 @@ class Inventory:
             self._hosts[host],
             self._load_variable_files("host_vars", host),
         ]
-        self._count_towards_limit(sum(map(len, variable_layers)))
+        self._add_to_value_count(sum(map(len, variable_layers)))
         return {key: value for layer in variable_layers for key, value in layer.items()}
 
     def _get_priority(self, group: str) -> int:
@@ -116,7 +116,7 @@ class Inventory:
                 where=self._file_name,
                 fix="write it as NAME[FIRST:LAST], such as node[01:12]",
             )
-        self._count_towards_limit(len(hosts) * (1 + len(variables) + pattern.count("[")))
+        self._add_to_value_count(len(hosts) * (1 + len(variables) + pattern.count("[")))
         for host in hosts:
             name = host[1:-1] if re.fullmatch(r"\[[^\]]*\]", host) else host  # an IPv6 address
             self._hosts.setdefault(name, {}).update({"ansible_port": port_match[2]} if port_match else {}, **variables)
@@ -133,7 +133,7 @@ class Inventory:
             ) from error
         for name in groups_bottom_up:
             for child in self._children[name]:
-                self._count_towards_limit(len(self._members[child]))
+                self._add_to_value_count(len(self._members[child]))
                 self._members[name] |= self._members[child]
         for name in reversed(groups_bottom_up):
             for child in self._children[name]:
@@ -142,7 +142,7 @@ class Inventory:
             for host in hosts:
                 self._groups_by_host[host].add(name)
 
-    def _count_towards_limit(self, num_values: int) -> None:
+    def _add_to_value_count(self, num_values: int) -> None:
         self._value_count += num_values
         check_limit(
             self._file_name, self._value_count, MAX_VALUE_COUNT, "group memberships and variables over all hosts"

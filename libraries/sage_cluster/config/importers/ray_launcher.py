@@ -26,9 +26,9 @@ def import_ray_launcher_config(file_name: str, data: Mapping[Any, Any]) -> Draft
     """
     draft = DraftConfig()
     _import_machines(file_name, data["provider"], draft)
-    auth = get_section(file_name, data, "auth")
+    auth_section = get_section(file_name, data, "auth")
     for auth_key, ssh_setting in _SSH_SETTING_BY_AUTH_KEY.items():
-        draft.set("ssh", ssh_setting, auth.get(auth_key), source=f"auth.{auth_key}")
+        draft.set("ssh", ssh_setting, auth_section.get(auth_key), source=f"auth.{auth_key}")
     for key, role in _ROLE_BY_START_COMMANDS_KEY.items():
         reader, commands = StartCommandImporter(draft, role), data.get(key) or []
         check_limit(file_name, len(str(commands)), MAX_SCRIPT_LENGTH, f"characters in {key}")
@@ -46,7 +46,7 @@ def import_ray_launcher_config(file_name: str, data: Mapping[Any, Any]) -> Draft
                     fix="correct it there: a command with ': ' in it needs quotes",
                 ) from error
     draft.record_omitted_keys(data, {"provider", "auth", *_ROLE_BY_START_COMMANDS_KEY})
-    draft.record_omitted_keys(auth, _SSH_SETTING_BY_AUTH_KEY)
+    draft.record_omitted_keys(auth_section, _SSH_SETTING_BY_AUTH_KEY)
     return draft
 
 

@@ -65,9 +65,9 @@ def import_options(draft: DraftConfig, role: str, options: Sequence[ShellWord], 
     remaining_words = list(options)
     while remaining_words:
         option_words = [remaining_words.pop(0)]
-        option, equals_sign, _ = option_words[0].unquoted.partition("=")
+        option, equals_sign, _ = option_words[0].unquoted_text.partition("=")
         is_flag = option in _PASSTHROUGH_FLAGS | {"--head", "--block"} or not option.startswith("-")
-        if not (equals_sign or is_flag) and remaining_words and not remaining_words[0].unquoted.startswith("--"):
+        if not (equals_sign or is_flag) and remaining_words and not remaining_words[0].unquoted_text.startswith("--"):
             option_words.append(remaining_words.pop(0))
         source = " ".join(word.text for word in option_words)
         values = [value for word in option_words if (value := word.value(variables)) is not None]

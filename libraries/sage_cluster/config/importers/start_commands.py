@@ -98,7 +98,9 @@ class StartCommandImporter:
 
     def _import_ray_call(self, call: RayCall) -> None:
         self._has_seen_ray_start = True
-        program = call.program.value(self._variables) or re.sub(r"^\$(HOME|\{HOME\})/", "~/", call.program.unquoted)
+        program = call.program.value(self._variables) or re.sub(
+            r"^\$(HOME|\{HOME\})/", "~/", call.program.unquoted_text
+        )
         if re.fullmatch(r"~?/[^$`]*", program):
             self._draft.set(self._role, "ray_command", program, source=call.program.text)
         elif re.search("[/$`]", program):
@@ -116,7 +118,7 @@ class StartCommandImporter:
                 command_words.append(word)
         text = " ".join(word.text for word in command_words)
         if match := _CONDA_RUN_PATTERN.search(
-            " ".join(word.value(self._variables) or word.unquoted for word in command_words)
+            " ".join(word.value(self._variables) or word.unquoted_text for word in command_words)
         ):
             self._settings["conda_env"] = match[1]
             reason = f"replaced by {self._role}.conda_env"
@@ -141,7 +143,7 @@ class StartCommandImporter:
         self._track_shell_variables(statement, is_unconditional=isinstance(statement, Command) and not conditions)
         words = statement.words if isinstance(statement, Command) and not conditions else ()
         if match := _CONDA_ACTIVATE_PATTERN.fullmatch(
-            " ".join(word.value(self._variables) or word.unquoted for word in words)
+            " ".join(word.value(self._variables) or word.unquoted_text for word in words)
         ):
             self._settings["conda_env"] = match[1]
         elif re.search(rf"\$\{{?{_HEAD_IP_VARIABLE}\b", text):
@@ -156,7 +158,7 @@ class StartCommandImporter:
         for command in iter_commands(statement):
             for word in command.words:
                 value = word.value(self._variables)
-                name = word.unquoted.partition("=")[0]
+                name = word.unquoted_text.partition("=")[0]
                 if (
                     value
                     and is_unconditional
@@ -189,4 +191,4 @@ def _count_ray_starts(statement: Statement) -> int:
 
 
 def _get_basename(word: ShellWord) -> str:
-    return word.unquoted.rpartition("/")[2]
+    return word.unquoted_text.rpartition("/")[2]

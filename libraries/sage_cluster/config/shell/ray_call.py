@@ -35,7 +35,7 @@ def find_ray_call(command: Command) -> RayCall | None:
     """Find a call of `ray start`, `stop`, `up` or `down` in a command. Returns None if there is no such call."""
     if is_allowlisted(command) or command.program in _NON_WRAPPER_PROGRAMS:
         return None
-    values = [word.unquoted for word in command.words]
+    values = [word.unquoted_text for word in command.words]
     for index, word in enumerate(command.words):
         if word.is_assignment or not _RAY_PROGRAM_PATTERN.fullmatch(values[index]):
             continue
@@ -54,7 +54,9 @@ def find_nested_scripts(command: Command) -> Iterator[tuple[tuple[ShellWord, ...
     """
     if is_allowlisted(command) or command.program in _NON_WRAPPER_PROGRAMS:
         return
-    script_candidates = [(index, word.unquoted) for index, word in enumerate(command.words) if not word.is_assignment]
+    script_candidates = [
+        (index, word.unquoted_text) for index, word in enumerate(command.words) if not word.is_assignment
+    ]
     # Only a quoted argument can be a script. An unquoted $(a b) is a substitution.
     script_candidates = [
         (index, text)
@@ -63,7 +65,9 @@ def find_nested_scripts(command: Command) -> Iterator[tuple[tuple[ShellWord, ...
     ]
     for redirection in command.redirections:
         if match := _HERE_DOCUMENT_PATTERN.fullmatch(redirection):
-            script_candidates.append((len(command.words), match["lines"] or ShellWord(match["word"] or "").unquoted))
+            script_candidates.append(
+                (len(command.words), match["lines"] or ShellWord(match["word"] or "").unquoted_text)
+            )
     for index, text in script_candidates:
         with suppress(ShellSyntaxError):
             yield command.words[:index], parse_script(text)

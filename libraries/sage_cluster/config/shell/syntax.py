@@ -70,14 +70,14 @@ class ShellWord:
     text: str
 
     @cached_property
-    def unquoted(self) -> str:
+    def unquoted_text(self) -> str:
         """The shell word with its quotes removed. Variables and substitutions are not expanded."""
         return "".join(part for part, _ in self._split_by_quoting())
 
     @property
     def is_assignment(self) -> bool:
         """Whether the word has the form NAME=value."""
-        return bool(_ASSIGNMENT_PATTERN.match(self.unquoted))
+        return bool(_ASSIGNMENT_PATTERN.match(self.unquoted_text))
 
     def value(self, variables: Mapping[str, str] | None = None) -> str | None:
         """Return this shell word with its quotes removed and its variables expanded.
@@ -133,7 +133,7 @@ class Command:
         program_index = next(
             (index for index, word in enumerate(self.words) if not word.is_assignment), len(self.words)
         )
-        return [word.unquoted for word in self.words[program_index:]]
+        return [word.unquoted_text for word in self.words[program_index:]]
 
     @property
     def program(self) -> str:

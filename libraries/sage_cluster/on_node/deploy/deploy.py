@@ -78,7 +78,7 @@ def rollback(spec: RollbackSpec, channel: Channel) -> DeployResponse:
                 f"there is no release before {current_release or 'the first'}; releases here: {release_names}"
             )
         is_same_project = current_release.partition("-")[2] == predecessor.partition("-")[2]
-        if is_same_project and len(nodes := store.get_nodes_deployed_to(current_release, predecessor)) > 1:
+        if is_same_project and len(nodes := store.get_release_node_names(current_release, predecessor)) > 1:
             # Both nodes deployed this project here. With different projects, one node may just have been renamed.
             raise DeployError(
                 f"{store.root} is shared by {' and '.join(sorted(nodes))}, which cannot go back one by one; "
@@ -146,7 +146,7 @@ def _deploy(
         file_signatures = install.create_release_files(store, directory, manifest, environment.python, blob_signatures)
         StatSignatures(key, file_signatures, blob_signatures).write(directory)
         # The same package was resent for its configuration or a repair, so a rollback skips the earlier copy.
-        is_redeployment = previous_release.partition("-")[2] == manifest["name"] and store.get_nodes_deployed_to(
+        is_redeployment = previous_release.partition("-")[2] == manifest["name"] and store.get_release_node_names(
             previous_release
         ) == {spec["name"]}
         (directory / PREDECESSOR_FILE).write_text(

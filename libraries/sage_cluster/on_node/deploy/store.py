@@ -138,7 +138,7 @@ class ReleaseStore:
             marker_link.symlink_to(f"{operation_id} {current_release}")
         return current_release
 
-    def get_nodes_deployed_to(self, *releases: str) -> set[str]:
+    def get_release_node_names(self, *releases: str) -> set[str]:
         """Return the names of the nodes that these releases were deployed to."""
         files = [self.releases / release / NODE_NAME_FILE for release in releases if release]
         return {file.read_text("utf-8") for file in files if file.is_file()}

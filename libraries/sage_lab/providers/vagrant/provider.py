@@ -280,10 +280,10 @@ class VagrantProvider(Provider):
             VirtualMachine(
                 **vars(node), provider=self, domain=libvirt.Domain(self.lab, node.name, make_cluster_mac_address(node))
             )
-            for node in map(self._with_addresses, list_topology_nodes(self._topology))
+            for node in map(self._copy_node_with_addresses, list_topology_nodes(self._topology))
         )
 
-    def _with_addresses(self, node: LabNode) -> LabNode:
+    def _copy_node_with_addresses(self, node: LabNode) -> LabNode:
         if not self._choices:
             return node
         control_address = self._choices["addresses"].get(node.name, node.control_address)

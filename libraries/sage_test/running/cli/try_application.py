@@ -267,7 +267,7 @@ def _choose_guarantees(
     )
     request_mix = RequestMix(arguments, service.sources.path)
     request_mix.load_secrets()  # before a lab is built
-    if not request_mix.write_templates or any(
+    if not request_mix.write_request_templates or any(
         normalise_name(promise) in WRITE_PROMISES for promise in requested_guarantees
     ):
         return requested_guarantees

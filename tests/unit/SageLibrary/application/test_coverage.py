@@ -36,7 +36,7 @@ def test_the_gcs_and_process_titles_give_the_placement():
     ]
     history = PlacementHistory.of(gcs, {"w1": titles}, {"a": "w1", "b": "w2", "h": "head"})
     group = Component(PLACEMENT_GROUP_KIND, "bundle of 1 CPU")
-    assert history.copies() == {DOOR: 2, LEDGER: 1, STORE: 1, group: 1, READ: 1}
+    assert history.get_peak_instance_counts() == {DOOR: 2, LEDGER: 1, STORE: 1, group: 1, READ: 1}
     assert history.seconds_on_workers(9) == {DOOR: 8, LEDGER: 8, group: 8, READ: 3}
     assert [READ in history.find_components_on(["w1"], at, at + 0.2) for at in (1, 1.9, 4.9, 6)] == [
         False,

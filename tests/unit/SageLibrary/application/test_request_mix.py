@@ -82,7 +82,7 @@ def test_a_secret_is_sent_and_masked_even_where_a_response_is_cut(mix, monkeypat
     requests.load_secrets()
     (probe,) = requests.iter_probes()
     assert probe.headers["Authorization"] == "Bearer zqxj-1234567890"
-    assert "zqxj" not in repr(probe) + probe.problem_of(
+    assert "zqxj" not in repr(probe) + probe.describe_response_problem(
         Response(200, "." * (MAX_EXCERPT_LENGTH - 6) + "zqxj-1234567890")
     )
 

@@ -10,7 +10,7 @@ import pytest
 
 from sage_cli.waiting import Deadline
 from sage_results.recording.verdict import InconclusiveError, WrongResultError
-from SageLibrary.application.search import MAX_RUNS_WITHOUT_VERDICT, Attempt, ScenarioSearch
+from SageLibrary.application.search import MAX_RUNS_WITHOUT_VERDICT, ScenarioAttempt, ScenarioSearch
 from SageLibrary.application.search_space import SearchSpace, generate_random_scenarios
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.moment import NO_DELAY
@@ -26,7 +26,9 @@ def rows(seed=1):
 
 
 def search_of(fails, seconds=600):
-    return ScenarioSearch(lambda row: Attempt(row, WrongResultError("lost") if fails(row) else None), Deadline(seconds))
+    return ScenarioSearch(
+        lambda row: ScenarioAttempt(row, WrongResultError("lost") if fails(row) else None), Deadline(seconds)
+    )
 
 
 def test_a_seed_repeats_and_every_pair_comes_before_any_repeats():
@@ -62,7 +64,7 @@ def test_the_deadline_ends_a_search_and_leaves_pairs_untested():
 
 
 def test_inconclusive_runs_test_nothing():
-    search = ScenarioSearch(lambda row: Attempt(row, InconclusiveError("missed")), Deadline(600))
+    search = ScenarioSearch(lambda row: ScenarioAttempt(row, InconclusiveError("missed")), Deadline(600))
     assert search.find(rows()) is None
     assert (search.has_no_recent_verdict, len(search.attempts), search.list_untested_combinations(PAIRS)) == (
         True,

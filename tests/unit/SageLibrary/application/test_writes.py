@@ -53,7 +53,7 @@ def judged(monkeypatch):
 
     def run(read, faults=(), **behaviour):
         mix = RequestMix({"ask": "POST /", "body": "{{unique}}", "read_back": read, "rate": 0.01}, Path())
-        reader = read_back.WriteVerifier(mix.write_templates, server.server_address)
+        reader = read_back.WriteVerifier(mix.write_request_templates, server.server_address)
         vars(server).update(behaviour)
         events = TrafficGenerator(mix, server.server_address, reader).end()
         return evaluate_history(

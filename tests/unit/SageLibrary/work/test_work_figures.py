@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from sage_results.recording.recording import Fault
-from SageLibrary.work.figures import measure
+from SageLibrary.work.figures import compute_workload_statistics
 from SageLibrary.work.history import fault_to_event
 from tests.support.histories import begun
 
 
 def test_without_a_fault_there_is_a_rate_and_no_before() -> None:
-    figures = measure(begun(50).as_history(), "tasks")
+    figures = compute_workload_statistics(begun(50).as_history(), "tasks")
     assert figures.rates == (10, 10, 10, 10, 10)
     assert (figures.asked, figures.answered, figures.failed, figures.unanswered) == (50, 50, 0, 0)
     assert figures.stall == pytest.approx(0.05)
@@ -22,7 +22,7 @@ def test_a_stall_is_as_long_as_whoever_waited_longest() -> None:
     written = begun(30)
     name = written.ask(100, 102.5)
     written.answer(name, 109.5, None)
-    figures = measure(written.as_history(), "tasks")
+    figures = compute_workload_statistics(written.as_history(), "tasks")
     assert (figures.stall, figures.stalled) == (pytest.approx(7.0), 102.5)
 
 
@@ -33,7 +33,7 @@ def test_who_failed_waits_until_another_one_about_the_same_is_answered() -> None
             at + 0.1, "failed", request=written.ask(100 + number, at, key="a"), error="ActorDiedError", by_ray=True
         )
     written.answer(written.ask(102, 103.0, key="a"), 103.5, None)
-    assert measure(written.as_history(), "tasks").stall == pytest.approx(2.5)
+    assert compute_workload_statistics(written.as_history(), "tasks").stall == pytest.approx(2.5)
 
 
 def test_the_rate_is_back_after_the_last_slow_second() -> None:
@@ -42,7 +42,7 @@ def test_the_rate_is_back_after_the_last_slow_second() -> None:
         at = 103 + (number - 100) * 0.1
         written.answer(written.ask(number, at), max(at + 0.05, 105.5), None)
     written.events.append(fault_to_event(Fault("", "isolated", ("worker-1",), 103.0, healed=105.0)))
-    figures = measure(written.as_history(), "tasks")
+    figures = compute_workload_statistics(written.as_history(), "tasks")
     assert (figures.before, figures.during, figures.after) == (10, 0, 10)
     assert figures.back == pytest.approx(2.0)
 
@@ -52,4 +52,4 @@ def test_a_rate_that_stays_low_is_not_back() -> None:
     for number in range(100, 110):
         written.answer(written.ask(number, 103 + (number - 100)), 103.1 + (number - 100), None)
     written.events.append(fault_to_event(Fault("", "isolated", ("worker-1",), 103.0, healed=105.0)))
-    assert measure(written.as_history(), "tasks").back is None
+    assert compute_workload_statistics(written.as_history(), "tasks").back is None
