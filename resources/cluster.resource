@@ -99,14 +99,14 @@ Workers Use Conda Environment
     END
 
 Stop All Workers And Disconnect One From The Network
-    [Documentation]    Stops all workers, then runs `Unplug` on one. Fails if the stop fails.
+    [Documentation]    Stops all workers, then runs `Disconnect Node From The Network` on one. Fails if the stop fails.
     ...
     ...    | Stop All Workers And Disconnect One From The Network | worker-2 |
     [Tags]    left-broken
     [Arguments]    ${worker}
     Stop Workers
     The Operation Should Succeed
-    Unplug    ${worker}
+    Disconnect Node From The Network    ${worker}
 
 All Other Workers Should Be Active
     [Documentation]    Fails unless every worker except this one is running, and this one is not.

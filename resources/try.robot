@@ -15,13 +15,13 @@ Test Tags         destructive
 
 *** Test Cases ***
 # FAULT    TARGET    LASTING
-A Worker Process Is Killed    worker process killed    each component    0 s
-A Raylet Is Killed    raylet killed    each component    0 s
-A Worker Loses Its Power    power cut    each component    4 s
-A Worker Freezes    frozen    each component    5 s
-A Worker Is Cut Off    isolated    each component    5 s
-All Nodes Are Busy    cpu hog    every node    10 s
-The Dashboard Is Killed    dashboard killed    the head    0 s
+Job Survives A Killed Worker Process    worker process killed    each component    0 s
+Job Survives A Killed Raylet    raylet killed    each component    0 s
+Job Survives A Power Cut On A Worker    power cut    each component    4 s
+Job Survives A Frozen Worker    frozen    each component    5 s
+Job Survives A Network Partition    isolated    each component    5 s
+Job Survives CPU Load On Every Node    cpu hog    every node    10 s
+Job Survives A Killed Dashboard    dashboard killed    the head    0 s
 
 
 *** Keywords ***

@@ -81,7 +81,7 @@ Ray Tune Finishes Every Trial
     rolling restart    all workers    0 s
 
 A Fix Is Suggested If A Service With One Replica Fails
-    Given Declare Worker    worker-2    gpus=1
+    Given Set Worker Resources And Labels    worker-2    gpus=1
     And Serve Application    shop/fragile.yaml    ask=GET /price?item=3    field=price    expect=42
     Then Run Keyword And Expect Error    *Prices has one replica: set num_replicas to 2*
     ...    Service Should Survive    power cut    a node with a GPU    10 s    stall at most 5 s
@@ -118,7 +118,7 @@ A Service Produces Logs And Metrics
     ...    Metric Should Be    ray_shop_quote_total    at most 5    within=0 s
 
 A Job Survives Faults On Two Workers, One Chosen By Label
-    Given Declare Worker    worker-1    cpus=2    memory=1 GiB    labels=zone=East, disk=fast
+    Given Set Worker Resources And Labels    worker-1    cpus=2    memory=1 GiB    labels=zone=East, disk=fast
     And Submit Job    python sums.py --tasks 24    working_dir=sums    expect=total 276
     Then Metric Should Be    ray_resources{Name="CPU"}    2    target=a node with label zone=East
     And Job Should Survive    frozen + memory hog    a node with label zone=East + worker-2    3 s    percent=30

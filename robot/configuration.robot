@@ -80,7 +80,7 @@ Adding A Worker Preserves The List Format
     ssh:\n \ workers:\n \ - host: a\n \ \ \ port: 22\n    b:2222
     ...    ssh:\n \ workers:\n \ - host: a\n \ \ \ port: 22\n \ - host: b\n \ \ \ port: 2222\n
 
-Removing A Worker Changes Nothing Else
+Removing A Worker Preserves The Rest Of The Config File
     [Template]    Removing A Worker Should Update The Config
     # BEFORE    WORKER    AFTER
     workers_ssh_hosts: "a:22,b:2222" # mine\n    b:2222    workers_ssh_hosts: "a:22" # mine\n
@@ -197,7 +197,7 @@ Ray Cluster Launcher YAML Is Imported
     ...    {head: {host: a}, worker: {conda_env: gpu, num_gpus: 4}, workers_ssh_hosts: []}
 
 Configuration File Is Found In The Usual Locations
-    [Template]    The First Of These Config Files Should Be Used
+    [Template]    First Listed Config File Should Be Used
     # FILES, THE FIRST IS USED
     .sage/config.yaml    .sage/cluster.yaml
     .sage/cluster.yaml

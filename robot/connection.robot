@@ -74,14 +74,14 @@ Connection Survives A Few Lost Packets
 
 Unplugged Node Does Not Answer
     [Tags]    destructive
-    Given Unplug    worker-2
+    Given Disconnect Node From The Network    worker-2
     Then Connecting Should Fail    no answer    worker-2
-    [Teardown]    Plug In    worker-2
+    [Teardown]    Reconnect Node To The Network    worker-2
 
 SSHLibrary Reaches A Node Whose Cluster Network Is Down
     [Documentation]    The node itself is healthy: only the unplugged cable keeps it from answering the managers.
     [Tags]    destructive
-    Given Unplug    worker-2
+    Given Disconnect Node From The Network    worker-2
     And Connecting Should Fail    no answer    worker-2
     When Log In To Node    worker-2
     ${name}=    Execute Command    hostname
@@ -251,5 +251,5 @@ Remove The Ssh Key Symlink And Clean Up
 Reconnect The Node And Close Ssh Connections
     [Documentation]    Teardown: reconnects the node and closes all SSHLibrary connections.
     [Arguments]    ${node}
-    Plug In    ${node}
+    Reconnect Node To The Network    ${node}
     Log Out Of Every Node

@@ -142,10 +142,10 @@ Interrupted Transfer Is Resumed
     And Put Random Files Into The Project    120
     When Start Background Operation    deploy    worker-1
     And Background Operation Should Print    worker-1: sending 121 files
-    And Unplug    worker-1
+    And Disconnect Node From The Network    worker-1
     And Background Operation Should End
     Then The Operation Should Fail    worker-1    files had been sent
-    And Plug In    worker-1
+    And Reconnect Node To The Network    worker-1
     And Deployed Command Should Print    greet    Hello, world!    worker-1
     And Deploy The Project    worker-1
     And The Operation Should Succeed
@@ -253,10 +253,10 @@ Concurrent Deployment Is Refused
     Then The Operation Should Fail    worker-2    Permission denied
     When Start Background Operation    deploy
     And Background Operation Should Print    worker-1: sending
-    And Unplug    worker-1
+    And Disconnect Node From The Network    worker-1
     Then A Concurrent Deployment Should Be Refused
     And Command Should Exit With    1    deploy --wait 0.3    busy
-    And Plug In    worker-1
+    And Reconnect Node To The Network    worker-1
     And Command Should Exit With    0    deploy --wait 60    unchanged
     And Background Operation Should End
     And The Operation Should Succeed
@@ -363,5 +363,5 @@ Remove The Licence File And Clean Up
 Reconnect The Node And Clean Up
     [Documentation]    Teardown for a test that may leave a worker unplugged.
     [Arguments]    ${worker}
-    Plug In    ${worker}
+    Reconnect Node To The Network    ${worker}
     Clean Up And Delete All Deployed Releases

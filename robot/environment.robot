@@ -91,7 +91,7 @@ Stop The Cluster And Restore The Nodes
     [Documentation]    The cluster is stopped while the nodes still have their Python.
     Kill Background Operations
     Heal Every Fault
-    Plug In    worker-1
+    Reconnect Node To The Network    worker-1
     The Cluster Is Stopped
     Restore The Configuration
 
@@ -118,9 +118,9 @@ Disconnect A Node During A Restart
     Inject Fault    limited bandwidth    ${node}
     Start Background Operation    --wait    60    restart
     Background Operation Should Print    ${node}: sending
-    Unplug    ${node}
+    Disconnect Node From The Network    ${node}
     Background Operation Should End    within=2 minutes
-    Plug In    ${node}
+    Reconnect Node To The Network    ${node}
     Heal Every Fault
 
 Python And Ray Versions Should Be

@@ -17,7 +17,7 @@ Test Tags         failure    orchestration    destructive
 
 
 *** Test Cases ***
-Manually Started Worker Is Running Within The Time Limit
+A Manually Started Worker Comes Up In Time
     [Documentation]    How long Ray itself needs to start on a node: the baseline for the repairs of this run.
     Given Stop Workers    worker-1
     And The Operation Should Succeed
@@ -80,7 +80,7 @@ Brief Network Partitions Need No Repair
 
 Briefly Blocked GCS Port Raises No Alarm
     [Documentation]    The GCS cannot be reached for a moment, the nodes answer on all other ports.
-    [Template]    Fault Should Do No Harm
+    [Template]    Fault Should Raise No Alarm
     # FAULT    TARGET    LASTING
     port cut    every node    4 s
 
@@ -91,7 +91,7 @@ Briefly Unplugged Nodes Need No Repair
 
 Slow Or Lossy Links Raise No Alarm
     [Documentation]    Slow and lossy, but not cut: no alarm. Delay needs a kernel with sch_netem, else it is skipped.
-    [Template]    Fault Should Do No Harm
+    [Template]    Fault Should Raise No Alarm
     # FAULT    TARGET    LASTING
     lossy    all workers    4 s
     limited bandwidth    all workers    4 s
@@ -130,7 +130,7 @@ Stopped SSH Server Is Reported
 Resource Exhaustion Raises No Alarm
     [Documentation]    A busy node must not be taken for a dead one.
     [Tags]    cgroup
-    [Template]    Fault Should Do No Harm
+    [Template]    Fault Should Raise No Alarm
     # FAULT    TARGET    LASTING
     cpu hog    every node    4 s
     memory hog    one worker    4 s
@@ -139,7 +139,7 @@ Resource Exhaustion Raises No Alarm
 
 Clock Jump Raises No Alarm
     [Documentation]    Nodes that share this machine's clock cannot have a wrong one: skipped in the container lab.
-    [Template]    Fault Should Do No Harm
+    [Template]    Fault Should Raise No Alarm
     # FAULT    TARGET    LASTING
     clock jumped    one worker    4 s
 
@@ -157,7 +157,7 @@ Full CPU Load Raises No False Alarm
     [Documentation]    Every core of the machine is busy for ten minutes, and the supervisor takes no node for dead.
     [Tags]    slow
     [Timeout]    15 minutes
-    [Template]    Fault Should Do No Harm
+    [Template]    Fault Should Raise No Alarm
     # FAULT    TARGET    LASTING
     cpu hog    every node    10 minutes
 

@@ -167,15 +167,16 @@ Replaced Head Is Stopped When It Comes Back
     And Job Or Service State Should Be    1    SUCCEEDED
     And Run Command As The Colleague    pause
     And Run Command As The Colleague    resume
-    And Unplug    head
+    And Disconnect Node From The Network    head
     When Command Should Exit With    0    --wait 60 head move worker-2    head may still run its jobs
     Then The Active Workers Should Be    worker-1
     And Number Of Running Job Instances Should Be    worker-2    1
     And Job Run Count Should Be    once    worker-2    0
     And The Colleague's Command Should Fail    start    moved the head of this cluster to worker-2
-    When Plug In    head
+    When Reconnect Node To The Network    head
     Then Wait Until Keyword Succeeds    1 minute    1 s    Node Should Be Clean    head
-    [Teardown]    Run Keywords    Plug In    head    AND    Command Should Exit With    0    --wait 60 head move head
+    [Teardown]    Run Keywords    Reconnect Node To The Network    head
+    ...    AND    Command Should Exit With    0    --wait 60 head move head
     ...    AND    Clean Up After The Team Test
 
 The Cluster Comes Back By Itself After A Power Failure

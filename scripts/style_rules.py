@@ -42,7 +42,7 @@ SUGGESTED_KEYWORD_BY_PATTERN = {
     r"\b(pkill|killall|kill)\b": "Inject Fault    raylet killed",
     r"\b(nft|iptables)\b": "Inject Fault    isolated",
     r"\btc\s+qdisc\b": "Inject Fault    delayed",
-    r"\bip\s+link\s+set\b": "Unplug",
+    r"\bip\s+link\s+set\b": "Disconnect Node From The Network",
     r"\b(reboot|poweroff|shutdown|halt)\b": "Cut The Power",
     r"\bfallocate\b": "Inject Fault    disk full",
 }

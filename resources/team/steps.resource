@@ -271,7 +271,7 @@ Clean Up After The Team Test
     Kill Background Operations
     Heal Every Fault
     FOR    ${node}    IN    @{NODES}
-        Plug In    ${node}
+        Reconnect Node To The Network    ${node}
     END
     Command Should Exit With    0    --wait 60 resume
     The Colleague Has The Same Configuration

@@ -6,8 +6,8 @@
 Bring The Lab Up: [搭建实验环境, 搭建实验环境：一个头节点、若干工作节点和备用节点 new-worker，不启动 Ray。已有的实验环境直接使用。无法搭建则失败。]
 Tear Down The Lab: [离开实验环境, 停止集群并拆除实验环境；外层用例集仍在使用、不是本次运行搭建的或设置了 KEEP_LAB 时不拆除。无法拆除则失败。]
 Show The Timeline: [显示时间线, 把用例集开始以来各节点的状态画进日志。不会失败。]
-Unplug: [拔掉网线, 断开节点的集群网络，直到“插回网线”；控制链路不受影响。无法断开则失败，实验环境不支持则跳过用例。]
-Plug In: [插回网线, 恢复节点的集群网络。无法恢复则失败，实验环境不支持则跳过用例。]
+Disconnect Node From The Network: [拔掉网线, 断开节点的集群网络，直到“插回网线”；控制链路不受影响。无法断开则失败，实验环境不支持则跳过用例。]
+Reconnect Node To The Network: [插回网线, 恢复节点的集群网络。无法恢复则失败，实验环境不支持则跳过用例。]
 Install Ray: [安装 Ray, 把这些节点的 /opt/ray 换成指定版本的 Ray，正在运行的进程不受影响。无法下载则失败，实验环境不支持则跳过用例。]
 The Nodes Have No Python: [节点上没有 Python, 让集群用户在所有节点上都无法使用 Python 和 Ray，直到用例或套件结束。节点的程序只读则失败。]
 Cut The Power: [切断电源, 不经关机直接切断节点的电源，磁盘保留。无法断电则失败，实验环境不支持则跳过用例。]
@@ -62,7 +62,7 @@ Raylet Environment Variable Should Be: [raylet的环境变量应为, 节点上�
 Fault Should Be Repaired: [故障应被修复, 注入故障，持续一段时间后撤除。监督进程应在“发现”（从故障开始算起）内发现并进行修复，所有节点应在“修复”（从故障结束算起）内运行，否则失败。]
 Fault Should Need No Repair: [故障应自行消失, 注入故障，持续一段时间后撤除。监督进程应在“发现”内发现但不做修复，所有节点应在故障结束后的“恢复”内运行，否则失败。]
 Fault Should Be Reported: [故障应被报告, 注入故障，持续一段时间后撤除。监督进程应在“发现”内报告包含这个理由的告警且不做修复，否则失败。没有监督进程则跳过用例。]
-Fault Should Do No Harm: [故障应无害, 注入故障，持续一段时间后撤除。监督进程对任何节点告警，或之后有节点不在运行，则失败。]
+Fault Should Raise No Alarm: [故障应无害, 注入故障，持续一段时间后撤除。监督进程对任何节点告警，或之后有节点不在运行，则失败。]
 Fault Should Put The Node In State: [故障应显示为, 启动集群，注入故障，检查节点状态，再撤除故障。节点在限时内没有达到这个状态则失败。应先关闭监督进程。]
 Inject Fault: [注入故障, 注入故障并确认其生效；故障持续到“撤除所有故障”，最长五分钟。没有节点符合目标则失败；故障没有生效则没有结论；实验环境不支持则跳过用例。]
 Heal Every Fault: [撤除所有故障, 撤除所有已注入的故障，用于终程；不会重启被故障杀死的进程。有故障无法撤除则失败。]
@@ -136,7 +136,7 @@ Result From Each Node Should Be: [作业应在节点上得出, 作业输出的�
 # 命令行
 Command With Custom Config Should Exit With: [对文件的命令应以状态结束, 与“命令应以状态结束”相同，但使用内容为这段文字的配置文件，不需要实验环境。文件权限改变也会失败。]
 Imported Config Should Equal: [导入的文件应得出, 导入内容为这段文字的其他工具的集群文件。结果与期望的 YAML 不同则失败。]
-The First Of These Config Files Should Be Used: [应找到文件, 在临时主目录里创建这些文件。sage-cluster 没有选用第一个作为配置则失败。]
+First Listed Config File Should Be Used: [应找到文件, 在临时主目录里创建这些文件。sage-cluster 没有选用第一个作为配置则失败。]
 Command Should Wait For The Cluster Lock: [命令应等待, 集群忙时，带 --wait 的 sage-cluster 命令应等待，否则失败。不需要实验环境。]
 Command Should Prompt: [终端应询问, 用内容为这段文字的配置文件在终端里运行 sage-cluster 命令，不回答提问。20 秒内没有显示各段文字则失败。]
 Python Api Call Should Reject Option: [调用应被拒绝, 带着这个选项调用集群管理器的 Python 方法。调用应被拒绝且错误信息包含各段文字，否则失败。]
@@ -160,7 +160,7 @@ Lab Should Inject And Heal The Fault: [故障应出现又消失, 注入故障并
 # 故障中的工作
 Work Should Survive: [工作应挺过, 在运行中的集群上运行负载，注入故障，持续一段时间后撤除。失败的条件与“工作应当”相同；监督进程没能让所有节点恢复运行也会失败。]
 Start Workload: [工作开始, 在后台启动负载，直到“工作应当”或“结束工作”。已有负载在运行或无法启动则失败。]
-The Work Should: [工作应当, 停止“工作开始”启动的负载并检查它。未达到要求、答案错误或不该重复的执行重复了，则失败。没有请求得到回答或故障没有遇到工作，则没有结论。]
+Stop The Workload And Check Promises: [工作应当, 停止“工作开始”启动的负载并检查它。未达到要求、答案错误或不该重复的执行重复了，则失败。没有请求得到回答或故障没有遇到工作，则没有结论。]
 Work Should Survive Random Faults: [工作应挺过一切, 在这段时间里按种子随机组合负载和故障。有组合未达到要求则失败，并把缩到最小的组合写成用例集的步骤。]
 Stop Workload: [结束工作, 停止负载但不检查，用于终程。没有负载在运行时不会失败。]
 # 自己的应用
@@ -171,7 +171,7 @@ Serve Application: [部署服务, 部署 Serve 配置文件或导入路径，替
 Service Should Survive: [服务应经受住, 在注入和撤除故障期间不断向服务发送请求。响应错误、副本没有全部恢复或未达到要求则失败；目标上没有副本则没有结论。]
 Install Requirements: [安装依赖, 把这些包和依赖文件连同其依赖装到每个节点上，直到用例集结束；运行中的集群会重启。无法解析或与 Ray 所用的版本冲突则失败。]
 Start Dependency: [启动依赖, 在备用节点上运行 postgresql、redis 或自定义的服务器，直到用例结束，并把地址交给之后的作业和服务。缺少程序或端口未在时限内就绪则失败。故障之后它带着原有数据重启。]
-Declare Worker: [声明工作节点, 让工作节点提供这些逻辑资源和标签，直到用例结束；集群在运行时会重启该节点。它不是已配置的工作节点或重启不成功则失败。]
+Set Worker Resources And Labels: [声明工作节点, 让工作节点提供这些逻辑资源和标签，直到用例结束；集群在运行时会重启该节点。它不是已配置的工作节点或重启不成功则失败。]
 Log Should Contain: [日志应包含, 最近的作业或服务启动以来，目标节点的日志或作业的输出中应在限时内出现这段文字，否则失败。]
 Metric Should Be: [指标应为, 目标节点上这个 Prometheus 指标各样本之和应在限时内满足比较，否则失败；没有样本也会失败。]
 # Ray 的缺陷

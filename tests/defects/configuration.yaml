@@ -77,7 +77,7 @@
   find: "            if ignored_hosts and \"workers\" in [key for section, key in worker_lists if not section.get(key)]:"
   put: "            if ignored_hosts and \"workers\" in [key for section, key in worker_lists if section.get(key)]:"
   harm: "Where both lists have workers, those that did not count so far are all in the cluster at the next start."
-  caught_by: configuration / Removing A Worker Changes Nothing Else
+  caught_by: configuration / Removing A Worker Preserves The Rest Of The Config File
   subtle: true
 - name: config import forgets who logs in, and with which key
   file: config/importers/ray_launcher.py

@@ -58,7 +58,7 @@
   find: "    try:\n        temp_path.unlink(missing_ok=True)\n        flags"
   put: "    try:\n        flags"
   harm: "After a power cut in the wrong moment every `config set`, start and stop fails with 'File exists'."
-  caught_by: configuration / Removing A Worker Changes Nothing Else
+  caught_by: configuration / Removing A Worker Preserves The Rest Of The Config File
   subtle: true
 - name: an operation of another machine does not count
   file: operations/operations.py

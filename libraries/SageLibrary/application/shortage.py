@@ -8,7 +8,7 @@ from itertools import takewhile
 from typing import Any
 
 from sage_results.recording.events import Event
-from sage_results.recording.findings import DECLARE_WORKER_HINT, append_advice
+from sage_results.recording.findings import WORKER_RESOURCES_HINT, append_advice
 from SageLibrary.waiting import scale_seconds
 
 ResourceShape = Mapping[str, float]
@@ -219,4 +219,4 @@ def _suggest_resources(required_resources: ResourceShape) -> str:
         else f"{OPTION_BY_RESOURCE[name]}={math.ceil(amount)}"
         for name, amount in sorted(required_resources.items())
     )
-    return f"give the workers more{DECLARE_WORKER_HINT}: {' '.join(options)}"
+    return f"give the workers more{WORKER_RESOURCES_HINT}: {' '.join(options)}"

@@ -103,7 +103,7 @@ class ApplicationKeywords(Component):
 
     @keyword
     @with_argument_check(_parse_worker_settings)
-    def declare_worker(
+    def set_worker_resources_and_labels(
         self, worker: NodeName, *, cpus: int | None = None, gpus: int | None = None, memory: str = "", labels: str = ""
     ) -> None:
         """Sets a worker's Ray resources and labels until the test ends. In a suite setup, they last for the suite.
@@ -112,7 +112,7 @@ class ApplicationKeywords(Component):
         node is not a configured worker or the restart fails. Faults can then target ``a node with a GPU`` or
         ``a node with label zone=east``.
 
-        | Declare Worker | worker-2 | cpus=2 | gpus=1 | memory=1.5 GiB | labels=zone=east, accelerator=a100 |
+        | Set Worker Resources And Labels | worker-2 | cpus=2 | gpus=1 | memory=1.5 GiB | labels=zone=east, disk=ssd |
         """
         settings = _parse_worker_settings({"cpus": cpus, "gpus": gpus, "memory": memory, "labels": labels})
         override_worker_settings(self.context, worker, settings)

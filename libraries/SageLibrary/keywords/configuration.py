@@ -397,12 +397,12 @@ class ConfigFileKeywords(Component):
             raise AssertionError(f"the configuration was {actual}, should be {expected_data}")
 
     @keyword
-    def the_first_of_these_config_files_should_be_used(self, *paths: str) -> None:
+    def first_listed_config_file_should_be_used(self, *paths: str) -> None:
         """Creates these files in a temporary home directory. Fails unless ``sage-cluster`` uses the first one.
 
         If the first path is not under ``.sage``, it is passed in ``$SAGE_CONFIG``.
 
-        | The First Of These Config Files Should Be Used | .sage/config.yaml | .sage/cluster.yaml |
+        | First Listed Config File Should Be Used | .sage/config.yaml | .sage/cluster.yaml |
         """
         home = self._create_config_file("").path.with_suffix(".home")
         for path in paths:

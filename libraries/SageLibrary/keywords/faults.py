@@ -145,13 +145,13 @@ class FaultKeywords(Component):
 
     @keyword(tags=make_fault_tags())
     @with_argument_check(check_fault_arguments)
-    def fault_should_do_no_harm(self, kind: FaultKind, target: Target, lasting: timedelta, **options: str) -> None:
+    def fault_should_raise_no_alarm(self, kind: FaultKind, target: Target, lasting: timedelta, **options: str) -> None:
         """Injects a fault and heals it after ``lasting``. Fails if the supervisor raises an alarm about any node.
 
         The fault lasts at least as long as the supervisor needs to detect a dead node. Also fails unless all nodes run
         afterwards. Without a supervisor, fails if a raylet was restarted.
 
-        | Fault Should Do No Harm | lossy | all workers | 4 s | percent=10 |
+        | Fault Should Raise No Alarm | lossy | all workers | 4 s | percent=10 |
         """
         if not self.context.is_supervised:
             if restarted_nodes := self._inject_fault_without_supervisor(

@@ -134,23 +134,25 @@ class LabKeywords(Component):
         logger.info(timeline_html or "no node was seen in any state", html=bool(timeline_html))
 
     @keyword(tags=make_fault_tags("unplugged", leaves_fault_active=True))
-    def unplug(self, node: NodeName) -> None:
-        """Disconnects the node from the cluster network until `Plug In`. The lab's control link stays up.
+    def disconnect_node_from_the_network(self, node: NodeName) -> None:
+        """Disconnects the node from the cluster network until `Reconnect Node To The Network`.
+
+        The lab's control link stays up.
 
         Fails if the link cannot be changed. Skips the test if the lab does not support it.
 
-        | Unplug | worker-2 |
+        | Disconnect Node From The Network | worker-2 |
         """
         self.skip_unless_supported(Capability.UNPLUG)
         self.context.lab.node(node).unplug()
 
     @keyword
-    def plug_in(self, node: NodeName) -> None:
-        """Reconnects the node to the cluster network after `Unplug`.
+    def reconnect_node_to_the_network(self, node: NodeName) -> None:
+        """Reconnects the node to the cluster network after `Disconnect Node From The Network`.
 
         Fails if the link cannot be changed. Skips the test if the lab does not support it.
 
-        | Plug In | worker-2 |
+        | Reconnect Node To The Network | worker-2 |
         """
         self.skip_unless_supported(Capability.UNPLUG)
         self.context.lab.node(node).plug()

@@ -46,8 +46,9 @@ class WorkloadKeywords(Component):
     ) -> None:
         """Runs a workload on a running cluster, injects a fault, heals it after ``lasting``, and checks the work.
 
-        Fails as `The Work Should` does, or if the supervisor does not get all nodes running again. Without a
-        supervisor, the keyword starts them after the check. A failure message ends with a row that reproduces it.
+        Fails as `Stop The Workload And Check Promises` does, or if the supervisor does not get all nodes running
+        again. Without a supervisor, the keyword starts them after the check. A failure message ends with a row that
+        reproduces it.
 
         ``during`` is a ``sage-cluster`` operation to run meanwhile; its result is not checked. ``when`` is the moment
         of the fault: a delay, a node's phase in that operation, or a text in a Ray log. Join simultaneous faults with
@@ -66,7 +67,9 @@ class WorkloadKeywords(Component):
 
     @keyword
     def start_workload(self, workload: Workload) -> None:
-        """Starts a workload in the background. It runs until `The Work Should` or `Stop Workload`.
+        """Starts a workload in the background.
+
+        It runs until `Stop The Workload And Check Promises` or `Stop Workload`.
 
         Fails if another workload is running or this one does not start.
 
@@ -75,7 +78,7 @@ class WorkloadKeywords(Component):
         self._work.begin(workload)
 
     @keyword
-    def the_work_should(self, *should: Promise) -> None:
+    def stop_the_workload_and_check_promises(self, *should: Promise) -> None:
         """Stops the workload started by `Start Workload`, and checks it against promises such as ``lose nothing``.
 
         Fails if a promise is broken; ``sage-lab vocabulary promise`` lists them. Always fails if an answer is wrong, a
@@ -84,7 +87,7 @@ class WorkloadKeywords(Component):
         The test is inconclusive if no request was answered, a promise applies to no request, or a fault did not hit the
         workload.
 
-        | The Work Should | lose nothing | stall at most 10 s |
+        | Stop The Workload And Check Promises | lose nothing | stall at most 10 s |
         """
         self._work.stop_and_check(should)
 

@@ -52,9 +52,7 @@ class EventLogPaths:
         return cls(Journal(config_path).path, lab_directory / fault_events.EVENT_LOG_FILE_NAME)
 
 
-def collect_node_evidence(
-    lab: Lab, directory: Path, start_time: float, names: Collection[str] = tuple(COMMAND_BY_FILE_NAME)
-) -> None:
+def collect(lab: Lab, directory: Path, start_time: float, names: Collection[str] = tuple(COMMAND_BY_FILE_NAME)) -> None:
     """Write the state of every node into ``directory``. For an unreachable node, write the error instead.
 
     ``start_time`` is the local monotonic time at which the test began. Each node converts it to its own clock.

@@ -72,7 +72,8 @@ class WorkloadRunner:
         """Start a workload by calling ``start``. Raises AssertionError if another workload is already running."""
         if self._request_source is not None:
             raise AssertionError(
-                "another workload is already running; end it with 'The Work Should' or 'Stop Workload'"
+                "another workload is already running; "
+                "end it with 'Stop The Workload And Check Promises' or 'Stop Workload'"
             )
         self._request_source = start()
         self._start_time = time.monotonic()

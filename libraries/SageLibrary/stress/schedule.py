@@ -107,7 +107,7 @@ class Schedule:
                 steps.append(["Sleep", f"{start_time - elapsed_seconds:g} s"])
             steps.append(step)
             elapsed_seconds = start_time
-        steps.append(["The Work Should", promises])
+        steps.append(["Stop The Workload And Check Promises", promises])
         return "\n".join(ROBOT_CELL_SEPARATOR.join(["", *step]) for step in steps)
 
 

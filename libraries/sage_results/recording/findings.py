@@ -20,7 +20,7 @@ APPLICATION_METADATA_KEY = "Application"
 """The suite metadata key that names the user's application. It is set only for suites that test one application."""
 ADVICE_PREFIX, HIT_COMPONENTS_PREFIX, MISSED_COMPONENTS_PREFIX = "  -> ", "hit: ", "not hit: "
 SEARCH_SUMMARY_PREFIX = "search: "
-DECLARE_WORKER_HINT = " with 'Declare Worker'"
+WORKER_RESOURCES_HINT = " with 'Set Worker Resources And Labels'"
 BASELINE_FINDING_NAME = "Without Faults"
 SETUP_FAILURE_PREFIX = "Parent suite setup failed:"
 MAX_DETAIL_LINES = 16
@@ -113,7 +113,8 @@ def build_findings(tests: Iterable[tuple[str, Outcome, str]]) -> list[Finding]:
 def rewrite_as_cli_options(text: str) -> str:
     """Replace keyword arguments such as ``cpus=2`` with `sage-test try` options such as ``--cpus 2``."""
     return _KEYWORD_ARGUMENT_PATTERN.sub(
-        lambda match: f"{_CLI_OPTIONS_BY_ARGUMENT[match[1]]} {match[2]}".strip(), text.replace(DECLARE_WORKER_HINT, "")
+        lambda match: f"{_CLI_OPTIONS_BY_ARGUMENT[match[1]]} {match[2]}".strip(),
+        text.replace(WORKER_RESOURCES_HINT, ""),
     )
 
 

@@ -36,7 +36,7 @@ BASIC_KEYWORDS = (
     "Heal Every Fault",
     "Fault Should Be Repaired",
     "Fault Should Need No Repair",
-    "Fault Should Do No Harm",
+    "Fault Should Raise No Alarm",
     "Work Should Survive",
 )
 """The keywords that a newcomer needs first: setups, operations, checks, then faults."""

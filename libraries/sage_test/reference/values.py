@@ -31,7 +31,7 @@ TARGET_DESCRIPTIONS = {
     "the busiest worker": "The worker with the most busy Ray processes when the fault is injected.",
     "a node with a replica": "A worker with a replica of the Ray Serve application; the head if no worker has one.",
     REPLICA_OF: "A node with a replica of this deployment: 'a node with a replica of Prices'.",
-    "a node with a gpu": "The first worker with a GPU; see 'Declare Worker'.",
+    "a node with a gpu": "The first worker with a GPU; see 'Set Worker Resources And Labels'.",
     LABEL: "The first worker with this label: 'a node with label zone=east'.",
     DEPENDENCY_TARGET_PREFIX: "The spare node of a server from 'Start Dependency': 'dependency postgresql'.",
     ACTOR: "The node that runs an actor of this class when the fault is injected: 'the node of actor Counter'.",

@@ -93,7 +93,7 @@ def test_a_service_that_does_not_start_is_reported_with_its_own_error(run, tmp_p
 
 def test_a_fault_beside_the_replica_is_inconclusive(run):
     outcome, message = run(
-        "Declare Worker    worker-2    gpus=1",
+        "Set Worker Resources And Labels    worker-2    gpus=1",
         "Serve Application    shop/fragile.yaml    ask=GET /price?item=3    expect=42",
         "Service Should Survive    frozen    worker-1    1 s    answer at least 99 %",
     )

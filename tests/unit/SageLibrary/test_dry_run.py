@@ -41,8 +41,8 @@ MISTAKES = {
     "Fault Should Be Repaired    frozen    head    notcied=1 s": "unknown argument 'notcied'; did you mean 'noticed'?",
     "Job Should Survive    frozen + reboot    head + worker-1 + worker-2    1 s": "2 faults have 3 targets",
     "Job Should Survive    roling restart    all workers    0 s": "did you mean 'rolling restart'?",
-    "Declare Worker    worker-1    memory=1 GiG": "invalid size '1 GiG'",
-    "Declare Worker    worker-1    labels=east": "the label 'east' has no value",
+    "Set Worker Resources And Labels    worker-1    memory=1 GiG": "invalid size '1 GiG'",
+    "Set Worker Resources And Labels    worker-1    labels=east": "the label 'east' has no value",
 }
 RIGHT = [
     "Inject Fault    Read-Only Temp Dir    worker-17",

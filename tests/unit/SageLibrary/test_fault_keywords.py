@@ -24,7 +24,7 @@ def test_a_fault_that_should_do_no_harm_lasts_until_a_dead_node_is_noticed(
     monkeypatch.setattr(faults, "await_healthy", lambda _: None)
     let = []
     monkeypatch.setattr(faults, "inject_and_heal", lambda *row: let.append(row[3]))
-    FaultKeywords(context).fault_should_do_no_harm(FaultKind.FROZEN, Target("worker-1"), timedelta(seconds=said))
+    FaultKeywords(context).fault_should_raise_no_alarm(FaultKind.FROZEN, Target("worker-1"), timedelta(seconds=said))
     assert let == [timedelta(seconds=lasted)]
 
 

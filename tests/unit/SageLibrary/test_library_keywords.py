@@ -75,7 +75,7 @@ def test_an_alias_is_deprecated_and_has_the_arguments_and_tags_of_its_keyword() 
 
 FAILURES = {
     "Start The Cluster": "there is no cluster yet; the suite needs 'Suite Setup",
-    "Unplug    worker-1": "there is no lab yet; the suite needs 'Suite Setup",
+    "Disconnect Node From The Network    worker-1": "there is no lab yet; the suite needs 'Suite Setup",
     "The Operation Should Succeed": "no operation of this test has ended yet",
     "Node Should Be    head    sleeping": "unknown node state 'sleeping'",
     "Node Should Be    head    runing": "did you mean 'running'?",

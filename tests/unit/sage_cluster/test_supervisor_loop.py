@@ -410,7 +410,7 @@ def test_a_watch_survives_an_unforeseen_error(monkeypatch: pytest.MonkeyPatch) -
         def watch(self, node: RayNode) -> None:
             raise errors.pop() if errors else NodeError("away again")
 
-        def forget(self, node: RayNode) -> None:
+        def disconnect(self, node: RayNode) -> None:
             pass
 
     reported: list[str] = []
@@ -443,7 +443,7 @@ def test_a_watch_that_runs_needs_no_thread_of_its_own(monkeypatch: pytest.Monkey
         def send(self, lines: str) -> None:
             sent.append(lines)
 
-        def listen(self, listener: Callable[[], float]) -> threading.Thread:
+        def add_listener(self, listener: Callable[[], float]) -> threading.Thread:
             listeners.append(listener)
             return threading.Thread()
 
@@ -451,7 +451,7 @@ def test_a_watch_that_runs_needs_no_thread_of_its_own(monkeypatch: pytest.Monkey
             pass
 
     streams = [Stream(), Stream()]
-    nodes: Any = SimpleNamespace(watch=lambda _: streams[len(listeners)], forget=lambda _: None)
+    nodes: Any = SimpleNamespace(watch=lambda _: streams[len(listeners)], disconnect=lambda _: None)
     node: Any = SimpleNamespace(name="w1")
     watcher = NodeWatcher(node, nodes, 1.0, events.append)
     watcher.start()
@@ -470,7 +470,7 @@ def test_a_watch_that_runs_needs_no_thread_of_its_own(monkeypatch: pytest.Monkey
 def test_who_is_stopped_before_a_watch_begins_begins_none() -> None:
     node: Any = SimpleNamespace(name="w1")
     watched: list[RayNode] = []
-    nodes: Any = SimpleNamespace(watch=watched.append, forget=lambda _: None)
+    nodes: Any = SimpleNamespace(watch=watched.append, disconnect=lambda _: None)
     watcher = NodeWatcher(node, nodes, 1.0, lambda _: None)
     watcher.stop()
     watcher.start()  # as it does some time after a failure
@@ -491,7 +491,7 @@ def test_a_watch_that_is_about_to_begin_is_taken_care_of(monkeypatch: pytest.Mon
 
     monkeypatch.setattr("sage_cluster.supervision.watcher.threading.Timer", SlowToStart)
     node: Any = SimpleNamespace(name="w1")
-    nodes: Any = SimpleNamespace(watch=lambda _: release.wait(10), forget=lambda _: None)
+    nodes: Any = SimpleNamespace(watch=lambda _: release.wait(10), disconnect=lambda _: None)
     watcher = NodeWatcher(node, nodes, 1.0, lambda _: None)
     watcher.start()
     wait_for(lambda: answers, [True])
@@ -510,7 +510,7 @@ def test_a_successor_keeps_the_connection_to_the_same_place(port: int, dropped: 
             release.wait(10)
             raise NodeError("ended")
 
-        def forget(self, node: RayNode) -> None:
+        def disconnect(self, node: RayNode) -> None:
             forgotten.append(node)
 
     def node_at(port: int) -> RayNode:

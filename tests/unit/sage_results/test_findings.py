@@ -14,7 +14,9 @@ NO_START = "Parent suite setup failed:\nApplicationError: it did not start:\nKey
 
 def page_of(message, tmp_path):
     stored = Run.read(get_bundled_path("tests/releases/91d74fc/stored/results"))
-    test = replace(stored.tests[0], name="A Worker Freezes", outcome=Outcome.FAILED, message=message, figures=[])
+    test = replace(
+        stored.tests[0], name="Job Survives A Frozen Worker", outcome=Outcome.FAILED, message=message, figures=[]
+    )
     return render_report(
         replace(stored, tests=[test, test], about={APPLICATION_METADATA_KEY: "<job>.py"}), [], tmp_path
     )
@@ -34,4 +36,4 @@ def test_the_findings_precede_everything_else(tmp_path):
 def test_an_application_that_never_started_is_reported_once(tmp_path):
     (found,) = build_findings([(name, Outcome.FAILED, NO_START) for name in "AB"])
     assert (found.name, found.effect, found.details) == ("Without Faults", "It did not start:", ("KeyError: 1",))
-    assert "A Worker Freezes" not in page_of(NO_START, tmp_path).partition("</h3>")[0]
+    assert "Job Survives A Frozen Worker" not in page_of(NO_START, tmp_path).partition("</h3>")[0]
