@@ -94,13 +94,13 @@ A Rolling Restart Loses Nothing
     Given Start Workload    tasks, objects
     When Restart The Cluster    rolling=True
     Then The Operation Should Succeed
-    And Stop The Workload And Check Promises    lose nothing    stall at most 20 s
+    And Workload Should Keep Its Promises    lose nothing    stall at most 20 s
 
 Work Continues When A Worker Is Removed
     Given Start Workload    tasks, objects
     When Scale The Cluster    remove    worker-2
     Then The Operation Should Succeed
-    And Stop The Workload And Check Promises    lose nothing    stall at most 20 s
+    And Workload Should Keep Its Promises    lose nothing    stall at most 20 s
     [Teardown]    Clean Up And Restore The Removed Worker    worker-2
 
 

@@ -95,7 +95,7 @@ KEYWORD_ALIASES = {
     "The Release Of": "Get Current Release",
     "The Session": "Get Ray Session",
     "The Supervisor": "Get Supervisor Pid",
-    "The Work Should": "Stop The Workload And Check Promises",
+    "The Work Should": "Workload Should Keep Its Promises",
     "Two Controllers Should Agree With The Model": "Cluster Should Stay Consistent When Two Operators Manage It",
     "Unplug": "Disconnect Node From The Network",
     "What An Editor Saves Meanwhile Should Stay": "Concurrent Edit Should Not Be Lost",

@@ -33,7 +33,7 @@
 "there is no service; use 'Serve Application' first, in this test or the suite's setup": "还没有服务；请先在本用例或用例集启程中写“部署服务”"
 "the job '{command}' fails without any fault: {problem}": "没有任何故障时作业“{command}”就已失败：{problem}"
 "no workload is running; call 'Start Workload' first": "没有工作在运行；请先写“工作开始”"
-"another workload is already running; end it with 'Stop The Workload And Check Promises' or 'Stop Workload'": "已有工作在运行；“工作应当”会结束它，在终程中用“结束工作”"
+"another workload is already running; end it with 'Workload Should Keep Its Promises' or 'Stop Workload'": "已有工作在运行；“工作应当”会结束它，在终程中用“结束工作”"
 
 # 经过 / the way
 "'{state}' from {at} s on, then {way}": "{at} 秒起“{state}”，{way}"

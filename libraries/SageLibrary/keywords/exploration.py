@@ -36,7 +36,7 @@ class ExplorationKeywords(Component):
     def work_should_survive_random_faults(self, lasting: timedelta, seed: str = "", *should: Promise) -> None:
         """Runs random combinations of workloads and faults for the time ``lasting``.
 
-        Each run is checked as in `Stop The Workload And Check Promises`. At the first violation, the keyword fails
+        Each run is checked as in `Workload Should Keep Its Promises`. At the first violation, the keyword fails
         and prints a minimal reproduction as Robot steps. A violation that also occurs without faults is ignored, since
         it points to an overloaded machine. The test is inconclusive if every run was ignored, or skipped because the
         lab does not support its faults. To resume a search, rerun it with the same ``seed`` and output directory.

@@ -46,7 +46,7 @@ class WorkloadKeywords(Component):
     ) -> None:
         """Runs a workload on a running cluster, injects a fault, heals it after ``lasting``, and checks the work.
 
-        Fails as `Stop The Workload And Check Promises` does, or if the supervisor does not get all nodes running
+        Fails as `Workload Should Keep Its Promises` does, or if the supervisor does not get all nodes running
         again. Without a supervisor, the keyword starts them after the check. A failure message ends with a row that
         reproduces it.
 
@@ -69,7 +69,7 @@ class WorkloadKeywords(Component):
     def start_workload(self, workload: Workload) -> None:
         """Starts a workload in the background.
 
-        It runs until `Stop The Workload And Check Promises` or `Stop Workload`.
+        It runs until `Workload Should Keep Its Promises` or `Stop Workload`.
 
         Fails if another workload is running or this one does not start.
 
@@ -78,7 +78,7 @@ class WorkloadKeywords(Component):
         self._work.begin(workload)
 
     @keyword
-    def stop_the_workload_and_check_promises(self, *should: Promise) -> None:
+    def workload_should_keep_its_promises(self, *should: Promise) -> None:
         """Stops the workload started by `Start Workload`, and checks it against promises such as ``lose nothing``.
 
         Fails if a promise is broken; ``sage-lab vocabulary promise`` lists them. Always fails if an answer is wrong, a
@@ -87,7 +87,7 @@ class WorkloadKeywords(Component):
         The test is inconclusive if no request was answered, a promise applies to no request, or a fault did not hit the
         workload.
 
-        | Stop The Workload And Check Promises | lose nothing | stall at most 10 s |
+        | Workload Should Keep Its Promises | lose nothing | stall at most 10 s |
         """
         self._work.stop_and_check(should)
 

@@ -73,7 +73,7 @@ class WorkloadRunner:
         if self._request_source is not None:
             raise AssertionError(
                 "another workload is already running; "
-                "end it with 'Stop The Workload And Check Promises' or 'Stop Workload'"
+                "end it with 'Workload Should Keep Its Promises' or 'Stop Workload'"
             )
         self._request_source = start()
         self._start_time = time.monotonic()

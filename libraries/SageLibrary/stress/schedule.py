@@ -107,7 +107,7 @@ class Schedule:
                 steps.append(["Sleep", f"{start_time - elapsed_seconds:g} s"])
             steps.append(step)
             elapsed_seconds = start_time
-        steps.append(["Stop The Workload And Check Promises", promises])
+        steps.append(["Workload Should Keep Its Promises", promises])
         return "\n".join(ROBOT_CELL_SEPARATOR.join(["", *step]) for step in steps)
 
 

@@ -26,7 +26,7 @@ def test_a_first_contact_is_one_though_an_earlier_run_left_its_file(
         found.append(Path(changes["known_hosts"]).read_text())
         yield SimpleNamespace(run=lambda *_, **__: None)
 
-    monkeypatch.setattr(ConnectionKeywords, "_pool", pool)
+    monkeypatch.setattr(ConnectionKeywords, "_open_ssh_pool", pool)
     words = ConnectionKeywords(cast("Context", SimpleNamespace()))
     words.new_host_key_should_be_accepted_and_kept("worker-1", known_hosts)
     assert "worker-1" not in found[0]

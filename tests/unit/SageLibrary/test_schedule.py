@@ -60,5 +60,5 @@ def test_it_is_printed_as_a_suite_says_it() -> None:
         "    Inject Fault    frozen    worker-2",
         "    Sleep    2 s",
         "    Heal Every Fault",
-        "    Stop The Workload And Check Promises    lose nothing    be right",
+        "    Workload Should Keep Its Promises    lose nothing    be right",
     ]

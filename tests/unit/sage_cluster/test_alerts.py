@@ -31,7 +31,7 @@ def context(tmp_path):
 
 @pytest.fixture
 def leadership():
-    return SimpleNamespace(is_leader=True, is_paused=False, other_operator_is_active=False, refresh=lambda: None)
+    return SimpleNamespace(is_leader=True, is_paused=False, other_operator_is_active=False, refresh_lease=lambda: None)
 
 
 @pytest.fixture

@@ -622,7 +622,7 @@ def test_it_is_ended_though_it_was_stopped_and_says_why(tmp_path: Path) -> None:
 def test_sshd_is_checked_less_often_in_a_large_cluster(monkeypatch, size, seconds):
     now, listeners, checks = [0], [], []
     monkeypatch.setattr("sage_cluster.supervision.watcher.time", SimpleNamespace(monotonic=lambda: now[0]))
-    stream = SimpleNamespace(messages=list, send=len, listen=listeners.append)
+    stream = SimpleNamespace(messages=list, send=len, add_listener=listeners.append)
     nodes = SimpleNamespace(watch=lambda _: stream, sshd_refuses=lambda *_: checks.append(now[0]))
     NodeWatcher(SimpleNamespace(name="w1"), nodes, 1.0, len, size).start()
     wait_for(lambda: len(listeners), 1)

@@ -23,14 +23,14 @@ OBSERVED: NodeObservation = {
     "process_limit": "8192",
     "sshd": True,
 }
-NODE = NodeSnapshot("running", plugged=True, observation=OBSERVED, clock=(-0.1, 0.1))
+NODE = NodeSnapshot("running", plugged=True, observed=OBSERVED, clock=(-0.1, 0.1))
 BEFORE = {"head": NODE, "worker-1": NODE}
 
 
 def after(**changes: Any) -> Residue:
     of_look = {key: changes.pop(key) for key in ("state", "plugged", "clock") if key in changes}
     observed: Any = {**OBSERVED, **changes}
-    return {"head": NODE, "worker-1": replace(NODE, **of_look, observation=observed)}
+    return {"head": NODE, "worker-1": replace(NODE, **of_look, observed=observed)}
 
 
 def test_nothing_changed_is_no_residue() -> None:
