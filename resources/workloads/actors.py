@@ -10,14 +10,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import ray
-from executions import COUNTER, Counter
+from executions import COUNTER_ACTOR_OPTIONS, Counter
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 if TYPE_CHECKING:
     from driver import Request
 
 EVERY_SECONDS = 0.1
-RemoteCounter = ray.remote(**COUNTER)(Counter)
+RemoteCounter = ray.remote(**COUNTER_ACTOR_OPTIONS)(Counter)
 counters: list[tuple[str, ray.actor.ActorHandle]] = []
 
 

@@ -10,7 +10,7 @@ import asyncio
 from typing import TYPE_CHECKING
 
 import ray
-from executions import COUNTER, Counter
+from executions import COUNTER_ACTOR_OPTIONS, Counter
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 if TYPE_CHECKING:
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 EVERY_SECONDS = 0.2
 NAME = "the coordinator"
-Coordinator = ray.remote(**COUNTER)(Counter)
+Coordinator = ray.remote(**COUNTER_ACTOR_OPTIONS)(Counter)
 
 
 async def begin(run: str) -> None:

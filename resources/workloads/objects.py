@@ -11,7 +11,7 @@ import hashlib
 from typing import TYPE_CHECKING
 
 import ray
-from executions import executing
+from executions import log_execution
 
 if TYPE_CHECKING:
     from driver import Request
@@ -37,7 +37,7 @@ def make(number: int) -> bytes:
 @ray.remote(scheduling_strategy="SPREAD")
 def read(run: str, request: str, data: bytes) -> str:
     """The digest of an object."""
-    with executing(run, request, cpus=1):
+    with log_execution(run, request, cpus=1):
         return hashlib.sha256(data).hexdigest()
 
 

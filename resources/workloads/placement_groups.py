@@ -11,7 +11,7 @@ import asyncio
 from typing import TYPE_CHECKING
 
 import ray
-from executions import executing
+from executions import log_execution
 from ray.util.placement_group import PlacementGroup, placement_group, remove_placement_group
 from ray.util.scheduling_strategies import PlacementGroupSchedulingStrategy
 
@@ -27,7 +27,7 @@ groups: list[PlacementGroup] = []
 @ray.remote(num_cpus=0, memory=BYTES)
 def where(run: str, request: str) -> str:
     """The node of this task's bundle."""
-    with executing(run, request):
+    with log_execution(run, request):
         return ray.get_runtime_context().get_node_id()
 
 

@@ -12,7 +12,7 @@ import time
 from typing import TYPE_CHECKING
 
 import ray
-from executions import executing
+from executions import log_execution
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 if TYPE_CHECKING:
@@ -52,7 +52,7 @@ def submit(name: str, run: str, ends: ray.actor.ActorHandle) -> str:
     class Square(MapFunction):
         def execute(self, sent: tuple[str, int]) -> tuple[str, int]:
             request, number = sent
-            with executing(run, request):
+            with log_execution(run, request):
                 return request, number**2
 
     class Answers(SinkFunction):

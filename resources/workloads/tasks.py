@@ -11,7 +11,7 @@ import asyncio
 from typing import TYPE_CHECKING
 
 import ray
-from executions import executing
+from executions import log_execution
 
 if TYPE_CHECKING:
     from driver import Request
@@ -22,7 +22,7 @@ EVERY_SECONDS = 0.1
 @ray.remote(scheduling_strategy="SPREAD")
 def square(run: str, request: str, number: int) -> int:
     """The square of a number."""
-    with executing(run, request, cpus=1):
+    with log_execution(run, request, cpus=1):
         return number**2
 
 

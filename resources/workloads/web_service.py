@@ -15,7 +15,7 @@ from urllib.parse import quote, unquote
 
 import ray
 import requests
-from executions import COUNTER, executing
+from executions import COUNTER_ACTOR_OPTIONS, log_execution
 
 if TYPE_CHECKING:
     from driver import Request
@@ -33,7 +33,7 @@ class Square(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         """Answer one request."""
         _, request, number = unquote(self.path).split("/")
-        with executing(self.run, request):
+        with log_execution(self.run, request):
             answer = str(int(number) ** 2).encode()
             self.send_response(200)
             self.send_header("Content-Length", str(len(answer)))
@@ -41,7 +41,7 @@ class Square(BaseHTTPRequestHandler):
             self.wfile.write(answer)
 
 
-@ray.remote(**COUNTER)
+@ray.remote(**COUNTER_ACTOR_OPTIONS)
 class Service:
     """An actor that runs an HTTP server for its whole lifetime."""
 
