@@ -91,8 +91,7 @@ def remove(name: str) -> bool:
 def kill_process_group(pid: int, name: str) -> None:
     """Kill the process group led by ``pid``, if that process is still in the cgroup ``name``."""
     with contextlib.suppress(ProcessLookupError, FileNotFoundError):
-        is_member = _contains_cgroup(Path(f"/proc/{pid}/cgroup").read_text(encoding="utf-8"), name)
-        if is_member and os.getpgid(pid) == pid:
+        if _is_in_cgroup(pid, name) and os.getpgid(pid) == pid:
             os.killpg(pid, signal.SIGKILL)
 
 
@@ -207,13 +206,14 @@ def _walk_cgroups(groups: list[Path]) -> list[Path]:
 def _kill_if_in_cgroup(pid: int, name: str) -> None:
     """Kill a process if it is still in the named cgroup. The check is needed because the PID may have been reused."""
     with contextlib.suppress(ProcessLookupError, FileNotFoundError):
-        if _contains_cgroup(Path(f"/proc/{pid}/cgroup").read_text(encoding="utf-8"), name):
+        if _is_in_cgroup(pid, name):
             os.kill(pid, signal.SIGKILL)
 
 
-def _contains_cgroup(proc_cgroup_text: str, name: str) -> bool:
-    """Return whether the text of /proc/PID/cgroup lists the named cgroup or one of its descendants."""
-    return any(f"/{name}/" in f"{line}/" for line in proc_cgroup_text.splitlines())
+def _is_in_cgroup(pid: int, name: str) -> bool:
+    """Return whether a process is in the named cgroup or one of its descendants."""
+    lines = Path(f"/proc/{pid}/cgroup").read_text(encoding="utf-8").splitlines()
+    return any(f"/{name}/" in f"{line}/" for line in lines)
 
 
 def _list_pids(groups: list[Path]) -> set[int]:

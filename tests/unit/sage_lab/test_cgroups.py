@@ -63,5 +63,8 @@ def test_swap_is_forbidden_by_the_files_that_the_kernel_has(
 @pytest.mark.parametrize(
     ("path", "is_member"), [("/labs/worker-1", True), ("/labs/worker-1/ray", True), ("/labs/worker-10", False)]
 )
-def test_membership_compares_whole_cgroup_names(path: str, is_member: bool) -> None:
-    assert cgroups._contains_cgroup(f"4:memory:{path}\n0::/\n", "labs/worker-1") is is_member
+def test_membership_compares_whole_cgroup_names(monkeypatch, tmp_path, path, is_member):
+    proc_file = tmp_path / "cgroup"
+    proc_file.write_text(f"4:memory:{path}\n0::/\n")
+    monkeypatch.setattr(cgroups, "Path", {"/proc/7/cgroup": proc_file}.get)
+    assert cgroups._is_in_cgroup(7, "labs/worker-1") is is_member
