@@ -358,8 +358,8 @@ class ConfigManager:
 
 
 def _find_default_path() -> str:
-    paths = DEFAULT_CONFIG_PATHS
-    return next((path for path in paths if os.path.exists(os.path.expanduser(path))), paths[0])  # noqa: PTH110, PTH111 - as above
+    existing_paths = (path for path in DEFAULT_CONFIG_PATHS if os.path.exists(os.path.expanduser(path)))  # noqa: PTH110, PTH111 - these never raise
+    return next(existing_paths, DEFAULT_CONFIG_PATHS[0])
 
 
 def _find_worker_lists(data: ConfigData) -> list[tuple[ConfigData, str]]:
