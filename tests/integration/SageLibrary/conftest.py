@@ -34,13 +34,13 @@ def kept_lab() -> Iterator[str]:
 
 @pytest.fixture
 def run_robot(kept_lab: str, tmp_path: Path) -> RunRobot:
-    def run(*arguments: str, defect: Defect | None = None) -> Result:
+    def run(*arguments: str, defect: Defect | None = None, timeout: float = RUN_SECONDS) -> Result:
         command = [sys.executable, "-m", "robot", "--outputdir", str(tmp_path), "--console", "none"]
         command += ["--variable", f"CONFIGURATION:{CONFIGURATION}", *arguments]
         with environment_with_defect(defect) if defect else nullcontext(dict(os.environ)) as environ:
             environ |= {"SAGE_LAB": kept_lab, "KEEP_LAB": "yes"}
             environ.pop("ROBOT_OPTIONS", None)
-            subprocess.run(command, cwd=ROOT, env=environ, timeout=RUN_SECONDS, check=False)
+            subprocess.run(command, cwd=ROOT, env=environ, timeout=timeout, check=False)
         return ExecutionResult(str(tmp_path / "output.xml"))
 
     return run

@@ -9,6 +9,8 @@ import pytest
 from robot.result import Result
 
 ROOT = Path(__file__).parents[3]
+# Longer than the suite's own Test Timeout of 10 minutes: a killed robot leaves no result to read.
+APPLICATION_RUN_SECONDS = 12 * 60
 
 pytestmark = pytest.mark.lab
 
@@ -37,5 +39,5 @@ def test_commands_of_ones_own_run_as_the_guide_says(
 def test_ones_own_application_is_tested_as_the_guide_says(guide, run_robot, tmp_path, name):
     suite = tmp_path / "own.robot"
     suite.write_text(guide("suite robot/own.robot"), encoding="utf-8")
-    (test,) = run_robot("--test", name, str(suite)).suite.all_tests
+    (test,) = run_robot("--test", name, str(suite), timeout=APPLICATION_RUN_SECONDS).suite.all_tests
     assert test.passed, test.message
