@@ -25,7 +25,8 @@ rm -f results/output.xml
     done
     ((${#suites[@]} == 0)) || sage-test merge --outputdir results "${suites[@]}" || failed=1
     { coverage combine --quiet --keep "${coverage_data[@]}" && coverage report; } >results/coverage.txt 2>&1 || failed=1
-    echo "coverage: $(tail -n 1 results/coverage.txt | tr -s ' ')"
+    total=$(sed -n 's/^TOTAL .* //p' results/coverage.txt)
+    echo "coverage: ${total:-$(tail -n 1 results/coverage.txt)}"
     if ((failed)); then echo "nightly: FAILED on $commit"; else echo "nightly: passed on $commit"; fi
 } >results/layers.txt
 cat results/layers.txt

@@ -154,3 +154,15 @@ def test_the_merge_fails_for_a_failed_unfinished_or_outdated_shard_and_low_cover
     nightly(sharded, 3)
     merged = nightly(sharded, "merge")
     assert (merged.returncode, "nightly: FAILED" in merged.stdout) == (1, True)
+
+
+@pytest.mark.parametrize(
+    ("report", "expected"),
+    [
+        ("TOTAL   410   36   84   7   90%\n\n28 files skipped due to complete coverage.", "coverage: 90%"),
+        ("No data to report.", "coverage: No data to report."),
+    ],
+)
+def test_the_merge_prints_the_total_coverage_or_why_there_is_none(tmp_path, report, expected):
+    script = project(tmp_path, coverage=f'[ "$1" != report ] || echo "{report}"')
+    assert expected in nightly(script, "merge").stdout.splitlines()
