@@ -7,7 +7,9 @@ https://docs.ray.io/en/latest/ray-core/fault_tolerance/objects.html
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
+from collections import defaultdict
 from typing import TYPE_CHECKING
 
 import ray
@@ -20,6 +22,7 @@ EVERY_SECONDS = 0.25
 OBJECTS = 30
 BYTES = 10_000_000
 held: list[ray.ObjectRef] = []
+locks: defaultdict[int, asyncio.Lock] = defaultdict(asyncio.Lock)
 
 
 def content(number: int) -> bytes:
@@ -51,6 +54,8 @@ async def begin(run: str) -> None:
 async def answer(request: Request) -> str:
     """Read an object, and replace it with a new one."""
     number = request.number % OBJECTS
-    old, held[number] = held[number], make.remote(number)
     request.ask(expects=hashlib.sha256(content(number)).hexdigest(), key=f"object {number}")
-    return await read.remote(request.run, request.id, old)
+    # One read of an object at a time. Otherwise each waiting request would keep its own copy until the disk is full.
+    async with locks[number]:
+        old, held[number] = held[number], make.remote(number)
+        return await read.remote(request.run, request.id, old)
