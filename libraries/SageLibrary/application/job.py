@@ -12,7 +12,7 @@ from sage_results.recording.findings import append_advice
 from SageLibrary.application.advice import RunConditions, get_error_advice, get_hang_advice
 from SageLibrary.application.files import locate_path
 from SageLibrary.application.job_output import get_last_line, last_error
-from SageLibrary.application.matching import contains_text
+from SageLibrary.application.matching import contains_text, explain_mismatch
 from SageLibrary.application.script import Script
 from SageLibrary.application.sources import (
     ApplicationSources,
@@ -125,7 +125,8 @@ def problem_of(
             f"it ended with status {ended.status}{expected_status_note}: {last_error(ended.errors)}", *advice
         )
     if not contains_text(ended.output, expected):
+        note = explain_mismatch(ended.output, expected)
         return append_advice(
-            f"its output ended with '{get_last_line(ended.output)}', should have '{expected}'", *advice
+            f"its output ended with '{get_last_line(ended.output)}', should have '{expected}'{note}", *advice
         )
     return ""

@@ -13,3 +13,8 @@ def contains_text(text: str, expected: str) -> bool:
     lookbehind = r"(?<![0-9])(?<![0-9]\.)(?<!^-)(?<![^0-9A-Za-z]-)" if expected[:1].isdigit() else ""
     lookahead = r"(?![0-9])(?!\.0*[1-9])" if expected[-1:].isdigit() else ""
     return bool(re.search(f"{lookbehind}{re.escape(expected)}{lookahead}", text))
+
+
+def explain_mismatch(text: str, expected: str) -> str:
+    """Return a note for an error message if `contains_text` rejected only part of a number, or an empty string."""
+    return " (a number must match as a whole)" if expected in text and not contains_text(text, expected) else ""

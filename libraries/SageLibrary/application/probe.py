@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from SageLibrary.application.matching import contains_text
+from SageLibrary.application.matching import contains_text, explain_mismatch
 from SageLibrary.arguments.http_call import HttpCall
 from SageLibrary.redaction import redact
 from SageLibrary.waiting import scale_seconds
@@ -113,8 +113,8 @@ class Probe:
         expected_text = self.expect_after_upgrade if is_upgraded else self.expect
         if response.has_expected_content(expected_text, self.field):
             return ""
-        field_note = f" in the field {self.field}" if self.field else ""
-        return f"'{self.call}' with the body {response.head}, should have '{expected_text}'{field_note}"
+        note = f" in the field {self.field}" if self.field else explain_mismatch(response.text, expected_text)
+        return f"'{self.call}' with the body {response.head}, should have '{expected_text}'{note}"
 
 
 def _try_parse_json(text: str) -> Any:  # noqa: ANN401 - any JSON value

@@ -50,7 +50,12 @@ non_repeatable_option = partial(click.option, multiple=True, callback=_reject_re
     help="A requirements file, pyproject.toml, uv.lock or package.  [default: the project's]",
 )
 @click.option("--env", multiple=True, metavar="NAME=VALUE", help="Set an environment variable for the application.")
-@click.option("--expect", default="", metavar="TEXT", help="Text that the output, or each response, must contain.")
+@click.option(
+    "--expect",
+    default="",
+    metavar="TEXT",
+    help="Text that the output, or each response, must contain. A number must match as a whole.",
+)
 @click.option("--status", type=int, help="Expected exit status or HTTP status.  [default: 0, or 200]")
 @click.option("--results", multiple=True, metavar="PATTERN", help="Job: files to compare with the run without faults.")
 @non_repeatable_option("--ask", metavar="REQUEST", help="Service: the request to send.  [default: GET /]")

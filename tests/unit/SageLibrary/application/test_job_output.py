@@ -19,6 +19,12 @@ def test_a_wrong_output_is_quoted_without_noise():
     assert "ended with '[1, 2]', should" in problem_of(ProgramResult(0, f"[1, 2]\n{NOISE}", ""), "[9, 10]")
 
 
+@pytest.mark.parametrize(("output", "is_explained"), [("pi is 3.1415", True), ("pi is 2.7", False)])
+def test_a_mismatch_within_a_longer_number_is_explained(output, is_explained):
+    problem = problem_of(ProgramResult(0, output, ""), "is 3.14")
+    assert problem.endswith("should have 'is 3.14' (a number must match as a whole)") is is_explained
+
+
 @pytest.mark.parametrize(
     ("errors", "quoted"),
     [
