@@ -78,6 +78,8 @@ def _describe_misspelt_argument(data: running.Keyword, keyword: running.LibraryK
         is_free_text = position < spec.minargs or (spec.var_positional and not has_failed)
         if match and match[2] != "=" and match[1] in names and position >= spec.minargs:
             return f"'{cell}' is not read as the argument '{match[1]}'"
+        if match and has_failed and position < spec.minargs and _is_misspelling(match[1], names[position]):
+            return f"unknown argument '{match[1]}'; did you mean '{names[position]}'?"
         if not match or match[1] in names or is_free_text or spec.var_named:
             continue
         if similar_names := difflib.get_close_matches(
@@ -87,3 +89,7 @@ def _describe_misspelt_argument(data: running.Keyword, keyword: running.LibraryK
         if has_failed and spec.named_only:
             return f"unknown argument '{match[1]}'. Arguments are: {', '.join(names)}"
     return ""
+
+
+def _is_misspelling(text: str, name: str) -> bool:
+    return text != name and difflib.SequenceMatcher(a=name, b=text.lower()).ratio() >= MIN_SIMILARITY

@@ -119,7 +119,7 @@ def test_a_check_names_what_is_misspelt_and_leaves_results_alone(sage_test: Run,
     assert "No keyword with name 'No Operatio' found. Did you mean" in done.stdout
     assert done.stdout.endswith("2 tests, 1 of them cannot run\n")
     good = sage_test("check", "--test", "Good", "s.robot")
-    assert (good.returncode, good.stdout) == (0, "1 test, nothing is misspelt\n")
+    assert (good.returncode, good.stdout, good.stderr) == (0, "1 test, nothing is misspelt\n", "")
     assert list((tmp_path / "results").iterdir()) == []
     assert {path.name for path in tmp_path.iterdir()} <= {"s.robot", "results", "labs"}
 
@@ -248,3 +248,32 @@ def test_a_row_of_a_table_is_run_alone_and_again(sage_test: Run, tmp_path: Path)
     assert "attempt-2" in failed.stdout
     assert failed.stdout.count("FAIL") >= 4
     assert sage_test("run", "--test", "Table: no such row", "table.robot").returncode == 2
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("command", ["check", "plan"])
+def test_a_missing_resource_file_is_named_with_its_line(sage_test, tmp_path, command):
+    (tmp_path / "s.robot").write_text(
+        "*** Settings ***\nResource    gone.resource\nSuite Setup    Its Keyword\n*** Test Cases ***\nA\n    Log    1\n"
+    )
+    done = sage_test(command, "s.robot")
+    assert done.returncode == 1
+    assert done.stderr.count("on line 2: Resource file 'gone.resource' does not exist") == 1
+
+
+@pytest.mark.slow
+def test_a_check_warns_once_of_a_renamed_keyword_and_passes(sage_test, tmp_path):
+    (tmp_path / "s.robot").write_text(
+        "*** Settings ***\nLibrary    SageLibrary\n*** Test Cases ***\nA\n    Leave The Lab\n    Leave The Lab\n"
+    )
+    done = sage_test("check", "s.robot")
+    assert (done.returncode, done.stderr.count("Tear Down The Lab")) == (0, 1)
+
+
+@pytest.mark.slow
+def test_a_check_finds_the_misspelt_name_of_a_required_argument(sage_test, tmp_path):
+    (tmp_path / "s.robot").write_text(
+        "*** Settings ***\nLibrary    SageLibrary\n*** Test Cases ***\nA\n"
+        "    Worker Should Recover Automatically    worker-1    withn=60 s\n"
+    )
+    assert "s.robot:5: unknown argument 'withn'; did you mean 'within'?" in sage_test("check", "s.robot").stdout

@@ -90,7 +90,7 @@ def _plan_tests(suites: tuple[str, ...], durations: Durations, **robot_options: 
             "\n".join(["the suites have encoding errors or look-alike characters:", *character_errors])
         )
     try:
-        return plan(suites, durations, **robot_options)
+        return plan(suites, durations, on_message=lambda text: click.echo(text, err=True), **robot_options)
     except DataError as error:
         raise click.UsageError(str(error)) from error
 
