@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import textwrap
 from collections import defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
@@ -14,6 +14,7 @@ from robot.errors import DataError  # type: ignore[import-untyped]  # it has no 
 from robot.libraries.BuiltIn import BuiltIn
 
 from sage_lab.faults import FaultKind
+from sage_test.running.dry_run_messages import MessagePrinter
 from sage_test.running.durations import (
     DurationEstimate,
     Durations,
@@ -60,18 +61,21 @@ def plan(
     exclude: Sequence[str] = (),
     tests: Sequence[str] = (),
     variables: Sequence[str] = (),
-    on_message: Callable[[str], None] | None = None,
+    printer: MessagePrinter | None = None,
 ) -> list[PlannedTest]:
     """Use a dry run to list the tests that robot would run with these paths and options.
 
-    ``on_message`` receives each of Robot's distinct errors and warnings, such as a failed import or a renamed keyword.
     No machine is contacted. Raises robot.errors.DataError if a path contains no suite or no test matches.
+    Robot's errors and warnings go to ``printer``, if one is given.
     """
     suite = running.TestSuite.from_file_system(*paths)
     suite.visit(TemplateRowSelector(*tests))
     suite.configure(include_tags=include or None, exclude_tags=exclude or None, include_tests=tests or None)
     listener = _ArgumentCollector()
-    listeners = [listener, _MessageForwarder(on_message)] if on_message else [listener]
+    listeners: list[object] = [listener]
+    if printer:
+        printer.mark_parsed()
+        listeners.append(printer)
     dry_run = suite.run(
         dryrun=True, output=None, log=None, report=None, console="none", listener=listeners, variable=variables
     )
@@ -84,21 +88,6 @@ def describe_character_errors(paths: Sequence[str | Path]) -> list[str]:
     A problem is either a wrong file encoding or a look-alike character.
     """
     return [f"{format_location(file, line)}: {cause}" for file, line, cause in find_character_errors(map(Path, paths))]
-
-
-class _MessageForwarder:
-    """A Robot listener that passes each distinct error or warning to a function."""
-
-    ROBOT_LISTENER_API_VERSION = 3
-
-    def __init__(self, on_message: Callable[[str], None]) -> None:
-        self._on_message = on_message
-        self._seen: set[str] = set()
-
-    def message(self, message: result.Message) -> None:
-        if message.level in {"ERROR", "WARN"} and (text := f"[ {message.level} ] {message.message}") not in self._seen:
-            self._seen.add(text)
-            self._on_message(text)
 
 
 class _ArgumentCollector:

@@ -277,3 +277,17 @@ def test_a_check_finds_the_misspelt_name_of_a_required_argument(sage_test, tmp_p
         "    Worker Should Recover Automatically    worker-1    withn=60 s\n"
     )
     assert "s.robot:5: unknown argument 'withn'; did you mean 'within'?" in sage_test("check", "s.robot").stdout
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("command", ["check", "plan"])
+@pytest.mark.parametrize(
+    ("setting", "error"),
+    [("Variables", "Variable file 'gone.yaml' does not exist"), ("Varaibles", "Non-existing setting 'Varaibles'")],
+)
+def test_a_broken_import_is_an_error_even_if_no_keyword_is_missing(sage_test, tmp_path, command, setting, error):
+    (tmp_path / "s.robot").write_text(
+        f"*** Settings ***\n{setting}    gone.yaml\n*** Test Cases ***\nA\n    Log    ${{FROM_THE_FILE}}\n"
+    )
+    done = sage_test(command, "s.robot")
+    assert (done.returncode, "nothing is misspelt" in done.stdout, done.stderr.count(error)) == (1, False, 1)

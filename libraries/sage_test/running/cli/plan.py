@@ -42,13 +42,16 @@ def check(suites: tuple[str, ...], **robot_options: tuple[str, ...]) -> None:
         if len(history_files) < len(suites):
             raise click.UsageError("suites and histories cannot be checked in one command")
         sys.exit(_check_histories(history_files))
-    tests = _plan_tests(suites, {}, **robot_options)
+    tests, has_file_errors = _plan_tests(suites, {}, **robot_options)
     invalid_tests = [test for test in tests if test.problem]
     for problem in dict.fromkeys(line for test in invalid_tests for line in test.problem.splitlines()):
         click.echo(problem)
-    summary = f"{len(invalid_tests)} of them cannot run" if invalid_tests else "nothing is misspelt"
+    if invalid_tests:
+        summary = f"{len(invalid_tests)} of them cannot run"
+    else:
+        summary = "but the files have errors" if has_file_errors else "nothing is misspelt"
     click.echo(f"{format_test_count(len(tests))}, {summary}")
-    sys.exit(1 if invalid_tests else 0)
+    sys.exit(1 if invalid_tests or has_file_errors else 0)
 
 
 @click.command("plan")
@@ -65,7 +68,7 @@ def check(suites: tuple[str, ...], **robot_options: tuple[str, ...]) -> None:
 def plan(suites: tuple[str, ...], results: Path, **robot_options: tuple[str, ...]) -> None:
     """List the tests with their nodes, faults and estimated duration.
 
-    Needs no lab. Exits with 1 if a test cannot run, for example because of a misspelt keyword.
+    Needs no lab. Exits with 1 if an import fails or a test cannot run, for example because of a misspelt keyword.
 
     \b
     Examples:
@@ -75,24 +78,32 @@ def plan(suites: tuple[str, ...], results: Path, **robot_options: tuple[str, ...
     from sage_test.running.durations import find_recording_files, read_recorded_durations
     from sage_test.running.plan import format_plan_as_json, format_plan_as_text
 
-    tests = _plan_tests(suites, read_recorded_durations(find_recording_files(results)), **robot_options)
+    tests, has_file_errors = _plan_tests(
+        suites, read_recorded_durations(find_recording_files(results)), **robot_options
+    )
     click.echo(format_plan_as_json(tests) if wants_json() else format_plan_as_text(tests))
-    sys.exit(1 if any(test.problem for test in tests) else 0)
+    sys.exit(1 if has_file_errors or any(test.problem for test in tests) else 0)
 
 
-def _plan_tests(suites: tuple[str, ...], durations: Durations, **robot_options: tuple[str, ...]) -> list[PlannedTest]:
+def _plan_tests(
+    suites: tuple[str, ...], durations: Durations, **robot_options: tuple[str, ...]
+) -> tuple[list[PlannedTest], bool]:
+    """Plan the tests, and print Robot's errors and warnings. Return the tests and whether there were such errors."""
     from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
 
+    from sage_test.running.dry_run_messages import MessagePrinter
     from sage_test.running.plan import describe_character_errors, plan
 
     if character_errors := describe_character_errors(suites):
         raise click.ClickException(
             "\n".join(["the suites have encoding errors or look-alike characters:", *character_errors])
         )
+    printer = MessagePrinter()
     try:
-        return plan(suites, durations, on_message=lambda text: click.echo(text, err=True), **robot_options)
+        tests = plan(suites, durations, printer=printer, **robot_options)
     except DataError as error:
         raise click.UsageError(str(error)) from error
+    return tests, printer.has_errors
 
 
 def _check_histories(history_files: list[Path]) -> int:

@@ -1,0 +1,32 @@
+"""Print Robot's errors and warnings in a dry run that has no console."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+import click
+from robot import result
+
+
+class MessagePrinter:
+    """A Robot listener that prints each error or warning once, such as a failed import or a renamed keyword."""
+
+    ROBOT_LISTENER_API_VERSION = 3
+
+    def __init__(self) -> None:
+        self.has_errors = False
+        self._printed: set[str] = set()
+        self._parsed_at = datetime.min
+
+    def mark_parsed(self) -> None:
+        """Note that the suites are parsed. Robot prints the errors up to here itself, and later repeats them."""
+        self._parsed_at = datetime.now()
+
+    def message(self, message: result.Message) -> None:
+        self.has_errors |= message.level == "ERROR"
+        is_new = message.message not in self._printed and not (
+            message.timestamp and message.timestamp < self._parsed_at
+        )
+        if message.level in {"ERROR", "WARN"} and is_new:
+            self._printed.add(message.message)
+            click.echo(f"[ {message.level} ] {message.message}", err=True)
