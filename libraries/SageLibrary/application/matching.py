@@ -16,5 +16,5 @@ def contains_text(text: str, expected: str) -> bool:
 
 
 def explain_mismatch(text: str, expected: str) -> str:
-    """Return a note for an error message if `contains_text` rejected only part of a number, or an empty string."""
-    return " (a number must match as a whole)" if expected in text and not contains_text(text, expected) else ""
+    """Return a note for a text that `contains_text` rejected; it is empty unless part of a number matched."""
+    return " (a number must match as a whole)" if expected in text else ""
