@@ -18,7 +18,7 @@ from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.arguments.target import Target
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.dependencies import restore_dependencies
-from SageLibrary.steps.faults import Options, announce_and_inject, inject_and_heal, inject_on_nodes, sleep_until_elapsed
+from SageLibrary.steps.faults import Options, announce_and_inject, hold_faults, inject_and_heal, inject_on_nodes
 from SageLibrary.steps.health import HEALTH_TIMEOUT, await_all_reported_running, await_healthy, await_node_state
 from SageLibrary.steps.operations import ensure_cluster_running
 from SageLibrary.steps.processes import assert_no_cluster_processes
@@ -68,6 +68,8 @@ class FaultKeywords(Component):
         ``noticed`` is the time limit for detecting the fault. ``repaired`` is the time limit for all nodes to run again
         after the fault ends. Fails if a limit is exceeded or nothing is repaired. A repaired node must have a new
         raylet, unless only its dashboard was repaired. Without a supervisor, only ``repaired`` is checked.
+
+        In all keywords, ``lasting`` counts from when the fault is in full effect, such as when a disk is full.
 
         | Fault Should Be Repaired | raylet killed | one worker | 0 s | noticed=2 s | repaired=60 s |
         """
@@ -296,7 +298,7 @@ class FaultKeywords(Component):
         try:
             self.context.timeline.expect(fault.id, scale_seconds(detection_timeout), scale_seconds(recovery_timeout))
             first_alarm_at = self._wait_for_first_alarm(fault, start_time, detection_timeout, reason)
-            sleep_until_elapsed(start_time, duration)
+            hold_faults([fault], duration)
         finally:
             fault.heal()
         fault_end_time = time.monotonic() if duration else start_time
@@ -345,7 +347,7 @@ class FaultKeywords(Component):
 
         try:
             self.context.timeline.expect(fault.id, None, scale_seconds(recovery_timeout))
-            sleep_until_elapsed(min(fault.injected_at.values()), duration)
+            hold_faults([fault], duration)
         finally:
             fault.heal()
         wait_until(

@@ -58,6 +58,11 @@ def sleep_until_elapsed(start_time: float, duration: timedelta) -> None:
     time.sleep(max(0.0, start_time + duration.total_seconds() - time.monotonic()))
 
 
+def hold_faults(faults: Sequence[Fault], duration: timedelta) -> None:
+    """Sleep until all faults have been in full effect for ``duration``, on all their targets."""
+    sleep_until_elapsed(max(max(fault.effective_at.values()) for fault in faults), duration)
+
+
 def inject_and_heal(
     context: Context,
     faults: Faults,
@@ -110,7 +115,7 @@ def inject_and_heal(
                     future.result()
             run_during_fault()
             if injected_faults:
-                sleep_until_elapsed(max(min(fault.injected_at.values()) for fault in injected_faults), duration)
+                hold_faults(injected_faults, duration)
         finally:
             if len(injected_faults) > 1:
                 heal_all(context.lab, only=[fault.id for fault in injected_faults])

@@ -72,6 +72,11 @@ class Fault(DeprecatedFaultMixin):
 
         The dictionary is empty unless this process injected the fault.
         """
+        self.effective_at: dict[str, float] = {}
+        """The monotonic time from which the fault was in full effect on each node, if this process injected it.
+
+        It can be seconds after ``injected_at``, for example while a disk or the memory fills.
+        """
 
     @classmethod
     def set_up(
@@ -168,7 +173,7 @@ class Fault(DeprecatedFaultMixin):
             run_in_parallel(
                 self.targets,
                 lambda node: wait_for_probe(
-                    lambda: injector.effective(self.lab, node, self.id, plans[node]),
+                    lambda: self._probe_effect(node),
                     deadline,
                     lambda observation: self._make_not_effective_error(node, observation),
                 ),
@@ -183,6 +188,15 @@ class Fault(DeprecatedFaultMixin):
         self._log_event(
             "effective", seconds=time.monotonic() - started_at, injected_at=self.injected_at, acted=self.injected_at
         )
+
+    def _probe_effect(self, node: str) -> str:
+        """Return why the fault is not in effect on a node, or an empty string if it is."""
+        # A probe may wait for a timeout to see the effect, so its start is the better estimate.
+        started_at = time.monotonic()
+        problem = self._injector.effective(self.lab, node, self.id, self.record.plans[node])
+        if not problem:
+            self.effective_at[node] = started_at
+        return problem
 
     def heal(self, timeout: float = 30.0) -> float:
         """Undo the fault, wait for its targets to recover, and return how many seconds that took.

@@ -220,3 +220,25 @@ def test_a_fault_that_fills_memory_gets_time_for_its_size(lab, means, monkeypatc
     one = set_up(lab, means)
     one.inject()
     assert one.state is FaultState.EFFECTIVE
+
+
+def test_a_fault_takes_effect_when_its_successful_probe_begins(lab, means, monkeypatch):
+    clock = SimpleNamespace(now=100.0)
+    observations = ["half full", ""]
+
+    def inject_slowly(*_):
+        clock.now += 5
+        return 100.0
+
+    def probe_slowly(*_):
+        clock.now += 2
+        return observations.pop(0)
+
+    monkeypatch.setattr(fault, "EFFECT_TIMEOUT_SECONDS", 60)
+    monkeypatch.setattr(fault, "time", SimpleNamespace(monotonic=lambda: clock.now))
+    monkeypatch.setattr(means, "inject", inject_slowly)
+    monkeypatch.setattr(means, "effective", probe_slowly)
+    one = set_up(lab, means)
+    one.inject()
+    assert one.injected_at == {"head": 100.0}
+    assert one.effective_at == {"head": 107.0}
