@@ -69,7 +69,7 @@ class FaultKeywords(Component):
         after the fault ends. Fails if a limit is exceeded or nothing is repaired. A repaired node must have a new
         raylet, unless only its dashboard was repaired. Without a supervisor, only ``repaired`` is checked.
 
-        In all keywords, ``lasting`` counts from when the fault is in full effect, such as when a disk is full.
+        Here and in other tables of faults, ``lasting`` counts from the full effect, such as when a disk is full.
 
         | Fault Should Be Repaired | raylet killed | one worker | 0 s | noticed=2 s | repaired=60 s |
         """
