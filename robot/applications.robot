@@ -117,7 +117,7 @@ A Service Produces Logs And Metrics
     And Run Keyword And Expect Error    *the nearest name is ray_shop_quotes_total*
     ...    Metric Should Be    ray_shop_quote_total    at most 5    within=0 s
 
-A Job Survives Faults On Two Workers, One Chosen By Label
+Job Survives Simultaneous Faults On A Labelled Worker And Another Worker
     Given Set Worker Resources And Labels    worker-1    cpus=2    memory=1 GiB    labels=zone=East, disk=fast
     And Submit Job    python sums.py --tasks 24    working_dir=sums    expect=total 276
     Then Metric Should Be    ray_resources{Name="CPU"}    2    target=a node with label zone=East

@@ -199,7 +199,7 @@ Status Reports A Missing Worker
     1    worker status    worker-1    stopped    worker-2    running
     0    head status    running
 
-Reconcile Command Drains A Ray Node That Is Not In The Configuration
+The Reconcile Command Drains A Node That Is Not In The Configuration
     [Documentation]    Ray was started on a machine that is not in the configuration. It is drained even while a
     ...    configured worker does not answer. That worker does not block a restart of the others; a rolling restart is
     ...    refused until it is removed from the configuration.
@@ -231,7 +231,7 @@ No Worker Is Removed While The Head Is Unreachable
     Then Command Should Exit With    1    scale remove no-such-node    does not resolve
     [Teardown]    Clean Up After The Test
 
-Nodes Remain Eligible For Automatic Repair After A Failed Restart
+Failed Restart Does Not Disable Automatic Repair
     [Documentation]    First the head restarts without a dashboard or a usable log directory, and does not wait for the
     ...    workers, which keep running. Then two restarts fail. The head and the workers must still be marked as wanted,
     ...    so that a supervisor would try again; the check after every operation verifies that.
@@ -331,7 +331,7 @@ Head Address And Worker Temp Dir Are Passed To Ray
 Dry Run Reports Settings That Would Break A Start
     [Documentation]    A configured value, and the error that a dry run reports for it.
     [Setup]    Stop The Cluster And Create A Directory Owned By Another User
-    [Template]    Dry Run Should Fail With The Setting
+    [Template]    Dry Run Should Reject The Setting
     # KEY    VALUE    EXPECTED ERROR
     head.ray_command    no-such-ray    'no-such-ray' is not an executable file
     head.conda_env    nothing    conda environment 'nothing' is not on this node
@@ -367,7 +367,7 @@ Dry Run Reports A Port In Use
 
 
 *** Keywords ***
-Dry Run Should Fail With The Setting
+Dry Run Should Reject The Setting
     [Documentation]    Sets the key. Fails unless a dry run of the start fails and prints all the texts.
     [Arguments]    ${key}    ${value}    @{texts}
     Configure    ${key}    ${value}

@@ -32,7 +32,7 @@ A Cluster With Default Settings Runs A Task
     And Command Should Exit With    0    --config "${FILE}" logs worker-1 --lines 1000    (raylet)
     And A Killed Raylet Should Be Replaced On    worker-1
     When Command Should Exit With    0    --config "${FILE}" stop    stop cluster: done
-    Then Ray Should Have Left Only Its Logs On    head    worker-1
+    Then Only Ray's Logs Should Remain On    head    worker-1
     [Teardown]    Stop The New Cluster And Clean Up
 
 
@@ -95,7 +95,7 @@ A Killed Raylet Should Be Replaced On
     Should Be Equal    ${now}[0]    ${head}
     Should Not Be Equal    ${now}[1]    ${killed}
 
-Ray Should Have Left Only Its Logs On
+Only Ray's Logs Should Remain On
     [Documentation]    No process of Ray, no session and no token in any directory; ``logs`` shows the saved logs.
     [Arguments]    @{nodes}
     FOR    ${node}    IN    @{nodes}

@@ -67,7 +67,7 @@ Unhealthy Worker Gets No Work Until Its Check Passes
     Then Wait Until Events Are Received    worker-1    quarantined    repaired    recovered
     And A Task Should Run On Nodes    @{NODES}
 
-Workers Stay In Service If Most Of Them Fail The Health Check
+Broken Health Check Does Not Take All Workers Out Of Service
     ${raylet}=    Get Raylet Identity    worker-2
     When Configure    worker.health_check    {command: no-such-program, interval: 1}
     Then Wait Until Events Are Received    worker-2    unhealthy

@@ -32,7 +32,7 @@ Cluster Starts Despite Noisy Or Slow Shell Login Scripts
     And Supervisor Should See All Nodes Running    within=1 minute
     [Teardown]    Restore The Login Script On    @{NODES}
 
-Ray Does Not Start If The Start Command Is Killed During SSH Login
+Killing The Start Command During SSH Login Cancels The Start
     [Documentation]    The controller is killed while a slow login script delays its command.
     Given Set The Login Script On    head    sleep 2
     And Start Background Operation    start
@@ -83,7 +83,7 @@ Worker With A Different Python Version Is Refused
     Then Command Should Exit With    1    start --dry-run    on Python 3.0.0 would run here, but the head has
     [Teardown]    Restore The Configuration
 
-Keeping Workers Alive During A Head Outage Requires A Recent Ray Version
+Old Ray Version Is Refused If Workers Must Survive A Head Outage
     [Documentation]    An older Ray would ignore recovery.keep_workers. Here a script reports one for the head.
     ${python}=    Get Setting    head.python_path
     ${program}=    Catenate    SEPARATOR=\n    \#!/bin/sh
@@ -216,14 +216,14 @@ Another Cluster Using The Same Temp Dir Is Left Alone
     And Command Should Exit With    1    stop    works here in /tmp/another for another cluster
     [Teardown]    Remove The Other Cluster From    worker-1
 
-A Delayed Command Does Not Override A Newer Command
+Delayed Operation Does Not Override Another Operator's Stop Command
     [Documentation]    Two operators name the head differently, so they share no lease for the same worker. The first
     ...    operator's command is delayed on that worker until the second operator's stop is running, and must then give
     ...    up.
     [Setup]    The Cluster Is Running
     Given Slow Down Ray Shutdown On    worker-1
     And Configure    cluster.stop_timeout    8
-    And Delay Another Operator's Commands On    worker-1
+    And Configure A Second Operator With A Slow Python On    worker-1
     And Start Background Operation    --config    ${OUTPUT DIR}/another.yaml    worker    stop
     And Wait Until Keyword Succeeds    20 s    0.2 s    Run On Node    worker-1    test -e /home/sage/held-up
     When Start Background Operation    worker    stop    worker-1
@@ -262,7 +262,7 @@ Set The Login Script On
     [Arguments]    ${node}    ${script}
     Run On Node    ${node}    cp ~/.bashrc ~/.bashrc.kept && cat > ~/.bashrc <<'END'\n${script}\nEND    user=sage
 
-Delay Another Operator's Commands On
+Configure A Second Operator With A Slow Python On
     [Documentation]    Writes a second configuration whose Python waits until a file is removed.
     [Arguments]    ${node}
     VAR    ${python}=    /home/sage/slow-python

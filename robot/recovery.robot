@@ -283,7 +283,7 @@ An Operator's Command Interrupts An Automatic Repair
     Then Worker Should Recover Automatically    worker-1    within=1 minute
     And Ray Should Stay Stopped On    worker-2    3 s
 
-Supervisor Does Not Start A Worker Before It Is Added Or After It Is Removed
+Supervisor Starts Only Workers That Belong To The Cluster
     [Documentation]    A worker that is only in the file is not started, and a removed one is not started again.
     Given Add Worker To The Configuration    new-worker
     Then Node State Should Remain    new-worker    stopped    3 s

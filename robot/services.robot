@@ -32,7 +32,7 @@ Example Shop Loses No Orders During A Live Upgrade
     no fault    every node    0 s    lose nothing    lose no write    upgrade=orders/v2.yaml
     raylet killed    a node with a replica    0 s    lose no write    upgrade=orders/v2.yaml    when=2 s
 
-Orders Are Lost If Acknowledged Before They Are Stored
+Lost Orders Are Detected If The Shop Acknowledges Them Too Early
     Given Deploy The Example Shop    orders/early-ack.yaml
     Then Run Keyword And Expect Error    lost * acknowledged writes under 'dependency killed'*before the fault began*
     ...    Service Should Survive    dependency killed    dependency postgresql    2 s    lose no write
@@ -42,7 +42,7 @@ Retrying A Non-Idempotent Write Duplicates Orders
     Then Run Keyword And Expect Error    duplicated * writes under 'frozen'*stored 2 times*
     ...    Service Should Survive    frozen    dependency postgresql    5 s    duplicate no write
 
-Random Faults Reveal Lost Orders In A Faulty Example Shop
+Random Faults Reveal That A Buggy Example Shop Loses Orders
     Given Deploy The Example Shop    orders/early-ack.yaml
     Then Run Keyword And Expect Error    lost * acknowledged writes*this row failed in 3 of 3 runs*
     ...    Application Should Survive Random Faults    1 s    lose no write    faults=dependency killed

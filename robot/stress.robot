@@ -36,7 +36,7 @@ Random Operations Keep The Cluster Consistent
     [Setup]    The Cluster Has Ten Workers And Is Stopped
     Random Operations Should Keep The Cluster Consistent    ${OPERATIONS}    ${SEED}
 
-Eight Parallel Callers Keep The Cluster Consistent
+Cluster Stays Consistent Under Eight Concurrent Operations
     [Setup]    The Cluster Has Ten Workers And Is Running
     Concurrent Operations Should Keep The Cluster Consistent    8    ${ROUNDS}    ${SEED}
 

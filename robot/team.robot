@@ -44,7 +44,7 @@ Supervisor Repairs A Worker That A Colleague Added
     Then The Active Workers Should Be    @{WORKERS}
     [Teardown]    Undo The Colleague's Changes And Clean Up
 
-Restarting With An Outdated Config File Keeps The Current Settings And Jobs
+Outdated Config File Does Not Revert Settings Or Jobs On Restart
     Given Run Command As The Colleague    status
     And Add The Example Jobs To The Configuration
     And Configure    worker.env.PASSWORD    hunter2

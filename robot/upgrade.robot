@@ -47,7 +47,7 @@ Worker With A Newer Ray Than The Head Is Not Restarted
     Then The Operation Should Fail Only On    worker-1
     And Ray Version On Every Node Should Be    ${BEFORE}
 
-Other Nodes Are Upgraded Even If One Worker Still Has The Old Ray Version
+One Worker With The Old Ray Version Does Not Block The Upgrade
     Given Install Ray    ${AFTER}    head    worker-1
     When Restart The Cluster
     Then The Operation Should Fail Only On    worker-2

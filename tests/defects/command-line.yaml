@@ -51,7 +51,7 @@
   find: dry_run=dry_run, from_file
   put: from_file
   harm: Who only wants to see which workers would leave loses them, without being asked.
-  caught_by: command-line / Reconcile Command Drains A Ray Node That Is Not In The Configuration
+  caught_by: command-line / The Reconcile Command Drains A Node That Is Not In The Configuration
 - name: status --watch shows its first answer again and again
   file: cli/status.py
   find: "    while True:\n        cluster_status = fetch_status()\n"

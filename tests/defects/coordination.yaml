@@ -63,7 +63,7 @@
   find: "if self.history[-1] in (file_digest, base_digest):"
   put: 'if True:'
   harm: a restart drops a colleague's settings and work
-  caught_by: team / Restarting With An Outdated Config File Keeps The Current Settings And Jobs
+  caught_by: team / Outdated Config File Does Not Revert Settings Or Jobs On Restart
   subtle: false
 - name: refused work is not rolled back
   file: on_node/work.py

@@ -96,7 +96,7 @@
   find: "if name != node.name and name not in rows_by_name]"
   put: "if name == node.name and name not in rows_by_name]"
   harm: With one of two workers dead, the restart takes the other one too, and all jobs stand still.
-  caught_by: command-line / Reconcile Command Drains A Ray Node That Is Not In The Configuration
+  caught_by: command-line / The Reconcile Command Drains A Node That Is Not In The Configuration
   subtle: true
 - name: a start that Ray gave up is not tried again
   file: steps/parallel.py

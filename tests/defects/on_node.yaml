@@ -96,7 +96,7 @@
   find: "\"DEAD\" if node.get_integer(STATE_FIELD) else \"ALIVE\""
   put: '"DEAD"'
   harm: With head.dashboard false no cluster starts, and while a dashboard is repaired all nodes count as dead.
-  caught_by: command-line / Nodes Remain Eligible For Automatic Repair After A Failed Restart
+  caught_by: command-line / Failed Restart Does Not Disable Automatic Repair
   subtle: true
 - name: a full disk is not noticed before the start
   file: on_node/preflight.py
@@ -171,7 +171,7 @@
   find: "        test_socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)\n"
   put: ''
   harm: For a minute after its end a head with workers does not start again, as old connections still have its port.
-  caught_by: command-line / Nodes Remain Eligible For Automatic Repair After A Failed Restart
+  caught_by: command-line / Failed Restart Does Not Disable Automatic Repair
   subtle: true
 - name: only the last of the setup_commands has to work
   file: on_node/login_shell.py
@@ -260,14 +260,14 @@
   find: "event & (select.POLLHUP | select.POLLERR)"
   put: "event & select.POLLIN"
   harm: Ray comes up on a node long after the command that wanted it was killed.
-  caught_by: field / Ray Does Not Start If The Start Command Is Killed During SSH Login
+  caught_by: field / Killing The Start Command During SSH Login Cancels The Start
   subtle: true
 - name: an older program on a node ends a newer one
   file: on_node/node_lock.py
   find: "_get_start_order(newest_holder) > _get_start_order(read_process_stat(os.getpid()))"
   put: "False"
   harm: A start that was given up an hour ago, and hung in the network, breaks off the one that works.
-  caught_by: field / A Delayed Command Does Not Override A Newer Command
+  caught_by: field / Delayed Operation Does Not Override Another Operator's Stop Command
   subtle: true
 - name: a port for a dashboard that is off has to be free
   file: on_node/preflight.py
@@ -329,7 +329,7 @@
   find: "        raise StorageNotSupportedError(\n"
   put: "        return {}\n        raise StorageNotSupportedError(\n"
   harm: recovery.keep_workers is set, nothing says that this Ray cannot do it, and a dead head ends all work.
-  caught_by: field / Keeping Workers Alive During A Head Outage Requires A Recent Ray Version
+  caught_by: field / Old Ray Version Is Refused If Workers Must Survive A Head Outage
   subtle: true
 - name: the token is distributed but not required
   file: on_node/start.py

@@ -139,7 +139,7 @@
   find: "if self._missing_config_deadline.has_expired()"
   put: "if True"
   harm: After the next change of the file nothing is repaired any more.
-  caught_by: recovery / Supervisor Does Not Start A Worker Before It Is Added Or After It Is Removed
+  caught_by: recovery / Supervisor Starts Only Workers That Belong To The Cluster
   subtle: true
 - name: workers are repaired while there is no head
   file: supervision/supervisor.py
@@ -167,7 +167,7 @@
   find: "if config is not self._config:"
   put: "if self._config is None:"
   harm: A worker that is added to a running cluster is never watched, and stays dead when it dies.
-  caught_by: recovery / Supervisor Does Not Start A Worker Before It Is Added Or After It Is Removed
+  caught_by: recovery / Supervisor Starts Only Workers That Belong To The Cluster
   subtle: true
 - name: another setting decides when repairs are forgotten
   file: supervision/supervisor.py
