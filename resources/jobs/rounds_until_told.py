@@ -17,11 +17,15 @@ RIGHT = sum(number * number for number in range(2_000))
 
 ray.init(address=sys.argv[1], logging_level="ERROR", log_to_driver=False)
 
+# Keep the whole cluster at about ten tasks per second, and fewer on a slow lab. All nodes share the host's CPUs, so a
+# rate that grows with their number starves the head.
+TASK_SECONDS = 0.1 * SLOWDOWN * sum(node["Alive"] for node in ray.nodes())
+
 
 @ray.remote(max_retries=5, scheduling_strategy="SPREAD")
 def square_sum(begin: int, end: int) -> int:
     """The sum of the squares of a range, slowly."""
-    time.sleep(0.3)
+    time.sleep(TASK_SECONDS)
     return sum(number * number for number in range(begin, end))
 
 
