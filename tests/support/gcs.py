@@ -5,13 +5,15 @@ from contextlib import contextmanager
 from types import SimpleNamespace
 
 import grpc
-from ray.core.generated import gcs_service_pb2, gcs_service_pb2_grpc
+from ray.core.generated import autoscaler_pb2, autoscaler_pb2_grpc, gcs_service_pb2, gcs_service_pb2_grpc
 
 
 @contextmanager
 def serving_gcs():
-    """Yields its ``port``, the ``reply`` to give, the ``authorization`` to demand, and who was ``unregistered``."""
-    state = SimpleNamespace(reply=gcs_service_pb2.GetAllNodeInfoReply(), unregistered=[], authorization=None)
+    """Yield the server's ``port``, its settings, and the requests that it received (``unregistered``, ``drained``)."""
+    state = SimpleNamespace(
+        reply=gcs_service_pb2.GetAllNodeInfoReply(), authorization=None, accepts_drain=True, unregistered=[], drained=[]
+    )
 
     class Nodes(gcs_service_pb2_grpc.NodeInfoGcsServiceServicer):
         def GetAllNodeInfo(self, request, context):  # noqa: N802
@@ -23,9 +25,17 @@ def serving_gcs():
             state.unregistered.append(request)
             return gcs_service_pb2.UnregisterNodeReply()
 
+    class Autoscaler(autoscaler_pb2_grpc.AutoscalerStateServiceServicer):
+        def DrainNode(self, request, context):  # noqa: N802
+            if dict(context.invocation_metadata()).get("authorization") != state.authorization:
+                context.abort(grpc.StatusCode.UNAUTHENTICATED, "wrong token")
+            state.drained.append(request)
+            return autoscaler_pb2.DrainNodeReply(is_accepted=state.accepts_drain)
+
     with ThreadPoolExecutor(1) as executor:
         server = grpc.server(executor)
         gcs_service_pb2_grpc.add_NodeInfoGcsServiceServicer_to_server(Nodes(), server)
+        autoscaler_pb2_grpc.add_AutoscalerStateServiceServicer_to_server(Autoscaler(), server)
         state.port = server.add_insecure_port("127.0.0.1:0")
         server.start()
         try:

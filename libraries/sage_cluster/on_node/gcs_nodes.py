@@ -1,7 +1,7 @@
 """Reads and updates the GCS's node table through direct gRPC calls.
 
-The field numbers come from Ray's gcs.proto. These calls rely on Ray's internals and do not support TLS, so callers fall
-back on Ray's own client.
+The field numbers come from Ray's gcs.proto and autoscaler.proto. These calls rely on Ray's internals and do not support
+TLS, so callers fall back on Ray's own client.
 """
 
 from __future__ import annotations
@@ -16,6 +16,9 @@ if TYPE_CHECKING:
 NODE_INFO_SERVICE = "/ray.rpc.NodeInfoGcsService"
 NODE_ID_FIELD, ADDRESS_FIELD, STATE_FIELD, RESOURCES_FIELD, NAME_FIELD, DEATH_INFO_FIELD = 1, 2, 7, 11, 12, 29
 DEATH_REASON_UNEXPECTED = 2
+DRAIN_METHOD = "/ray.rpc.autoscaler.AutoscalerStateService/DrainNode"
+DRAIN_REASON_PREEMPTION = 2
+DRAIN_MESSAGE = "removed by sage-cluster"
 
 
 def list_nodes(address: str, port: int, timeout: float, token: str) -> list[RayNodeInfo]:
@@ -38,6 +41,21 @@ def unregister_node(address: str, port: int, timeout: float, token: str, *, node
         timeout,
         token,
     )
+
+
+def drain_node(address: str, port: int, timeout: float, token: str, *, node_id: str, deadline: float) -> None:
+    """Tell the GCS to give a node no more work. ``deadline`` is the Unix time at which the node will be stopped.
+
+    Raises OSError if the connection fails, and ValueError if the call or the drain is rejected.
+    """
+    request = (
+        encode_field(1, bytes.fromhex(node_id))
+        + encode_field(2, DRAIN_REASON_PREEMPTION)
+        + encode_field(3, DRAIN_MESSAGE.encode())
+        + encode_field(4, int(deadline * 1000))
+    )
+    if not ProtobufMessage(call(address, port, DRAIN_METHOD, request, timeout, token)).get_integer(1):
+        raise ValueError("the drain was rejected")
 
 
 def _call_gcs(address: str, port: int, method: str, request: bytes, timeout: float, token: str) -> ProtobufMessage:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.authentication import get_auth_environ, read_stored_token
 from sage_cluster.on_node.errors import CannotError
-from sage_cluster.on_node.gcs_nodes import list_nodes, unregister_node
+from sage_cluster.on_node.gcs_nodes import DRAIN_MESSAGE, drain_node, list_nodes, unregister_node
 from sage_cluster.on_node.http_get import http_get
 from sage_cluster.on_node.ports import find_unreachable_raylets, join_host_port
 from sage_cluster.on_node.processes import wait_for_exit
@@ -48,12 +48,12 @@ print(json.dumps([
      "resources": {name: amount for name, amount in info.resources_total.items() if not name.startswith("node:")}}
     for node_id, info in nodes.items()]))
 """
-DRAIN_PROGRAM = """
+DRAIN_PROGRAM = f"""
 import sys, time
 from ray._raylet import GcsClient
 from ray.core.generated import autoscaler_pb2
 accepted, message = GcsClient(address=sys.argv[1]).drain_node(
-    sys.argv[2], autoscaler_pb2.DrainNodeReason.Value("DRAIN_NODE_REASON_PREEMPTION"), "removed by sage-cluster",
+    sys.argv[2], autoscaler_pb2.DrainNodeReason.Value("DRAIN_NODE_REASON_PREEMPTION"), "{DRAIN_MESSAGE}",
     int((time.time() + float(sys.argv[3])) * 1000))
 if not accepted:
     sys.exit(message or "the drain was rejected")
@@ -143,9 +143,20 @@ def get_dashboard_host(spec: NodeSpec, address: str) -> str:
 
 
 def drain(spec: DrainSpec) -> DrainResponse:
-    """Tell Ray to give the node ``node_id`` no more work, as `ray drain-node` does. Raises RayDoesNotAnswerError."""
-    gcs_address = join_host_port(spec["address"], spec["head_port"])
-    _run_in_ray_python(spec, spec["answer_timeout"], DRAIN_PROGRAM, gcs_address, spec["node_id"], str(spec["timeout"]))
+    """Tell Ray to give the node ``node_id`` no more work, as `ray drain-node` does. Raises RayDoesNotAnswerError.
+
+    Ray's own client is only the fallback: workers are drained in parallel, and one import of Ray for each of them
+    overloads the head.
+    """
+    address, port, timeout = spec["address"], spec["head_port"], spec["answer_timeout"]
+    token = read_stored_token(spec["temp_dir"])
+    try:
+        drain_node(address, port, timeout, token, node_id=spec["node_id"], deadline=time.time() + spec["timeout"])
+    except socket.timeout as error:  # not yet a TimeoutError in Python 3.9
+        raise RayDoesNotAnswerError(f"no answer within {timeout:.0f} s") from error
+    except (OSError, ValueError):
+        gcs_address = join_host_port(address, port)
+        _run_in_ray_python(spec, timeout, DRAIN_PROGRAM, gcs_address, spec["node_id"], str(spec["timeout"]))
     return {"accepted": True}
 
 
@@ -201,7 +212,7 @@ def _query_nodes(spec: NodeSpec, address: str) -> list[RayNodeInfo]:
             problem = f"state API: {type(error).__name__}: {error}"
     from sage_cluster.on_node.environment import environment_of
 
-    # The head needs its Ray installation to drain workers. Report a wrong ray_command now, before a worker joins.
+    # The head may need its Ray installation to drain workers. Report a wrong ray_command now, before a worker joins.
     environment_of(spec)
     try:
         return list_nodes(address, spec["head_port"], _get_attempt_timeout(spec), read_stored_token(spec["temp_dir"]))

@@ -1,17 +1,18 @@
 """Direct calls to the GCS, against a server of the grpc library that speaks Ray's own message types."""
 
 import socket
+import time
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from ray.core.generated import common_pb2, gcs_pb2
+from ray.core.generated import autoscaler_pb2, common_pb2, gcs_pb2
 
 from sage_cluster.on_node.authentication import store_token
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.gcs_nodes import list_nodes
 from sage_cluster.on_node.grpc_call import ProtobufMessage
-from sage_cluster.on_node.ray_view import RayDoesNotAnswerError, ray_view, report_dead_raylets
+from sage_cluster.on_node.ray_view import RayDoesNotAnswerError, drain, ray_view, report_dead_raylets
 from tests.support.dashboard import serving
 from tests.support.gcs import serving_gcs
 from tests.support.programs import make_program
@@ -103,6 +104,29 @@ def test_ended_raylets_are_unregistered(gcs, tmp_path):
     assert gcs.unregistered[0].node_death_info == common_pb2.NodeDeathInfo(
         reason="UNEXPECTED_TERMINATION", reason_message="sage-cluster found that it had ended"
     )
+
+
+def test_a_node_is_drained_without_importing_ray(gcs, tmp_path):
+    gcs.authorization = "Bearer secret"
+    store_token(str(tmp_path), "secret")
+    before = time.time()
+    assert drain({**spec(gcs.port, tmp_path), "node_id": "0a", "timeout": 600.0}) == {"accepted": True}
+    (request,) = gcs.drained
+    assert (request.node_id, request.reason) == (b"\x0a", autoscaler_pb2.DRAIN_NODE_REASON_PREEMPTION)
+    assert request.reason_message == "removed by sage-cluster"
+    assert int(before) <= request.deadline_timestamp_ms / 1000 - 600 <= time.time()
+
+
+@pytest.mark.parametrize(("setting", "value"), [("authorization", "Bearer another"), ("accepts_drain", False)])
+def test_rays_client_is_used_when_the_direct_drain_is_rejected(gcs, tmp_path, setting, value):
+    setattr(gcs, setting, value)
+    with pytest.raises(RayDoesNotAnswerError, match="the client of Ray was used"):
+        drain({**spec(gcs.port, tmp_path), "node_id": "0a"})
+
+
+def test_a_drain_does_not_import_ray_after_a_timeout(tmp_path):
+    with socket.create_server(("127.0.0.1", 0)) as silent, pytest.raises(RayDoesNotAnswerError, match="within 1 s"):
+        drain({**spec(silent.getsockname()[1], tmp_path), "node_id": "0a", "answer_timeout": 1.0})
 
 
 @given(st.binary(max_size=40))
