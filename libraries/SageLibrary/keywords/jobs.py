@@ -139,7 +139,9 @@ class JobKeywords(Component):
     def _make_driver_error(self, script: str, driver_result: ProgramResult, seconds: float) -> AssertionError:
         if driver_result.status is None:
             address = gcs_address(self.context)
-            return AssertionError(f"{script} made no progress with Ray at {address} within {seconds:g} s")
+            return AssertionError(
+                f"{script} made no progress with Ray at {address} within {scale_seconds(seconds):g} s"
+            )
         return AssertionError(
             f"{script} ended with status {driver_result.status}: "
             f"{(driver_result.errors or driver_result.output)[-MAX_LOGGED_CHARACTERS:]}"

@@ -57,7 +57,7 @@ def test_an_error_and_a_timeout_are_reported(job, monkeypatch, start):
     with pytest.raises(AssertionError, match="status 1: broken"):
         start(job("sys.exit('broken')"), SCRIPT)
     monkeypatch.setattr("SageLibrary.waiting._slowdown", 0.001)
-    with pytest.raises(AssertionError, match="no progress with Ray at head:6379"):
+    with pytest.raises(AssertionError, match=r"no progress with Ray at head:6379 within 0\.\d+ s"):
         start(job("time.sleep(60)"), SCRIPT)
 
 
