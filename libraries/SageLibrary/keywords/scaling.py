@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from datetime import timedelta
+from typing import Any, cast
 
 from robot.api import logger
 from robot.api.deco import keyword
@@ -91,9 +92,19 @@ class ScalingKeywords(Component):
                     logger.info(f"away: {', '.join(sorted(down_workers)) or 'none'}")
                 down_workers_per_poll.append(down_workers)
             time.sleep(scale_seconds(POLL_SECONDS))
-        self._check_one_down_at_a_time(
-            workers, down_workers_per_poll, self._read_down_workers_from_journal(float(begin_event["monotonic"]))
-        )
+        start_time = float(begin_event["monotonic"])
+        try:
+            self._check_one_down_at_a_time(
+                workers, down_workers_per_poll, self._read_down_workers_from_journal(start_time)
+            )
+        except InconclusiveError:
+            # A failed restart leaves the remaining workers running. Its error is the cause, so report that.
+            for result in cast("list[dict[str, Any]]", self.events("result", since=start_time)):
+                if errors := [node["error"] for node in result["nodes"] if node["error"]]:
+                    raise AssertionError(
+                        f"'{result['operation']}' failed before every worker was restarted: {errors[0]}"
+                    ) from None
+            raise
 
     def _check_one_down_at_a_time(
         self, workers: tuple[str, ...], down_workers_per_poll: list[set[str]], down_workers_per_event: list[set[str]]

@@ -107,6 +107,18 @@ def test_a_rolling_restart_has_longer_until_its_end(monkeypatch: pytest.MonkeyPa
         )
 
 
+def test_a_rolling_restart_that_stops_early_fails_with_its_error() -> None:
+    nodes = [{"name": "worker-1", "error": "head: no answer"}, {"name": "worker-2", "error": "not restarted"}]
+    events = [
+        {"event": "begin", "operation": "restart workers", "monotonic": 1.0},
+        {"event": "result", "operation": "restart workers", "monotonic": 2.0, "success": False, "nodes": nodes},
+    ]
+    operations = SimpleNamespace(current=lambda: None, journal=SimpleNamespace(last=lambda _: events))
+    keywords = ScalingKeywords(cast("Context", SimpleNamespace(operations=operations)))
+    with pytest.raises(AssertionError, match="'restart workers' failed before every worker was restarted: head: no"):
+        keywords.at_most_one_worker_should_be_down("worker-1", "worker-2", within=timedelta(seconds=1))
+
+
 def test_without_a_dashboard_the_gcs_says_who_is_alive():
     nodes = [SimpleNamespace(name=f"node-{n}", cluster_address=f"127.0.0.{n}") for n in (1, 2)]
     lab = SimpleNamespace(nodes=nodes, node=lambda _: nodes[0])
