@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+import threading
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -38,8 +39,11 @@ def wait_until_reachable(
 ) -> None:
     """Wait until every node sends its SSH banner. Raises NodeNotReadyError with the last connection error."""
     shared_deadline = Deadline(deadline)
+    cancelled = threading.Event()
 
     def probe_node(node: LabNode) -> OSError | None:
+        if cancelled.is_set():
+            return None
         try:
             read_banner(node.control_address, max(0.1, shared_deadline.remaining_seconds()), node.port)
         except OSError as error:
@@ -58,4 +62,7 @@ def wait_until_reachable(
         with ThreadPoolExecutor(max_workers=max(1, len(nodes))) as pool:
             list(pool.map(wait_for_node, nodes))
 
-    call_in_lab_network(wait_for_all_nodes)
+    try:
+        call_in_lab_network(wait_for_all_nodes)
+    finally:
+        cancelled.set()  # after Ctrl-C, the probing threads would keep the process alive until the deadline
