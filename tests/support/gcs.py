@@ -15,10 +15,13 @@ def serving_gcs():
         reply=gcs_service_pb2.GetAllNodeInfoReply(), authorization=None, accepts_drain=True, unregistered=[], drained=[]
     )
 
+    def require_token(context):
+        if dict(context.invocation_metadata()).get("authorization") != state.authorization:
+            context.abort(grpc.StatusCode.UNAUTHENTICATED, "wrong token")
+
     class Nodes(gcs_service_pb2_grpc.NodeInfoGcsServiceServicer):
         def GetAllNodeInfo(self, request, context):  # noqa: N802
-            if dict(context.invocation_metadata()).get("authorization") != state.authorization:
-                context.abort(grpc.StatusCode.UNAUTHENTICATED, "wrong token")
+            require_token(context)
             return state.reply
 
         def UnregisterNode(self, request, context):  # noqa: N802
@@ -27,8 +30,7 @@ def serving_gcs():
 
     class Autoscaler(autoscaler_pb2_grpc.AutoscalerStateServiceServicer):
         def DrainNode(self, request, context):  # noqa: N802
-            if dict(context.invocation_metadata()).get("authorization") != state.authorization:
-                context.abort(grpc.StatusCode.UNAUTHENTICATED, "wrong token")
+            require_token(context)
             state.drained.append(request)
             return autoscaler_pb2.DrainNodeReply(is_accepted=state.accepts_drain)
 
