@@ -98,7 +98,7 @@ class Node:
         self.pool = PipePool()
         self.nodes = NodeDeployer(cast(SshPool, self.pool))
         spec = {"ray_command": sys.executable, "python_path": sys.executable, "conda_env": "", "setup_commands": []}
-        spec["pythons"] = [sys.executable]
+        spec |= {"pythons": [sys.executable], "answer_timeout": 15.0}
         self.node = RayNode(
             "here",
             "worker",

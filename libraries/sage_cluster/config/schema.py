@@ -214,7 +214,7 @@ class ClusterConfig(Section):
     start_timeout: Seconds = 120.0
     """Timeout for starting a node. The node must then appear in Ray's node list within `answer_timeout`."""
     answer_timeout: Seconds = 15.0
-    """Timeout for a status query to a node. Raise it on slow machines."""
+    """Timeout for a status query to a node. Raise it on slow machines: it also scales the pre-start checks."""
     stop_timeout: Seconds = 20.0
     """Grace period for a node's processes to exit before they are killed."""
     drain_timeout: Seconds = 30.0

@@ -26,6 +26,7 @@ from sage_cluster.on_node.protocol import (
     PythonInfo,
     RollbackSpec,
 )
+from sage_cluster.on_node.timeouts import get_timeout_factor
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.waiting import Deadline
 
@@ -63,8 +64,9 @@ class NodeDeployer:
         The node then waits for a package. The caller must pass the session to `deploy` or close it.
         """
         spec: DeploySpec = {**node.spec, "keep": releases_to_keep, "dry_run": dry_run, "timeout": timeout}
+        query_timeout = QUERY_TIMEOUT_SECONDS * get_timeout_factor(node.spec)
         with ExitStack() as cleanup_on_error:
-            session = cleanup_on_error.enter_context(NodeSession(self._pool, node, deploy, spec, QUERY_TIMEOUT_SECONDS))
+            session = cleanup_on_error.enter_context(NodeSession(self._pool, node, deploy, spec, query_timeout))
             session.wait_for_python_info()
             cleanup_on_error.pop_all()
         return session

@@ -21,7 +21,7 @@ CONDA_INIT_SCRIPT_PATH = "etc/profile.d/conda.sh"
 QUERY_TIMEOUT_SECONDS = 30.0
 
 
-def find_conda_env(name: str, environ: Mapping[str, str]) -> tuple[Path, Path | None]:
+def find_conda_env(name: str, environ: Mapping[str, str], timeout_factor: float = 1.0) -> tuple[Path, Path | None]:
     """Find a conda environment, and return its directory and the path of conda's activation script.
 
     The script is None if no matching conda is installed. Common locations are searched first, because that needs no
@@ -30,7 +30,7 @@ def find_conda_env(name: str, environ: Mapping[str, str]) -> tuple[Path, Path | 
     """
     searched_paths: dict[Path, None] = {}
     install_dirs: list[Path] = []
-    for install_dirs, candidates in _iter_env_search_locations(name, {**os.environ, **environ}):
+    for install_dirs, candidates in _iter_env_search_locations(name, {**os.environ, **environ}, timeout_factor):
         for candidate in candidates:
             searched_paths[candidate] = None
             if (candidate / "bin").is_dir():
@@ -58,7 +58,9 @@ def read_env_variables(env_dir: Path) -> dict[str, str]:
     return {}
 
 
-def _iter_env_search_locations(name: str, environ: Mapping[str, str]) -> Iterator[tuple[list[Path], list[Path]]]:
+def _iter_env_search_locations(
+    name: str, environ: Mapping[str, str], timeout_factor: float
+) -> Iterator[tuple[list[Path], list[Path]]]:
     """Yield the places to search for a conda environment, in stages. The fastest stage comes first.
 
     Each stage is a pair of lists: possible conda installations, and possible directories of the environment.
@@ -67,13 +69,11 @@ def _iter_env_search_locations(name: str, environ: Mapping[str, str]) -> Iterato
         yield _list_install_roots(environ), [Path(name).expanduser()]
         return
     yield _list_install_roots(environ), _list_candidate_env_dirs(name, environ)
-    environ = {
-        **login_environ(()),
-        **environ,
-        "PATH": f"{environ.get('PATH', '')}:{login_environ(()).get('PATH', '')}",
-    }
+    login_variables = login_environ((), "", timeout_factor)
+    environ = {**login_variables, **environ, "PATH": f"{environ.get('PATH', '')}:{login_variables.get('PATH', '')}"}
     yield _list_install_roots(environ), _list_candidate_env_dirs(name, environ)
-    yield _list_install_roots(environ), [Path(directory, name) for directory in _query_envs_dirs(environ)]
+    envs_dirs = _query_envs_dirs(environ, QUERY_TIMEOUT_SECONDS * timeout_factor)
+    yield _list_install_roots(environ), [Path(directory, name) for directory in envs_dirs]
 
 
 def _list_install_roots(environ: Mapping[str, str]) -> list[Path]:
@@ -109,11 +109,11 @@ def _find_conda_executable(environ: Mapping[str, str]) -> str | None:
     return environ.get("CONDA_EXE") or shutil.which("conda", path=environ.get("PATH"))
 
 
-def _query_envs_dirs(environ: Mapping[str, str]) -> list[str]:
+def _query_envs_dirs(environ: Mapping[str, str], timeout: float) -> list[str]:
     """Ask conda for its ``envs_dirs`` setting. Returns an empty list if conda is missing or fails."""
     if conda := _find_conda_executable(environ):
         with suppress(OSError, ValueError, KeyError, TypeError, subprocess.SubprocessError):
             argv = [conda, "config", "--show", "envs_dirs", "--json"]
-            output = subprocess.check_output(argv, env=environ, stdin=subprocess.DEVNULL, timeout=QUERY_TIMEOUT_SECONDS)
+            output = subprocess.check_output(argv, env=environ, stdin=subprocess.DEVNULL, timeout=timeout)
             return [str(directory) for directory in json.loads(output)["envs_dirs"]]
     return []

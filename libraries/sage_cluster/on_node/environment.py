@@ -22,6 +22,7 @@ from sage_cluster.on_node.login_shell import (
     build_prefix_restoring_shell_state,
     login_environ,
 )
+from sage_cluster.on_node.timeouts import get_timeout_factor
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import NodeSpec
@@ -52,7 +53,8 @@ class RayEnvironment:
 
     ``ray`` and ``python`` are the paths of the executables. ``activate`` is a command prefix that activates the Python
     environment. ``shell_state`` is a prefix that goes before ``activate`` when Ray itself is run. It restores the
-    resource limits, umask and working directory that the ``setup_commands`` set.
+    resource limits, umask and working directory that the ``setup_commands`` set. ``timeout_factor``
+    multiplies the timeout of each query about this installation.
     """
 
     def __init__(self, ray: str, python: str, activate: tuple[str, ...], environ: dict[str, str]) -> None:
@@ -61,6 +63,7 @@ class RayEnvironment:
         self.activate = activate
         self.shell_state = build_prefix_restoring_shell_state(environ)
         self.environ = {name: value for name, value in environ.items() if name != SHELL_STATE_VARIABLE}
+        self.timeout_factor = 1.0
 
 
 def run(
@@ -90,7 +93,9 @@ def environment_of(spec: NodeSpec) -> RayEnvironment:
     commands, network_environ = tuple(spec["setup_commands"]), _get_network_variables(spec)
     if commands:
         commands = (*(f"export {name}={shlex.quote(value)}" for name, value in network_environ.items()), *commands)
-    environment = find_environment(spec["ray_command"], spec["python_path"], spec["conda_env"], commands)
+    factor = get_timeout_factor(spec)
+    environment = find_environment(spec["ray_command"], spec["python_path"], spec["conda_env"], commands, factor)
+    environment.timeout_factor = factor
     environment.environ |= network_environ
     if "environment" in spec:  # Otherwise a Ray installed in ~/.local would take precedence.
         environment.environ["PYTHONNOUSERSITE"] = "1"
@@ -102,7 +107,11 @@ def environment_of(spec: NodeSpec) -> RayEnvironment:
 
 
 def find_environment(
-    ray_command: str, python_path: str, conda_env: str, setup_commands: tuple[str, ...] = ()
+    ray_command: str,
+    python_path: str,
+    conda_env: str,
+    setup_commands: tuple[str, ...] = (),
+    timeout_factor: float = 1.0,
 ) -> RayEnvironment:
     """Find the Ray installation that the given settings describe. An empty string means "not configured".
 
@@ -114,10 +123,10 @@ def find_environment(
     EnvironmentNotFoundError.
     """
     launcher, ray_command = _split_launcher_and_program(ray_command)
-    environ = login_environ(setup_commands, launcher) if setup_commands or launcher else {}
+    environ = login_environ(setup_commands, launcher, timeout_factor) if setup_commands or launcher else {}
     path = environ.get("PATH") or os.environ.get("PATH", os.defpath)
     if conda_env:
-        return _find_conda_environment(ray_command, conda_env, environ, path)
+        return _find_conda_environment(ray_command, conda_env, environ, path, timeout_factor)
     python = _find_executable(python_path, path) if python_path else None
     if launcher and not shutil.which(ray_command, path=path):
         raise EnvironmentNotFoundError(
@@ -131,7 +140,7 @@ def find_environment(
     else:
         ray_on_path = shutil.which("ray", path=f"{path}:{Path(USER_BIN_DIR).expanduser()}")
         if not ray_on_path:
-            environ = login_environ(())
+            environ = login_environ((), "", timeout_factor)
             path = environ.get("PATH", path)
             ray_on_path = shutil.which("ray", path=path)
         if not ray_on_path:
@@ -162,8 +171,10 @@ def _get_network_variables(spec: NodeSpec) -> dict[str, str]:
     return build_network_variables(find_ray_address(spec))
 
 
-def _find_conda_environment(ray_command: str, name: str, environ: Mapping[str, str], path: str) -> RayEnvironment:
-    env_dir, script = conda.find_conda_env(name, environ)
+def _find_conda_environment(
+    ray_command: str, name: str, environ: Mapping[str, str], path: str, timeout_factor: float
+) -> RayEnvironment:
+    env_dir, script = conda.find_conda_env(name, environ, timeout_factor)
     ray = str(_find_executable(ray_command or str(env_dir / "bin/ray"), path))
     environ = {**environ, "CONDA_PREFIX": str(env_dir)}
     if script:

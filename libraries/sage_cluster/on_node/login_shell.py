@@ -12,6 +12,7 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.timeouts import describe_timeout
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -35,7 +36,7 @@ class EnvironmentNotFoundError(CannotError):
 
 
 @cache
-def login_environ(commands: tuple[str, ...], launcher: str = "") -> dict[str, str]:
+def login_environ(commands: tuple[str, ...], launcher: str = "", timeout_factor: float = 1.0) -> dict[str, str]:
     """Run ``commands`` in a login shell, and return the resulting environment variables.
 
     If a ``launcher`` such as ``uv run`` is given, the result includes the variables that it sets. Raises
@@ -60,12 +61,14 @@ def login_environ(commands: tuple[str, ...], launcher: str = "") -> dict[str, st
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=errors,
-                timeout=SETUP_TIMEOUT_SECONDS,
+                timeout=SETUP_TIMEOUT_SECONDS * timeout_factor,
                 check=False,
             )
             errors.seek(0)
             problem = errors.read().decode(errors="replace").strip()[-2000:] if result.returncode else ""
-        except (OSError, subprocess.TimeoutExpired) as error:
+        except subprocess.TimeoutExpired as error:
+            problem = describe_timeout(error)
+        except OSError as error:
             problem = str(error)
         output.seek(0)
         text = output.read().decode(errors="surrogateescape")

@@ -345,9 +345,8 @@ def _find_missing_modules(environment: RayEnvironment, *modules: str) -> list[st
     """Return the names in ``modules`` that are not installed in Ray's Python. Returns every name if the query fails."""
     python = python_of_script(environment.ray, environment.environ.get("PATH")) or environment.python
     with suppress(OSError, subprocess.TimeoutExpired):
-        result = run(
-            [python, "-c", FIND_MISSING_MODULES_PROGRAM, *modules], environment.environ, MODULE_CHECK_TIMEOUT_SECONDS
-        )
+        argv = [python, "-c", FIND_MISSING_MODULES_PROGRAM, *modules]
+        result = run(argv, environment.environ, MODULE_CHECK_TIMEOUT_SECONDS * environment.timeout_factor)
         if not result.returncode:
             return [module for module in modules if module in result.stdout.split()]
     return list(modules)

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from sage_cluster.on_node.environment import RayEnvironment, python_of_script, run
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.processes import get_environ_value
+from sage_cluster.on_node.timeouts import describe_timeout
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import RayAndPythonVersions, StartSpec
@@ -62,7 +63,7 @@ def check_versions(spec: StartSpec, environment: RayEnvironment) -> RayAndPython
         return {}
     versions = query_ray_versions(environment)
     if Path(environment.python).parent != Path(environment.ray).parent:
-        interpreter_versions = _query_versions(environment.python, PYTHON_AND_RAY_VERSION_PROGRAM, environment.environ)
+        interpreter_versions = _query_versions(environment.python, PYTHON_AND_RAY_VERSION_PROGRAM, environment)
         _check_versions_match(versions, interpreter_versions, f"{environment.python} has", environment)
     return versions
 
@@ -92,11 +93,11 @@ def query_ray_versions(environment: RayEnvironment) -> RayAndPythonVersions:
     python = python_of_script(environment.ray, environment.environ.get("PATH"))
     if python:
         with suppress(VersionMismatchError):  # an old Ray has no such file
-            return _query_versions(python, PYTHON_AND_RAY_VERSION_PROGRAM, environment.environ)
-    output = _run_version_command([*environment.activate, environment.ray, "--version"], environment.environ).split()
+            return _query_versions(python, PYTHON_AND_RAY_VERSION_PROGRAM, environment)
+    output = _run_version_command([*environment.activate, environment.ray, "--version"], environment).split()
     if not output:
         raise VersionMismatchError(f"'{environment.ray} --version' printed nothing")
-    return {**_query_versions(environment.python, PYTHON_VERSION_PROGRAM, environment.environ), "ray": output[-1]}
+    return {**_query_versions(environment.python, PYTHON_VERSION_PROGRAM, environment), "ray": output[-1]}
 
 
 def get_unsupported_option_reason(environment: RayEnvironment, option: str) -> str:
@@ -105,11 +106,12 @@ def get_unsupported_option_reason(environment: RayEnvironment, option: str) -> s
     The caller inserts the reason into an error message. The GCS binary is searched for the option's name, because the
     GCS silently ignores unknown options.
     """
+    argv = [environment.python, "-c", CHECK_GCS_OPTION_PROGRAM, option]
     try:
-        result = run(
-            [environment.python, "-c", CHECK_GCS_OPTION_PROGRAM, option], environment.environ, QUERY_TIMEOUT_SECONDS
-        )
-    except (OSError, subprocess.TimeoutExpired) as error:
+        result = run(argv, environment.environ, QUERY_TIMEOUT_SECONDS * environment.timeout_factor)
+    except subprocess.TimeoutExpired as error:
+        return f"cannot be found: {environment.python} {describe_timeout(error)}"
+    except OSError as error:
         return f"cannot be found: {error}"
     version, _, has_option = result.stdout.strip().partition(" ")
     if not result.returncode and has_option == "True":
@@ -148,16 +150,17 @@ def _check_versions_match(
     )
 
 
-def _query_versions(python: str, program: str, environ: dict[str, str]) -> RayAndPythonVersions:
-    return dict(zip(("python", "ray"), _run_version_command([python, "-c", program], environ).split()))
+def _query_versions(python: str, program: str, environment: RayEnvironment) -> RayAndPythonVersions:
+    return dict(zip(("python", "ray"), _run_version_command([python, "-c", program], environment).split()))
 
 
-def _run_version_command(argv: list[str], environ: dict[str, str]) -> str:
+def _run_version_command(argv: list[str], environment: RayEnvironment) -> str:
     command = " ".join(argv[-2:]) if argv[-1] == "--version" else argv[0]
     try:
-        result = run(argv, environ, QUERY_TIMEOUT_SECONDS)
+        result = run(argv, environment.environ, QUERY_TIMEOUT_SECONDS * environment.timeout_factor)
     except (OSError, subprocess.TimeoutExpired) as error:
-        raise VersionMismatchError(f"the version of Ray cannot be determined: {command}: {error}") from error
+        reason = str(error) if isinstance(error, OSError) else describe_timeout(error)
+        raise VersionMismatchError(f"the version of Ray cannot be determined: {command}: {reason}") from error
     if result.returncode:
         reason = (result.stderr.strip().splitlines() or ["no reason given"])[-1]
         raise VersionMismatchError(f"the version of Ray cannot be determined: {command}: {reason}")

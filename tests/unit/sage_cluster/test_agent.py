@@ -239,6 +239,7 @@ def test_the_program_stops_and_probes_like_the_functions(tmp_path: Path) -> None
                 "conda_env": "",
                 "setup_commands": [],
                 "token_authentication": False,
+                "answer_timeout": 1.0,
             },
             "EnvironmentNotFoundError",
             "/none/ray",

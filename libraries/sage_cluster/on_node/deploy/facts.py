@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.deploy.store import DeployError
 from sage_cluster.on_node.environment import RayEnvironment, run
+from sage_cluster.on_node.timeouts import describe_timeout
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import PythonInfo
@@ -21,15 +22,17 @@ os.write(1, os.fsencode("\\n" + "\\0".join(found) + "\\n"))
 """
 IMPLEMENTATION_TAGS = {"cpython": "cp", "pypy": "pp"}
 LIBC_CONFSTR_NAME = "CS_GNU_LIBC_VERSION"
+QUERY_TIMEOUT_SECONDS = 60.0
 
 
 def query_python_info(environment: RayEnvironment) -> PythonInfo:
     """Query this environment's Python for its version, platform and packages. Raises DeployError."""
     argv = [*environment.activate, environment.python, "-c", PYTHON_INFO_PROGRAM]
     try:
-        result = run(argv, environment.environ, 60)
+        result = run(argv, environment.environ, QUERY_TIMEOUT_SECONDS * environment.timeout_factor)
     except (OSError, subprocess.TimeoutExpired) as error:
-        raise DeployError(f"cannot get the version of {environment.python}: {error}") from error
+        reason = str(error) if isinstance(error, OSError) else describe_timeout(error)
+        raise DeployError(f"cannot get the version of {environment.python}: {reason}") from error
     for line in result.stdout.splitlines():
         if line.startswith(OUTPUT_MARKER):
             _, implementation, version, *directories = line.split("\0")
