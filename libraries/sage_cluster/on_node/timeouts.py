@@ -22,4 +22,7 @@ def get_timeout_factor(spec: NodeSpec) -> float:
 
 def describe_timeout(error: TimeoutExpired) -> str:
     """Return the text for a query that timed out, with the setting that allows more time."""
-    return f"timed out after {error.timeout:.0f} s; check the node's load, or raise cluster.answer_timeout"
+    return (
+        f"timed out after {error.timeout:.0f} s; check the node's load, or raise cluster.answer_timeout, which scales "
+        "this limit"
+    )

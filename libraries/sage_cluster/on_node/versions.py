@@ -97,6 +97,11 @@ def query_ray_versions(environment: RayEnvironment) -> RayAndPythonVersions:
     output = _run_version_command([*environment.activate, environment.ray, "--version"], environment).split()
     if not output:
         raise VersionMismatchError(f"'{environment.ray} --version' printed nothing")
+    if not Path(environment.python).exists():
+        raise VersionMismatchError(
+            f"{environment.ray} is a wrapper, and no Python is at {environment.python}; set python_path to the Python "
+            "that it runs"
+        )
     return {**_query_versions(environment.python, PYTHON_VERSION_PROGRAM, environment), "ray": output[-1]}
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from sage_cluster.on_node.environment import RayEnvironment
+from sage_cluster.on_node.environment import RayEnvironment, find_environment
 from sage_cluster.on_node.main import handle_request
 from sage_cluster.on_node.start import start
 from sage_cluster.on_node.versions import (
@@ -131,3 +131,10 @@ def test_a_head_tells_what_it_was_started_with() -> None:
         == versions
     )
     assert versions_from_environ(["HOME=/x"]) == {}
+
+
+def test_a_wrapper_without_a_python_beside_it_asks_for_python_path(tmp_path):
+    wrapper = make_program(tmp_path / "wrap/ray", "#!/bin/sh\necho 'ray, version 2.60.0'\n")
+    with pytest.raises(VersionMismatchError, match=r"no Python is at .*/wrap/python; set python_path"):
+        query_ray_versions(find_environment(str(wrapper), "", ""))
+    assert query_ray_versions(find_environment(str(wrapper), sys.executable, "")) == {"ray": "2.60.0", "python": HERE}
