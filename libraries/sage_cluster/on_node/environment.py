@@ -239,6 +239,9 @@ def _find_python_for_ray(ray: Path, path: str) -> Path:
 
 
 def _make_non_conda_environment(ray: Path, python: Path, environ: Mapping[str, str], path: str) -> RayEnvironment:
+    # Jobs run `python`, which a wrapper's directory may lack. A directory such as /usr/bin keeps its place on the PATH.
+    if python.parent != ray.parent and str(python.parent) not in path.split(":"):
+        path = f"{python.parent}:{path}"
     environ = {**environ, "PATH": f"{ray.parent}:{path}"}
     if (ray.parent.parent / "pyvenv.cfg").is_file():
         environ["VIRTUAL_ENV"] = str(ray.parent.parent)

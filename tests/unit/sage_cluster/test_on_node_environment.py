@@ -61,6 +61,20 @@ def test_an_explicit_command_wins_over_the_path(tmp_path: Path, monkeypatch: pyt
     assert found.environ["PATH"] == f"{explicit.parent}:{tmp_path}/path"
 
 
+@pytest.mark.parametrize(
+    ("path", "expected"),
+    [
+        ("{0}/system", "{0}/wrapper:{0}/python:{0}/system"),
+        ("{0}/system:{0}/python", "{0}/wrapper:{0}/system:{0}/python"),
+    ],
+    ids=["added", "not reordered"],
+)
+def test_a_python_in_another_directory_than_ray_is_on_the_path(tmp_path, monkeypatch, path, expected):
+    monkeypatch.setenv("PATH", path.format(tmp_path))
+    ray, python = make_program(tmp_path / "wrapper/ray"), make_program(tmp_path / "python/python")
+    assert find_environment(str(ray), str(python), "").environ["PATH"] == expected.format(tmp_path)
+
+
 def test_a_command_without_a_directory_is_sought_on_the_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     ray = make_program(tmp_path / "bin/ray")
     monkeypatch.setenv("PATH", str(ray.parent))
