@@ -67,7 +67,7 @@ class NodeSettings(Section):
     conda_env: values.OptionalSingleLineText = None
     """Conda environment with Ray; it is activated before Ray runs."""
     python_path: values.OptionalSingleLineText = None
-    """Python interpreter with Ray; `ray` must be in the same directory."""
+    """Python interpreter that can import Ray. If `ray` is in another directory, also set `ray_command`."""
     ray_command: values.OptionalSingleLineText = None
     """The `ray` executable, or `uv run ray`. Default: found in `conda_env`, next to `python_path`, or on PATH."""
     setup_commands: values.ShellCommands = ()

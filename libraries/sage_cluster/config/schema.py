@@ -195,7 +195,7 @@ class RemoteConfig(Section):
     sage_home: values.OptionalSingleLineText = None
     """Directory for deployed releases. Default: `~/.sage`."""
     python_path: values.OptionalSingleLineText = None
-    """Python interpreter with Ray; `ray` must be in the same directory."""
+    """Python interpreter that can import Ray. If `ray` is in another directory, also set `ray_command`."""
     ray_command: values.OptionalSingleLineText = None
     """The `ray` executable. Default: found in `conda_env`, next to `python_path`, or on PATH."""
     conda_env: values.OptionalSingleLineText = None

@@ -15,7 +15,7 @@ from sage_cluster.on_node.environment import RayEnvironment, run
 from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.launcher import get_fast_ray_cli_prefix
 from sage_cluster.on_node.ray_arguments import get_option_value
-from sage_cluster.on_node.versions import get_unsupported_option_reason
+from sage_cluster.on_node.versions import VersionMismatchError, get_unsupported_option_reason
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -117,8 +117,8 @@ def _get_system_config_error(spec: StartSpec, environment: RayEnvironment) -> st
 
     The GCS would abort on such a key.
     """
-    with suppress(ValueError, TypeError):
+    with suppress(ValueError, TypeError, VersionMismatchError):
         for key in json.loads(get_option_value(spec["ray_args"], "--system-config") or "{}"):
-            if get_unsupported_option_reason(environment, key).endswith(" has not"):
+            if get_unsupported_option_reason(environment, key):
                 return f"--system-config has the unknown key {key}"
     return ""

@@ -49,14 +49,14 @@ def receive_token() -> str:
 
 def get_token_if_supported(environment: RayEnvironment, temp_dir: str, token: str) -> str:
     """Return ``token``, or "" if the installed Ray is known not to support token authentication."""
-    from sage_cluster.on_node.versions import get_unsupported_option_reason
+    from sage_cluster.on_node.versions import VersionMismatchError, get_unsupported_option_reason
 
-    is_unsupported = (
-        token
-        and not read_stored_token(temp_dir)
-        and get_unsupported_option_reason(environment, AUTH_MODE_VARIABLE).endswith(" has not")
-    )
-    return "" if is_unsupported else token
+    if not token or read_stored_token(temp_dir):
+        return token
+    try:
+        return "" if get_unsupported_option_reason(environment, AUTH_MODE_VARIABLE) else token
+    except VersionMismatchError:
+        return token
 
 
 def check_auth_environment(environment: RayEnvironment, environ: Mapping[str, str], token: str) -> None:

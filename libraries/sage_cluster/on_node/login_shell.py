@@ -12,7 +12,7 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.errors import CannotError
-from sage_cluster.on_node.timeouts import describe_timeout
+from sage_cluster.on_node.timeouts import describe_query_error
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -66,10 +66,8 @@ def login_environ(commands: tuple[str, ...], launcher: str = "", timeout_factor:
             )
             errors.seek(0)
             problem = errors.read().decode(errors="replace").strip()[-2000:] if result.returncode else ""
-        except subprocess.TimeoutExpired as error:
-            problem = describe_timeout(error)
-        except OSError as error:
-            problem = str(error)
+        except (OSError, subprocess.TimeoutExpired) as error:
+            problem = describe_query_error(error)
         output.seek(0)
         text = output.read().decode(errors="surrogateescape")
     if problem or result.returncode:

@@ -20,8 +20,10 @@ def get_timeout_factor(spec: NodeSpec) -> float:
     return max(1.0, spec["answer_timeout"] / DEFAULT_ANSWER_TIMEOUT_SECONDS)
 
 
-def describe_timeout(error: TimeoutExpired) -> str:
-    """Return the text for a query that timed out, with the setting that allows more time."""
+def describe_query_error(error: OSError | TimeoutExpired) -> str:
+    """Return why a query failed. After a timeout, name the setting that allows more time."""
+    if isinstance(error, OSError):
+        return str(error)
     return (
         f"timed out after {error.timeout:.0f} s; check the node's load, or raise cluster.answer_timeout, which scales "
         "this limit"

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from sage_cluster.on_node.environment import RayEnvironment, python_of_script, run
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.processes import get_environ_value
-from sage_cluster.on_node.timeouts import describe_timeout
+from sage_cluster.on_node.timeouts import describe_query_error
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import RayAndPythonVersions, StartSpec
@@ -21,16 +21,22 @@ if TYPE_CHECKING:
 QUERY_TIMEOUT_SECONDS = 30.0
 PYTHON_MATCH_LEVEL_VARIABLE, MIN_RAY_VERSION_FOR_MATCH_LEVEL = "RAY_DEFAULT_PYTHON_VERSION_MATCH_LEVEL", (2, 51)
 PYTHON_VERSION_PROGRAM = "import sys; print('.'.join(map(str, sys.version_info[:3])))"
+FIND_RAY_PROGRAM = """
+import importlib.util, sys
+ray_spec = importlib.util.find_spec("ray")
+if not ray_spec:
+    sys.exit("it cannot import Ray; set python_path to a Python that can, or export PYTHONPATH in setup_commands")
+"""
 PYTHON_AND_RAY_VERSION_PROGRAM = f"""{PYTHON_VERSION_PROGRAM}
-from importlib.util import find_spec
+{FIND_RAY_PROGRAM}
 found = {{}}
-with open(find_spec("ray").submodule_search_locations[0] + "/_version.py") as file:
+with open(ray_spec.submodule_search_locations[0] + "/_version.py") as file:
     exec(file.read(), found)
 print(found["version"])"""
 """Reads the version from Ray's own version file, because importlib.metadata takes four times as long to load."""
-CHECK_GCS_OPTION_PROGRAM = """
-import importlib.metadata, importlib.util, mmap, pathlib, sys
-ray = pathlib.Path(importlib.util.find_spec("ray").origin).parent
+CHECK_GCS_OPTION_PROGRAM = f"""{FIND_RAY_PROGRAM}
+import importlib.metadata, mmap, pathlib
+ray = pathlib.Path(ray_spec.origin).parent
 with open(ray / "core/src/ray/gcs/gcs_server", "rb") as file:
     with mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as program:
         known = program.find(sys.argv[1].encode()) >= 0
@@ -109,19 +115,13 @@ def get_unsupported_option_reason(environment: RayEnvironment, option: str) -> s
     """Return the reason why a configuration option cannot be used with the installed GCS, or "" if it can.
 
     The caller inserts the reason into an error message. The GCS binary is searched for the option's name, because the
-    GCS silently ignores unknown options.
+    GCS silently ignores unknown options. Raises VersionMismatchError if the installation cannot be queried.
     """
-    argv = [environment.python, "-c", CHECK_GCS_OPTION_PROGRAM, option]
-    try:
-        result = run(argv, environment.environ, QUERY_TIMEOUT_SECONDS * environment.timeout_factor)
-    except subprocess.TimeoutExpired as error:
-        return f"cannot be found: {environment.python} {describe_timeout(error)}"
-    except OSError as error:
-        return f"cannot be found: {error}"
-    version, _, has_option = result.stdout.strip().partition(" ")
-    if not result.returncode and has_option == "True":
-        return ""
-    return f"Ray {version} has not" if version else f"cannot be found: {result.stderr.strip()[-500:]}"
+    output = _run_version_command([environment.python, "-c", CHECK_GCS_OPTION_PROGRAM, option], environment)
+    version, _, has_option = output.strip().partition(" ")
+    if not version:
+        raise VersionMismatchError(f"the version of Ray cannot be determined: {environment.python} printed nothing")
+    return "" if has_option == "True" else f"Ray {version} has not"
 
 
 def _check_versions_match(
@@ -164,7 +164,7 @@ def _run_version_command(argv: list[str], environment: RayEnvironment) -> str:
     try:
         result = run(argv, environment.environ, QUERY_TIMEOUT_SECONDS * environment.timeout_factor)
     except (OSError, subprocess.TimeoutExpired) as error:
-        reason = str(error) if isinstance(error, OSError) else describe_timeout(error)
+        reason = describe_query_error(error)
         raise VersionMismatchError(f"the version of Ray cannot be determined: {command}: {reason}") from error
     if result.returncode:
         reason = (result.stderr.strip().splitlines() or ["no reason given"])[-1]

@@ -51,9 +51,7 @@ def test_the_command_changes_the_file_only_if_the_head_can_start(tmp_path, monke
     assert run(path, "restart", "--auth", "--rolling").exit_code == 2
 
 
-@pytest.mark.parametrize(
-    ("lacking", "token"), [("", "secret"), ("Ray 2.49.2 has not", ""), ("cannot be found: x", "secret")]
-)
+@pytest.mark.parametrize(("lacking", "token"), [("", "secret"), ("Ray 2.49.2 has not", "")])
 def test_only_a_ray_that_is_known_to_have_no_tokens_starts_without(tmp_path, monkeypatch, lacking, token):
     monkeypatch.setattr(versions, "get_unsupported_option_reason", lambda *_: lacking)
     assert authentication.get_token_if_supported(None, str(tmp_path), "secret") == token

@@ -19,6 +19,7 @@ from sage_cluster.on_node.sessions import find_session_processes
 from sage_cluster.on_node.start import start
 from sage_cluster.on_node.state_files import get_state_directory
 from sage_cluster.on_node.stop import force_stop, stop
+from sage_cluster.on_node.versions import VersionMismatchError
 from tests.support.programs import make_program
 from tests.support.ray_program import fake_ray, head_spec
 
@@ -65,18 +66,17 @@ def test_a_head_that_runs_keeps_its_tables(tmp_path: Path, temp_dir: Path) -> No
 
 
 @pytest.mark.parametrize(
-    ("answer", "message"),
+    ("answer", "error_type", "message"),
     [
-        ("echo 2.9.3 False", "which Ray 2.9.3 has not; install"),
-        ("echo no ray here >&2; exit 1", "which cannot be found: no ray here; install"),
+        ("echo 2.9.3 False", StorageNotSupportedError, "which Ray 2.9.3 has not; install .*keep_workers to false"),
+        ("echo no ray here >&2; exit 1", VersionMismatchError, "cannot be determined: .*: no ray here$"),
     ],
 )
 def test_a_ray_without_such_tables_is_refused_before_anything_is_touched(
-    tmp_path: Path, temp_dir: Path, answer: str, message: str
+    tmp_path: Path, temp_dir: Path, answer: str, error_type: type[Exception], message: str
 ) -> None:
-    with pytest.raises(StorageNotSupportedError, match=message) as caught:
+    with pytest.raises(error_type, match=message):
         start(head_spec(temp_dir, ray_that_says(tmp_path, answer), gcs_storage=True))
-    assert "set recovery.keep_workers to false" in str(caught.value)
     assert (temp_dir / STORAGE_DIR_NAME).exists()
     assert find_session_processes(str(temp_dir)) == []
 

@@ -4,7 +4,6 @@ Each test shortens one timeout, and makes the query slower than that.
 """
 
 import json
-import re
 import sys
 
 import pytest
@@ -55,7 +54,8 @@ def test_gcs_option_query(spec, monkeypatch):
     monkeypatch.setattr(versions, "QUERY_TIMEOUT_SECONDS", SHORT_TIMEOUT)
     assert versions.get_unsupported_option_reason(find_with_more_time(spec), "gcs_server") == ""
     monkeypatch.setenv("HANG", "yes")
-    assert re.search(ADVICE, versions.get_unsupported_option_reason(environment_of(spec), "gcs_server"))
+    with pytest.raises(CannotError, match=ADVICE):
+        versions.get_unsupported_option_reason(environment_of(spec), "gcs_server")
 
 
 def test_module_query(spec, monkeypatch):

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import sys
+import venv
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from sage_cluster.on_node.authentication import check_auth_environment, get_token_if_supported
 from sage_cluster.on_node.environment import RayEnvironment, find_environment
+from sage_cluster.on_node.errors import CannotError
+from sage_cluster.on_node.gcs_storage import build_gcs_storage_environ
 from sage_cluster.on_node.main import handle_request
 from sage_cluster.on_node.start import start
 from sage_cluster.on_node.versions import (
@@ -138,3 +142,35 @@ def test_a_wrapper_without_a_python_beside_it_asks_for_python_path(tmp_path):
     with pytest.raises(VersionMismatchError, match=r"no Python is at .*/wrap/python; set python_path"):
         query_ray_versions(find_environment(str(wrapper), "", ""))
     assert query_ray_versions(find_environment(str(wrapper), sys.executable, "")) == {"ray": "2.60.0", "python": HERE}
+
+
+@pytest.fixture
+def wrapper_environment(tmp_path, monkeypatch):
+    """Return an environment whose `ray` is a wrapper, and whose Python cannot import Ray by itself."""
+    monkeypatch.delenv("PYTHONPATH", raising=False)
+    venv.create(tmp_path / "bare", symlinks=True)
+    wrapper = make_program(tmp_path / "wrap/ray", "#!/bin/sh\necho 'ray, version 2.60.0'\n")
+    return find_environment(str(wrapper), str(tmp_path / "bare/bin/python"), "")
+
+
+@pytest.mark.parametrize(
+    "check",
+    [
+        lambda environment: check_versions({"role": "head", "version_check": True}, environment),
+        lambda environment: check_auth_environment(environment, {}, "token"),
+        lambda environment: build_gcs_storage_environ("/unused", environment),
+    ],
+    ids=["versions", "token", "storage"],
+)
+def test_a_python_that_cannot_import_ray_is_reported_with_its_own_remedy(wrapper_environment, check):
+    with pytest.raises(CannotError, match=r"bare/bin/python: it cannot import Ray; .*PYTHONPATH in setup_commands$"):
+        check(wrapper_environment)
+
+
+def test_a_worker_without_a_token_needs_no_python_that_imports_ray(wrapper_environment):
+    spec = {"role": "worker", "head_versions": {"ray": "2.60.0", "python": HERE}}
+    assert check_versions(spec, wrapper_environment) == {}
+
+
+def test_the_token_is_kept_if_support_for_it_cannot_be_queried(wrapper_environment, tmp_path):
+    assert get_token_if_supported(wrapper_environment, str(tmp_path), "secret") == "secret"

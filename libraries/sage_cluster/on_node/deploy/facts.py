@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.deploy.store import DeployError
 from sage_cluster.on_node.environment import RayEnvironment, run
-from sage_cluster.on_node.timeouts import describe_timeout
+from sage_cluster.on_node.timeouts import describe_query_error
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import PythonInfo
@@ -31,7 +31,7 @@ def query_python_info(environment: RayEnvironment) -> PythonInfo:
     try:
         result = run(argv, environment.environ, QUERY_TIMEOUT_SECONDS * environment.timeout_factor)
     except (OSError, subprocess.TimeoutExpired) as error:
-        reason = str(error) if isinstance(error, OSError) else describe_timeout(error)
+        reason = describe_query_error(error)
         raise DeployError(f"cannot get the version of {environment.python}: {reason}") from error
     for line in result.stdout.splitlines():
         if line.startswith(OUTPUT_MARKER):
