@@ -143,6 +143,8 @@ why:
   "the head's GCS at … does not answer from this node: …; set head.bind_host to an address of the head that the workers reach and restart, or let the head's firewall accept all TCP from them": "Usually a firewall on the head. The address is the one that the head is bound to; 127.0.0.1 means that it had no network when it started."
   "recovery.keep_workers needs Ray's RocksDB storage of the GCS (gcs_storage_path), which …; install a Ray for Linux that has it (…), or set recovery.keep_workers to false": "The head's Ray is too old for it, or not for Linux."
   "Ray … on Python … would run here, but … Ray … on Python …; nothing was started. All nodes need the same Ray and Python versions: install them, or let ray_command, python_path or conda_env name the right one…. To have both installed, set cluster.python_version and cluster.ray_version": "By default, Ray needs exactly the same Ray and Python versions (3.11.7, not 3.11.8) on all nodes. If the head reports this, its `ray_command` and `python_path` name two installations."
+  "the version of Ray cannot be determined: …: …": "If it ends with `it cannot import Ray`, only a wrapper gives that Python the path to Ray. Set the same variable, such as `PYTHONPATH`, in `setup_commands` or `env`."
+  "… is a wrapper, and no Python is at …; set python_path to the Python that it runs": "That Python must import Ray without the wrapper. Its directory is added to `PATH`, so jobs call it by its file name, such as `python3.11`."
   # Deployment
   "… … here, but … on the head …; nothing was sent": "A project is resolved for one Python and one Ray."
   "the node sent no heartbeat for … s": "The node or its network failed during the transfer. Complete files are not sent again."
