@@ -88,7 +88,7 @@ def write_agent_port_file(temp_dir: str, raylet: Process, arguments: Sequence[st
     temp_path = f"{path}.draft"
     if not port or os.path.exists(path):
         return
-    with suppress(OSError):  # then the raylet waits for its agent, as after a plain start
+    with suppress(OSError):  # Without the file, the raylet waits for its agent, as in a plain `ray start`.
         with open(temp_path, "w") as file:
             file.write(str(port))
         os.utime(temp_path, (0, 0))  # a zero mtime distinguishes this file from the agent's

@@ -35,7 +35,7 @@ def write_address_file(address: str) -> list[str]:
     host, _, port = stored_address.rpartition(":")
     points_to_local_gcs = address.endswith(f":{port}") and is_local_address(
         host.strip("[]")
-    )  # as after a change of bind_host
+    )  # This happens after a change of bind_host, for example.
     if not points_to_local_gcs and _is_listening(stored_address):
         return [f"{advice}: without it, it joins the other cluster at {stored_address}"]
     try:

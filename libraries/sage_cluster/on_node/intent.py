@@ -25,7 +25,7 @@ INTENT_STOPPED = "stopped"
 ALL_NODES_KEY = "all nodes"
 """The key of the last stop of the whole cluster."""
 EPOCH_KEY = "epoch"
-"""The key whose clock says when this record began. It tells a rebuilt cluster from an earlier one of the same name."""
+"""The key of the record's creation time, which distinguishes a rebuilt cluster from an older one of the same name."""
 NODE_KEY_PREFIX = "node "
 FINISHED_JOB_KEY_PREFIX = "finished "
 """The key prefixes for a node's desired state and for a configured job that has succeeded."""
@@ -84,10 +84,10 @@ def compute_entries_checksum(entries: Mapping[str, VersionedEntry]) -> str:
 def parse_entries(content: object) -> VersionedEntries:
     """Convert decoded JSON to a dict of ``(clock, step, value, author)`` tuples. Raises ValueError if malformed."""
     if not isinstance(content, dict):
-        raise ValueError("it is not a mapping")  # noqa: TRY004 - a wrong content, not a wrong call
+        raise ValueError("it is not a mapping")  # noqa: TRY004 - the data is invalid, not the call
     for key, entry in content.items():
         has_valid_types = isinstance(entry, list) and [type(part) for part in entry] == [int, int, str, str]
-        if not has_valid_types or not f"{key}{entry[2]}{entry[3]}".isprintable():  # they are shown at terminals
+        if not has_valid_types or not f"{key}{entry[2]}{entry[3]}".isprintable():  # Terminals display these strings.
             raise ValueError("it has a wrong entry")
     return {key: tuple(entry) for key, entry in content.items()}
 

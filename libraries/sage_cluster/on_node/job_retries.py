@@ -82,7 +82,7 @@ def _record_failure(spec: JobRetrySpec, name: str, identity: str, run: dict[str,
         "is_final": attempt > retry_limit,
         "is_reported": submission_id in spec["reported"] or (not is_new and last_failure["is_reported"]),
     }
-    # A new head runs a failed job again, unless that would exceed a limit.
+    # A new head runs a failed job again, unless the job has used up its configured retries.
     if (entry := {**failure, "is_exhausted": 0 < retry_limit < attempt}) != last_failure:
         other_failures = {
             key: other_failure for key, other_failure in failures.items() if other_failure["name"] != name

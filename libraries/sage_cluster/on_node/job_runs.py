@@ -45,7 +45,7 @@ def get_job_success_key(name: str, job: dict[str, Any]) -> str:
 def submit_job(spec: NodeSpec, ray_api: RayRestClient, name: str, job: dict[str, Any], last_run_number: int) -> str:
     """Submit a job to Ray as run number ``last_run_number + 1``, and return the submission id. Raises WorkError."""
     identity = get_job_identity(name, job)
-    # The job itself records its success: the head may die before anybody has asked Ray.
+    # The job itself records its success: the head may die before the job's status is queried.
     marker_path = shlex.quote(
         f"{cluster_files.get_cluster_data_dir(spec)}/{FINISHED_JOB_FILE_PREFIX}{get_job_success_key(name, job)}"
     )

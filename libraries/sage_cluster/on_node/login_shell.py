@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 OUTPUT_MARKER = "sage-cluster-environment:"
 SHELL_STATE_VARIABLE = "SAGE_CLUSTER_SHELL_STATE"
-"""A variable with the output of umask, and of ulimit for the hard and then the soft limits."""
+"""The variable that holds the shell's umask, hard ulimits and soft ulimits, in that order."""
 PRINT_ENVIRON_SCRIPT = f"echo; echo {OUTPUT_MARKER}; env -0"
 SETUP_SCRIPT = (
     'for command do eval "$command" >&2 || { echo "$command" >&2; exit 1; }; done; '
@@ -44,7 +44,7 @@ def login_environ(commands: tuple[str, ...], launcher: str = "", timeout_factor:
     is returned.
     """
     has_user_commands = bool(commands or launcher)
-    # A status or a dry run must not let uv change the environment of a Ray that runs.
+    # UV_NO_SYNC keeps a status query or a dry run from changing the environment of a running Ray.
     script = SETUP_SCRIPT + (
         f"UV_NO_SYNC=1 {launcher} sh -c '{PRINT_ENVIRON_SCRIPT}'" if launcher else PRINT_ENVIRON_SCRIPT
     )

@@ -39,8 +39,8 @@ def read_log(spec: LogSpec) -> LogTailResponse:
         raise LogNotFoundError(f"no log '{log_name}' in {directory}; there are: {', '.join(names)}")
     path = directory / log_name
     search_text = spec.get("containing", "")
-    with path.open(errors="replace") as file:  # line by line: it may be larger than this node's memory
+    with path.open(errors="replace") as file:  # Read line by line: the log may not fit in memory.
         last_lines = deque((line for line in file if search_text in line), maxlen=spec["lines"])
-        size = os.lseek(file.fileno(), 0, os.SEEK_CUR)  # up to where it was read
+        size = os.lseek(file.fileno(), 0, os.SEEK_CUR)  # the number of bytes read
     latest_path = f"{temp_dir}/session_latest/logs/{log_name}"
     return {"path": str(path), "latest": latest_path, "text": "".join(last_lines), "size": size, "files": names}

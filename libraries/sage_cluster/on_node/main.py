@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 
-def handle_request(command: Callable[[Any], Any], spec: Any) -> Any:  # noqa: ANN401 - the types of the wire are the command's
+def handle_request(command: Callable[[Any], Any], spec: Any) -> Any:  # noqa: ANN401 - each command has its own JSON types
     """Call ``command`` with the request ``spec``, and return the response for the controller.
 
     A CannotError is returned as ``{"problem": message, "kind": class_name}``. Other exceptions propagate.
@@ -52,7 +52,7 @@ def _get_short_user_name() -> str:
 
 
 def handle_json_request(command: Callable[[Any], Any], spec_json: str) -> str:
-    if os.isatty(0):  # a terminal is used if a login script consumes all input; take it over now
+    if os.isatty(0):  # The controller uses a terminal if a login script consumes all input. Switch it to raw mode.
         import signal
         import tty
 

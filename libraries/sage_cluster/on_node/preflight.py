@@ -148,7 +148,7 @@ def check_directory_creatable(temp_dir: str) -> None:
             else f"no right to write to {existing_path}"
         )
         raise StartError(f"temp_dir {temp_dir} cannot be written: {reason}; fix that, or change temp_dir")
-    if existing_path == Path(temp_dir):  # which may end in a slash
+    if existing_path == Path(temp_dir):  # Compare Path objects, because temp_dir may end in a slash.
         _check_owner(temp_dir)
         if not list_session_directories(temp_dir):
             check_directory_usable(temp_dir)
@@ -328,7 +328,7 @@ def _check_no_duplicate_raylet(spec: StartSpec, running_processes: list[Process]
 
 def _check_dashboard_packages(environment: RayEnvironment) -> None:
     missing_modules = _find_missing_modules(environment, "ray", *DASHBOARD_MODULES)
-    if missing_modules and "ray" not in missing_modules:  # a wrapper may run another Python than the one that was asked
+    if missing_modules and "ray" not in missing_modules:  # A `ray` wrapper may use a different Python.
         raise StartError(
             f"the Ray of {environment.python} was installed without its dashboard: "
             f"{', '.join(missing_modules)} cannot be "

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Annotated, Literal, TypeVar, final
 
 from pydantic import BeforeValidator, Field
-from typing_extensions import NotRequired, TypedDict  # pydantic, which checks what comes back, needs them before 3.12
+from typing_extensions import NotRequired, TypedDict  # Before Python 3.12, pydantic needs these to check responses.
 
 MAX_DICT_KEYS = 20
 Value = TypeVar("Value")

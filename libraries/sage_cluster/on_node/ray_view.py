@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     )
 
 DASHBOARD_QUERY_ERRORS = (OSError, ValueError, KeyError, TypeError)
-"""The errors of an HTTP query that is not answered by Ray's dashboard."""
+"""The errors that an HTTP query raises if it gets no valid response from Ray's dashboard."""
 LOOPBACK_BY_WILDCARD = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104 - nothing is bound here
 STATE_API_PATH = "/api/v0/nodes?detail=1&limit=10000"
 QUERY_GCS_PROGRAM = """

@@ -35,7 +35,7 @@ def _query_agent_health(temp_dir: str, raylet: Process) -> str:
     try:
         http_get(raylet.address, port, "/api/local_raylet_healthz", HEALTH_TIMEOUT_SECONDS)
     except (TimeoutError, socket.timeout):  # these differ in Python 3.9
-        # The agent blocks while it starts a job, which on a slow machine outlasts the supervisor's limit.
+        # The agent blocks while it starts a job. On a slow machine, that takes longer than the supervisor allows.
         is_suspended = any(
             process.role == "agent" and process.state == "T" for process in find_session_processes(temp_dir)
         )

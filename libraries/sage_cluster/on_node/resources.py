@@ -20,7 +20,7 @@ MIN_OBJECT_STORE_BYTES = 75 * 1024 * 1024
 DESIRED_OPEN_FILE_LIMIT = 65536
 DEVICE_DIR = "/dev"
 MIN_USABLE_MEMORY_FRACTION = 0.9
-"""A limit above this share of the machine's memory is not worth a warning."""
+"""The fraction of Ray's advertised memory that must be usable. Anything less causes a warning."""
 
 
 def increase_open_file_limit() -> None:

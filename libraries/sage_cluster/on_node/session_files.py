@@ -27,12 +27,12 @@ if TYPE_CHECKING:
 SESSION_NAME_GLOB = "session_[0-9][0-9][0-9][0-9]-[0-9]*_*_*_[0-9]*"  # session_2026-11-22_16-29-35_019379_4804
 SAVED_LOGS_PREFIX = "saved_"
 LOG_MOVE_TIMEOUT_SECONDS = 10.0
-"""Time limit for moving logs. Large logs, or all nodes writing to a shared home, must not time out a stop."""
+"""Time limit for moving logs, so that a stop finishes even if logs are large or all nodes write to a shared home."""
 CHUNK_BYTES = 2**20
 PROC_MOUNTS_PATH = Path("/proc/self/mounts")
 LATEST_SESSION_LINK = "session_latest"
 IN_USE_MARKERS_DIR_NAME = "sage_cluster_nodes"
-"""The subdirectory of a shared session that has a marker file for each node whose logs are not saved yet."""
+"""A subdirectory of a shared session. Each node keeps a marker file there until its logs are saved."""
 
 
 def list_session_directories(temp_dir: str) -> list[Path]:
@@ -125,8 +125,8 @@ def remove_sessions(temp_dir: str, log_dir: str, keep_count: int, limits: LogLim
     state_files.remove_state_file(temp_dir, DASHBOARD_COMMAND_FILE)
     for logs in set(list_unarchived_logs(temp_dir)).difference(initial_unarchived_logs):
         with suppress(OSError):
-            os.utime(logs)  # their age counts from now
-    if log_dir and limits:  # before the move, which could fill the disk of log_dir
+            os.utime(logs)  # The age of these logs counts from now.
+    if log_dir and limits:  # Prune first, because moving the logs could fill the disk of log_dir.
         log_directories = [*list_session_directories(os.path.expanduser(log_dir)), *list_unarchived_logs(temp_dir)]
         log_limits.prune_session_logs(log_directories, limits["max_bytes"], limits["max_days"])
     if log_dir:
@@ -165,7 +165,7 @@ def _detach_from_shared_session(link: Path, session: Path, should_save_logs: boo
     live_sessions = {
         process.session for process in list_readable_processes(str(session.parent)) if process.role == "raylet"
     }
-    if session.name in live_sessions or (session / "logs" / "gcs_server.out").exists():  # a head removes its own
+    if session.name in live_sessions or (session / "logs" / "gcs_server.out").exists():  # left to the head to remove
         return False
     _remove_session_directory(session)
     if not (session.parent / LATEST_SESSION_LINK).exists():

@@ -38,11 +38,11 @@ if TYPE_CHECKING:
 
 TEMP_DIR_VARIABLE = "SAGE_CLUSTER_TEMP_DIR"
 HEAD_HOST_VARIABLE = "SAGE_CLUSTER_HEAD"
-"""The variable with the configured head that Ray was started for. A different value means another cluster."""
+"""The variable that records the head host configured at Ray's start. A different value means another cluster."""
 SETTINGS_FINGERPRINT_VARIABLE = "SAGE_CLUSTER_FINGERPRINT"
 """The variable with a digest of each setting that Ray was started with."""
 DASHBOARD_COMMAND_FILE = "sage_cluster_dashboard.json"
-"""The state file that says how Ray runs the dashboard."""
+"""The state file that holds the dashboard's command line and environment."""
 SESSION_PATH_OPTIONS = ("--session-dir", "--logs-dir", "--log-dir", "--raylet-socket-name")
 RAYLET_PID_VARIABLE = "RAY_RAYLET_PID"
 OTHER_ROLE = "other"
@@ -57,7 +57,7 @@ ROLE_BY_SCRIPT = {
     "/ray/autoscaler/_private/monitor.py": "autoscaler",
     "ray.util.client.server": "client_server",
 }
-"""The scripts and modules that Ray runs with Python, by the end of their argument."""
+"""The roles of Ray's Python programs, keyed by the end of the script path or module name."""
 
 
 class ForeignRayError(CannotError):

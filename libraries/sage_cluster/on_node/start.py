@@ -107,10 +107,10 @@ SPAWN_GRACE_FRACTION_OF_TIMEOUT = 1 / 24
 On a slow machine, the log appears long before the process.
 """
 LOG_NAME_BY_SERVER_ROLE = {"raylet": "raylet.out", "gcs": "gcs_server.out"}
-"""The servers that `ray start` waits for, by their role, and the log that each creates first."""
+"""The first log file that each server creates, keyed by role. `ray start` waits for these servers."""
 DISPLAY_NAME_BY_ROLE = {"raylet": "raylet", "gcs": "GCS"}
 DASHBOARD_TIMEOUT_VARIABLES = ("RAY_DASHBOARD_STARTUP_TIMEOUT_S", "RAY_DASHBOARD_SUBPROCESS_MODULE_WAIT_READY_TIMEOUT")
-"""Ray's dashboard timeouts. By default it gives up on a slow dashboard after 30 s, whatever the start timeout."""
+"""Ray's dashboard timeouts. By default Ray gives up on a slow dashboard after 30 s, whatever the start timeout."""
 FAST_RAYLET_RETRY_ENVIRON = {
     "RAY_raylet_client_connect_timeout_milliseconds": "100",
     "RAY_raylet_client_num_connect_attempts": "100",
@@ -430,7 +430,7 @@ def _run_ray_start(
     environ |= get_gloo_variables(environ)
     existing_logs = (
         _find_server_logs(temp_dir) if find_session_symlinks(temp_dir) else {}
-    )  # of other nodes on this machine
+    )  # These logs belong to other nodes on this machine.
     if launcher and not launcher.try_send_command(command, environ):
         launcher.discard()
         launcher = None
@@ -454,7 +454,7 @@ def _run_ray_start(
     error_lines += "".join(f"\n{line}" for line in DASHBOARD_FAILURE_PATTERN.findall(text)[:2])
     if REJECTED_SETTING_PATTERN.search(
         text + error_lines
-    ):  # a confirmed refusal is reported without a traceback, and is not retried
+    ):  # If the check confirms that Ray rejects a setting, the error has no traceback and the start is not retried.
         check_arguments(spec, preflight_result.environment, command, is_running=False)
     raise RayStartFailedError(
         f"'ray start' {problem}{error_lines}\n{_get_last_lines(text)}{log_tails}", oom_kills_before
@@ -546,7 +546,7 @@ def _find_server_logs(temp_dir: str) -> dict[str, str]:
 
     This includes numbered logs such as raylet.1.out, which Ray creates if several nodes share a session.
     """
-    log_dirs = list_session_log_dirs(temp_dir)  # only this user's: the servers of other users are unrelated
+    log_dirs = list_session_log_dirs(temp_dir)  # This omits other users' logs, whose servers are unrelated.
     patterns = {role: name.replace(".", "*.") for role, name in LOG_NAME_BY_SERVER_ROLE.items()}
     return {
         str(log): role for log_dir in log_dirs for role, pattern in patterns.items() for log in log_dir.glob(pattern)

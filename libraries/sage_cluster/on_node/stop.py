@@ -73,7 +73,7 @@ def stop(spec: StopSpec) -> StopResponse:
             or (process.role == "agent" and orphaned_raylet_pids)
         ):
             send_signals(process, signal.SIGKILL)
-    # The GCS ends last: the raylet unregisters there, and the autoscaler's monitor hangs when it is gone.
+    # Stop the GCS last: the raylet needs it to unregister, and the autoscaler's monitor hangs without it.
     _terminate([process for process in initial_processes if process.role == "raylet"], deadline)
     _terminate([process for process in find_session_processes(temp_dir) if process.role != "gcs"], deadline)
     _terminate(find_session_processes(temp_dir), min(deadline, time.monotonic() + GCS_SHUTDOWN_GRACE_SECONDS))
@@ -142,7 +142,7 @@ def _check_no_other_cluster(processes: Sequence[Process], spec: NodeSpec) -> Non
     """Raise OtherClusterError if this node's raylet was started for a different head that is still running."""
     for raylet in (process for process in processes if process.role == "raylet"):
         raylet_head_host = get_environ_value(raylet.environ, HEAD_HOST_VARIABLE)
-        is_head = spec["role"] == "head" and raylet.is_on_head  # whatever this machine is called now
+        is_head = spec["role"] == "head" and raylet.is_on_head  # even if this machine was renamed
         if is_head or raylet_head_host in ("", spec["cluster"]) or _may_be_same_host(raylet_head_host, spec["cluster"]):
             continue
         if raylet.gcs_address and not _is_gcs_unreachable(raylet):

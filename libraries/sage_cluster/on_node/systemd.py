@@ -87,7 +87,7 @@ def install_unit(unit: str, argv: Sequence[str]) -> str:
         ) from error
     for arguments in (["daemon-reload"], ["enable", unit], ["restart", unit]):
         _run_systemctl(*arguments)
-    os.sync()  # the link that enables it has to survive a power cut
+    os.sync()  # The symlink that enables the unit must survive a power cut.
     return f"journalctl --{'unit' if _is_root() else 'user-unit'} {unit}"
 
 
@@ -130,7 +130,7 @@ def _run_systemctl(*arguments: str) -> None:
 
 def _run_and_get_error(argv: Sequence[str]) -> str:
     """Run a command. Returns an error message if it fails, and "" if it succeeds."""
-    # A login without PAM does not say where the user's systemd listens.
+    # A login without PAM does not set XDG_RUNTIME_DIR, which locates the socket of the user's systemd.
     environ = {"XDG_RUNTIME_DIR": os.environ.get("XDG_RUNTIME_DIR") or f"/run/user/{os.geteuid()}"}
     try:
         result = run(argv, environ, COMMAND_TIMEOUT_SECONDS)

@@ -98,7 +98,7 @@ def query_ray_versions(environment: RayEnvironment) -> RayAndPythonVersions:
     """
     python = python_of_script(environment.ray, environment.environ.get("PATH"))
     if python:
-        with suppress(VersionMismatchError):  # an old Ray has no such file
+        with suppress(VersionMismatchError):  # Old Ray releases have no _version.py.
             return _query_versions(python, PYTHON_AND_RAY_VERSION_PROGRAM, environment)
     output = _run_version_command([*environment.activate, environment.ray, "--version"], environment).split()
     if not output:

@@ -43,7 +43,7 @@ DISABLE_FRONTEND_FLAG = "--disable-frontend"
 OOM_KILL_LOOKBACK_HEARTBEATS = 3
 """A process exit is reported as a possible OOM kill if the OOM killer acted within this many heartbeats."""
 STDIN_FD = 0
-# Errors of pidfd_open for a pid without a process, or of a thread: ENOENT, before Linux 6.9 EINVAL.
+# pidfd_open fails with ESRCH for an unused pid, and with ENOENT (EINVAL before Linux 6.9) for a thread's id.
 NO_PROCESS_ERRNOS = {errno.ESRCH, errno.ENOENT, errno.EINVAL}
 
 
@@ -109,7 +109,7 @@ class RayProcessMonitor:
             expected_roles |= {"gcs", "dashboard"} if self._spec["dashboard"] else {"gcs"}
         if expected_roles <= {process.role for process in self._known.values()}:
             return
-        self._spec = resolve_temp_dir(self._spec)  # a node may come back in the other directory
+        self._spec = resolve_temp_dir(self._spec)  # A restart may move the node out of the old default temp_dir.
         pids = {process.pid for process in self._known.values()}
         for process in find_session_processes(self._spec["temp_dir"]):
             if process.role in WATCHED_ROLES and process.pid not in pids:

@@ -89,7 +89,7 @@ def apply_work(spec: ApplyWorkSpec) -> WorkStatusResponse:
             else json.loads(spec["env"][FALLBACK_WORK_CONFIG_KEY]) or stored_state.get("declared")
         )
         if previous_work and replace_paths_with_uploads(previous_work, stored_state.get("declared")):
-            previous_work = None  # its files were lost with the former head
+            previous_work = None  # The previous work's uploads were lost with the former head.
         last_good_work = (stored_state.get("working") if is_previous_work_running else None) or previous_work
         runs = _replace_jobs_and_apps_or_revert(
             spec,
@@ -294,7 +294,7 @@ def _reconcile_jobs(
         latest_run_id_by_job[identity] = submit_job(
             spec, ray_api, identity.rpartition("-")[0], job, get_run_number(runs[-1]) if runs else 0
         )
-        if not spec["restores"] and failures.pop(identity, None):  # an operator's start renews the retries
+        if not spec["restores"] and failures.pop(identity, None):  # An operator's start resets the retry count.
             write_job_failures(spec, failures)
     return list(latest_run_id_by_job.values())
 

@@ -12,8 +12,11 @@ if TYPE_CHECKING:
     from typing import Any
 
 PACKAGE_URI_PREFIX = "GCS://_sage_pkg_"
-"""The prefix of an uploaded directory. The GCS deletes a ``gcs://`` package when its last actor dies, and Serve could
-then never replace that replica. Only that cleanup is case-sensitive, so these packages stay until we delete them."""
+"""The URI prefix of an uploaded directory. The scheme is in upper case on purpose.
+
+The GCS deletes a ``gcs://`` package when its last actor dies, and Serve could then never replace that replica. Only
+that cleanup is case-sensitive, so ``GCS://`` packages stay until sage-cluster deletes them.
+"""
 
 
 class PathReference:

@@ -120,7 +120,7 @@ def with_channel(command: Callable[[Spec, Channel], Answer]) -> Callable[[Spec],
             with channel.send_heartbeats_in_background():
                 first_message = (
                     channel.receive()
-                )  # a controller that timed out has left, and may have begun another session
+                )  # This fails if the controller timed out and left. It may have begun another session since.
                 spec_with_env: Any = {**spec, "env": first_message.get("env", {})}
                 return command(spec_with_env, channel)
         except OSError as error:

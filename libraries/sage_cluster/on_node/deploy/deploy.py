@@ -50,7 +50,7 @@ def deploy(spec: DeploySpec, channel: Channel) -> DeployResponse:
     environment = _get_import_check_environment(spec, store)
     channel.send({"facts": query_python_info(environment)})
     digest = channel.receive(None)["manifest_digest"]  # The controller may need minutes to build the package.
-    key = f"{digest} {environment.python} {store.root}"  # scripts contain both paths
+    key = f"{digest} {environment.python} {store.root}"  # The generated scripts contain both paths.
     if spec["dry_run"]:
         _, missing_blobs = _find_intact_and_missing_blobs(
             store, _request_manifest(channel), StatSignatures.read(store.root / CURRENT_LINK_NAME)
@@ -152,7 +152,7 @@ def _deploy(
         received_at = time.monotonic()
         file_signatures = install.create_release_files(store, directory, manifest, environment.python, blob_signatures)
         StatSignatures(key, file_signatures, blob_signatures).write(directory)
-        # The same package was resent for its configuration or a repair, so a rollback skips the earlier copy.
+        # A package may be resent to update its configuration or to repair it. A rollback then skips the earlier copy.
         is_redeployment = previous_release.partition("-")[2] == manifest["name"] and store.get_deployed_node_names(
             previous_release
         ) == {spec["name"]}

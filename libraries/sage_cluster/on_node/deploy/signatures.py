@@ -47,7 +47,7 @@ class StatSignatures:
             return cls("", {}, {})
 
     def write(self, release: Path) -> None:
-        with suppress(OSError):  # without them the next deployment only takes longer
+        with suppress(OSError):  # Missing signatures only slow down the next deployment.
             (release / SIGNATURES_FILE_NAME).write_text(json.dumps(vars(self)), encoding="utf-8")
 
     def all_files_match(self, release: Path) -> bool:
