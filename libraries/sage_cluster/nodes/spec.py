@@ -114,7 +114,7 @@ def _build_node(
         "name": name,
         "temp_dir": temp_dir,
         "former_temp_dir": _get_legacy_temp_dir(role, name, ssh_address, settings),
-        "log_dir": f"{settings.log_dir}/{name}",  # homes may be shared
+        "log_dir": f"{settings.log_dir}/{name}",  # Nodes may share a home directory.
         "sage_home": (settings.sage_home or DEFAULT_SAGE_HOME).replace("{name}", to_path_safe_name(name)),
         "ray_command": settings.ray_command or "",
         "python_path": settings.python_path or "",

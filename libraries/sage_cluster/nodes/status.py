@@ -80,7 +80,7 @@ def build_node_status(node: RayNode, probe: ProbeResponse | SageError, rows: Nod
     if isinstance(probe, SageError):
         row = rows.alive_by_name.get(node.name)
         if isinstance(probe, NoPythonError) and node.uses_managed_environment and not row:
-            return make_status(state=NodeState.STOPPED)  # its first start installs Python
+            return make_status(state=NodeState.STOPPED)  # The node's first start installs Python.
         return make_status(
             state=NodeState.CUT_OFF if row else NodeState.UNREACHABLE,
             ray_state=row["state"] if row else "",
