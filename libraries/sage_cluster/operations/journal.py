@@ -100,7 +100,7 @@ class Journal(CallableJournal):
                 with os.fdopen(os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC), "rb") as file:
                     file_stat = os.fstat(file.fileno())
                     if previous_stat and os.path.samestat(previous_stat, file_stat):
-                        break  # it was rotated just now
+                        break  # The journal was just rotated, so this file has already been read.
                     previous_stat = file_stat
                     lines = _read_last_lines(file, count - len(lines)) + lines
             except FileNotFoundError:
@@ -143,7 +143,7 @@ class Journal(CallableJournal):
             line = line if ends_with_newline else b"\n" + line
             # A single write, so that lines cannot interleave. Readers skip a line truncated by a full disk.
             if (bytes_written := os.write(descriptor, line)) < len(line):
-                os.write(descriptor, line[bytes_written:])  # raises the reason if the disk is full
+                os.write(descriptor, line[bytes_written:])  # If the disk is full, this write raises the error.
 
     def _rotate_if_too_large(self) -> None:
         try:
@@ -160,7 +160,7 @@ def _parse_event(line: bytes) -> JournalEvent | None:
         _EVENT_ADAPTER.validate_python(event, strict=True)
     except (ValueError, RecursionError):
         return None
-    if event["event"] == "torn":  # as the first release called it
+    if event["event"] == "torn":  # the first release's name for this event
         event["event"] = "interrupted"
     return None if describe_unsupported_format(event) else event
 

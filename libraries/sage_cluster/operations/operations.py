@@ -26,7 +26,7 @@ from sage_cluster.waiting import Deadline
 
 PREEMPT_SIGNAL = signal.SIGUSR1
 PREEMPT_TIMEOUT_SECONDS = 20.0
-"""PREEMPT_SIGNAL asks a repair to yield to an operator. It must do so within PREEMPT_TIMEOUT_SECONDS."""
+"""PREEMPT_SIGNAL asks a repair to yield to an operator. The repair must yield within PREEMPT_TIMEOUT_SECONDS."""
 OperationBody = Callable[[], Iterable[NodeResult | OperationResult]]
 
 
@@ -90,7 +90,7 @@ class OperationRunner:
             self._owner_thread_ids.add(thread_id)
             try:
                 if interrupted_holder:
-                    # A process that was killed after releasing the lease has not shown its result either.
+                    # Even if the process was killed after releasing the lease, it never showed its result.
                     self.coordination.is_repeat |= get_operation_kind(interrupted_holder) is operation.kind
                     reason = f"an operation of process {interrupted_holder['pid']} did not end"
                     interrupted_label = interrupted_holder["operation"]
