@@ -136,7 +136,7 @@ def _get_config_file_arguments() -> tuple[str, ...]:
     user_config = Path("~/.ssh/config").expanduser()
     try:
         home = Path(pwd.getpwuid(os.getuid()).pw_dir)
-    except KeyError:  # a user without an entry, as in some containers: ssh itself refuses to run
+    except KeyError:  # The user has no passwd entry, as in some containers. ssh itself then refuses to run.
         return ()
     return ("-F", str(user_config)) if user_config.parent.parent != home and user_config.exists() else ()
 

@@ -222,7 +222,7 @@ class SshConnection:
         try:
             return self._kept_commands.query_command(argv, marker)
         except StaleConnectionError:
-            self.close()  # so that the next command does not wait for it too
+            self.close()  # Otherwise the next command would also wait for the stale connection.
             return None
         finally:
             self._sessions.release()
@@ -296,7 +296,7 @@ def _send_stdin(channel: paramiko.Channel, stdin: str | Iterable[bytes]) -> None
         for chunk in [stdin.encode()] if isinstance(stdin, str) else stdin:
             channel.sendall(chunk)
     except OSError:
-        if channel.exit_status <= 0:  # else the command has failed early, and its output says why
+        if channel.exit_status <= 0:  # A positive status means that the command failed early; its output says why.
             raise
 
 
@@ -454,7 +454,8 @@ class SshStream:
             self._channel.close()
 
     def _abort_on_timeout(self, seconds: float) -> contextlib.AbstractContextManager[object]:
-        if threading.current_thread() is self._transport:  # nobody else waits for it, and TCP_USER_TIMEOUT ends it too
+        # The transport thread needs no watchdog: no other thread waits for it, and TCP_USER_TIMEOUT unblocks it.
+        if threading.current_thread() is self._transport:
             return contextlib.nullcontext()
         return call_on_timeout(seconds + self._connection.answer_timeout, self._connection.abort)
 
