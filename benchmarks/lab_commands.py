@@ -34,8 +34,8 @@ def measure_lab_up_and_down(name: str, worker_counts: list[int], repeat: int) ->
                 measure_call(f"up {node_count}", round_index, start_lab),
                 measure_call(f"down {node_count}", round_index, stop_lab),
             ]
-            # Sample other programs' load before and after: the commands are too short, and cause too much kernel work,
-            # to measure it while they run.
+            # Measure the background load before and after the commands. It cannot be measured while they run, because
+            # they are too short and cause too much kernel work.
             background_cores = max(initial_background_cores, measure_background_load())
             samples += [replace(sample, others_cores=background_cores) for sample in new_samples]
             for sample in samples[-2:]:

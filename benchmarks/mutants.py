@@ -44,7 +44,7 @@ DEFAULT_MODULES = (
     *("supervision/health", "supervision/repair", "supervision/supervisor", "on_node/start", "on_node/stop"),
     *("deployment_manager", "deployment/session", "config_manager", "config/workers", "ssh/pool"),
 )
-# The servers of test_ssh_hostile.py misbehave for seconds each, and its deadlines fail on a busy machine.
+# Skip test_ssh_hostile.py: each of its faulty servers takes seconds, and its tests time out on a busy machine.
 PYTEST_ARGUMENTS = [
     "-qx",
     "--testmon",

@@ -81,9 +81,9 @@ def drop_overlapping_faults(faults: Sequence[dict[str, Any]]) -> list[dict[str, 
 
 
 def summarise_repair_time_ratios(runs: Iterable[dict[str, Any]]) -> dict[str, float | int | None]:
-    """Summarise the ratios of raylet repair time to the time of a plain `ray start`. Both times come from one run.
+    """Summarise how long raylet repairs take relative to a plain `ray start`.
 
-    Each repair is timed from the detection of the dead raylet.
+    Each repair is timed from the detection of the dead raylet, and is compared with `ray start` in the same run.
     """
     ratios: list[float | None] = []
     for run in runs:

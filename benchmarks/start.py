@@ -65,7 +65,7 @@ class ClusterStarter:
         started_at = time.time()
         sample = measure_call(variant, round_index, self.wrap_with_smoke_test(self.variants[variant]), self._lab.name)
         if not sample.error:
-            # Seconds until the last node joined, from Ray's own record, which is comparable across variants.
+            # Seconds until the last node joined. Ray records the join time, so it is comparable across variants.
             sample.details["last_registered"] = (
                 get_last_registration_time(wait_for_all_nodes_alive(self._lab, self.config)) - started_at
             )

@@ -79,7 +79,7 @@ def _find_free_port() -> int:
 async def _handle_command(cluster: SimulatedCluster, process: asyncssh.SSHServerProcess[bytes]) -> None:
     """Send a simulated reply to an SSH command, without executing the command."""
     arguments = SHELL_ARGUMENT_PATTERN.findall(process.command or "")
-    # Skip the shell's name and the program, which shlex parses slowly.
+    # Skip the shell's name and the program's source, because shlex is slow to parse that source.
     first_argument_index = arguments.index(shlex.quote(LAUNCHER_SCRIPT)) + 3
     command, request, nonce = shlex.split(" ".join(arguments[first_argument_index : first_argument_index + 3]))
     address, spec = str(process.get_extra_info("sockname")[0]), json.loads(request)
