@@ -31,7 +31,10 @@ The text has to be matched because a keyword receives an operation's error as a 
 MIN_CPU_STARVED_TIME_FRACTION = 0.4
 MIN_CPU_STARVED_SECONDS = 0.5
 MIN_CPU_STARVED_FRACTION_OF_STALL = 0.1
-"""Starvation for less than this part of a stall is ignored, because the controller itself competes with the lab."""
+"""The minimum fraction of a stall that CPU starvation must cover to count as its cause.
+
+Shorter starvation is ignored, because the controller itself competes with the lab for the CPU.
+"""
 
 
 def judged(error: Exception) -> Exception:

@@ -109,7 +109,7 @@ class Context:
         return hasattr(self.cluster, "supervision") and self.cluster.config.get("recovery.enabled") is not False
 
     def skip_unless_supervised(self) -> None:
-        """Raise SkipExecution to skip the test if the cluster has no supervisor, which is needed to report faults."""
+        """Skip the test by raising SkipExecution if the cluster has no supervisor to report faults."""
         if not self.is_supervised:
             raise SkipExecution("there is no supervisor to report it")
 
@@ -187,7 +187,8 @@ class Context:
         """Return Ray's configured temp directory on a node. Before Ray 2.55, every node uses the head's path."""
         if self.lab.ray_version and Version(self.lab.ray_version) < Version("2.55"):
             node = str(self.cluster.config.get("head.host"))
-        is_head = node == self.cluster.config.get("head.host") or self.lab.node(node).role == "head"  # heads move
+        # Check the configuration too, because the head can move to another node.
+        is_head = node == self.cluster.config.get("head.host") or self.lab.node(node).role == "head"
         section = "head" if is_head else "worker"
         return str(self.cluster.config.get(f"{section}.temp_dir")).replace("{name}", node)
 

@@ -28,7 +28,7 @@ SETUP_ADVICE_BY_PATTERN = {
         "and actors max_restarts and max_task_retries"
     ),
 }
-"""Advice for setup errors. These are checked first, because they explain any other error in the same output."""
+"""Advice for setup errors. A setup error takes priority because it explains any other error in the same output."""
 STORAGE_FAULT_ADVICE = (
     "storage was full or away: retry the access with a delay, or allow enough restarts to outlast the fault"
 )

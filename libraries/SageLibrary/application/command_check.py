@@ -28,7 +28,7 @@ def run_check_command(command: str, variables: Mapping[str, str], phase: str) ->
         return ""
     environ = {**os.environ, **variables, "no_proxy": "*", "NO_PROXY": "*"}  # no proxy reaches the lab
     status, seconds = None, scale_seconds(CHECK_TIMEOUT_SECONDS)
-    # A pipe would stay open for as long as any child of the command runs.
+    # Capture the output in a file, because a pipe would stay open until every child of the command exits.
     with tempfile.TemporaryFile() as file:
         with subprocess.Popen(
             ["sh", "-c", command], env=environ, stdin=subprocess.DEVNULL, stdout=file, stderr=file, process_group=0

@@ -11,7 +11,7 @@ from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.application.components import DEPLOYMENT_KIND, TASK_KIND, Component, format_short_list
 
 MIN_TARGET_LIFETIME_SECONDS = 1.0
-"""A component that runs for less than this time cannot be targeted."""
+"""The minimum time that a component must run for a fault to target it."""
 MAX_FAULT_ATTEMPTS_PER_COMPONENT = 3
 
 
@@ -79,7 +79,8 @@ class FaultCoverage:
             for component in targetable_components
             if component.kind != TASK_KIND and component not in self.hit
         ]
-        if self.hit.intersection(tasks):  # the hit may be incidental, so a task that no row has hit gets one attempt
+        # A task may have been hit by chance, so still make one attempt on a task that no scenario has hit yet.
+        if self.hit.intersection(tasks):
             untested_tasks = [component for component in tasks if not self._earlier_hits[component]]
             tasks = (
                 []

@@ -47,5 +47,5 @@ def _read_unicode_file(path: Path) -> str:
         return data.decode("utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig")
     except OSError as error:
         raise ValueError(f"{path} cannot be read: {error.strerror}") from error
-    except UnicodeDecodeError as error:  # a guessed code page would send wrong values unnoticed
+    except UnicodeDecodeError as error:  # guessing the encoding could silently corrupt the values
         raise ValueError(f"{path} is not Unicode text; save it as 'CSV UTF-8'") from error

@@ -40,7 +40,7 @@ class Dependency:
     Checking the port is not enough, because a database opens its port before it has recovered its data.
     """
     client: str = "sh -e"
-    """A shell command that reads the ``init_file`` file from standard input and executes it."""
+    """A shell command that reads the content of ``init_file`` from standard input and executes it."""
     init_file: Path | None = None
 
     @property
@@ -60,7 +60,7 @@ POSTGRESQL = Dependency(
     'postgres -D data -h "$HOST" -p "$PORT" -k "$PWD"',
     5432,
     "postgresql://postgres@{host}:{port}/postgres",
-    # After a reboot, another process may have the pid in a lock file.
+    # Remove the lock files, because after a reboot the pid that they contain may belong to another process.
     prepare="""
         if [ ! -d data ]; then
             initdb -D data -U postgres -A trust -E UTF8 --no-locale

@@ -30,7 +30,7 @@ def find_last_error(output: str) -> str:
     if error_index is None:
         return get_last_line(output)
     error, *following_lines = lines[error_index:]
-    if error.endswith(":"):  # Ray Train puts the cause below, after further headings
+    if error.endswith(":"):  # Ray Train prints the cause on a later line, after more headings
         causes = (line.strip() for line in following_lines if not line.endswith(":"))
         error = f"{error} {next(causes, '')}".strip()
     return _truncate_line(error)

@@ -37,7 +37,7 @@ def _extract_serve_config(spec: dict[str, Any], file: Path) -> Any:  # noqa: ANN
         for group in (cluster.get("headGroupSpec") or {}, *(cluster.get("workerGroupSpecs") or ()))
         for container in group.get("template", {}).get("spec", {}).get("containers", [])[:1]
         for entry in container.get("env") or ()
-        if "value" in entry and not entry["name"].startswith("RAY_")  # those describe the Kubernetes cluster
+        if "value" in entry and not entry["name"].startswith("RAY_")  # RAY_* describes the Kubernetes cluster
     }
     for application in config["applications"]:
         runtime_env = application.get("runtime_env") or {}

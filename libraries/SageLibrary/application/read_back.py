@@ -85,7 +85,8 @@ class WriteVerifier:
 
     def _read_back_writes(self, writes: Sequence[SentWrite], endpoint: Endpoint) -> dict[str, Event]:
         events: dict[str, Event] = {}
-        groups: dict[object, list[tuple[Probe, SentWrite]]] = defaultdict(list)  # a list of all records is read once
+        # Group the writes by read request, so that a request that lists all records is sent only once.
+        groups: dict[object, list[tuple[Probe, SentWrite]]] = defaultdict(list)
         for write in writes:
             if read_request := _build_read_request(write.probe, write.response):
                 groups[read_request.call, *read_request.headers.items()].append((read_request, write))
@@ -97,7 +98,7 @@ class WriteVerifier:
 
         def read(group: list[tuple[Probe, SentWrite]]) -> None:
             nonlocal progress_deadline, failed_response
-            # A service that hangs must not cost one timeout for each write.
+            # If the service hangs, reuse the failed response instead of waiting for a timeout on every write.
             response = (
                 failed_response if failed_response and progress_deadline.has_expired() else group[0][0].send(endpoint)
             )

@@ -81,7 +81,7 @@ class RequestMix:
 
 
 def _read_templates(path: Path, defaults: Mapping[str, str]) -> list[RequestTemplate]:
-    parse_headers(defaults.get("headers", ""))  # an error in the keyword's own headers must not name a row
+    parse_headers(defaults.get("headers", ""))  # validate first, so that an error here is not blamed on a CSV row
     templates = []
     for number, row in read_csv_rows(path).items():
         cells = {name.lower().replace(" ", "_"): cell.strip() for name, cell in row.items()}

@@ -123,7 +123,7 @@ class RequestTemplate:
             )
         names = find_placeholder_names(pattern.call.path)
         names += [name for name in find_placeholder_names(*pattern.headers.values()) if not name.startswith(ENV_PREFIX)]
-        # Without data, braces in a body may be the application's own, as in a prompt template.
+        # Without a data file, braces in a body may be literal text for the application, such as a prompt template.
         texts = (pattern.body, pattern.expect, pattern.expect_after_upgrade)
         names += [name for name in find_placeholder_names(*texts) if columns or name.startswith(ENV_PREFIX)]
         if pattern.read_back_call:

@@ -14,7 +14,7 @@ from SageLibrary.arguments.row import ScenarioRow
 
 CONFIRMATION_RERUNS = 2
 MAX_RUNS_WITHOUT_VERDICT = 8
-"""The search stops after this many consecutive runs without a verdict, because they indicate a broken setup."""
+"""The number of consecutive runs without a verdict that indicates a broken setup and stops the search."""
 SIMPLIFICATIONS: tuple[Callable[[ScenarioRow], ScenarioRow], ...] = (
     lambda row: replace(row, upgrade=""),
     lambda row: replace(row, trigger=NO_DELAY),
@@ -89,7 +89,7 @@ class ScenarioSearch:
                 if type((attempt := self._run_attempt(row)).error) is not type(failure.error):
                     break
                 failed_attempts.append(attempt)
-        # The smallest row barely triggers the bug, so its failure may not be reproducible.
+        # The simplest scenario barely triggers the bug, so its failure may not be reproducible.
         for candidate in reversed(failed_attempts):
             if all(
                 type(self._run_attempt(candidate.row).error) is type(failure.error) for _ in range(CONFIRMATION_RERUNS)

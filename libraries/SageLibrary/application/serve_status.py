@@ -30,7 +30,7 @@ class ServeStatus:
 
         An autoscaling deployment needs only its minimum number of replicas.
         """
-        # After a loss, Serve calls an application unhealthy until it has all replicas that the autoscaler wants.
+        # After losing a replica, an application stays UNHEALTHY until it reaches the autoscaler's target count.
         allowed_states = {RUNNING_STATE, "UNHEALTHY"} if self.uses_autoscaling else {RUNNING_STATE}
         states = {application["state"] for application in self.applications.values()}
         return (

@@ -71,7 +71,7 @@ def drop_sage_cluster_lab_requirement(requirements: Requirements) -> Requirement
 def get_extra_serve_constraints(requirements: Requirements, release: str) -> list[str]:
     """Return the extra pip constraints that Ray Serve needs in the given Ray release.
 
-    Some Ray releases do not work with the newest versions of their own dependencies, although they allow them. The
+    Some Ray releases accept the newest versions of their dependencies, but fail with those versions. The returned
     list is empty unless the requirements include Ray Serve.
     """
     uses_serve = any(

@@ -141,7 +141,7 @@ class GcsReader:
             if (name := task.task_info.func_or_class_name) and not self._ignore_pattern.match(name)
         ]
 
-    def _get_task_state(self, task: Any) -> str:  # noqa: ANN401 - a message of Ray's
+    def _get_task_state(self, task: Any) -> str:  # noqa: ANN401 - a protobuf message from Ray
         reached_states = set(map(self._common_pb2.TaskStatus.Name, task.state_updates.state_ts_ns))
         return next((state for state in ("FINISHED", "FAILED", "RUNNING") if state in reached_states), "PENDING")
 

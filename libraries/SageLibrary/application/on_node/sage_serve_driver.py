@@ -82,7 +82,7 @@ class ServeRunner:
     def run_script(self, argv: list[str]) -> None:
         self._patch_serve_api()
         sys.argv, sys.path[0] = argv, str(Path(argv[0]).absolute().parent)
-        with contextlib.suppress(SystemExit, EOFError):  # scripts wait with input(), too
+        with contextlib.suppress(SystemExit, EOFError):  # a script that waits with input() gets EOFError
             runpy.run_path(argv[0], run_name="__main__")
         if self.ready_at == math.inf:
             sys.exit(f"{argv[0]} ended without a successful serve.run")
@@ -123,7 +123,7 @@ class ServeRunner:
         try:
             config = importlib.import_module("ray.serve.schema").ServeDeploySchema(**json.loads(file.read_bytes()))
             self._serve.context._get_global_client().deploy_apps(config)
-        except Exception as error:  # noqa: BLE001 - the row reports it, and the old version keeps running
+        except Exception as error:  # noqa: BLE001 - the test reports the error, and the old version keeps running
             self._upgrade_status["refusal"] = str(error)
 
     def _query_status(self) -> dict[str, Any]:
