@@ -68,7 +68,7 @@ IMMEDIATE_FAILURE_THRESHOLD_SECONDS = 0.2
 """A keyword that fails faster than this is assumed to have only checked the previous operation's result."""
 
 
-class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
+class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no type hints
     """Starts, breaks and checks a Ray cluster on the nodes of a lab.
 
     Importing the library touches no machine. A suite creates the lab with `Bring The Lab Up` and removes it with
@@ -85,7 +85,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
 
     ROBOT_LIBRARY_SCOPE = "GLOBAL"
     ROBOT_LIBRARY_DOC_FORMAT = "ROBOT"
-    ROBOT_LIBRARY_CONVERTERS = {  # noqa: RUF012 - Robot reads it as it is
+    ROBOT_LIBRARY_CONVERTERS = {  # noqa: RUF012 - Robot only reads this dict
         NodeName: NodeName.parse,
         Host: Host.parse,
         Target: Target.parse,
@@ -197,7 +197,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # it has no type hints
 def _localize_error_message(error: Exception) -> Exception:
     """Translate an assertion error's message if the suite has imported a translated version of this library."""
     try:
-        libraries: dict[str, object] = BuiltIn().get_library_instance(all=True)  # type: ignore[assignment]  # of all
+        libraries: dict[str, object] = BuiltIn().get_library_instance(all=True)  # type: ignore[assignment]  # a dict
     except RobotNotRunningError:
         return error
     for library in libraries.values() if isinstance(error, AssertionError) else ():

@@ -40,7 +40,7 @@ def randomize_config(config: ConfigManager, requested_seed: str = "") -> None:
         or config.get("head.head_port") in RANDOM_PORT_RANGE
         or Membership(config.path).read_wanted_nodes()
     ):
-        return  # a cluster that may already be running would not be found if its directories changed
+        return  # the cluster may already be running, and new directories would hide it from the manager
     seed = int(requested_seed) if requested_seed else secrets.randbelow(10_000)
     logger.info(f"configuration {seed}; to reproduce it: --variable CONFIGURATION:{seed}", also_console=True)
     settings = generate_random_settings(seed)
@@ -54,7 +54,7 @@ def randomize_config(config: ConfigManager, requested_seed: str = "") -> None:
 
 def generate_random_settings(seed: int) -> dict[str, dict[str, object]]:
     """Generate random settings from a seed, and return them grouped by configuration section."""
-    rng = random.Random(seed)  # noqa: S311 - no secret
+    rng = random.Random(seed)  # noqa: S311 - must be reproducible, not secret
     head_port, dashboard_port, client_port = rng.sample([port for port in RANDOM_PORT_RANGE if port != SERVE_PORT], 3)
     head_settings = {
         "head_port": head_port,

@@ -54,9 +54,8 @@ class BackgroundKeywords(Component):
         end_marker = "(it ended)"
 
         def read_output() -> str:
-            suffix = (
-                "" if operation.process.poll() is None else end_marker
-            )  # polled first: its last message is read below
+            # Poll before reading the output, so that the operation's last message is not missed.
+            suffix = "" if operation.process.poll() is None else end_marker
             result_text = operation.answer.read_text(encoding="utf-8", errors="replace")
             return f"{operation.read_progress_output()}{result_text}".strip() + suffix
 

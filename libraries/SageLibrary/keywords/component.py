@@ -51,7 +51,7 @@ class Component:
             raise AssertionError("no operation of this test has ended yet")
         return self.context.last_result
 
-    def get_node_setting(self, node: str, key: str) -> Any:  # noqa: ANN401 - a value of the file
+    def get_node_setting(self, node: str, key: str) -> Any:  # noqa: ANN401 - any configuration value
         """Return a node's value for ``key`` from the ``head`` or ``worker`` section of the configuration."""
         return self.context.cluster.config.get(f"{self.get_config_section(node)}.{key}")
 

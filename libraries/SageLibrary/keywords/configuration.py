@@ -79,7 +79,7 @@ class ConfigurationKeywords(Component):
         self.context.cluster.config.set(key, parsed_value)
 
     @keyword
-    def get_setting(self, key: str) -> Any:  # noqa: ANN401 - a value of the file
+    def get_setting(self, key: str) -> Any:  # noqa: ANN401 - any configuration value
         """Returns the value of a key in the cluster's configuration, or its default. Fails if the key is unknown.
 
         | ${port}= | Get Setting | head.head_port |
@@ -314,7 +314,7 @@ class ConfigFileKeywords(Component):
         with operations.exclusive("another operation", dry_run=True):
             check_command_result(self.context, path, 1, f"{command} --wait 0.1", *expected_messages)
             remote_lock_holder = {**(operations.current() or {}), "host": "another-machine"}
-            with ThreadPoolExecutor() as executor:  # another thread of this program is another caller
+            with ThreadPoolExecutor() as executor:  # the lock must also exclude other threads of this process
                 error_type = type(executor.submit(operations.run, command, tuple).exception())
         if error_type is not ClusterBusyError:
             raise AssertionError(
@@ -367,7 +367,7 @@ class ConfigFileKeywords(Component):
             writes it.
             """
 
-            def items(self) -> Any:  # noqa: ANN401 - as dict has it
+            def items(self) -> Any:  # noqa: ANN401 - overrides dict.items
                 if "editor" not in manager.path.read_text():
                     manager.path.write_text("head: {host: a}\nssh: {user: editor}\n")
                 return super().items()
@@ -460,14 +460,14 @@ class ConfigFileKeywords(Component):
         state = StatePaths.for_config(path)
         Journal(path).record("earlier")
         state.journal.replace(state.rotated_journal)  # simulates a rotation
-        Journal(path.with_suffix(".yml")).record("on another cluster")  # whose file has nearly the same name
+        Journal(path.with_suffix(".yml")).record("on another cluster")  # a cluster with a similar file name
         Journal(path).record("later", time="then")
         logger.info(f"{path}:\n{text}")
         return create_config_manager(path)
 
     @staticmethod
     def _assert_file_matches(path: Path, expected_text: str) -> None:
-        if (text := path.read_bytes().decode()) != expected_text:  # with its line ends
+        if (text := path.read_bytes().decode()) != expected_text:  # reading bytes preserves the line endings
             raise AssertionError(f"the file was {text!r}, should be {expected_text!r}")
         if (mode := path.stat().st_mode & 0o777) != TEST_FILE_PERMISSIONS:
             raise AssertionError(f"the mode of the file was {mode:o}, should be {TEST_FILE_PERMISSIONS:o} as before")

@@ -228,7 +228,7 @@ class ConnectionKeywords(Component):
             socket.create_connection(address, scale_seconds(5)) as first_client,
             ThreadPoolExecutor() as executor,
         ):
-            first_client.recv(1)  # from now on the server turns others away
+            first_client.recv(1)  # from now on the server refuses other clients
             refusal_future = executor.submit(self.shell_on, node, wait_for_refusal_script)
             refusal_future.add_done_callback(lambda _: first_client.close())
             pool.run(Target(node, port), ["true"], timeout=scale_seconds(10))

@@ -52,7 +52,7 @@ class DeploymentKeywords(Component):
         directory = self.context.get_results_directory().absolute() / "wheels"
         logger.info(f"wheels: {', '.join(wheel.name for wheel in download_wheels(directory, *requirements))}")
         cache_directory = directory.parent / "deploy-cache"
-        for number in range(DUMMY_CACHE_ENTRY_COUNT):  # as after many deployments
+        for number in range(DUMMY_CACHE_ENTRY_COUNT):  # simulates the cache after many deployments
             (cache_directory / f"built/{number}").mkdir(parents=True, exist_ok=True)
         self.context.cluster.config.set("deploy.wheels", str(directory))
         self.context.cluster.config.set("deploy.cache", str(cache_directory))

@@ -134,7 +134,7 @@ class StressKeywords(Component):
         temp_dir_setting = {"temp_dir": f"/tmp/ray_{secrets.token_hex(2)}"}  # separate from the suite's cluster
         config |= {role: config.get(role, {}) | temp_dir_setting for role in ("head", "worker")}
         controllers = [ControllerNode(lab, node, config) for node in CONTROLLER_NODES]
-        run, rows = MultiControllerRun(lab, controllers, random.Random(choose_seed(seed))), []  # noqa: S311 - to be repeated
+        run, rows = MultiControllerRun(lab, controllers, random.Random(choose_seed(seed))), []  # noqa: S311 - reproducible
         platform = next(iter(self.context.deployment.platforms()))
         package = build_sage_cluster_package(platform, self.context.cluster.config.load().deploy)
         try:

@@ -32,7 +32,7 @@ def check_step_arguments(data: running.Keyword, keyword: running.LibraryKeyword,
             args, named_args = keyword.args.resolve(
                 data.args, data.named_args, BuiltIn()._variables, _get_argument_converters(keyword.owner)
             )
-        except (DataError, ValueError):  # a variable that only a real run has
+        except (DataError, ValueError):  # an argument uses a variable that is set only in a real run
             return
         try:
             check_keyword(keyword.name, args, dict(named_args))

@@ -65,7 +65,7 @@ def find_character_errors(paths: Iterable[Path]) -> list[tuple[Path, int, str]]:
         visited_files.add(file.resolve())
         try:
             file_bytes = file.read_bytes()
-        except OSError:  # Robot reports it
+        except OSError:  # Robot reports unreadable files itself
             continue
         if encoding_error := _find_encoding_error(file_bytes):
             character_errors.append((file, *encoding_error))

@@ -15,7 +15,7 @@ from SageLibrary.listeners.keyword_suggestions import add_keyword_suggestions
 CONVERSION_ERROR_PATTERN = re.compile(
     r"^ValueError: Argument '(.+?)' got value '.*?' that cannot be converted to [^:]+: "
 )
-CONVERSION_ERROR_REPLACEMENT = r"\1: "  # what is wrong with its value follows
+CONVERSION_ERROR_REPLACEMENT = r"\1: "  # keeps only the argument's name before the reason
 INVALID_STEP_ERROR_PATTERN = re.compile(r"No keyword with name |Keyword '.*' expected |ValueError: Argument ")
 """Matches the start of Robot's errors for a line that it cannot run."""
 
@@ -23,8 +23,8 @@ INVALID_STEP_ERROR_PATTERN = re.compile(r"No keyword with name |Keyword '.*' exp
 class ErrorLocationListener:
     """Adds the file name and line number to each error message in a dry run.
 
-    In a real run, the log already shows the location, so only one kind of error is changed: an error that a non-ASCII
-    character, such as a full-width space, probably caused. Its message gets the location and an explanation.
+    In a real run, the log already shows the location, so most messages stay unchanged. If the likely cause is a
+    non-ASCII character, such as a full-width space, the message gets the location and an explanation.
     """
 
     ROBOT_LISTENER_API_VERSION = 3

@@ -86,9 +86,8 @@ class EvidenceListener:
             and self._context.failures
         ):
             return  # the first test has the evidence
-        if result.failed and not NOT_RUN_MESSAGE_PATTERN.match(
-            result.message
-        ):  # or Ctrl-C would wait for each remaining test
+        # Skip tests that never ran. Otherwise, Ctrl-C would wait while evidence is collected for each remaining test.
+        if result.failed and not NOT_RUN_MESSAGE_PATTERN.match(result.message):
             self._context.failures.append(result.message)
             self._write_evidence_bundle(
                 lab, self._results_directory / get_evidence_path(result.full_name), test, result

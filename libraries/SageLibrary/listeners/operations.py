@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 MAX_JOURNAL_EVENTS = 400
 REPAIR_AND_SIMULATED_FAILURE_EVENTS = {"decided", "repairing", "repaired", "simulated failure"}
-"""The journal events that show that a repair or a simulated failure, rather than an operation, changed a node."""
+"""Journal events that mean a node was changed by a repair or a simulated failure, not by an operation."""
 
 
 class OperationVerifier:
@@ -44,7 +44,7 @@ class OperationVerifier:
         self._start_time = time.monotonic()
 
     def verify_after_keyword(self, *, injects_fault: bool = False, may_change_nodes: bool) -> None:
-        """Verify against the nodes any operation result or cluster status that the last keyword produced.
+        """Compare the last keyword's operation result or cluster status, if any, with the state of the nodes.
 
         Set ``may_change_nodes`` if the keyword may have modified the nodes directly. The cached snapshot of the nodes
         is then discarded, and the cluster status is not verified.

@@ -76,7 +76,7 @@ class VerdictListener:
         if self._began_with_lab:
             self._residue.take_initial_snapshot(self._context.lab, data.parent.full_name)
         self._start_time = time.monotonic()
-        if self._cleanup_count != self._context.cleanups.count:  # they may have restarted nodes
+        if self._cleanup_count != self._context.cleanups.count:  # a cleanup may have restarted nodes
             self._cleanup_count = self._context.cleanups.count
             self._operations.discard_snapshot()
 

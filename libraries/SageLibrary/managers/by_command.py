@@ -286,6 +286,6 @@ def _quote_for_shell(value: object) -> str:
     return " ".join(shlex.quote(str(argument)) for argument in arguments if argument is not None)
 
 
-JINJA_ENV_FOR_FILES = Environment(undefined=StrictUndefined, autoescape=False, keep_trailing_newline=True)  # noqa: S701 - no page
+JINJA_ENV_FOR_FILES = Environment(undefined=StrictUndefined, autoescape=False, keep_trailing_newline=True)  # noqa: S701 - not HTML
 JINJA_ENV_FOR_FILES.filters["option"] = _format_option
 JINJA_ENV_FOR_COMMANDS = Environment(undefined=StrictUndefined, autoescape=False, finalize=_quote_for_shell)  # noqa: S701 - quoted for a shell

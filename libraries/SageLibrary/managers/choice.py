@@ -83,7 +83,7 @@ def create_cluster_manager(path: Path, report: ProgressCallback) -> ClusterManag
     return manager
 
 
-def _import_manager_class(name: str) -> Any:  # noqa: ANN401 - another implementation's class; what is missing is named
+def _import_manager_class(name: str) -> Any:  # noqa: ANN401 - a third-party class; the callers check its methods
     try:
         module = importlib.import_module(get_selected_manager())
     except ImportError as error:

@@ -67,9 +67,8 @@ class StallMonitor(threading.Thread):
         _, initial_starved_seconds, initial_stalled_seconds = next(
             (sample for sample in reversed(samples) if sample[0] <= start_time), samples[0]
         )
-        seconds_since_wakeup = (
-            time.monotonic() - self._last_wakeup if self.is_alive() else 0.0
-        )  # a stall that has only just ended
+        # The monitor thread may not yet have recorded a stall that has only just ended.
+        seconds_since_wakeup = time.monotonic() - self._last_wakeup if self.is_alive() else 0.0
         stall_seconds = (
             self._stalled_seconds
             - initial_stalled_seconds

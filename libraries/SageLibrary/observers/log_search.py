@@ -56,6 +56,6 @@ class LogOffsets:
                     return f"the job's output: {line}"
         return redact(str(self._run_search_script(node, ray_directory, text)["found"] or ""))
 
-    def _run_search_script(self, node: Machine, ray_directory: str, text: str) -> Any:  # noqa: ANN401 - the program's answer
+    def _run_search_script(self, node: Machine, ray_directory: str, text: str) -> Any:  # noqa: ANN401 - parsed JSON
         request = {"directory": ray_directory, "text": text, "offsets": self.sizes.get(node.name, {})}
         return json.loads(node.run([node.python, "-c", SEARCH_SCRIPT], user="sage", stdin=json.dumps(request)).stdout)

@@ -35,7 +35,7 @@ SCALING_OPERATIONS = ("add worker", "remove worker")
 PROCESS_CHECK_BY_NODE_STATE: Mapping[NodeState, Callable[[NodeRayState], bool]] = {
     NodeState.RUNNING: lambda node: len(node.raylets) == 1,
     NodeState.STOPPED: lambda node: not node.is_running,
-    NodeState.UNREACHABLE: lambda _: True,  # the control link does not show the state of its cluster link
+    NodeState.UNREACHABLE: lambda _: True,  # the control link does not show the state of the cluster link
     NodeState.CUT_OFF: lambda _: True,
     NodeState.UNREGISTERED: lambda node: bool(node.raylets),
     NodeState.HUNG: lambda node: node.is_running,
@@ -61,7 +61,8 @@ def find_node_mismatches(
             f"its nodes were done in the order {names}, "
             f"should have the head at place {EXPECTED_HEAD_POSITION_BY_OPERATION[result.operation]}"
         )
-    # Each job process makes the directory world-writable again (Ray 2.60). A new head has no jobs but declared work.
+    # Each job process makes Ray's directory world-writable again (Ray 2.60). A newly started head has run only the
+    # jobs and applications that the configuration declares.
     head_has_run_no_jobs = not any(name.startswith(WORKLOAD_NAME_PREFIXES) for name in names) and any(
         node.name == "head" and node.phase == "running" and not node.details.get("already_running")
         for node in result.nodes
@@ -82,7 +83,7 @@ def find_node_mismatches(
             if ray_state.is_writable_by_others and head_has_run_no_jobs:
                 yield f"every user of {node.name} could write into Ray's directory, should be its owner alone"
     affected_nodes = set() if result.dry_run else {node.name for node in result.nodes}
-    if snapshot_before is None or "head" in affected_nodes:  # workers follow their head
+    if snapshot_before is None or "head" in affected_nodes:  # a change to the head also affects the workers
         return
     for name, old_state in snapshot_before.items():
         new_state = snapshot_after.get(name)
@@ -133,7 +134,7 @@ def find_journal_mismatches(
     ``seconds`` is the time that has passed since the operation began.
     """
     operation_events = [event for event in events if event.get("operation") == result.operation]
-    if result.dry_run and not operation_events:  # it was read-only
+    if result.dry_run and not operation_events:  # the operation was read-only
         return
     kinds = [event["event"] for event in operation_events if event["event"] in {"begin", "result", "end"}]
     if kinds != ["begin", "result", "end"]:

@@ -75,7 +75,7 @@ def _fetch_nodes_from_gcs(address: str, port: int, seconds: float) -> list[dict[
 
     Ray's gRPC stubs are used, so that this check shares no code with the cluster managers under test.
     """
-    grpc = import_module("grpc")  # late, as importing Ray takes a second
+    grpc = import_module("grpc")  # imported lazily, because importing Ray takes a second
     messages, stubs = (import_module(f"ray.core.generated.gcs_service_{name}") for name in ("pb2", "pb2_grpc"))
     with grpc.insecure_channel(f"{address}:{port}", options=[("grpc.enable_http_proxy", 0)]) as channel:
         try:
@@ -159,5 +159,5 @@ class RayNodeMonitor(threading.Thread):
                 response_time = time.monotonic()
                 self.report_state_changes(rows, self._last_query_time, response_time, time.time())
             except QUERY_ERRORS:
-                continue  # nothing is lost: the next answer has the time of each death
+                continue  # nothing is lost: the next response says when each node died
             self._last_query_time = response_time

@@ -72,7 +72,7 @@ class BackgroundOperations:
             process = subprocess.Popen(
                 argv, stdin=subprocess.DEVNULL, stdout=stdout_file, stderr=stderr_file, start_new_session=True
             )
-        self._context.last_result = None  # or later checks would see an earlier operation's result
+        self._context.last_result = None  # later checks must not see an earlier operation's result
         self._operations.append(BackgroundOperation(shlex.join(args), process, result_path, progress_path))
         files = {"result": f"operations/{result_path.name}", "progress": f"operations/{progress_path.name}"}
         logger.info(render_links(f"process {process.pid}", files), html=True)

@@ -27,9 +27,8 @@ def run_cli_command(context: Context, command: str, config: Path | None = None) 
 
     ``config`` defaults to the lab's configuration file. Raises AssertionError if the command crashes.
     """
-    config_symlink = (
-        context.get_results_directory() / "link-to-config.yaml"
-    )  # a link to a configuration means the same cluster
+    # Use a symlink, to check that it selects the same cluster as the configuration file itself.
+    config_symlink = context.get_results_directory() / "link-to-config.yaml"
     config_symlink.unlink(missing_ok=True)
     config_symlink.symlink_to((config or context.lab.config_path).absolute())
     result = CliRunner(env=CLI_ENV_VARS).invoke(main, ["--config", str(config_symlink), *shlex.split(command)])

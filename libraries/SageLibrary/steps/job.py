@@ -102,7 +102,7 @@ class SubmittedJob:
         self.baseline = run.program_result
         if problem := job.describe_problem(run.program_result, RunConditions.NO_FAULT):
             message = f"the job '{job.command}' fails without any fault: {problem}"
-            if run.program_result.status is None:  # it may have been starved
+            if run.program_result.status is None:  # the job timed out, possibly because it was starved
                 advice = f"if it needs more than {scale_seconds(timeout):g} s, raise timeout="
                 raise AssertionError(append_advice("\n".join([message, *self._hints]), advice))
             raise ApplicationError(message)
@@ -155,7 +155,7 @@ class SubmittedJob:
         with self._coverage.track_scenario():
             while component := self._coverage.take_next_target():
                 runs += self._run_with_fault_on_component(row, checker, component)
-            if not runs and not self._coverage.remaining_targets:  # all of them are too short-lived to aim at
+            if not runs and not self._coverage.remaining_targets:  # every component is too short-lived to target
                 runs.append(self._run_with_fault_on_target(replace(row, target=BUSIEST_WORKER), checker))
         message = checker.summarize_run(max(runs, key=lambda run: run.program_result.seconds)) + self._coverage.summary
         if "power cut" in row.faults.names and self._grpc_keepalive_ms != DEFAULT_KEEPALIVE_MS:
@@ -293,7 +293,7 @@ class SubmittedJob:
                 Deadline(injection.delay),
                 interval_seconds=scale_seconds(2 * POLL_SECONDS),
             )
-            injection.find_target(job)  # discards the use of a dependency during the delay
+            injection.find_target(job)  # discards the dependency traffic that occurred during the delay
         with TriggerWaiter(self._context).wait_for_trigger(
             row.during, row.trigger, extra_seconds=self.baseline.seconds
         ):

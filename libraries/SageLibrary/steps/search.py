@@ -54,7 +54,7 @@ class FaultSearch:
         combinations = search_space.list_fault_target_pairs(faults)
         if not (supported_pairs := [combination for combination in combinations if self._is_supported(combination[0])]):
             raise InconclusiveError("none of these faults applies to this application on this lab; choose others")
-        if self._template_row.check or self._template_row.upgrade:  # their own failure must not be blamed on a fault
+        if self._template_row.check or self._template_row.upgrade:  # do not blame a fault if these fail anyway
             self._application.check_survival(replace(self._template_row, check_during_fault=""), self._should)
         rng, failure = random.Random(seed), None  # noqa: S311 - repeatable, not secret
         try:
@@ -90,7 +90,7 @@ class FaultSearch:
         start_time, attempt = time.monotonic(), ScenarioAttempt(row, None)
         try:
             self._application.check_survival(row, self._should)
-        except (NoSuchNodeError, ApplicationError) as error:  # both come before the fault
+        except (NoSuchNodeError, ApplicationError) as error:  # both are raised before the fault is injected
             attempt = ScenarioAttempt(row, InconclusiveError(str(error)))
         except (AssertionError, LabError) as error:
             attempt = ScenarioAttempt(row, reclassify_if_lab_failed(judged(error), self._context, start_time))

@@ -154,7 +154,7 @@ class ServedApplication:
             )
             raise InconclusiveError(append_advice(problem, "read back a list, or a search for {{unique}}"))
         skip_unless_faults_supported(self._context, row.faults)
-        get_targeted_dependencies(self._context, row.target)  # refuses an unknown one
+        get_targeted_dependencies(self._context, row.target)  # raises ValueError for an unknown dependency
         upgrade = self._prepare_upgrade(row.upgrade) if row.upgrade else None
         self._redeploy_if_needed()
         if row.faults == NO_FAULT:
@@ -166,9 +166,8 @@ class ServedApplication:
         coverage, evaluations = FaultCoverage(), list[WorkloadEvaluation]()
         with coverage.track_scenario():
             while not evaluations or coverage.remaining_targets:
-                if (
-                    self._is_upgraded or self._find_colocated_deployments()
-                ):  # otherwise this fault would be blamed for the effect of the previous fault
+                # Redeploy, so that this fault is not blamed for the effect of the previous fault.
+                if self._is_upgraded or self._find_colocated_deployments():
                     self._deploy()
                 placement = self._query_actor_placement()
                 instance_counts = Counter({component: nodes.total() for component, nodes in placement.items()})
@@ -269,7 +268,7 @@ class ServedApplication:
             raise InconclusiveError(append_advice(f"without any fault, {violation.message}", advice))
 
     def _query_actor_placement(self) -> Placement:
-        if self._latest_ray_serve_status.uses_autoscaling:  # it may have scaled to zero
+        if self._latest_ray_serve_status.uses_autoscaling:  # the service may have scaled to zero
             self._await_correct_responses(self._choose_endpoint())
         gcs = start_gcs_monitor(self._context, include_existing_jobs=True)
         try:
@@ -283,7 +282,7 @@ class ServedApplication:
         self, row: ScenarioRow, should: Sequence[Promise], upgrade: Upgrade | None, advice: Sequence[str] = ()
     ) -> WorkloadEvaluation:
         context = self._context
-        self._await_replicas(0.0)  # for a current status
+        self._await_replicas(0.0)  # refreshes the Serve status
         row = replace(row, target=row.target.resolved(context.lab.nodes))
         targets = [] if row.faults == NO_FAULT else row.target.nodes(context.lab.nodes)
         targets_a_dependency = bool(get_targeted_dependencies(context, row.target))
@@ -357,7 +356,7 @@ class ServedApplication:
             self._record_output_in_timeline()
         (stats,) = judgement.workload_stats
         self._has_failed = bool(judgement.violations)
-        # With advice, the fault has hit a single point of failure, which explains a backlog too.
+        # If there is advice, the fault hit a single point of failure. That also explains any backlog of requests.
         if (
             targets
             and not advice
@@ -371,9 +370,8 @@ class ServedApplication:
             promise.max_stall is not None and adjusted_stall_seconds > scale_seconds(promise.max_stall)
             for promise in should
         ):
-            raise WrongResultError(
-                append_advice(judgement.format_violations(), *advice)
-            )  # a busy machine does not explain it
+            # The stall is too long even without the time lost to a busy machine.
+            raise WrongResultError(append_advice(judgement.format_violations(), *advice))
         workload_runner.raise_unless_passed(judgement, *advice)
         self._stage.check_shared_directory_was_used(row.faults)
         return judgement
