@@ -200,7 +200,7 @@ class WorkerManager:
         validate_operation_options(wait=wait)
 
         def drain() -> tuple[NodeResult, ...]:
-            # Otherwise the supervisor would start a machine of that name as soon as the file names one again.
+            # Unmark unconfigured nodes, or the supervisor would start them as soon as their names are configured again.
             configured_names = {get_head_node(self._config.load()).name, *self.list_workers()}
             self._membership.mark_unwanted(self._membership.read_wanted_nodes() - configured_names)
             unknown_nodes = self._steps.find_unknown_nodes()

@@ -87,7 +87,7 @@ class _ProxySocket(socket.socket):
                 stdin=child_end.fileno(),
                 stdout=child_end.fileno(),
                 stderr=subprocess.PIPE,
-                start_new_session=True,  # Ctrl-C is handled by this process, which then closes it
+                start_new_session=True,  # this process handles Ctrl-C, and then stops the proxy command
             )
         super().__init__(fileno=parent_end.detach())
         self._address = address
@@ -155,7 +155,7 @@ def _exchange_keys(target: Target, transport: ClientTransport, seconds: float) -
 
 
 def _close_transport(transport: paramiko.Transport) -> None:
-    shut_down_socket(transport.sock)  # the transport thread notices this at once, but a close only when it wakes up
+    shut_down_socket(transport.sock)  # unlike a close, a shutdown wakes the transport thread immediately
     transport.close()
     transport.sock.close()
 
@@ -207,7 +207,7 @@ def _connect(target: Target, route: SshRoute, timeout: float) -> socket.socket:
         raise _make_handshake_error(host_label, str(error)) from error
     if isinstance(sock, _ProxySocket):
         return sock
-    # Unacknowledged data ends the connection after this time: without it a cut-off node is noticed after 15 minutes.
+    # Disconnect if data stays unacknowledged this long. By default, detecting an unreachable node takes 15 minutes.
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(timeout * 1000))
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     return sock
@@ -334,7 +334,7 @@ def _log_in(target: Target, route: SshRoute, transport: paramiko.Transport, seco
                     required_methods = error.allowed_types
                     break
                 except paramiko.AuthenticationException:
-                    # paramiko raises the same for a refused key, silence, and a closed connection.
+                    # paramiko raises the same exception for a refused key, a timeout and a closed connection.
                     if not transport.is_active():
                         break
                     was_key_refused = True

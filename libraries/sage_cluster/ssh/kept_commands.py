@@ -39,7 +39,7 @@ class PersistentCommands:
         if self._is_disabled or command not in self._requested_commands:
             self._requested_commands.add(command)
             return None
-        stream = self._streams.pop(command, None)  # no other thread may read its answer
+        stream = self._streams.pop(command, None)  # removed, so that no other thread can read the reply
         is_new = stream is None
         answer: str | None = None
         try:

@@ -219,7 +219,7 @@ def map_in_parallel(
                 answers[index] = work(node)
             except SageError as error:
                 answers[index] = error
-            except Exception as error:  # noqa: BLE001 - one node's defect must not hide what became of the others
+            except Exception as error:  # noqa: BLE001 - a bug on one node must not hide the other nodes' results
                 answers[index] = DefectError.of(error, str(getattr(node, "name", node)))
 
     threads = [threading.Thread(target=process_queue, daemon=True) for _ in range(min(limit, len(node_list)))]

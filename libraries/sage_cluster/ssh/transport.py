@@ -22,7 +22,7 @@ READ_AHEAD_BYTES = 2048
 ChannelHandler = Callable[[paramiko.Channel, paramiko.Message], object]
 CONNECTION_ERRORS = (
     OSError, EOFError, paramiko.SSHException,
-    RuntimeError,  # no further thread can be made
+    RuntimeError,  # a new thread cannot be started
     # paramiko lets these escape when it parses a malformed message.
     ValueError, LookupError, ArithmeticError, TypeError, AttributeError, AssertionError, struct.error, InvalidSignature,
     InvalidTag,

@@ -39,7 +39,7 @@ def open_tunnel(
     If ``port`` is 0, a free port is chosen. ``answer`` is called with the first bytes of each connection. If it returns
     data, that data is sent to the client and the connection is not forwarded. Raises SshError.
     """
-    pool.get_connection(target).open_forwarded_channel(*remote_address).close()  # fails here rather than in a client
+    pool.get_connection(target).open_forwarded_channel(*remote_address).close()  # fail before any client connects
 
     class Handler(socketserver.BaseRequestHandler):
         def handle(self) -> None:

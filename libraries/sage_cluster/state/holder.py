@@ -70,7 +70,7 @@ def make_holder_from_pid(pid: int, lock_stat: os.stat_result) -> LockHolder | No
 def _holds_lock(pid: int, lock_stat: os.stat_result) -> bool:
     with suppress(OSError):
         for link in Path(f"/proc/{pid}/fd").iterdir():
-            with suppress(OSError):  # it was closed meanwhile
+            with suppress(OSError):  # the descriptor may have been closed in the meantime
                 fdinfo_path = Path(f"/proc/{pid}/fdinfo/{link.name}")
                 if os.path.samestat(link.stat(), lock_stat) and " WRITE " in fdinfo_path.read_text(encoding="utf-8"):
                     return True
@@ -113,10 +113,10 @@ def send_signal(holder: LockHolder, signal_number: signal.Signals, allowed_uids:
     Raises PermissionError if its uid is not in ``allowed_uids``.
     """
     with suppress(ProcessLookupError):
-        handle = ProcessHandle(holder["pid"])  # from here on the pid cannot mean another process
+        handle = ProcessHandle(holder["pid"])  # the handle protects against pid reuse
         try:
             if is_alive(holder):
-                if get_process_uid(holder["pid"]) not in {*allowed_uids, -1}:  # -1: it has ended just now
+                if get_process_uid(holder["pid"]) not in {*allowed_uids, -1}:  # -1: the process has just exited
                     raise PermissionError(errno.EPERM, os.strerror(errno.EPERM))
                 handle.send_signal(signal_number)
         finally:

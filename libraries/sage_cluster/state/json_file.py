@@ -54,7 +54,7 @@ class JsonFile(Generic[Value]):
             pass
         try:
             with lock_for_writing(self.path, LOCK_TIMEOUT_SECONDS):
-                return self._read_or_move_aside()  # under the lock: it may have been replaced by a good one meanwhile
+                return self._read_or_move_aside()  # read again: a writer may have replaced the file by now
         except ConfigError as error:
             log.warning("%s: it cannot be read, %s; and %s", self.path, self._data_loss_warning, error)
             return self._empty_value
@@ -87,14 +87,14 @@ class JsonFile(Generic[Value]):
             raise
         except (OSError, ValueError, RecursionError) as error:
             backup_path = self.path.with_name(f"{self.path.name}.unreadable")
-            with suppress(OSError):  # it stays, and is reported again
+            with suppress(OSError):  # if the move fails, the next read reports the file again
                 self.path.replace(backup_path)
             log.warning("%s: %s; it was moved to %s, and %s", self.path, error, backup_path, self._data_loss_warning)
             return self._empty_value
 
     def _load_value(self) -> Value:
         try:
-            # Not blocking, or opening a pipe would wait for its writer.
+            # Without O_NONBLOCK, opening a named pipe would wait for a writer.
             descriptor = os.open(self.path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
         except FileNotFoundError:
             return self._empty_value

@@ -98,7 +98,7 @@ class Lock:
                 self._write(descriptor, entry)
             return _is_same_file(descriptor, self.path)
         except OSError:
-            return True  # with a failing disk no one else can take it either
+            return True  # if the disk is failing, no other process can take the lock either
 
     def is_held(self) -> bool:
         """Return whether any process holds the lock. If the file is unreadable, log a warning and return False."""
@@ -144,7 +144,7 @@ class Lock:
         deadline, holder_lookup_deadline = Deadline(wait), Deadline(wait + HOLDER_ENTRY_WAIT_SECONDS)
         while (descriptor := self._try_acquire()) is None:
             holder = self.get_current_holder()
-            # A holder that is just starting has not written its name yet; one that is ending has removed it.
+            # The holder's entry is briefly missing just after the lock is acquired and just before it is released.
             if deadline.has_expired() and (holder or holder_lookup_deadline.has_expired()):
                 raise LockTimeoutError(holder)
             time.sleep(POLL_SECONDS)

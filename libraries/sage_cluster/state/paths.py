@@ -32,7 +32,7 @@ class StatePaths:
         config = Path(os.path.realpath(config_path))
         # `config.yaml` and `config.yml` in the same directory are different clusters.
         current_paths = cls._from_base_name(config, config.stem if config.suffix == ".yaml" else f".{config.name}")
-        # The first release named the files by the stem, and followed no link.
+        # The first release named the files after the configuration file's stem, and did not follow symbolic links.
         given_path = Path(os.path.realpath(config_path.parent), config_path.name)
         legacy_paths = cls._from_base_name(given_path, given_path.stem)
         belongs_to_other_config = given_path.suffix != ".yaml" and os.path.lexists(given_path.with_suffix(".yaml"))

@@ -107,7 +107,7 @@ def write_text_atomically(
         if durable:
             _sync_directory(target.parent)
     except OSError as error:
-        with suppress(OSError):  # the reason is reported already
+        with suppress(OSError):  # the original error is reported below
             temp_path.unlink(missing_ok=True)
         raise make_file_error("be written", target, error) from error
 

@@ -44,7 +44,7 @@ def run_on_nodes(
         try:
             context.coordinator.check_lease_held()
             details = dict(work(node))
-        except Exception as error:  # noqa: BLE001 - one node's defect must not hide what became of the others
+        except Exception as error:  # noqa: BLE001 - a bug on one node must not hide the other nodes' results
             context.report(node.name, f"{running_phase} failed")
             reported_error = error if isinstance(error, SageError) else DefectError.of(error, node.name)
             return NodeResult(node.name, False, running_phase, time.monotonic() - start_time, str(reported_error))

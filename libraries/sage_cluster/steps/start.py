@@ -83,7 +83,7 @@ class HeadAndWorkersStarter:
                 self._workers, restart_disconnected=restart_disconnected, prepared_starts=prepared_starts
             ),
         )
-        self._context.membership.mark_wanted(node.name for node in result.nodes)  # a failed one may only be cut off
+        self._context.membership.mark_wanted(node.name for node in result.nodes)  # failures may be just a partition
         return result
 
     def _start_head(self) -> None:

@@ -82,7 +82,7 @@ class WorkerSteps:
         except KeyboardInterrupt:
             self._context.membership.mark_wanted(
                 attempted_names
-            )  # they complete their start, and nobody else would watch them
+            )  # these workers will finish starting, and would otherwise run unsupervised
             raise
         self._record_settings(
             nodes,
@@ -160,7 +160,7 @@ class WorkerSteps:
             fence=fence,
             session=raylet["session"],
             head_address=raylet["address"],
-            # Workers of a Ray before 2.55 take over the head's directory.
+            # Before Ray 2.55, workers inherit the head's temp dir.
             head_raylet={**get_raylet_endpoint(head, raylet), "temp_dir": head_probe.get("temp_dir", "")},
             head_versions=head_probe.get("versions"),
             alive_nodes=[row for row in head_probe.get("nodes", []) if row["state"] == "ALIVE"],

@@ -72,12 +72,12 @@ class NodeRecord:
     running_since: float | None = None
     attempts: int = 0
     next_repair_time: float = 0.0
-    rejoin_deadline: float = 0.0  # after a head outage, a kept worker may be missing from Ray's view until then
+    rejoin_deadline: float = 0.0  # after a head outage, a surviving worker must reappear in Ray by this time
     attempted_repairs: list[str] = field(default_factory=list)
     dashboard_restart_count: int = 0  # restarts of the node's dashboard
     next_dashboard_restart_time: float = 0.0
     health_check_error: str = ""  # why the last health check failed
-    is_quarantined_by_check: bool = False  # quarantined by that check
+    is_quarantined_by_check: bool = False  # whether the health check caused the quarantine
 
     def is_awaiting_first_heartbeat(self, now: float, settings: RecoveryConfig) -> bool:
         """Return whether the supervisor is still waiting for the node's first heartbeat.
@@ -174,9 +174,9 @@ def assess_health(  # noqa: PLR0911, PLR0912 - one return per cause, the most se
     ray_state = ray_states.get(heartbeat["node_id"], "unknown") if ray_states is not None else "ALIVE"
     grace_seconds = max(
         FAILURE_CONFIRMATION_SECONDS, 2 * settings.heartbeat_interval
-    )  # the view may be a query and a heartbeat old
+    )  # Ray's node states may lag by one query plus one heartbeat
     if ray_state == "unknown" and now - record.monitored_since < grace_seconds:
-        return HealthVerdict(record.state or Health.RUNNING, record.reason)  # it has only just joined
+        return HealthVerdict(record.state or Health.RUNNING, record.reason)  # the node has only just joined
     if ray_state != "ALIVE":
         reason = f"its raylet runs, but Ray calls it {ray_state}"
         if is_rejoining:
@@ -209,7 +209,7 @@ def compute_backoff(attempt: int, settings: RecoveryConfig) -> float:
     Attempts are numbered from 1.
     """
     delay = min(settings.backoff * 2.0 ** min(attempt - 1, MAX_BACKOFF_DOUBLINGS), settings.backoff_limit)
-    return delay * random.uniform(0.5, 1.5)  # noqa: S311 - jitter, no secret
+    return delay * random.uniform(0.5, 1.5)  # noqa: S311 - jitter needs no secure randomness
 
 
 class NodeEventQueue:

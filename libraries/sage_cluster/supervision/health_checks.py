@@ -91,7 +91,7 @@ class HealthCheckRunner:
         if not any(check.has_reached_failure_limit for check in checks):
             return
         all_checks, checked_names = list(self._checks.values()), {check.node.name for check in checks}
-        # A broken check or a shared outage may not have shown on the others yet.
+        # Check the other nodes too, because a broken check or a shared outage would also affect them.
         self._run_checks([check for check in all_checks if check.node.name not in checked_names and not check.failure])
         with self._lock:
             failed_count = sum(bool(check.failure) for check in all_checks)
@@ -120,7 +120,7 @@ class HealthCheckRunner:
             for check, error in map_in_parallel(
                 checks, self._run_check, self._context.config.load().ssh.max_connections
             ):
-                if isinstance(error, SageError):  # silence is judged by the node's watch
+                if isinstance(error, SageError):  # the node's watcher handles an unresponsive node
                     log.warning("%s: the health check gave no result: %s", check.node.name, error)
 
     def _run_check(self, check: _CheckState) -> None:

@@ -58,7 +58,7 @@ class JobRetrier:
             self._next_poll = Deadline(POLL_SECONDS)
             try:
                 self._handle_failures(self._work_manager.poll_and_retry_failed_jobs())
-            except (NodeError, SshError) as error:  # the head's watch reports a head that does not answer
+            except (NodeError, SshError) as error:  # the head's watcher reports an unresponsive head
                 log.debug("the declared jobs were not checked: %s", error)
 
     def _handle_failures(self, failed_jobs: list[FailedJob]) -> None:

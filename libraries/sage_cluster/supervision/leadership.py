@@ -96,7 +96,7 @@ class Leadership:
                 if are_repairs_blocked
                 else self._lease.renewal_interval
             )
-            deadline = Deadline(seconds * random.uniform(0.8, 1.0))  # noqa: S311 - breaks ties, no secret
+            deadline = Deadline(seconds * random.uniform(0.8, 1.0))  # noqa: S311 - jitter only breaks ties
             while not self._wake_event.wait(min(FAST_LEASE_RENEWAL_INTERVAL_SECONDS, deadline.remaining_seconds())):
                 if deadline.has_expired() or (self.is_leader and self._lease_note != self._lease.note):
                     break

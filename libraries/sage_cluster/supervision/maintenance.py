@@ -81,7 +81,7 @@ class MaintenanceTasks:
                     task()
                 delay_seconds, last_error = POLL_SECONDS, ""
             except ClusterBusyError:
-                delay_seconds = 2 * POLL_SECONDS  # an operator who waits gets a turn
+                delay_seconds = 2 * POLL_SECONDS  # let a waiting operator take the lock
             except Exception as error:
                 delay_seconds = min(2 * delay_seconds, 60 * POLL_SECONDS)
                 was_interrupted = self._stop_event.is_set() or self._repairer.interruptions != num_interruptions_before
@@ -113,7 +113,7 @@ class MaintenanceTasks:
         try:
             nodes = self._checks.run_due_checks()
         except ConfigError:
-            return  # the supervisor has reported it
+            return  # the supervisor has already reported the error
         if not nodes:
             return
         with self._repairer.hold_cluster_lock(", ".join(node.name for node in nodes)):
@@ -125,7 +125,7 @@ class MaintenanceTasks:
             ):
                 if result.success:
                     self._context.journal.record("drained", node=result.name)
-                else:  # it is tried again after the next check
+                else:  # draining is retried after the next check
                     self._context.journal.record("drain failed", node=result.name, error=result.error)
 
     def _stop_leftover_heads(self) -> None:

@@ -74,7 +74,7 @@ class SupervisorProcess:
                 supervisor = Supervisor(
                     context, self._states.write_without_lock, self._lock.restore_holder_entry, is_service=is_service
                 )
-            except ConfigNotFoundError:  # removed just now, which ends a supervisor at any time
+            except ConfigNotFoundError:  # the file was just removed, which always makes a supervisor exit
                 return
             try:
                 stack.enter_context(
@@ -144,7 +144,7 @@ class SupervisorProcess:
                 start_new_session=True,
             )
         if process.stdin:
-            with suppress(BrokenPipeError), process.stdin as pipe:  # `await_running` notices one that has ended
+            with suppress(BrokenPipeError), process.stdin as pipe:  # `await_running` detects an early exit
                 pipe.write(json.dumps(key_file.decrypted_keys).encode())
         return process
 
@@ -237,7 +237,7 @@ class SupervisorProcess:
         return holder
 
 
-def _validate_node_states(states: Any) -> StatesByNode:  # noqa: ANN401 - whatever a file says
+def _validate_node_states(states: Any) -> StatesByNode:  # noqa: ANN401 - arbitrary JSON from a file
     try:
         is_valid = all(isinstance(view["state"], str) and isinstance(view["reason"], str) for view in states.values())
     except (AttributeError, KeyError, TypeError):

@@ -171,13 +171,13 @@ class Supervisor:
             is_operator_active = True
             self._repairer.interrupt()
         self._was_operator_active = is_operator_active
-        # An operation may have changed the wanted nodes, so they are read again before anything is judged.
+        # An operation may have changed the wanted nodes, so reload them before assessing any node.
         if (was_operator_active and not is_operator_active) or self._next_config_check.has_expired():
             self._next_config_check = Deadline(CONFIG_POLL_SECONDS)
             self._run_step_catching_errors("looking at the configuration", self._sync_watchers)
         # Skip one cycle after an operation, so that a waiting operator gets the lock before a repair does.
         may_assess = not is_operator_active and not was_operator_active
-        # Judge process exits and repaired nodes at once, but not all nodes each time, which would take quadratic time.
+        # Assess nodes with a process exit or a repair at once. Assessing all nodes each time would take quadratic time.
         if may_assess and self._rest.has_expired():
             cpu_seconds_before = time.thread_time()
             self._run_step_catching_errors(
@@ -327,7 +327,7 @@ class Supervisor:
 
     def _assess_nodes(self, records: list[NodeRecord], settings: RecoveryConfig) -> None:
         self._collect_finished_repairs(settings)
-        self._detect_suspension()  # most likely while it waited for events
+        self._detect_suspension()  # a suspension is most likely during the wait for events
         names_under_repair = {name for names, _ in self._repairs for name in names}
         now = time.monotonic()
         ray_states = get_ray_node_states(self._get_head_record(), now, settings)
@@ -349,7 +349,7 @@ class Supervisor:
             elif verdict.repair and record.state is not Health.QUARANTINED and now >= record.next_repair_time:
                 due_repairs[record.name] = verdict.repair
 
-        for record in sorted(records, key=lambda record: record.role != "head"):  # the workers depend on its state
+        for record in sorted(records, key=lambda record: record.role != "head"):  # workers depend on the head's state
             if record.name in names_under_repair or record.is_awaiting_first_heartbeat(now, settings):
                 continue
             if not self._run_step_catching_errors(f"judging {record.name}", partial(assess_node, record)):
@@ -360,9 +360,9 @@ class Supervisor:
             return  # every repair reads the configuration, and would fail until that is corrected
         head = next((name for name in due_repairs if self._records[name].role == "head"), None)
         if head and self._repairs:
-            self._repairer.interrupt()  # no worker can start without the head, whose own repair would wait for theirs
+            self._repairer.interrupt()  # worker repairs cannot succeed without the head, and would delay its repair
         elif head:
-            self._begin_repair({head: due_repairs[head]}, settings)  # it restarts the workers too
+            self._begin_repair({head: due_repairs[head]}, settings)  # a head repair also restarts the workers
         elif due_repairs and not self._is_head_down():
             self._begin_repair(due_repairs, settings)
 
@@ -445,7 +445,7 @@ class Supervisor:
             states, has_all_workers=all(record.state in SETTLED_STATES for record in self._records.values())
         )
         self._publish(states)
-        self._needs_publish = False  # only now, so that a failed write is retried
+        self._needs_publish = False  # cleared last, so that a failed write is retried
 
     def _begin_repair(self, due_repairs: dict[str, RepairAction], settings: RecoveryConfig) -> None:
         for name, repair in list(due_repairs.items()):
@@ -519,7 +519,7 @@ class Supervisor:
             if record is None:
                 continue
             if outcome.is_deferred:
-                record.attempts = max(0, record.attempts - 1)  # an operator's start may have reset them meanwhile
+                record.attempts = max(0, record.attempts - 1)  # an operator's start may have reset the count
                 record.next_repair_time = now + settings.backoff
             else:
                 result = outcome.details.get(name, "not wanted any more")

@@ -94,10 +94,10 @@ class NodeWatcher:
     def _try_start_watch(self) -> None:
         try:
             stream = self._nodes.open_watch_stream(self._node)
-            self._on_event({"sshd_refuses": False})  # it has just accepted a login
+            self._on_event({"sshd_refuses": False})  # sshd has just accepted a login
             self._next_sshd_check, self._sshd_refused = time.monotonic() + self._sshd_check_seconds, False
             self._forward_messages(stream)  # the first message has already arrived
-        except Exception as error:  # noqa: BLE001 - it is reported, and the watch begins again
+        except Exception as error:  # noqa: BLE001 - the error is reported, and monitoring restarts
             is_refused = isinstance(error, ConnectionRefusedByHostError)
             self._handle_watch_end({**_error_to_connection_status(error), "sshd_refuses": is_refused})
         else:
