@@ -30,7 +30,7 @@ MAX_REMOVAL_ATTEMPTS = 20
 Running cluster managers keep writing files there until they notice the removal.
 """
 _LEGACY_LIFETIME_BY_PROVIDER = {"container": "boot", "static": "own"}
-"""Each provider's default for the ``lifetime`` key, which the first release did not save in lab.json."""
+"""The default ``lifetime`` of each provider. The first release did not save this key in lab.json."""
 _LAB_NAME_PATTERN = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?")
 
 

@@ -40,7 +40,7 @@ def load_requested_topology(project: VagrantProject) -> Topology:
     If $SAGE_LAB_TOPOLOGY is not set, existing machines keep their topology, and a new lab gets the default one.
     Raises TopologyError.
     """
-    # The former name wins, because scripts for earlier releases may set the two variables to different files.
+    # The former variable, SAGE_TOPOLOGY, wins: scripts for earlier releases may set the two to different files.
     path = os.environ.get("SAGE_TOPOLOGY") or os.environ.get("SAGE_LAB_TOPOLOGY")
     saved_settings = project.read_settings() if project.read_machine_ids() else {}
     if saved_settings and not path:
@@ -87,7 +87,7 @@ def prepare_vagrant_up(project: VagrantProject, topology: Topology, report: Prog
     ]
     wheel_directory = (
         box.get_wheel_directory() if os.environ.get("SAGE_BOX") else None
-    )  # the project's box has them installed
+    )  # the project's own box already has the wheels installed
     settings = {
         **FORMAT_VERSION_ENTRY,
         "saved_at": time.time(),
