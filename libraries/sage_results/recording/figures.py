@@ -28,7 +28,7 @@ RUNNING_STATE = "running"
 class BudgetVerdict(StrEnum):
     WITHIN_BUDGET = "within"
     OVER_BUDGET = "over budget"
-    UNDECIDED = "open"  # the recording ended before the budget did
+    UNDECIDED = "open"  # the recording ended before the time limit was reached
     NO_BUDGET = "no budget"
 
 
@@ -141,7 +141,7 @@ class Figures:
             "targets": list(fault.targets),
             "took_effect": not fault.ineffective,
             "injected_at": injected_at,
-            "struck": injected_at,  # its name in the first release
+            "struck": injected_at,  # the first release's name for "injected_at"
             "effective": _seconds_since_injection(fault.effective, fault),
             "healed": _seconds_since_injection(fault.healed, fault),
             "watched": round(self.watched, 3),
@@ -216,7 +216,7 @@ def _measure_timings_with_supervisor(
         elapsed = round(event.at - injection_time, 3)
         if event.name == "observed":
             previous_state, state = state, event.details["state"]
-            # A node that was lost already is not noticed again when it goes from lost to recovering.
+            # If the node was already lost, its change from lost to recovering does not count as a detection.
             if (
                 detection_time is None
                 and state != RUNNING_STATE

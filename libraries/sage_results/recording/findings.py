@@ -66,7 +66,7 @@ class Finding:
         text = _ERROR_PREFIX_PATTERN.sub("", split_failures(message.partition(EVIDENCE_HEADING)[0])[0], count=1)
         effect, *lines = to_plain_text_lines(text) if text else ["no message"]
         if outcome is Outcome.PASSED:
-            effect = effect.split(": ", 1)[-1]  # after the fault's name
+            effect = effect.split(": ", 1)[-1]  # keep only the text after the fault's name
         advice = [
             line.strip()[len(ADVICE_PREFIX.lstrip()) :]
             for line in lines

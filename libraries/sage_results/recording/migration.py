@@ -57,7 +57,7 @@ def _convert_legacy_fault(number: int, fault_data: JsonObject, start_time: float
         if has_limits
         else None,
     )
-    # The file has these for the fault as a whole, not for each target.
+    # The old format stores these timings once per fault, not once per target node.
     times = NodeTimings("running", *(fault_data[key] for key in ("noticed", "decided", "repaired", "quarantined")))
     return Figures(number, fault, fault_data["watched"], dict.fromkeys(fault.targets, times), fault_data["ray_noticed"])
 

@@ -11,7 +11,7 @@ ONGOING_STEP_PATTERN = re.compile(r"deploying|installing|checking|rolling back|s
 FINAL_STEP_PATTERN = re.compile(
     r"packaging|planned|checked|deployed|rolled back|(?:deploying|checking|rolling back) failed|.+ begins"
 )
-"""Matches the progress messages after which an operation reports nothing more about the node."""
+"""Matches an operation's last progress message about a node."""
 
 
 def is_progress_message(state: str) -> bool:

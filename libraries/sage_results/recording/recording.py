@@ -80,7 +80,7 @@ class Fault:
 
     Times are in seconds on the monotonic clock. ``injected`` is when the injection began, and ``injected_at`` is when
     it reached each node, if that is known. ``effective`` is when the fault took effect, and ``healed`` is when it
-    ended. Each of these two is None if that never happened.
+    ended. Either is None if its event never happened.
 
     If the fault had no effect, ``ineffective`` is true, and ``healed`` is the time at which this was discovered.
     ``limits`` is None if the test set no time limits.

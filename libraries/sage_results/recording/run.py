@@ -22,7 +22,7 @@ RECORDINGS_FILE_NAME = "recordings.json"
 RUN_FILE_NAME = "run.json"
 """The name of the file that stores all data for the HTML report.
 
-It allows one report to be rebuilt from several reruns or parallel suites.
+The file allows one report to be rebuilt from several reruns or parallel suites.
 """
 EVIDENCE_HEADING = "\n\nEvidence of every node:"
 

@@ -167,7 +167,7 @@ def _build_lane(node: str, recording: Recording, fault_timings: Sequence[Figures
     ]
     steps = _build_step_bars(node, recording, axis)
     if not node_fault_timings and all(observation.state == UNSUPERVISED_STATE for observation, _ in changes):
-        states = []  # such as the controller, which has steps but never a state
+        states = []  # the controller, for example, has steps but no state
     event_markers = [marker for timings in node_fault_timings for marker in _build_event_markers(timings, node, axis)]
     return NodeLane(
         node, states, [_build_fault_bar(timings, axis) for timings in node_fault_timings], event_markers, steps

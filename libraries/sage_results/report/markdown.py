@@ -8,7 +8,7 @@ from sage_results.recording.text import to_single_line
 
 MARKUP_PATTERN = re.compile(
     r"[\\`*\[\]|~$]"
-    r"|(?<![^\W_])_|_(?![^\W_])"  # within a word an underscore is no emphasis
+    r"|(?<![^\W_])_|_(?![^\W_])"  # an underscore inside a word does not mark emphasis
     r"|&(?=#?\w+;)"
     r"|:(?=//)|(?<=www)\."  # addresses would become links
     r"|^[-+#>]",

@@ -18,7 +18,7 @@ from sage_results.report.failures import (
 )
 
 CLOCK_TOLERANCE = timedelta(seconds=1.5)
-"""Clock offsets below this are ignored, because a test's start is logged in whole seconds."""
+"""The largest clock offset to ignore. A test's start is logged in whole seconds, so small offsets mean nothing."""
 RAY_STATISTICS_DUMP_MARKER = "Event stats:"
 """The ending of a Ray log line that introduces a long statistics dump."""
 OMITTED_EVENT_FIELDS = {"time", "monotonic", "pid", "nodes", "acted", "fault"}
@@ -60,7 +60,7 @@ def _read_event_messages(path: Path) -> Iterator[LogMessage]:
         try:
             event = json.loads(line)
             time = datetime.fromisoformat(event["time"])
-        except (ValueError, KeyError, TypeError):  # the first line was cut
+        except (ValueError, KeyError, TypeError):  # the file's first line may be truncated
             continue
         yield LogMessage(time, path.stem, _format_event(event))
 

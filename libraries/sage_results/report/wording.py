@@ -63,7 +63,7 @@ def format_repair_time(fault_timings: Figures) -> str:
 
 
 def describe_fault_verdict(fault_timings: Figures) -> tuple[str, bool]:
-    """Return (label, ok), which says how well the cluster handled a fault.
+    """Describe how well the cluster handled a fault, as a (label, ok) pair.
 
     ``ok`` is false for three labels: "no effect", "too late" (detection or repair exceeded its time limit) and "failed"
     (the test row that injected the fault failed).
