@@ -94,8 +94,7 @@ class LabStatusCollector:
     def _describe_faults(self) -> list[dict[str, object]]:
         """Return a description of each active fault.
 
-        The description includes the fault's age, its remaining time, and how long it took to detect. All are in
-        seconds.
+        The description includes the fault's age, its remaining time, and its detection time, all in seconds.
         """
         try:
             faults = active(self._lab)

@@ -74,7 +74,7 @@ def config_manager(lab: Lab) -> Iterator[ConfigManager]:
 
 @pytest.fixture
 def cluster_manager(lab: Lab, config_manager: ConfigManager) -> Iterator[ClusterManager]:
-    """Provide a ClusterManager for the lab. The cluster stays in the state in which the previous test left it."""
+    """Provide a ClusterManager for the lab. The cluster keeps its state from the previous test."""
     from sage_test.pytest_plugin.managers import open_cluster_manager
 
     with open_cluster_manager(lab, config_manager) as manager:

@@ -13,7 +13,7 @@ from sage_cluster import ClusterManager, ConfigManager, OperationResult
 from sage_lab import Lab
 
 REPAIR_TIMEOUT_SECONDS = 120.0
-"""The number of seconds for which a fixture waits for a running repair of the cluster to finish."""
+"""The maximum time that a fixture waits for an ongoing cluster repair to finish."""
 
 
 @contextmanager

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 PIPED_OUTPUT_WIDTH = 240
 FUZZY_MATCH_CUTOFF = 0.75
-NAME_MATCH_WEIGHT, TEXT_MATCH_WEIGHT = 1.0, 0.4  # the weight of a match in the name, and of one only in the text
+NAME_MATCH_WEIGHT, TEXT_MATCH_WEIGHT = 1.0, 0.4  # a match in the name counts more than a match in the description
 
 
 @click.command("vocabulary")
@@ -121,6 +121,6 @@ def _print_entries(entries: list[ReferenceEntry], *, chinese: bool) -> None:
         table.add_column("Chinese", no_wrap=True)
     table.add_column("meaning")
     for entry in entries:
-        signature = "    ".join([entry.word, *entry.arguments])  # as in a table
+        signature = "    ".join([entry.word, *entry.arguments])  # separated like the cells of a Robot table
         table.add_row(entry.kind, signature, *([entry.chinese] if chinese else []), entry.meaning)
     Console(file=sys.stdout, width=None if sys.stdout.isatty() else PIPED_OUTPUT_WIDTH, markup=False).print(table)

@@ -124,7 +124,7 @@ def _read_keyword_group_docs() -> dict[str, tuple[str, str]]:
     Both texts come from the docstring of the class that defines the keyword.
     """
     group_docs_by_keyword = {}
-    for name, method in SageLibrary().keywords.items():  # touches no machine
+    for name, method in SageLibrary().keywords.items():  # creating the library contacts no machine
         title, _, introduction = (inspect.getdoc(type(method.__self__)) or "").partition("\n\n")
         group_docs_by_keyword[name.replace("_", " ").title()] = title.removesuffix("."), introduction
     return group_docs_by_keyword

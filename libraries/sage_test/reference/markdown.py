@@ -139,7 +139,7 @@ def _convert_doc_to_markdown(doc: str, names: Collection[str]) -> str:
 
     Each paragraph or list item becomes one line, and keyword names become links.
     """
-    parts = re.sub(r"(?<!\n)\n(?!\n|- ) *", " ", doc).split("``")  # every second one is code
+    parts = re.sub(r"(?<!\n)\n(?!\n|- ) *", " ", doc).split("``")  # the parts at odd indexes are inline code
     for number in range(0, len(parts), 2):
         parts[number] = re.sub(r"`([^`]+)`", lambda match: _render_link_if_known(match[1], names), parts[number])
     return "`".join(parts)

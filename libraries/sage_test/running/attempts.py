@@ -115,7 +115,7 @@ def rerun_failed_tests(directory: Path, options: Sequence[str], suites: Sequence
             break
         number = len(_find_attempt_outputs(directory)) or 1
         attempt_directory = directory / f"attempt-{number + 1}"
-        # Suites that ran in parallel were named by pabot, and tests are chosen by their full names.
+        # Robot selects failed tests by full name, so keep the root suite's name, which pabot sets in a parallel run.
         rerun_options = ["--rerunfailed", str(directory / OUTPUT_FILE_NAME), "--name", previous_suite_result.name]
         status = run_robot(
             [
@@ -130,7 +130,7 @@ def rerun_failed_tests(directory: Path, options: Sequence[str], suites: Sequence
         )
         if (
             not 0 <= status < USAGE_ERROR_EXIT_CODE or not (attempt_directory / OUTPUT_FILE_NAME).exists()
-        ):  # negative if killed
+        ):  # the status is negative if robot was killed
             return status
         if number == 1:
             _archive_first_attempt(directory)
@@ -189,7 +189,7 @@ class _AttemptSummarizer(ResultVisitor):  # type: ignore[misc]  # it has no type
     def visit_test(self, test: TestCase) -> None:
         attempts = self._attempts[test.full_name]
         if len(attempts) == 1:
-            test.message = attempts[0].message  # rebot prepends HTML to a test that the first output lacks
+            test.message = attempts[0].message  # rebot prepends HTML if the test is missing from the first output
             return
         *earlier_attempts, last_attempt = attempts
         summary = ", ".join(map(str, attempts))

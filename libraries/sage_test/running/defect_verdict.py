@@ -83,7 +83,7 @@ def _classify_failure(test: TestCase) -> DefectVerdict:
         test_or_suite.teardown.failed for test_or_suite in test_and_parent_suites if test_or_suite.has_teardown
     ) or any(step.failed for step in steps):
         return DefectVerdict.TEARDOWN_FAILED
-    return DefectVerdict.CAUGHT  # by the checks that the library runs after every operation and every test
+    return DefectVerdict.CAUGHT  # caught by the library's own checks after each operation and test
 
 
 def _list_steps(parent: object) -> list[StatusMixin]:

@@ -103,7 +103,7 @@ def environment_with_defect(defect: Defect) -> Iterator[dict[str, str]]:
         package_copy = Path(directory) / CLUSTER_PACKAGE_DIRECTORY.name
         shutil.copytree(
             CLUSTER_PACKAGE_DIRECTORY, package_copy, ignore=shutil.ignore_patterns("*.pyc.*")
-        )  # Python's temporary files
+        )  # skip Python's temporary bytecode files
         defect.apply_to(package_copy)
         paths = filter(None, [directory, os.environ.get("PYTHONPATH")])
         yield {**os.environ, "PYTHONPATH": os.pathsep.join(paths)}
@@ -133,7 +133,7 @@ def run_test_with_defect(
             *test_filter_options,
         ]
         results_directory.mkdir(parents=True, exist_ok=True)
-        (results_directory / "output.xml").unlink(missing_ok=True)  # of an earlier run
+        (results_directory / "output.xml").unlink(missing_ok=True)  # remove the result of an earlier run
         try:
             with (results_directory / "robot.txt").open("wb") as output:
                 command = [*argv, str(PROJECT_ROOT / f"robot/{suite}.robot")]

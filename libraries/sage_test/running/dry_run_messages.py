@@ -19,7 +19,7 @@ class MessagePrinter:
         self._parsed_at = datetime.min
 
     def mark_suites_parsed(self) -> None:
-        """Record that Robot has finished parsing the suites, so that messages from before now are not printed.
+        """Record that Robot has finished parsing the suites, so that earlier messages are not printed.
 
         Robot prints parsing errors itself, and later sends them to this listener too. They would otherwise appear
         twice.

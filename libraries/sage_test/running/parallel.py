@@ -55,7 +55,7 @@ def main() -> NoReturn:
     if match is None:
         sys.exit(f"{__name__} is what pabot runs: it needs its file of arguments, with PABOTEXECUTIONPOOLID")
     os.environ["SAGE_LAB"] = f"{os.environ[LAB_PREFIX_ENV_VAR]}-{match[1]}"
-    os.execv(sys.executable, [sys.executable, "-m", "robot", *sys.argv[1:]])  # noqa: S606 - no shell is the point
+    os.execv(sys.executable, [sys.executable, "-m", "robot", *sys.argv[1:]])  # noqa: S606 - deliberately no shell
 
 
 if __name__ == "__main__":

@@ -124,7 +124,7 @@ class _ArgumentCollector:
         for argument in data.args:
             try:
                 value = BuiltIn().replace_variables(argument)
-            except DataError:  # known only in a real run
+            except DataError:  # the variable has a value only in a real run
                 continue
             values += map(str, value) if isinstance(value, list) else [str(value)]
         self.arguments[self._current_test] += values

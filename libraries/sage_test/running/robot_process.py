@@ -22,9 +22,9 @@ USAGE_ERROR_EXIT_CODE = 252
 """Robot's exit status for invalid options or suites. The statuses 254 and 255 are crashes."""
 INTERRUPTED_EXIT_CODE = 253
 SIGNAL_DEBOUNCE_SECONDS = 1.0
-"""Signals that arrive within this many seconds count as one.
+"""The interval within which several signals count as one.
 
-This is needed because timeout(1) signals its child and then its whole process group.
+Duplicates occur because timeout(1) signals its child and then its whole process group.
 """
 
 

@@ -20,7 +20,7 @@ from sage_test.running.rows import REPETITION_SEPARATOR, make_row_and_repeat_opt
 from sage_test.running.run import make_robot_options, read_finished_tests, run_suites
 
 RAY_ENVIRONMENT_ROBOT_VARIABLE = "RAY_ENVIRONMENT"
-"""The name of the Robot variable through which `Bring The Lab Up` sets an environment variable for Ray."""
+"""The Robot variable that tells `Bring The Lab Up` to set an environment variable for Ray."""
 RAY_RELEASE_ENV_VAR = "SAGE_LAB_RAY"
 """The environment variable that selects the nodes' Ray release."""
 

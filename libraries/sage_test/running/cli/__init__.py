@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-import sage_cli.linux_only  # noqa: F401 - exits off Linux
+import sage_cli.linux_only  # noqa: F401 - exits unless the platform is Linux
 from sage_cli import CommandLine
 from sage_results.report.__main__ import main as verdict
 from sage_test.running.cli.compare import bisect, compare, defects, investigate_failure, negative_control, vary

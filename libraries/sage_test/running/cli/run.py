@@ -90,7 +90,7 @@ def run(
         outputdir, [*options, *prerun_modifier_options, *make_robot_options(**filters)], suites, processes
     )
     if rerun and status < USAGE_ERROR_EXIT_CODE:
-        # The failed tests are selected by name, so tag filters are left out: they could only drop some of them.
+        # Omit the tag filters: the failed tests are selected by name, and a filter could only exclude some of them.
         exit_if_no_results(rerun_failed_tests(outputdir, options, suites, rerun), outputdir)
     _print_verdict(outputdir)
 

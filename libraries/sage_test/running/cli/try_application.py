@@ -36,7 +36,7 @@ def _reject_repeated_option(_: click.Context, option: click.Parameter, values: t
 
 
 non_repeatable_option = partial(click.option, multiple=True, callback=_reject_repeated_option)
-"""Like ``click.option``, but giving the option twice is an error. Click would silently drop the first value."""
+"""A ``click.option`` that may be given only once. By default, Click silently drops the first of two values."""
 
 
 @click.command("try")
@@ -256,7 +256,7 @@ def _choose_guarantees(
 ) -> tuple[str, ...]:
     """Return the guarantees to check for the application: the requested ones, followed by any defaults.
 
-    The defaults are the guarantees about write requests, such as that no write is lost, as far as they can be verified.
+    The defaults are the write guarantees that can be verified, such as "lose no write".
     They apply only to a service that receives write requests. No default is added if the user has requested a write
     guarantee.
 
@@ -276,7 +276,7 @@ def _choose_guarantees(
         environment=arguments["environment"],
     )
     request_mix = RequestMix(arguments, service.sources.path)
-    request_mix.load_secrets()  # before a lab is built
+    request_mix.load_secrets()  # report a missing secret before a lab is built
     if not request_mix.templates_with_read_back or any(
         normalise_name(promise) in WRITE_PROMISE_PHRASES for promise in requested_guarantees
     ):
