@@ -9,7 +9,7 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 LAB_LIMITATION_PHRASES = ("this lab cannot", "this lab's machines", "is not possible here", "this kernel has no")
-"""Phrases that identify tests that were skipped because the lab lacks a capability."""
+"""Phrases in a skip reason that indicate a missing lab capability."""
 
 
 def read_skip_reasons(report_path: Path) -> Iterator[str]:

@@ -57,7 +57,7 @@ class KeywordUsageListener:
         for argument in data.args:
             try:
                 value = BuiltIn().replace_variables(argument)
-            except DataError:  # known only in a real run
+            except DataError:  # the variable has a value only in a real run
                 continue
             for item in value if isinstance(value, list) else [value]:
                 for term in re.split(r",| \+ ", re.sub(r"^\w+=", "", str(item))):
