@@ -82,7 +82,7 @@ class HeadManager:
 
         def restart() -> list[NodeResult | OperationResult]:
             self.check_restart(nodes=check)
-            stop_result = self._stop(force=False)  # it stays wanted, so the supervisor retries a failed start
+            stop_result = self._stop(force=False)  # the head stays wanted, so the supervisor retries a failed start
             return [start_head(self._context, StartRequest()).result if stop_result.success else stop_result]
 
         return self._run_operation("restart", wait, restart, no_check=not check)

@@ -123,7 +123,7 @@ class HeadMove:
         coordinator, old_intent = self._coordinator, self._coordinator.intent
         coordinator.move_lease_to_new_head(self._new_config)
         if coordinator.intent.version(self._former_head_key) < old_intent.version(NEW_HEAD_KEY):
-            with suppress(NodeError, SshError):  # it may run as a former head; the start reports any error
+            with suppress(NodeError, SshError):  # the target may still run as a former head; the start reports errors
                 self._nodes.stop(
                     copy_node_with_next_head(get_head_node(self._new_config), self._target.host), grace=0.0
                 )
