@@ -53,7 +53,7 @@ def _convert_scalars_to_expected_types(data: object, expected_type: Any) -> obje
     if expected_type in {str, _StringOnlyMarker} and (
         expected_type is _StringOnlyMarker or not isinstance(data.value, bool)
     ):
-        # A value that round-trips to the same text keeps its type, so that `set` of the number 4 reads back as 4.
+        # Keep the type if the value round-trips to the same text. The number 4, stored by `set`, then reads back as 4.
         return data.value if format_yaml_scalar(data.value) == data.text else data.text
     if is_octal_or_sexagesimal(data.text):
         return coerce_to_number(data.text) if expected_type in {int, float} else data.text
