@@ -99,7 +99,7 @@ class Coordinator:
 
     def create_lease(self, name: str, operation: Operation, config: Config | None = None) -> Lease:
         config = config or self.config.load()
-        # An operator's requests share a connection with starts, and a timed-out request would break it.
+        # An operator's lease requests share a connection with node starts. A timeout would break that connection.
         is_for_supervisor = name == SUPERVISOR_LEASE_NAME or operation.kind is Kind.REPAIR
         timeout = config.cluster.answer_timeout if is_for_supervisor else config.cluster.start_timeout
         return Lease(name, operation, config, self.config, RayNodes(self.pool, self), self._cache, timeout)
@@ -115,12 +115,12 @@ class Coordinator:
             proposal = ConfigEditProposal(self.config, operation)
             if self.is_repeat or self.intent.value(
                 NEW_HEAD_KEY
-            ):  # after its handover, only the new cluster lists a move
+            ):  # after the handover, only the new cluster lists a head move as unfinished
                 self.config.adopted_edits = proposal.get_edits_by_other_operators(int(self.operation_id or 0))
             self.publish_running_operation()
             yield
             if operation.applies_config_edits and not self.is_refused:
-                with suppress(ConfigError):  # the file was broken meanwhile, and the result still stands
+                with suppress(ConfigError):  # the result stands even if the file has since become invalid
                     self.update_shared_config(proposal.build_entry_clearing_pending_edits())
                     if not (comparison := self.config.compare()).has_origin_record:
                         self.update_shared_config(
@@ -131,7 +131,7 @@ class Coordinator:
                 if self.is_refused
                 else encode_unfinished_operations_without(self.intent, operation)
             )
-        except SageError:  # it was refused, not interrupted
+        except SageError:  # the operation was refused, not interrupted
             if self._lease is initial_lease:
                 self._save_unfinished_operations_on_release(initial_unfinished_json)
             raise
@@ -244,7 +244,7 @@ class Coordinator:
         This includes nodes that could not store it earlier because Python was not installed yet.
         """
         if lease := self._lease:
-            self._renew_lease(lease, wait_for_all=True)  # the answers show which witnesses lack it
+            self._renew_lease(lease, wait_for_all=True)  # the responses show which witnesses lack the configuration
             self._renew_lease(lease)
             self.check_lease_held()
 

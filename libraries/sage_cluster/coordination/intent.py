@@ -93,8 +93,8 @@ class Intent:
         stop_clock = self.version(ALL_NODES_KEY)[0]
         if not 0 < stop_clock <= file_mtime_ms or self.value(NEW_HEAD_KEY) or self.value(UNFINISHED_OPERATIONS_KEY):
             return False
-        # A start by release 0.2.0 records no settings. It is recognised by not having updated the list of unfinished
-        # operations.
+        # Release 0.2.0 records no settings when it starts a node. Such a start can be recognised because it leaves the
+        # list of unfinished operations unchanged.
         unfinished_list_clock = self.version(UNFINISHED_OPERATIONS_KEY)[0]
         return all(
             self.get_node_entry(node)[0] > max(file_mtime_ms, unfinished_list_clock) for node in self.wanted_nodes
@@ -196,7 +196,7 @@ class SharedConfigCache(SharedStateCache):
         super().__init__(StatePaths.for_config(config_path).definition)
 
     def _prepare_directory(self) -> None:
-        with suppress(OSError):  # it exists, or the write that follows fails too
+        with suppress(OSError):  # .gitignore already exists, or the cache write will fail too
             self._file.path.parent.mkdir(mode=0o700, exist_ok=True)
             with self._file.path.with_name(".gitignore").open("x") as file:
                 file.write("*\n")

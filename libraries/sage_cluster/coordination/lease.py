@@ -210,15 +210,15 @@ class Lease:
             request: LeaseRequest = {
                 "name": self._name,
                 "holder": self.holder,
-                # A request that had to wait for its turn must not bring back a released lease.
+                # A queued request must not reacquire a lease that has since been released.
                 "seconds": 0.0 if self._is_released else config.cluster.lease_timeout,
                 "clock": self.clock,
                 "note": self.note,
                 "replaces": dead_holder_id,
                 "waits": is_waiting,
             }
-            # The definition is large, so it is sent only after an answer has shown that the witness lacks it. A release
-            # is the last request, and cannot wait for such an answer.
+            # The shared configuration is large, so it is sent only after a response shows that the witness lacks it.
+            # Releasing the lease is the last request, so it cannot wait for such a response.
             can_omit_shared_config = (
                 self._definition_tags.get(node.name, "" if is_release else definition.checksum) == definition.checksum
             )
@@ -239,12 +239,12 @@ class Lease:
         self._merge_responses(witnesses)
 
     def _merge_responses(self, witnesses: Collection[RayNode]) -> None:
-        """Merge the shared state that the nodes returned for the last request into the local caches."""
+        """Update the local caches with the shared state from the witnesses' responses to the last request."""
         cluster = self.config.head.host
         self._shared_config.copy.add(cluster, merge_record_entries(self.records.values(), "definition"))
         self._cache.merge_remote_entries(cluster, merge_record_entries(self.records.values()))
         self._synchronised_witnesses |= self._get_witnesses_with_outcome("taken", "kept")
-        # A silent witness may have the only copy of the record, which a new epoch would discard.
+        # An unresponsive witness may have the only copy of the record, which a new epoch would discard.
         if all(node.name in self._synchronised_witnesses for node in witnesses):
             self._cache.store_creation_time_if_missing(cluster, self.clock)
             self._shared_config.copy.store_creation_time_if_missing(

@@ -287,7 +287,7 @@ class SharedConfig:
             recorded_entries |= infer_removed_settings(origin, recorded_entries, base_digests)
         try:
             serve_config = read_serve_config(self.path, serve_config) if isinstance(serve_config, str) else serve_config
-        except ConfigError:  # reported by whatever applies the work; a stop must not depend on it
+        except ConfigError:  # reported when the `work` section is applied; this error must not prevent a stop
             recorded_entries, serve_config = (
                 {key: entry for key, entry in recorded_entries.items() if key[0] not in JOB_AND_SERVE_SECTIONS},
                 None,

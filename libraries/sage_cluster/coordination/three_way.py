@@ -17,7 +17,7 @@ from sage_cluster.coordination.intent import Intent, VersionedEntry
 MAX_SETTING_HISTORY_LENGTH = 50
 """The maximum number of earlier values that are remembered for each key."""
 UNAPPLIED_INITIAL_SETTINGS_KEY: SettingKey = ("origin", "unapplied")
-"""Key for the settings that the cluster's first configuration file had, and that its first operation did not apply."""
+"""Key for the settings in the cluster's first configuration file that the first operation did not apply."""
 _SETTING_KEY_ADAPTER = TypeAdapter(SettingKey)
 _SETTING_KEYS_ADAPTER = TypeAdapter(set[SettingKey])
 _VALUE_AND_HISTORY_ADAPTER = TypeAdapter(tuple[Any, list[str]])
