@@ -43,7 +43,7 @@ class Requirements:
 
 
 def get_ray_serve_constraints(ray_version: str) -> tuple[str, ...]:
-    """Return the version constraints that Ray Serve's dependencies need but that this Ray release fails to declare."""
+    """Return the constraints on Ray Serve's dependencies that are missing from this Ray release's metadata."""
     return ("protobuf<7",) if Version(ray_version) < Version("2.56.1") else ()
 
 

@@ -33,7 +33,7 @@ from sage_cluster.waiting import Deadline
 QUERY_TIMEOUT_SECONDS = 60.0
 MAX_LISTED_FILES = 20
 PROGRESS_INTERVAL_SECONDS = 1.0
-HEARTBEAT_TIMEOUT_SECONDS = 12.0  # a node that works sends a heartbeat every two seconds
+HEARTBEAT_TIMEOUT_SECONDS = 12.0  # a healthy node sends a heartbeat every two seconds
 POLL_SECONDS = 0.5
 FINAL_OUTPUT_TIMEOUT_SECONDS = 2.0
 SEND_BUFFER_BYTES = 1 << 16

@@ -24,7 +24,7 @@ from pathlib import Path, PurePosixPath
 from sage_cluster.errors import DeploymentError
 
 CHUNK_BYTES = 127 * 1024  # just fits into four SSH packets
-IGNORED_TOP_LEVEL_MODULES = {"tests", "test", "docs", "examples"}  # names that many wheels bring along by mistake
+IGNORED_TOP_LEVEL_MODULES = {"tests", "test", "docs", "examples"}  # many wheels include these by mistake
 MODULE_SUFFIXES = (".py", ".so", ".pyd")
 MAX_IN_MEMORY_FILE_BYTES = 1 << 18
 _LOCAL_HEADER_BYTES = 30
