@@ -140,7 +140,7 @@ class Installer:
     def _environment_locks(self) -> dict[tuple[str, ...], EnvironmentLock]:
         locks = {}
         for key, value in self._context.config.compare().environment_records.items():
-            with suppress(ValueError):  # the entry was removed, or is not a lock
+            with suppress(ValueError):  # the entry was removed, or is not a lock file
                 locks[key] = EnvironmentLock.model_validate(value)
         return locks
 

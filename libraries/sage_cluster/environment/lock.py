@@ -14,7 +14,7 @@ from sage_cluster.errors import NodeError
 CONDA_SUBDIR_BY_ARCH = {"x86_64": "linux-64", "aarch64": "linux-aarch64"}
 TARGET_GLIBC_MINOR_VERSIONS = (28, 17)
 """The minor glibc versions that conda-forge and most wheels are built for."""
-# Locks are read back from the nodes, so these patterns must reject URLs and paths into other directories.
+# Lock files are read back from the nodes, so these patterns must reject URLs and paths into other directories.
 Digest = Annotated[str, Field(pattern=r"^[0-9a-f]{64}$")]
 Version = Annotated[str, Field(pattern=r"^[0-9]+(\.[0-9]+)+$")]
 CondaFileName = Annotated[str, Field(pattern=r"^[\w-]+/\w[\w.+!-]*\.(conda|tar\.bz2)$")]

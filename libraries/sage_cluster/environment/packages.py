@@ -38,7 +38,7 @@ class PackageCache:
         self._wheels = WheelCache(self._cache, self._offline_dir)
 
     def resolve_lock_file(self, python: str, ray: str, platform: Platform) -> EnvironmentLock:
-        """Resolve the packages for the given Python and Ray versions, and return them as a lock. The lock is cached."""
+        """Resolve the packages for the given Python and Ray versions, and cache and return the lock file."""
         lock_path = self._cache / f"locks/python{python}-ray{ray}-{platform}.json"
         with suppress(OSError, ValueError):
             return EnvironmentLock.model_validate_json(lock_path.read_bytes())
