@@ -313,7 +313,7 @@ class RayNodes:
         log_tail = self.read_log(node, log, lines, filter_text)
         if log_tail["text"]:
             on_output(log_tail["text"])
-        # With inotify, tail would watch the directory of the session that ended, which is moved away.
+        # With inotify, tail would keep watching the old session's directory, which is moved when the session ends.
         tail_command = [
             "tail",
             "---disable-inotify",

@@ -149,7 +149,7 @@ class WatchStream:
                 text = find_answer(line, self._nonce)
                 if text is None:
                     continue
-                if text != self._last_message[0]:  # most heartbeats are like the one before
+                if text != self._last_message[0]:  # most heartbeats are identical to the previous one
                     self._last_message = text, parse_answer_as_type(protocol.WatchMessage, text, self._node_name)
                 yield self._last_message[1]
 
