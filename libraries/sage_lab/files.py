@@ -162,7 +162,7 @@ def render_sage_config(
     config = {
         "head": {
             "host": "head",
-            "dashboard_host": "0.0.0.0",  # noqa: S104 - inside the sealed network
+            "dashboard_host": "0.0.0.0",  # noqa: S104 - inside the isolated network
             **program_paths,
             **node_settings,
             **(
@@ -232,7 +232,8 @@ def render_sage_config_from_inventory(inventory: Inventory) -> str:
                 "ssh_port": head.port,
                 "ray_command": head.ray,
                 "python_path": head.python,
-                # Anyone who reaches the dashboard can run code, and this network is open, so the lab tunnels over SSH.
+                # Anyone who reaches the dashboard can run code, and this network is not isolated. The dashboard
+                # therefore listens on loopback, and the lab reaches it through an SSH tunnel.
                 "dashboard_host": LOOPBACK_ADDRESS,
                 **node_settings,
             },

@@ -12,7 +12,7 @@ Role = Literal["head", "worker", "spare"]
 BecomeMethod = Literal["sudo", "login", "none"]
 """How the lab becomes root on a machine: with sudo, by logging in as root with the same key, or not at all."""
 State = Literal["running", "paused", "stopped", "unknown"]
-"""A node's state. ``unknown`` means that it does not answer and cannot be inspected from outside."""
+"""A node's state. ``unknown`` means that the node does not answer and cannot be inspected from outside."""
 MachineLifetime = Literal["boot", "lab", "own"]
 """How long a lab's machines exist.
 

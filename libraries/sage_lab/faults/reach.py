@@ -19,7 +19,7 @@ CONTROLLER_NAME = "controller"
 _DEFAULT_MEASUREMENT_SECONDS = 0.3
 _RANDOM_PORT_RANGE = range(20000, 32000)
 _FIXED_PORT_LOCK = threading.Lock()
-"""A given port can be used by only one exchange at a time."""
+"""A lock for exchanges on a fixed port, because only one exchange can use a port at a time."""
 _PEER_EXTRA_RUN_SECONDS = 0.6
 """The extra seconds for which the peer keeps running, so that it overlaps with a node that starts late."""
 

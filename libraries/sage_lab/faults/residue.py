@@ -56,7 +56,7 @@ _LEAK_LABEL_BY_FIELD: dict[Literal["tables", "legacy_tables", "queues", "mounts"
 }
 _FAULT_MARKER_PATTERN = re.compile(
     r"sage[-_](lab-)?fault| -I -S - "
-)  # names of faults, and the command of a node's agent
+)  # matches the names of objects that faults create, and the command line of a node's agent
 
 
 @dataclass(frozen=True)

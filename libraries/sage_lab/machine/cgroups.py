@@ -115,7 +115,7 @@ def disable_swap(name: str) -> None:
         group = hierarchy / name
         values = {"memory.swap.max": "0", "memory.swappiness": "0"}
         if (limit_file := group / "memory.limit_in_bytes").exists():
-            # Version 1 limits the sum of memory and swap.
+            # In cgroup v1, this limit applies to the sum of memory and swap.
             values["memory.memsw.limit_in_bytes"] = limit_file.read_text(encoding="utf-8").strip()
         for file, value in values.items():
             if (group / file).exists():
@@ -143,7 +143,7 @@ def _update_parent_cpu_shares() -> None:
 
 def _read_cpu_shares(group: Path) -> int:
     for file, default_weight in DEFAULT_CPU_WEIGHT_BY_FILE.items():
-        with contextlib.suppress(OSError):  # the other cgroup version's file, or the lab was just removed
+        with contextlib.suppress(OSError):  # this cgroup version lacks the file, or the lab was just removed
             return int((group / file).read_text(encoding="utf-8")) * CPU_SHARES_PER_PROCESS // default_weight
     return 0
 

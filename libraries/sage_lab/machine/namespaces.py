@@ -128,7 +128,7 @@ def call_on_host(work: Callable[[], Result]) -> Result:
     def enter_host_namespaces() -> None:
         kernel.unshare(kernel.CLONE_FS)
         kernel.setns(host.mount, kernel.CLONE_NEWNS)
-        # A rootless lab cannot rejoin the host's network; code that needs it must keep a thread there.
+        # A rootless lab cannot rejoin the host's network; code that needs that network must keep a thread in it.
         if user_namespace.is_real_root():
             kernel.setns(host.network, kernel.CLONE_NEWNET)
 

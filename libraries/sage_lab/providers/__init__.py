@@ -189,7 +189,7 @@ class Provider(ABC):
     def controller_address(self) -> str:
         """Return the IP address of this machine in the cluster network."""
 
-    def prepare(self, report: ProgressCallback) -> None:  # noqa: B027 - most have nothing to prepare
+    def prepare(self, report: ProgressCallback) -> None:  # noqa: B027 - most providers have nothing to prepare
         """Build or download the prerequisites that all labs of this provider share.
 
         This runs with the calling user's own privileges. Raises LabError on failure.

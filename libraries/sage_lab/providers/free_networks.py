@@ -16,7 +16,7 @@ from sage_lab.machine import commands
 _ADDRESS_POOL = ipaddress.IPv4Network("198.18.0.0/15")
 """The address range that RFC 2544 reserves for benchmarking. Production networks do not use it."""
 _RESERVED_SUBNET_COUNT = 2
-"""The first two subnets are reserved for container labs."""
+"""The number of subnets at the start of the pool that are reserved for container labs."""
 SAVED_SETTINGS_FILE_NAME = "nodes.json"
 """The file in a lab's directory that records its chosen networks."""
 _VPN_ROUTE_PREFIX_LENGTH = 1

@@ -34,7 +34,7 @@ _FORWARD_EXIT_STATUS_SCRIPT = 'exec 3>&2 2>/dev/null; "$@" 2>&3 3>&-; exit $?'
 _RESOURCE_USAGE_SCRIPT = "cat /proc/meminfo; df --block-size=1 --output=used,size /"
 _MAX_SESSIONS = 8  # OpenSSH's default limit is ten per connection
 
-# Without a handler, Python prints paramiko's traceback of each failed login, which is raised as an error anyway.
+# The null handler stops Python from printing paramiko's traceback for each failed login. The login still raises.
 _TRANSPORT_LOG = logging.getLogger("paramiko.transport.lab")
 _TRANSPORT_LOG.addHandler(logging.NullHandler())
 
@@ -155,7 +155,7 @@ class MachineSshClient:
                     exit_status = self._wait_for_exit_status(channel, deadline)
                 finally:
                     channel.close()  # unblocks the pool's threads
-        # Keep the connection, since other threads may be using it. If it is dead, the next command replaces it.
+        # Keep the connection, since other threads may be using it. The next command replaces a dead connection.
         except (FutureTimeoutError, TimeoutError) as error:
             raise CommandTimeoutError.on(
                 self.access.node, argv, timeout, unsure="; the machine did not confirm it"

@@ -33,7 +33,7 @@ class OccupiedPort(Effect):
     def keep_active(self) -> None:
         with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as server_socket:
             server_socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            server_socket.bind(("0.0.0.0", int(self.plan["port"])))  # noqa: S104 - as a server does
+            server_socket.bind(("0.0.0.0", int(self.plan["port"])))  # noqa: S104 - all interfaces, like a server
             server_socket.listen(64)
             while True:
                 time.sleep(3600)  # until it is killed

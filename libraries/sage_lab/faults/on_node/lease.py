@@ -104,7 +104,7 @@ def _start_background_process(effect: Effect, write_fd: int) -> list[int]:
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
         _OOM_SCORE_FILE.write_text("0", encoding="utf-8")
         _call_and_exit(effect.keep_active)
-    with contextlib.suppress(PermissionError, ProcessLookupError):  # the child already did it, or has exited
+    with contextlib.suppress(PermissionError, ProcessLookupError):  # the child set its own group, or has exited
         os.setpgid(pid, pid)
     return [pid, processes.read_start_time(pid)]
 

@@ -155,7 +155,7 @@ def measure_deleted_file_bytes(pids: Iterable[int], disk_path: str) -> int:
 
     Only files on the same file system as ``disk_path`` are counted.
     """
-    # Device numbers cannot be compared: on a container's overlay, files have another one than directories.
+    # Compare file system IDs, because files and directories have different device numbers on a container's overlay.
     file_system_id = os.statvfs(disk_path).f_fsid
     bytes_by_inode = {}
     for pid in pids:

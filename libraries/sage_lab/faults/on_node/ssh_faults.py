@@ -178,7 +178,7 @@ def _list_host_key_files() -> list[Path]:
 
 def _try_bind(server_socket: socket.socket) -> bool:
     try:
-        server_socket.bind(("0.0.0.0", sshd.SSH_PORT))  # noqa: S104 - as the server itself did
+        server_socket.bind(("0.0.0.0", sshd.SSH_PORT))  # noqa: S104 - all interfaces, like the real sshd
     except OSError:
         return False
     return True

@@ -67,7 +67,7 @@ class ComposeProvider(BaseContainerProvider):
         self.layers.mount_shared_directory(self.topology.disk)
         for node in self.machines:
             self._make_disk(project.get_disk_path(self.directory, node))
-        # Recorded after the disks, so that the containers that use them are removed first.
+        # Record the project after the disks, so that cleanup removes the containers before their disks.
         self.ledger.record("compose", f"{self.runtime.address} {self.lab}")
         with report_step(report, "image made"):
             image.build_node_image(
@@ -86,7 +86,7 @@ class ComposeProvider(BaseContainerProvider):
     def collect_log_files(self) -> list[Path]:
         """Save each container's output in the lab's directory, and return the log files."""
         for machine in self.machines if self._choices else ():
-            with contextlib.suppress(LabError, OSError):  # its container may not be there
+            with contextlib.suppress(LabError, OSError):  # the machine's container may not exist
                 output = self.runtime.read_logs(machine.name)
                 (self.directory / f"{machine.name}.console.log").write_text(output, encoding="utf-8")
         return super().collect_log_files()

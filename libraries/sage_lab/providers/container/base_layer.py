@@ -164,7 +164,7 @@ def _create_mount_point(upper_directory: Path, directory: Path) -> None:
 
 
 def _make_world_accessible(directory: Path) -> None:
-    # Only adds permissions: /tmp and /var/tmp stay writable when an environment lies below them.
+    # Only add permissions, so that /tmp and /var/tmp stay writable if they contain a Python environment.
     directory.chmod(stat.S_IMODE(directory.stat().st_mode) | 0o755)
 
 

@@ -60,7 +60,7 @@ class Network:
                     where=str(NETNS_DIRECTORY),
                     fix="choose another --name",
                 )
-            # Recorded before the namespaces, so that it is undone after them.
+            # Record the directory before the namespaces, so that cleanup removes the namespaces first.
             if NETNS_MOUNT_MARKER_FILE.exists() or NETNS_DIRECTORY not in kernel.list_mount_points():
                 self._ledger.record("networks-directory", NETNS_DIRECTORY)
                 NETNS_MOUNT_MARKER_FILE.touch()
@@ -83,7 +83,7 @@ class Network:
         # A missing port means that an earlier power-on was interrupted, not that the node is unplugged.
         was_unplugged = f"cluster-{node.number}" in self.read_interfaces() and not self.is_cluster_link_connected(node)
         remove_network(self.get_namespace_name(node))
-        # The old links vanish with their namespace, but only after a moment; they may be gone already.
+        # The kernel removes the old links shortly after their namespace. Delete any that still exist.
         delete_commands = "".join(f"link delete dev {link}-{node.number}\n" for link in NETWORK_PREFIX_BY_LINK)
         commands.try_run(["ip", "-n", self.lab, "-force", "-batch", "-"], stdin=delete_commands)
         run_ip_batch([f"netns add {self.get_namespace_name(node)}"])
@@ -206,7 +206,7 @@ def _disable_forwarding_and_ipv6(namespace: Path) -> None:
     "network", is_owned_by_lab=lambda lab, target: "/" not in target and target.partition(".")[0] == lab.name
 )
 def remove_network(name: str) -> bool:
-    """Remove a named network namespace, and with it every interface in it."""
+    """Remove a named network namespace and all of its interfaces."""
     path = NETNS_DIRECTORY / name
     namespace_existed = path.exists()
     if path in kernel.list_mount_points():

@@ -84,7 +84,7 @@ class ContainerProvider(BaseContainerProvider):
 
     def start_all(self) -> None:
         """Start the containers of all nodes, and set the lab's CPU shares."""
-        # Recorded again, because entries are undone in reverse and the processes must be killed first.
+        # Record the cgroup again, because cleanup runs in reverse order and must kill the processes first.
         self.ledger.record("cgroup", self._cgroup_name)
         with ThreadPoolExecutor(max_workers=(os.cpu_count() or 1) + 2) as pool:
             list(pool.map(self.start, self.machines))

@@ -129,7 +129,7 @@ class Runtime:
             [*self._runc_command, "run", "--detach", "--bundle", str(bundle), self._get_container_id(node)],
             console=bundle / "console.log",
         )
-        # Set here and not in the specification, because runc can reject a swap limit without swap accounting.
+        # The specification has no swap limit, because runc can reject one if the kernel lacks swap accounting.
         cgroups.disable_swap(self.get_cgroup_name(node))
 
     def run_to_completion(self, node: str, bundle: Path, *, timeout: float) -> Completed:

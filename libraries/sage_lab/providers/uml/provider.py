@@ -238,10 +238,10 @@ class UmlProvider(ContainerProvider):
         }
 
     def _build_cpu_shares_spec(self, node: LabNode) -> dict[str, Any]:
-        """Return the OCI resources that give a crowded lab's head as much CPU time as all other machines together.
+        """Return the OCI resource settings that favour the head if the host has too few CPUs for the lab.
 
-        The head runs several times as many processes as a worker. With an equal share, it falls behind until it no
-        longer answers over SSH.
+        The head then gets as much CPU time as all other machines together, because it runs several times as many
+        processes as a worker. With an equal share, the head falls behind until it no longer answers over SSH.
         """
         head, *others = self.machines
         if node.name != head.name or len(self.machines) <= self.machines_per_cpu * (os.cpu_count() or 1):

@@ -168,7 +168,7 @@ def try_boot_with_libvirt(driver: str) -> tuple[bool, str]:
 
     Raises LabError if libvirt does not start the guest.
     """
-    # QEMU runs as a user of its own, and AppArmor lets it open only the files that the definition names.
+    # QEMU runs as a separate user, and AppArmor lets QEMU open only the files named in the domain's XML.
     with tempfile.TemporaryDirectory(prefix="sage-lab-", dir="/var/tmp") as directory:
         temp_directory = Path(directory)
         temp_directory.chmod(0o755)

@@ -40,7 +40,7 @@ _MACHINE_CODE_HEX = (
     "cc",  # int3
     f"b9{len(BOOT_MESSAGE) + 1:02x}000000 f36e",  # mov ecx, LENGTH; rep outsb
     "f4 ebfd",  # hlt, forever
-    # 0x7c7c, the handler of interrupt 3. Only it sets the message's address.
+    # 0x7c7c, the handler of interrupt 3. Only this handler sets the message's address.
     "be9f7c0000 48cf",  # mov esi, 0x7c9f; iretq
     # 0x7c83, the segment descriptors: none, and 64-bit code.
     "0000000000000000 00000000009a2000",

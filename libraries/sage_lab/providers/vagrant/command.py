@@ -90,7 +90,7 @@ class VagrantCommand(vagrant.Vagrant):
             finally:
                 _terminate(process)
                 for reader in reader_threads:
-                    if reader.ident is not None:  # it was started
+                    if reader.ident is not None:  # the thread was started
                         reader.join()
         if exit_status != 0:
             raise HostCommandError(

@@ -144,7 +144,7 @@ def start_storage_pool() -> None:
     if _STORAGE_POOL_NAME in _read_virsh_lines("pool-list", "--name"):
         return
     if _STORAGE_POOL_NAME not in (pools := _read_virsh_lines("pool-list", "--all", "--name")):
-        # libvirt refuses two pools in one directory, and virt-install makes one there, called "images".
+        # libvirt refuses two pools in one directory, and virt-install puts its "images" pool in the default directory.
         paths = re.findall(r"<path>(.*?)/?</path>", "".join(_run_virsh("pool-dumpxml", pool).stdout for pool in pools))
         directory = (
             f"{_STORAGE_POOL_DIRECTORY}/{_STORAGE_POOL_NAME}"
@@ -266,7 +266,7 @@ def _list_volumes(domain: str) -> list[tuple[str, str]]:
     pattern = re.compile(rf"{re.escape(domain)}(\.img|-vd\w\.\w+)")
     if _STORAGE_POOL_NAME in _read_virsh_lines(
         "pool-list", "--inactive", "--name"
-    ):  # as after a reboot; its volumes would be missed
+    ):  # the pool can be inactive after a reboot, which hides its volumes
         _run_virsh("pool-start", _STORAGE_POOL_NAME)
     pools = {pool: _read_virsh_lines("vol-list", pool)[2:] for pool in _read_virsh_lines("pool-list", "--name")}
     volumes = ((pool, line.split()[0]) for pool, lines in pools.items() for line in lines)

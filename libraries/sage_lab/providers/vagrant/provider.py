@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 BOOT_BATCH_SIZE = 2 * (os.cpu_count() or 1)
 """The number of machines to boot in parallel.
 
-Two fit on each CPU, because a booting machine spends half its time waiting for Vagrant or the network.
+Two machines can share each CPU, because a booting machine spends half its time waiting for Vagrant or the network.
 """
 _GUEST_PYTHON_PREFIX = "/opt/sage"
 _BOOT_TIMEOUT_BY_DRIVER = {"kvm": 300.0, "qemu": 1200.0}
@@ -166,7 +166,7 @@ class VagrantProvider(Provider):
         connection = self.access.get_connection(machine, "root")
         guest_time = connection.run(["date", "+%s.%N"], root=True, timeout=_SET_CLOCK_TIMEOUT).stdout
         seconds_behind = time.time() - float(guest_time)
-        # Relative, so that it does not matter how long the command takes to start.
+        # Shift the clock by an offset, so that the command's start-up delay does not affect the result.
         connection.run(["date", f"--set={seconds_behind:+.3f} seconds"], root=True, timeout=_SET_CLOCK_TIMEOUT)
 
     def _get_timeout_for_driver(self, timeout_by_driver: Mapping[str, float]) -> float:
