@@ -48,7 +48,7 @@ def download_wheels(directory: Path, *pip_arguments: str) -> list[Path]:
     """
     marker = directory / DOWNLOAD_MARKER_FILE
     if not marker.is_file() or marker.read_text(encoding="utf-8").split("\n") != list(pip_arguments):
-        marker.unlink(missing_ok=True)  # whatever fails below, the next call fetches again
+        marker.unlink(missing_ok=True)  # if a step below fails, the next call downloads again
         for old_wheel in directory.glob("*.whl"):
             old_wheel.unlink()
         argv = [

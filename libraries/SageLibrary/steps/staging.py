@@ -118,7 +118,7 @@ class StagedApplication:
         install_requirements(context, sources.requirements)
         with ThreadPoolExecutor() as pool:
             list(pool.map(partial(self._copy_to_node, archive), context.lab.nodes))
-        for node in context.lab.nodes[1:]:  # in turn, as nodes may share a file system
+        for node in context.lab.nodes[1:]:  # one at a time, because nodes may share a file system
             _run_copy_script(
                 node,
                 [

@@ -96,7 +96,7 @@ class WorkloadRunner:
                         return False
             return True
 
-        # The head runs the work's driver, and a dependency's node runs no Ray.
+        # Do not wait for the head, which runs the workload's driver, or for a dependency's node, which runs no Ray.
         if {"head", *(server.node.name for server in context.dependencies.values())}.isdisjoint(nodes):
             wait_while(targets_are_idle, deadline, interval_seconds=scale_seconds(POLL_SECONDS))
 

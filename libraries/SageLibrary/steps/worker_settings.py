@@ -30,7 +30,7 @@ def override_worker_settings(context: Context, worker: str, settings: Mapping[st
 
 def _apply_settings(context: Context, worker: str, settings: Mapping[str, object]) -> None:
     hosts = [host for host, _ in context.cluster.config.get_workers_ssh_hosts()]
-    if worker not in hosts:  # the test has removed it
+    if worker not in hosts:  # the test has removed the worker
         return
     entry = f"ssh.workers.{hosts.index(worker)}"
     context.configure_for_suite({f"{entry}.{key}": value for key, value in settings.items()})

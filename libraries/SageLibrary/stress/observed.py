@@ -92,7 +92,7 @@ def _find_status_differences(model: ClusterModel, snapshot: ClusterSnapshot, now
 
 
 def _get_expected_states(model: ClusterModel, node: str) -> tuple[NodeState, ...]:
-    if node in model.failed:  # its remaining processes may or may not end
+    if node in model.failed:  # the node's other processes may outlive its killed raylet
         return (NodeState.INCOMPLETE, NodeState.STOPPED)
     return (NodeState.RUNNING if _should_be_running(model, node) else NodeState.STOPPED,)
 

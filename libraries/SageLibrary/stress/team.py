@@ -123,7 +123,7 @@ class MultiControllerRun:
         )
 
     def _run_with_stale_config(self, controller: ControllerNode) -> str:
-        self._run_operation(controller, "start")  # follows earlier moves
+        self._run_operation(controller, "start")  # catch up with any earlier move of the head
         summary = self._run_expecting_success(
             controller, self._rng.choice(["restart", "reconcile", f"head move {self._get_other_head_candidate()}"])
         )
@@ -169,7 +169,7 @@ class MultiControllerRun:
             "True",
         )
         delay = self._rng.uniform(0, scale_seconds(MAX_FAULT_DELAY_SECONDS))
-        time.sleep(delay)  # the moment of the fault, not a wait
+        time.sleep(delay)  # randomises the time of the fault; there is no condition to wait for
         failures = {
             "killed": controller.kill_operation,
             "cut off": controller.machine.unplug,
@@ -185,7 +185,7 @@ class MultiControllerRun:
         target_node = self._rng.choice([self._model.head, *WORKER_NODES])
         self._lab.run(target_node, ["sh", "-c", "kill -KILL $(ps -C raylet,gcs_server -o pid=)"])
         delay = self._rng.uniform(0, scale_seconds(MAX_FAULT_DELAY_SECONDS))
-        time.sleep(delay)  # as above
+        time.sleep(delay)  # randomises how far the repair gets
         if is_disconnected := self._rng.choice([True, False]):
             controller.machine.unplug()
         disconnect_note = f", {controller.node} cut off" if is_disconnected else ""
@@ -258,7 +258,7 @@ class MultiControllerRun:
             return not any(controller.is_operation_running() for controller in self._controllers)
 
         wait_until("all operations ended", are_controllers_idle, bool, OPERATION_TIMEOUT, "True")
-        if self._model.stopped_nodes:  # long enough for any lease to run out, and for a repair to begin
+        if self._model.stopped_nodes:  # watch long enough for any lease to expire and a repair to begin
             assert_value_stays(
                 "the stopped nodes that run Ray",
                 find_restarted_nodes,

@@ -21,7 +21,7 @@ def compute_workload_statistics(history: History, work: str) -> WorkloadStatisti
     answer_counts_by_second = Counter(
         int(request.ended_at - start_time) for request in requests if request.end is RequestOutcome.ANSWERED
     )
-    # The medians leave out the time after the last whole second of requests; the chart has every answer.
+    # The median rates cover only the whole seconds of the sending period. The chart shows every answer.
     send_duration_seconds = max((request.sent_at for request in requests), default=start_time) - start_time
     rates = tuple(answer_counts_by_second[bucket] for bucket in range(int(send_duration_seconds)))
     injected_at = min((fault.injected for fault in history.faults), default=None)

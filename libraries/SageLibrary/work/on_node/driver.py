@@ -59,7 +59,7 @@ class Request:
             answer = await self._work.program.answer(self)
         except asyncio.CancelledError:
             self._log_event("unanswered", seconds=time.monotonic() - self._sent_at)
-        except Exception as error:  # noqa: BLE001 - whatever it is, the history has it, and the checks judge it
+        except Exception as error:  # noqa: BLE001 - every error is logged, and the checks evaluate it later
             self._work.failure_start_times.setdefault(self._key, self._sent_at)
             cause = {
                 "error": type(error).__name__,

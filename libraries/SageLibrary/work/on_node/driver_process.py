@@ -69,7 +69,7 @@ def start_program(directory: Path, request: dict[str, Any]) -> dict[str, Any]:
     with (directory / "pid").open("w", encoding="utf-8") as file:
         file.write(str(process.pid))
         file.flush()
-        os.fsync(file.fileno())  # the directory outlives a power cut
+        os.fsync(file.fileno())  # the PID must survive a power cut, as the directory does
     while _read_file_or_empty(directory, "output").count('"begun"') < request["works"]:
         if process.poll() is not None:
             return {"problem": _read_file_or_empty(directory, "errors") or "it wrote nothing"}
