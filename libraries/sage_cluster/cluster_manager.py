@@ -85,7 +85,7 @@ class ClusterManager:
         the configured jobs and applications are running. A failing worker does not delay the others.
         """
         validate_operation_options(wait=wait, dry_run=dry_run)
-        pack_declared_workloads(self._shared_config)  # a wrong Serve config is reported before anything starts
+        pack_declared_workloads(self._shared_config)  # report an invalid Serve config before anything starts
         if dry_run:
             return self._dry_run("start cluster", lambda: self._plan_start(self._plans.plan_start))
         return self._run_operation(_make_cluster_operation("start"), wait, self._start)
@@ -103,7 +103,7 @@ class ClusterManager:
         current_operation = self.operations.current()
         if (
             current_operation is not None and get_operation_kind(current_operation) is Kind.REPAIR
-        ):  # a hung repair would never yield
+        ):  # a hung repair would never release the cluster lock
             _run_and_capture_error("end the supervisor", self.supervision.end)
         return self._run_operation(_make_cluster_operation("stop", force=force), wait, lambda: self._stop(force))
 
@@ -188,7 +188,7 @@ class ClusterManager:
         def reconcile() -> list[OperationResult]:
             if (
                 keys := get_keys_to_override()
-            ) and not self._shared_config.adopted_edits:  # adopted edits come from another file
+            ) and not self._shared_config.adopted_edits:  # adopted edits come from another operator's file
                 self._shared_config.mark_edited(keys)
                 self._coordinator.publish_running_operation()
             warnings = FormerHeadTracker(self._context).stop_reachable_heads()
@@ -258,7 +258,7 @@ class ClusterManager:
         The service runs on this machine, or on the head if ``on_head`` is true. Raises ConfigError if
         ``recovery.enabled`` is false.
         """
-        from sage_cluster.supervision.service import LocalService  # noqa: PLC0415 - it loads the deployment
+        from sage_cluster.supervision.service import LocalService  # noqa: PLC0415 - loads deployment code
 
         validate_operation_options(wait=wait, on_head=on_head)
         if not self._shared_config.load().recovery.enabled:
@@ -389,7 +389,7 @@ class ClusterManager:
         return run_and_collect_results(operation, plan, dry_run=True)
 
     def _run_operation(self, operation: Operation | str, wait: float, work: OperationBody) -> OperationResult:
-        self._shared_config.load()  # a wrong configuration is reported at once, not after the wait
+        self._shared_config.load()  # report an invalid configuration before waiting for the lock
         return self.operations.run(operation, work, wait=wait)
 
     def _add_workers(self, address: str) -> OperationResult:
@@ -420,7 +420,7 @@ class ClusterManager:
         """Create an `EnvironmentRollout` that installs Python and Ray. Return None if the nodes provide their own."""
         if not self._shared_config.load().uses_managed_environment:
             return None
-        from sage_cluster.environment_rollout import EnvironmentRollout  # noqa: PLC0415 - it loads the deployment
+        from sage_cluster.environment_rollout import EnvironmentRollout  # noqa: PLC0415 - loads deployment code
 
         return EnvironmentRollout(self._context, is_restart=is_restart, check=check)
 
@@ -534,7 +534,7 @@ class ClusterManager:
         supervisor_processes: list[subprocess.Popen[bytes] | None] = []
 
         def launch_supervisor() -> None:
-            # A restart leaves its nodes wanted, so the supervisor keeps trying if the head fails to start.
+            # A restart keeps the nodes marked as wanted, so the supervisor retries if the head fails to start.
             if self._needs_supervisor():
                 supervisor_processes.append(self.supervision.begin())
 
@@ -589,7 +589,7 @@ def _make_cluster_operation(action: str, **options: bool) -> Operation:
 
 
 def _make_head_service(context: ClusterContext) -> HeadService:
-    from sage_cluster.supervision.service import HeadService  # noqa: PLC0415 - it loads the deployment
+    from sage_cluster.supervision.service import HeadService  # noqa: PLC0415 - loads deployment code
 
     return HeadService(context)
 

@@ -174,7 +174,7 @@ class ClusterReport:
                 f"an operation of {entry.author} did not end{hint}; to complete it: {entry.command}"
             )
         holder = None if unfinished_operations else self._context.operations.interrupted()
-        if holder and get_operation_kind(holder) in (Kind.REPAIR, Kind.OTHER):  # the record does not list these
+        if holder and get_operation_kind(holder) in (Kind.REPAIR, Kind.OTHER):  # the shared state omits these kinds
             description = f"'{holder['operation']}' of process {holder['pid']}, begun {holder['since']}"
             yield f"{description}, did not end: start or stop again"
 
@@ -239,7 +239,7 @@ class ClusterReport:
         if any(
             key[0] in JOB_AND_SERVE_SECTIONS for key in comparison.newer_cluster_settings
         ) and not comparison.get_unrecorded_edits(lambda key: key[0] in JOB_AND_SERVE_SECTIONS):
-            return  # the recorded work is in effect, though its digest depends on the order of its applications
+            return  # the cluster's recorded workloads apply; the digests could differ merely by application order
         if self._config.head.host in self._get_desired_node_names() and digest != self._intent.value(WORK_DIGEST_KEY):
             yield "the work in this configuration differs from the cluster's: sage-cluster reconcile applies it"
 

@@ -74,7 +74,7 @@ def ssh(call: CliInvocation, node: str, command: tuple[str, ...]) -> None:
     options = {
         "User": user,
         "IdentityFile": key,
-        "IdentitiesOnly": "yes" if key else "",  # sshd hangs up after some of the agent's other keys (MaxAuthTries)
+        "IdentitiesOnly": "yes" if key else "",  # trying the agent's other keys could exceed sshd's MaxAuthTries
         "UserKnownHostsFile": known_hosts,
         "Port": "" if target.port == SSH_PORT else str(target.port),
         "StrictHostKeyChecking": "accept-new" if settings.host_keys == "accept-new" else "yes",
@@ -86,7 +86,7 @@ def ssh(call: CliInvocation, node: str, command: tuple[str, ...]) -> None:
     remote_command = [_wrap_in_ray_environment(call.node(node), remote_command)]
     sys.stdout.flush()
     try:
-        os.execvp("ssh", ["ssh", *flags, "--", target.host, *remote_command])  # noqa: S606 - no shell is the point
+        os.execvp("ssh", ["ssh", *flags, "--", target.host, *remote_command])  # noqa: S606 - avoids a shell on purpose
     except FileNotFoundError:
         click.echo("ssh: command not found; install openssh-client", err=True)
         sys.exit(COMMAND_NOT_FOUND_STATUS)

@@ -127,7 +127,7 @@ def submit(
     from sage_cluster.cli.job_client import open_job_client
 
     if len(arguments) == 1 and " " in arguments[0] and not os.path.lexists(Path(working_dir or ".", arguments[0])):
-        arguments = ("sh", "-c", *arguments)  # Ray would take the whole line for a program's name
+        arguments = ("sh", "-c", *arguments)  # Ray would treat the whole line as a program name
     environment = _read_runtime_env(runtime_env, runtime_env_json)
     if not no_upload:
         environment["working_dir"] = working_dir or environment.get("working_dir") or "."

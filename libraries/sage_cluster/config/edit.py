@@ -225,9 +225,9 @@ class _YamlEditor:
             if keep_mask[index]:
                 continue
             if is_flow_collection and any(keep_mask[:index]):
-                start = spans[index - 1][1]  # noqa: PLW2901 - the separator before it goes too
+                start = spans[index - 1][1]  # noqa: PLW2901 - also remove the preceding separator
             elif is_flow_collection and index + 1 < len(spans):
-                end = spans[index + 1][0]  # noqa: PLW2901 - the separator behind it goes too
+                end = spans[index + 1][0]  # noqa: PLW2901 - also remove the following separator
             elif not is_flow_collection:
                 start, end = self._extend_to_whole_lines(start, end, spans[index + 1 :])  # noqa: PLW2901
             self.text_edits.append((start, end, ""))

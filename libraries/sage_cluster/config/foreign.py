@@ -31,7 +31,7 @@ def detect_foreign_format(data: Mapping[Any, Any]) -> str:
 
     Return "" if the file is a sage-cluster configuration, or if its format is unknown.
     """
-    if is_inventory(data):  # first, as its groups may be named head and worker
+    if is_inventory(data):  # checked first, because an inventory's groups may be named head and worker
         return "ansible"
     has_config_keys = bool(data.keys() & Config.model_fields.keys())
     provider = data.get("provider")

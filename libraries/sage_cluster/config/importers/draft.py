@@ -63,8 +63,8 @@ class DraftConfig:
             self.record_omission(source, f"there is no {section}.{key}")
             return
         try:
-            # Disable the dashboard, so that a port is not rejected for clashing with a default port that a later option
-            # may change.
+            # Validate with the dashboard disabled. Otherwise, a port could be rejected for clashing with a default
+            # port, even though a later option may change that default.
             model.model_validate({"dashboard": False, key: value})
         except ValidationError:
             self.record_omission(source, f"{section}.{key} has to be {model.model_fields[key].description}")
@@ -76,7 +76,7 @@ class DraftConfig:
         self.left_out.append(f"{redact_secrets(item)}: {reason}")
 
     def record_omitted_keys(self, data: Mapping[Any, Any], imported_keys: Collection[str], prefix: str = "") -> None:
-        """Record the keys of ``data`` that were not imported, that is, those missing from ``imported_keys``.
+        """Record an omission for each key of ``data`` that is missing from ``imported_keys``.
 
         Keys with empty values are skipped.
         """

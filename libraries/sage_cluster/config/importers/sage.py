@@ -18,7 +18,7 @@ _CONFIG_KEYS_BY_SAGE_KEY = {
         **{f"worker_{key}": [("worker", key)] for key in ("bind_host", "temp_dir", "log_dir")},
         **{key: [("head", key), ("worker", key)] for key in ("num_cpus", "num_gpus", "object_store_memory")},
     },
-    # In this format `remote` applies to the head too; in a configuration it applies only to the workers.
+    # SAGE applies `remote` to the head too, whereas sage-cluster applies it only to the workers.
     "remote": {
         **{key: [("head", key), ("remote", key)] for key in ("conda_env", "python_path", "ray_command")},
         "sage_home": [("remote", "sage_home")],
