@@ -58,12 +58,14 @@ def main(context: click.Context, only: str | None, repeat: int | None, quick: bo
     """Run the benchmarks, print tables and write results/benchmarks.json. Creating the labs requires root."""
     if context.invoked_subcommand:
         return
-    kinds = only.split(",") if only else list(BENCHMARK_NAMES)
-    if unknown_kinds := set(kinds) - set(BENCHMARK_NAMES):
-        raise click.UsageError(f"--only {','.join(sorted(unknown_kinds))}: there are {', '.join(BENCHMARK_NAMES)}")
+    benchmark_names = only.split(",") if only else list(BENCHMARK_NAMES)
+    if unknown_names := set(benchmark_names) - set(BENCHMARK_NAMES):
+        raise click.UsageError(f"--only {','.join(sorted(unknown_names))}: there are {', '.join(BENCHMARK_NAMES)}")
     command = shlex.join(["python", "-m", "benchmarks", *sys.argv[1:]])
     rounds = repeat or (1 if quick else DEFAULT_ROUNDS)
-    results = run_benchmark_suite(kinds, rounds, is_quick_run=quick, is_full_run=full, command=command, output=output)
+    results = run_benchmark_suite(
+        benchmark_names, rounds, is_quick_run=quick, is_full_run=full, command=command, output_path=output
+    )
     tables.print_tables(results, Console())
     click.echo(f"results: {output}")
     if any(measurement.get("error") for measurement in results["measurements"].values()):

@@ -35,14 +35,14 @@ INSTALL_COMMAND = (
 )
 
 
-def measure_bare_nodes(name: str, workers: int, repeat: int) -> dict[str, Any]:
+def measure_bare_nodes(lab_name: str, workers: int, repeat: int) -> dict[str, Any]:
     """Install Ray, start the cluster and run a task on every node, ``repeat`` times for each variant."""
     package_cache = PackageCache(DeployConfig(), log)
     package_files = list(
-        package_cache.fetch_files(package_cache.resolve_lock_file(PYTHON_VERSION, RAY_VERSION, PLATFORM), PLATFORM)
+        package_cache.fetch_files(package_cache.resolve_lockfile(PYTHON_VERSION, RAY_VERSION, PLATFORM), PLATFORM)
     )
     samples = []
-    with temporary_lab(name, workers) as lab:
+    with temporary_lab(lab_name, workers) as lab:
         config = ConfigManager(lab.config_path)
         for section in ("head", "remote"):
             config.set(f"{section}.python_path", f"{INSTALL_PREFIX}/bin/python")

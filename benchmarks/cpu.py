@@ -27,7 +27,7 @@ class CpuUsage:
     """A reading of three CPU time counters, in seconds: the whole machine's, the lab's and this process's."""
 
     machine_cpu_seconds: float
-    lab: float
+    lab_cpu_seconds: float
     process_cpu_seconds: float
     timestamp: float
 
@@ -56,7 +56,7 @@ class CpuUsage:
         """
         background_cpu_seconds = (
             (self.machine_cpu_seconds - start_usage.machine_cpu_seconds)
-            - (self.lab - start_usage.lab)
+            - (self.lab_cpu_seconds - start_usage.lab_cpu_seconds)
             - (self.process_cpu_seconds - start_usage.process_cpu_seconds)
         )
         return max(0.0, background_cpu_seconds / max(self.timestamp - start_usage.timestamp, 0.01))
@@ -88,13 +88,13 @@ def _read_machine_cpu_seconds() -> float:
     return sum(int(fields[column]) for column in PROC_STAT_BUSY_COLUMNS) / os.sysconf("SC_CLK_TCK")
 
 
-def _read_lab_cpu_seconds(name: str) -> float:
-    for hierarchy in cgroups.list_hierarchies() if name else []:
-        group = hierarchy / cgroups.PARENT_CGROUP / name
-        if (group / "cpuacct.usage").exists():  # cgroup v1, nanoseconds
-            return int((group / "cpuacct.usage").read_text(encoding="ascii")) / 1e9
-        if (group / "cpu.stat").exists():  # cgroup v2, microseconds; v1's cpu.stat has no usage
-            usage = dict(line.split() for line in (group / "cpu.stat").read_text(encoding="ascii").splitlines())
+def _read_lab_cpu_seconds(lab_name: str) -> float:
+    for hierarchy in cgroups.list_hierarchies() if lab_name else []:
+        cgroup_path = hierarchy / cgroups.PARENT_CGROUP / lab_name
+        if (cgroup_path / "cpuacct.usage").exists():  # cgroup v1, nanoseconds
+            return int((cgroup_path / "cpuacct.usage").read_text(encoding="ascii")) / 1e9
+        if (cgroup_path / "cpu.stat").exists():  # cgroup v2, microseconds; v1's cpu.stat has no usage
+            usage = dict(line.split() for line in (cgroup_path / "cpu.stat").read_text(encoding="ascii").splitlines())
             if "usage_usec" in usage:
                 return int(usage["usage_usec"]) / 1e6
     return 0.0

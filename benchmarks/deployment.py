@@ -59,39 +59,43 @@ print(re.search(r"VmHWM:\\s*(\\d+)", open("/proc/self/status").read())[1])
 """
 
 
-def measure_deployment(name: str, workers: int, repeat: int, size: str = "4MB") -> dict[str, Any]:
+def measure_deployment(lab_name: str, workers: int, repeat: int, project_size: str = "4MB") -> dict[str, Any]:
     """Time the deployment of a project with sage-cluster and with rsync, ``repeat`` times.
 
     Each sample is labelled with the tool and one of `DEPLOYMENT_CASES`, for example "rsync unchanged".
     """
-    requirements = REQUIREMENTS_BY_SIZE[size].split()
+    requirements = REQUIREMENTS_BY_SIZE[project_size].split()
     with tempfile.TemporaryDirectory() as directory:
         root = Path(directory)
-        projects = [_make_project(root / str(version), version) for version in (1, 2)]
+        project_dirs = [_make_project(root / str(version), version) for version in (1, 2)]
         (root / "wheels").mkdir()
         if requirements:  # download first: the lab's network has no package index
             _run_python("-m", "pip", "download", "--only-binary=:all:", f"--dest={root}/wheels", *requirements)
-        with temporary_lab(name, workers) as lab:
+        with temporary_lab(lab_name, workers) as lab:
             config = ConfigManager(lab.config_path)
             config.set("deploy.wheels", f"{root}/wheels")
             config.set("deploy.cache", f"{root}/cache")
             config.set("deploy.requirements", requirements)
             # Measure peak memory in a new process with an empty cache. This also fills the cache for the rounds.
             peak_memory_bytes = (
-                int(_run_python("-c", PEAK_MEMORY_SCRIPT, str(lab.config_path), str(next(projects[0].glob("*.whl")))))
+                int(
+                    _run_python(
+                        "-c", PEAK_MEMORY_SCRIPT, str(lab.config_path), str(next(project_dirs[0].glob("*.whl")))
+                    )
+                )
                 * 1024
             )
-            for wheel in [*root.glob("cache/needed/*/*.whl"), *projects[0].glob("*.whl")]:
+            for wheel in [*root.glob("cache/needed/*/*.whl"), *project_dirs[0].glob("*.whl")]:
                 shutil.unpack_archive(wheel, root / "site", "zip")
             os.sync()  # else the kernel writes these files during the first round
             samples = [
-                sample for number in range(repeat) for sample in _run_round(lab, number, projects, root / "site")
+                sample for number in range(repeat) for sample in _run_round(lab, number, project_dirs, root / "site")
             ]
-        sizes = [path.stat().st_size for path in (root / "site").rglob("*") if path.is_file()]
+        file_sizes = [path.stat().st_size for path in (root / "site").rglob("*") if path.is_file()]
     return {
         "workers": workers,
-        "files": len(sizes),
-        "bytes": sum(sizes),
+        "files": len(file_sizes),
+        "bytes": sum(file_sizes),
         "memory": peak_memory_bytes,
         "cases": list(DEPLOYMENT_CASES),
         "samples": [sample.to_dict() for sample in samples],
@@ -173,8 +177,8 @@ def _deploy_with_manager(lab: Lab, directory: Path) -> dict[str, Any]:
 def _deploy_with_rsync(lab: Lab, site_packages: Path, tool: str) -> dict[str, Any]:
     """Run rsync to all nodes in parallel. Like sage-cluster, each rsync checks the node's host key."""
     settings = ConfigManager(lab.config_path).load().ssh
-    program = shutil.which("rsync")
-    if not program:
+    rsync_path = shutil.which("rsync")
+    if not rsync_path:
         raise BenchmarkError("there is no rsync", where="this machine", fix="provision/controller/install.sh bench")
     options, ssh_options = RSYNC_AND_SSH_OPTIONS[tool]
     ssh_command = [
@@ -187,15 +191,15 @@ def _deploy_with_rsync(lab: Lab, site_packages: Path, tool: str) -> dict[str, An
     ]
     ssh_command += ["-o", "StrictHostKeyChecking=yes", "-o", "BatchMode=yes"]
 
-    def send(host: str) -> None:
-        argv = [program, *options, "--delete", "-e", shlex.join(ssh_command), f"{site_packages}/"]
+    def rsync_to_host(host: str) -> None:
+        argv = [rsync_path, *options, "--delete", "-e", shlex.join(ssh_command), f"{site_packages}/"]
         argv.append(f"{settings.user}@{host}:bench-rsync/")
         result = subprocess.run(argv, capture_output=True, text=True, timeout=RSYNC_TIMEOUT_SECONDS, check=False)
         if result.returncode:
             raise BenchmarkError(result.stderr[-1000:], where=f"rsync to {host}", fix="run it by hand")
 
     with ThreadPoolExecutor(max_workers=len(lab.nodes)) as executor:
-        list(executor.map(send, (node.name for node in lab.nodes)))
+        list(executor.map(rsync_to_host, (node.name for node in lab.nodes)))
     return {}
 
 

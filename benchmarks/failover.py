@@ -59,13 +59,13 @@ print(f"result={count / (time.monotonic() - began)}")
 """
 
 
-def measure_failover(name: str, repeat: int) -> dict[str, Any]:
+def measure_failover(lab_name: str, repeat: int) -> dict[str, Any]:
     """Measure failover delay and throughput ``repeat`` times with each keepalive setting. Raises BenchmarkError."""
     topology = Topology.from_mapping(
         {"workers": len(OUTAGE_SECONDS_BY_CASE) * repeat, "memory": "6 GiB"}, where="failover"
     )
-    lab = Lab.up(topology, name=name, report=log)
-    values: dict[str, dict[str, list[float]]] = {
+    lab = Lab.up(topology, name=lab_name, report=log)
+    results_by_metric: dict[str, dict[str, list[float]]] = {
         metric: {FAST_KEEPALIVE_VARIANT: [], RAY_DEFAULT_VARIANT: []}
         for metric in (*OUTAGE_SECONDS_BY_CASE, THROUGHPUT_METRIC)
     }
@@ -75,11 +75,13 @@ def measure_failover(name: str, repeat: int) -> dict[str, Any]:
         for round_index in range(repeat):
             for variant in order_variants_for_round(list(KEEPALIVE_BY_VARIANT), round_index):
                 with _running_cluster(lab, variant, workers[:1]):
-                    values[THROUGHPUT_METRIC][variant].append(_run_measurement_script(lab, THROUGHPUT_SCRIPT))
+                    results_by_metric[THROUGHPUT_METRIC][variant].append(
+                        _run_measurement_script(lab, THROUGHPUT_SCRIPT)
+                    )
         for variant in KEEPALIVE_BY_VARIANT:
             with _running_cluster(lab, variant, workers):
                 for outage_case, seconds in _measure_task_delays_from_power_cuts(lab, workers):
-                    values[outage_case][variant].append(seconds)
+                    results_by_metric[outage_case][variant].append(seconds)
     finally:
         lab.down()
     return {
@@ -87,7 +89,7 @@ def measure_failover(name: str, repeat: int) -> dict[str, Any]:
             **values_by_variant,
             "ratio": median(values_by_variant[FAST_KEEPALIVE_VARIANT]) / median(values_by_variant[RAY_DEFAULT_VARIANT]),
         }
-        for metric, values_by_variant in values.items()
+        for metric, values_by_variant in results_by_metric.items()
     }
 
 

@@ -24,7 +24,7 @@ QUICK_CONNECTION_CASES = (("fresh", 50), ("warm", 50))
 CLIENT_TIMEOUT_SECONDS = 120.0
 
 
-def measure_fanout(name: str, workers: int, repeat: int, cases: tuple[tuple[str, int], ...]) -> dict[str, Any]:
+def measure_fanout(lab_name: str, workers: int, repeat: int, cases: tuple[tuple[str, int], ...]) -> dict[str, Any]:
     """Benchmark each SSH client ``repeat`` times, using a new process for each run.
 
     Each item of ``cases`` gives the kind and number of connections, such as ``("fresh", 50)``. A sample is labelled
@@ -32,7 +32,7 @@ def measure_fanout(name: str, workers: int, repeat: int, cases: tuple[tuple[str,
     """
     samples: list[Sample] = []
     clients = (*CLIENT_NAMES, *([ANSIBLE_CLIENT] if ANSIBLE_PLAYBOOK_EXECUTABLE.exists() else []))
-    lab = Lab.up(Topology.of(workers=workers), name=name, report=log)
+    lab = Lab.up(Topology.of(workers=workers), name=lab_name, report=log)
     try:
         for round_index in range(repeat):
             for kind, count in cases:
@@ -79,7 +79,7 @@ def _measure_in_subprocess(
                 client,
                 connection_kind,
                 str(connection_count),
-                seconds=CLIENT_TIMEOUT_SECONDS,
+                timeout_seconds=CLIENT_TIMEOUT_SECONDS,
             )
         )
         return {}

@@ -34,26 +34,27 @@ def run_ansible(
     If ``reuse_connections`` is true, an untimed run opens the connections first (ControlPersist). Raises
     BenchmarkError.
     """
-    with TemporaryDirectory(prefix="ansible-") as name:
-        directory = Path(name)
+    with TemporaryDirectory(prefix="ansible-") as temp_dir:
+        directory = Path(temp_dir)
         # Give each connection its own alias and socket; otherwise connections to the same host would be shared.
-        lines = [
-            f"n{number} ansible_host={host} ansible_control_path={name}/n{number}" for number, host in enumerate(hosts)
+        inventory_lines = [
+            f"n{number} ansible_host={host} ansible_control_path={temp_dir}/n{number}"
+            for number, host in enumerate(hosts)
         ]
-        (directory / "hosts").write_text("\n".join(lines) + "\n", encoding="utf-8")
+        (directory / "hosts").write_text("\n".join(inventory_lines) + "\n", encoding="utf-8")
         (directory / "play.yaml").write_text(PLAYBOOK_TEMPLATE.format(command="true"), encoding="utf-8")
         known_hosts_option = f"-o UserKnownHostsFile={settings.known_hosts}"
         control_options = PERSISTENT_SSH_OPTIONS if reuse_connections else NON_PERSISTENT_SSH_OPTIONS
         environ = {
             **os.environ,
             "LC_ALL": "C.UTF-8",
-            "ANSIBLE_LOCAL_TEMP": name,
+            "ANSIBLE_LOCAL_TEMP": temp_dir,
             "ANSIBLE_PIPELINING": "True",
             "ANSIBLE_STDOUT_CALLBACK": "ansible.builtin.minimal",
             "ANSIBLE_SSH_ARGS": f"{control_options} {known_hosts_option}",
         }
-        argv = [str(program), "-i", name + "/hosts", "-f", str(forks), "-u", settings.user or ""]
-        argv += ["--private-key", settings.key_path or "", name + "/play.yaml"]
+        argv = [str(program), "-i", temp_dir + "/hosts", "-f", str(forks), "-u", settings.user or ""]
+        argv += ["--private-key", settings.key_path or "", temp_dir + "/play.yaml"]
         try:
             if reuse_connections:
                 _run_playbook(argv, environ)
@@ -62,7 +63,7 @@ def run_ansible(
             return {"wall": time.monotonic() - started_at, "cpu": _read_child_cpu_seconds() - cpu_before}
         finally:
             for number, host in enumerate(hosts if reuse_connections else ()):
-                exit_command = ["ssh", "-O", "exit", "-o", f"ControlPath={name}/n{number}", host]
+                exit_command = ["ssh", "-O", "exit", "-o", f"ControlPath={temp_dir}/n{number}", host]
                 subprocess.run(exit_command, capture_output=True, timeout=TIMEOUT_SECONDS, check=False)
 
 

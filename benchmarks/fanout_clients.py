@@ -70,13 +70,15 @@ def run_with_ssh_pool(
     if reuse_connections:
         map_in_parallel(connections, run, CONCURRENCY)
     with measure_time() as timing:
-        answers = map_in_parallel(connections, run, CONCURRENCY)
+        results = map_in_parallel(connections, run, CONCURRENCY)
     for pool, _ in connections:
         pool.close()
-    for _, answer in answers:
-        if isinstance(answer, SageError):
-            raise answer
-    return timing, [answer for _, answer in answers if not isinstance(answer, SageError)]
+    for _, exit_code_or_error in results:
+        if isinstance(exit_code_or_error, SageError):
+            raise exit_code_or_error
+    return timing, [
+        exit_code_or_error for _, exit_code_or_error in results if not isinstance(exit_code_or_error, SageError)
+    ]
 
 
 def run_with_asyncssh(

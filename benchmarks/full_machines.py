@@ -15,7 +15,7 @@ MACHINE_COUNTS = (1, 3, 6, 12)
 IDLE_MEASUREMENT_SECONDS = 5.0
 
 
-def measure_machine_boots(name: str, machine_counts: Sequence[int]) -> list[dict[str, Any]]:
+def measure_machine_boots(lab_name: str, machine_counts: Sequence[int]) -> list[dict[str, Any]]:
     """Boot a User Mode Linux lab of each size in turn, and return one row per size. Raises LabError.
 
     ``seconds`` is the time from power-on until all machines accept SSH logins. ``cpu`` is their CPU time in that
@@ -23,33 +23,33 @@ def measure_machine_boots(name: str, machine_counts: Sequence[int]) -> list[dict
     cache.
     """
     rows = []
-    for size in machine_counts:
+    for machine_count in machine_counts:
         usage_by_step: dict[str, CpuUsage] = {}
 
         def record_usage(progress_message: str, usage_by_step: dict[str, CpuUsage] = usage_by_step) -> None:
-            usage_by_step[progress_message.partition(" (")[0]] = CpuUsage.now(name)
+            usage_by_step[progress_message.partition(" (")[0]] = CpuUsage.now(lab_name)
 
-        lab = Lab.up(Topology.of(workers=size - 1), name, record_usage, provider="uml")
+        lab = Lab.up(Topology.of(workers=machine_count - 1), lab_name, record_usage, provider="uml")
         try:
-            usage_before_idle = CpuUsage.now(name)
+            usage_before_idle = CpuUsage.now(lab_name)
             time.sleep(IDLE_MEASUREMENT_SECONDS)  # the measurement interval
-            usage_after_idle = CpuUsage.now(name)
-            memory = sum(node.memory_used for node in lab.status())
+            usage_after_idle = CpuUsage.now(lab_name)
+            memory_bytes = sum(node.memory_used for node in lab.status())
         finally:
             lab.down()
         usage_before_boot = usage_by_step["network laid"]
         usage_after_boot = usage_by_step["all machines answer over SSH"]
         rows.append(
             {
-                "machines": size,
+                "machines": machine_count,
                 "seconds": round(usage_after_boot.timestamp - usage_before_boot.timestamp, 1),
-                "cpu": round(usage_after_boot.lab - usage_before_boot.lab, 1),
+                "cpu": round(usage_after_boot.lab_cpu_seconds - usage_before_boot.lab_cpu_seconds, 1),
                 "idle cores": round(
-                    (usage_after_idle.lab - usage_before_idle.lab)
+                    (usage_after_idle.lab_cpu_seconds - usage_before_idle.lab_cpu_seconds)
                     / (usage_after_idle.timestamp - usage_before_idle.timestamp),
                     2,
                 ),
-                "memory": memory // MIB,
+                "memory": memory_bytes // MIB,
             }
         )
         log(str(rows[-1]))

@@ -28,14 +28,14 @@ def temporary_lab(name: str, workers: int) -> Iterator[Lab]:
         lab.down()
 
 
-def run_in_subprocess(*arguments: str, seconds: float, module: str = "benchmarks") -> dict[str, Any]:
+def run_in_subprocess(*arguments: str, timeout_seconds: float, module: str = "benchmarks") -> dict[str, Any]:
     """Run ``python -m module`` with these arguments, and return its JSON output. Raises BenchmarkError."""
     command = wrap_to_die_with_parent([sys.executable, "-m", module, *arguments])
-    result = subprocess.run(command, capture_output=True, text=True, timeout=seconds, check=False)
+    result = subprocess.run(command, capture_output=True, text=True, timeout=timeout_seconds, check=False)
     if result.returncode:
         raise BenchmarkError(result.stderr.strip()[-3000:], where=" ".join(arguments), fix="run it alone")
-    answer: dict[str, Any] = json.loads(result.stdout)
-    return answer
+    parsed_output: dict[str, Any] = json.loads(result.stdout)
+    return parsed_output
 
 
 def log(text: str) -> None:

@@ -17,19 +17,21 @@ from benchmarks.samples import Sample, measure_call, order_variants_for_round
 COMMAND_TIMEOUT_SECONDS = 120.0
 
 
-def measure_lab_up_and_down(name: str, worker_counts: list[int], repeat: int) -> dict[str, Any]:
+def measure_lab_up_and_down(lab_name_prefix: str, worker_counts: list[int], repeat: int) -> dict[str, Any]:
     """Time `sage-lab up` and `sage-lab down` for each worker count in ``worker_counts``, ``repeat`` times.
 
     Each sample is labelled with the command and the total number of nodes, for example "up 4".
     """
     samples: list[Sample] = []
     for round_index in range(repeat):
-        for size in order_variants_for_round([str(size) for size in worker_counts], round_index):
-            node_count = int(size) + 1
-            lab = f"{name}-{size}"
+        for worker_count in order_variants_for_round(
+            [str(worker_count) for worker_count in worker_counts], round_index
+        ):
+            node_count = int(worker_count) + 1
+            lab_name = f"{lab_name_prefix}-{worker_count}"
             initial_background_cores = wait_for_idle_cpu()
-            start_lab = partial(_run_sage_lab, "up", "--workers", size, "--name", lab)
-            stop_lab = partial(_run_sage_lab, "down", "--name", lab)
+            start_lab = partial(_run_sage_lab, "up", "--workers", worker_count, "--name", lab_name)
+            stop_lab = partial(_run_sage_lab, "down", "--name", lab_name)
             new_samples = [
                 measure_call(f"up {node_count}", round_index, start_lab),
                 measure_call(f"down {node_count}", round_index, stop_lab),
@@ -40,7 +42,10 @@ def measure_lab_up_and_down(name: str, worker_counts: list[int], repeat: int) ->
             samples += [replace(sample, others_cores=background_cores) for sample in new_samples]
             for sample in samples[-2:]:
                 log(f"lab, round {round_index + 1}, {sample.way} nodes: {sample.seconds:.2f} s")
-    return {"nodes": [size + 1 for size in worker_counts], "samples": [sample.to_dict() for sample in samples]}
+    return {
+        "nodes": [worker_count + 1 for worker_count in worker_counts],
+        "samples": [sample.to_dict() for sample in samples],
+    }
 
 
 def _run_sage_lab(*arguments: str) -> dict[str, Any]:

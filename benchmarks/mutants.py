@@ -52,7 +52,7 @@ PYTEST_ARGUMENTS = [
     "tests/unit/sage_cluster",
 ]
 TEST_TIMEOUT_SECONDS = 300
-SKIPPED_MUTATION_OPERATOR_PATTERN = re.compile(
+SKIPPED_OPERATOR_PATTERN = re.compile(
     "BinaryOperator_(?!Add_Sub|Sub_Add)|UnaryOperator_(?!Delete_Not)"
     "|ComparisonOperator_(?!Eq_NotEq|NotEq_Eq|Is_IsNot|IsNot_Is|Lt_LtE|LtE_Lt|Gt_GtE|GtE_Gt)"
 )
@@ -104,13 +104,15 @@ def generate_mutants(module: Path, seed: int) -> list[MutationSpec]:
     function_nodes = [
         node for node in ast.walk(ast.parse(module.read_text("utf-8"))) if isinstance(node, ast.FunctionDef)
     ]
-    lines = {line for node in function_nodes for line in range(node.body[0].lineno, (node.end_lineno or 0) + 1)}
+    body_line_numbers = {
+        line for node in function_nodes for line in range(node.body[0].lineno, (node.end_lineno or 0) + 1)
+    }
     mutations = [item.mutations[0] for item in _all_work_items([module], {})]
     random.Random(seed).shuffle(mutations)
     candidates = [
         spec
         for spec in mutations
-        if spec.start_pos[0] in lines and not SKIPPED_MUTATION_OPERATOR_PATTERN.search(spec.operator_name)
+        if spec.start_pos[0] in body_line_numbers and not SKIPPED_OPERATOR_PATTERN.search(spec.operator_name)
     ]
     return list({mutation.start_pos: mutation for mutation in candidates}.values())
 

@@ -39,12 +39,17 @@ def build_deployments_table(measurements: Measurements) -> Table:
     table = Table(*columns, title="deployment compared with rsync", title_justify="left")
     for measurement in (value for name, value in measurements.items() if name.startswith("deployment")):
         samples = [Sample.from_dict(sample) for sample in measurement.get("samples", [])]
-        memory = f"{measurement['memory'] / MIB:.0f}" if "memory" in measurement else "-"
+        memory_cell = f"{measurement['memory'] / MIB:.0f}" if "memory" in measurement else "-"
         for case in measurement.get("cases", []):
-            variant, size = f"{MANAGER_VARIANT} {case}", f"{measurement['bytes'] / 1e6:.0f}"
+            variant, megabytes_cell = f"{MANAGER_VARIANT} {case}", f"{measurement['bytes'] / 1e6:.0f}"
             ratios = (format_ratio(samples, variant, f"{peer} {case}") for peer in (RSYNC_VARIANT, TUNED_RSYNC_VARIANT))
             table.add_row(
-                str(measurement["workers"]), size, memory, case, format_sample_times(samples, variant), *ratios
+                str(measurement["workers"]),
+                megabytes_cell,
+                memory_cell,
+                case,
+                format_sample_times(samples, variant),
+                *ratios,
             )
     return table
 

@@ -40,12 +40,12 @@ ENABLE_LINGER_COMMAND = (
 )
 
 
-def measure_power_on(name: str, workers: int, repeat: int) -> dict[str, Any]:
+def measure_power_on(lab_name: str, workers: int, repeat: int) -> dict[str, Any]:
     """Cut the power of all machines and time their recovery, alternating between automatic and manual restarts.
 
     Raises BenchmarkError.
     """
-    lab = Lab.up(Topology.of(workers=workers), name, log, provider="uml")
+    lab = Lab.up(Topology.of(workers=workers), lab_name, log, provider="uml")
     try:
         with closing(ClusterManager(ConfigManager(lab.config_path))) as manager:
             _install_application(lab, manager)
@@ -61,7 +61,7 @@ def measure_power_on(name: str, workers: int, repeat: int) -> dict[str, Any]:
                                 variant,
                                 round_index,
                                 partial(_power_on_and_wait_for_service, lab, manager, variant),
-                                name,
+                                lab_name,
                             )
                         )
                     log(f"{variant}: {samples[-1].seconds:.1f} s {samples[-1].error}")

@@ -26,7 +26,7 @@ def wait_for_all_nodes_alive(
     while True:
         alive_names_or_error: object
         try:
-            all_node_rows = query_nodes(head_address, config.head.dashboard_port, seconds=QUERY_TIMEOUT_SECONDS)
+            all_node_rows = query_nodes(head_address, config.head.dashboard_port, timeout_seconds=QUERY_TIMEOUT_SECONDS)
             rows = [row for row in all_node_rows if row["state"] == ALIVE]
             alive_names_or_error = sorted(row["node_name"] for row in rows)
             if alive_names_or_error == expected_names:
@@ -42,9 +42,9 @@ def wait_for_all_nodes_alive(
         time.sleep(POLL_SECONDS)
 
 
-def get_last_registration_time(rows: list[dict[str, Any]]) -> float:
+def get_last_registration_time(node_rows: list[dict[str, Any]]) -> float:
     """Return the Unix time at which the last node joined Ray. Lab nodes share this machine's clock."""
-    return float(max(row["start_time_ms"] for row in rows)) / 1000
+    return float(max(row["start_time_ms"] for row in node_rows)) / 1000
 
 
 def check_no_ray_leftovers(lab: Lab, config: Config) -> None:

@@ -26,18 +26,21 @@ RAY_UP_VARIANT = "ray up"
 COMMAND_TIMEOUT_SECONDS = 300.0
 
 
-def measure_ray_up(name: str, workers: int, repeat: int) -> dict[str, Any]:
+def measure_ray_up(lab_name: str, workers: int, repeat: int) -> dict[str, Any]:
     """Time starting and stopping a cluster with sage-cluster and with `ray up`, ``repeat`` times each.
 
     A start counts as complete when a task has run on every node. Samples have labels such as "ray up start".
     """
     samples: list[Sample] = []
     error = ""
-    with temporary_lab(name, workers) as lab, tempfile.TemporaryDirectory() as directory:
+    with temporary_lab(lab_name, workers) as lab, tempfile.TemporaryDirectory() as directory:
         starter = ClusterStarter(lab)
         launcher = RayClusterLauncher(lab, Path(directory))
         variants: dict[str, tuple[Callable[[], dict[str, Any]], Callable[[], dict[str, Any]]]] = {
-            MANAGER_VARIANT: (starter.wrap_with_smoke_test(starter.variants[MANAGER_VARIANT]), starter.stop),
+            MANAGER_VARIANT: (
+                starter.wrap_with_smoke_test(starter.start_functions_by_variant[MANAGER_VARIANT]),
+                starter.stop,
+            ),
             RAY_UP_VARIANT: (starter.wrap_with_smoke_test(launcher.start_cluster), launcher.stop_cluster),
         }
         try:
@@ -100,12 +103,13 @@ class RayClusterLauncher:
             )
 
     def _build_launcher_config(self) -> dict[str, Any]:
-        head, settings = self._config.head, self._config.worker
+        head_config, worker_config = self._config.head, self._config.worker
         ray_command = self._config.remote.ray_command or str(Path(sys.prefix) / "bin" / "ray")
         start_command = f"RAY_AUTH_MODE=disabled {ray_command} start"  # Ray 2.61 expects a token by default
-        common_options = f"--temp-dir={head.temp_dir} --node-name=$(hostname) --disable-usage-stats"
+        common_options = f"--temp-dir={head_config.temp_dir} --node-name=$(hostname) --disable-usage-stats"
         port_options = (
-            f"--port={head.head_port} --dashboard-port={head.dashboard_port} --dashboard-host={head.dashboard_host}"
+            f"--port={head_config.head_port} --dashboard-port={head_config.dashboard_port} "
+            f"--dashboard-host={head_config.dashboard_host}"
         )
         address_by_name = {node.name: node.cluster_address for node in self._lab.nodes}
         return {
@@ -121,11 +125,11 @@ class RayClusterLauncher:
             "head_start_ray_commands": [
                 f"{start_command} --head {port_options} --autoscaling-config=~/ray_bootstrap_config.yaml "
                 f"{common_options} "
-                f"{_format_resource_options(head.num_cpus, head.object_store_memory)}"
+                f"{_format_resource_options(head_config.num_cpus, head_config.object_store_memory)}"
             ],
             "worker_start_ray_commands": [
-                f"{start_command} --address=$RAY_HEAD_IP:{head.head_port} {common_options} "
-                f"{_format_resource_options(settings.num_cpus, settings.object_store_memory)}"
+                f"{start_command} --address=$RAY_HEAD_IP:{head_config.head_port} {common_options} "
+                f"{_format_resource_options(worker_config.num_cpus, worker_config.object_store_memory)}"
             ],
         }
 

@@ -71,7 +71,7 @@ def main(runs: int, suites: str, include: str, exclude: str, output: Path) -> No
     sys.exit(1 if results["failed"] or results["broken_runs"] or not results["test_runs"] else 0)
 
 
-def run_robot_once(number: int, arguments: Sequence[str], directory: Path) -> dict[str, Any]:
+def run_robot_once(run_number: int, arguments: Sequence[str], directory: Path) -> dict[str, Any]:
     """Run Robot Framework once in a subprocess, and return the parsed results.
 
     The ``error`` entry is set if the run timed out or produced no readable output.
@@ -89,7 +89,7 @@ def run_robot_once(number: int, arguments: Sequence[str], directory: Path) -> di
         if process.poll() is None:
             terminate_robot_process(process)
             sweep()
-    run = read_run_results(number, directory)
+    run = read_run_results(run_number, directory)
     return {**run, "error": error or run["error"]}
 
 
@@ -103,12 +103,12 @@ def terminate_robot_process(process: subprocess.Popen[bytes]) -> None:
         process.wait()
 
 
-def read_run_results(number: int, directory: Path) -> dict[str, Any]:
+def read_run_results(run_number: int, directory: Path) -> dict[str, Any]:
     """Load the results of a finished Robot Framework run.
 
     They include each test's outcome, message and duration, the injected faults, and any error in reading the output.
     """
-    run: dict[str, Any] = {"run": number, "tests": {}, "faults": [], "measures": {}, "error": ""}
+    run: dict[str, Any] = {"run": run_number, "tests": {}, "faults": [], "measures": {}, "error": ""}
     try:
         result = ExecutionResult(str(directory / "output.xml"))
     except DataError as error:

@@ -46,9 +46,9 @@ TIME_BUDGET_BY_FAULT = {
 }
 
 
-def get_time_budget(kind: str) -> TimeBudget:
+def get_time_budget(fault_kind: str) -> TimeBudget:
     """Return the detection and repair time limits for a kind of fault. Unknown kinds have no limits."""
-    return TIME_BUDGET_BY_FAULT.get(kind, UNLIMITED_TIME_BUDGET)
+    return TIME_BUDGET_BY_FAULT.get(fault_kind, UNLIMITED_TIME_BUDGET)
 
 
 def format_pass_rate(results: dict[str, Any]) -> str:

@@ -25,13 +25,16 @@ WORKER_COUNT = 2
 TIMEOUT_SECONDS = 60.0
 
 
-def measure_repair(name: str, repeat: int) -> dict[str, Any]:
+def measure_repair(lab_name: str, repeat: int) -> dict[str, Any]:
     """Time the supervisor's repair of a killed raylet, and a plain `ray start` on a stopped worker.
 
     The two measurements alternate on the last worker. Each ends when the node is ALIVE in Ray.
     """
     samples = []
-    with temporary_lab(name, WORKER_COUNT) as lab, closing(ClusterManager(ConfigManager(lab.config_path))) as manager:
+    with (
+        temporary_lab(lab_name, WORKER_COUNT) as lab,
+        closing(ClusterManager(ConfigManager(lab.config_path))) as manager,
+    ):
         starter = ClusterStarter(lab)
         worker = get_worker_nodes(starter.config)[-1]
 
@@ -44,7 +47,7 @@ def measure_repair(name: str, repeat: int) -> dict[str, Any]:
                     old_node_ids = {row["node_id"] for row in wait_for_all_nodes_alive(lab, starter.config)}
                     if variant == BASELINE_VARIANT:
                         manager.workers.stop_workers(names=[worker.name], wait=TIMEOUT_SECONDS)
-                    wait_for_idle_cpu(name)
+                    wait_for_idle_cpu(lab_name)
                     kill_raylet = partial(lab.run, worker.name, ["sh", "-c", "kill -KILL $(ps -C raylet -o pid=)"])
                     with ThreadPoolExecutor(max_workers=1) as executor:  # ALIVE comes before `ray start` returns
                         submit_action = partial(
@@ -56,7 +59,7 @@ def measure_repair(name: str, repeat: int) -> dict[str, Any]:
                                 variant,
                                 round_index,
                                 partial(_run_until_node_rejoins, lab, manager, submit_action, old_node_ids),
-                                name,
+                                lab_name,
                             )
                         )
                     log(f"repair, round {round_index + 1}, {variant}: {samples[-1].seconds:.2f} s {samples[-1].error}")
@@ -77,7 +80,7 @@ def _run_until_node_rejoins(
             action_future.result()  # a failed `ray start` is more informative than the later timeout
         return any(
             row["state"] == ALIVE and row["node_id"] not in old_node_ids
-            for row in query_nodes(address, port, seconds=TIMEOUT_SECONDS)
+            for row in query_nodes(address, port, timeout_seconds=TIMEOUT_SECONDS)
         )
 
     if not wait_until(has_rejoined, TIMEOUT_SECONDS, interval_seconds=0.1):

@@ -43,16 +43,22 @@ BENCHMARK_TIMEOUT_SECONDS = 3600.0
 
 
 def run_benchmark_suite(
-    kinds: Sequence[str], repeat: int, *, is_quick_run: bool, is_full_run: bool, command: str, output: Path
+    benchmark_names: Sequence[str],
+    repeat: int,
+    *,
+    is_quick_run: bool,
+    is_full_run: bool,
+    command: str,
+    output_path: Path,
 ) -> dict[str, Any]:
     """Run the selected benchmarks and return their results.
 
-    The results are saved to ``output`` as JSON after each benchmark. If a benchmark fails, its ``error`` is recorded
-    and the others still run.
+    The results are saved to ``output_path`` as JSON after each benchmark. If a benchmark fails, its ``error`` is
+    recorded and the others still run.
     """
     results: dict[str, Any] = {**describe_machine(command), "repeat": repeat, "measurements": {}}
     for name, lab_names, arguments in _plan_benchmarks(
-        kinds, repeat, is_quick_run=is_quick_run, is_full_run=is_full_run
+        benchmark_names, repeat, is_quick_run=is_quick_run, is_full_run=is_full_run
     ):
         log(f"== {name}")
         try:
@@ -60,29 +66,29 @@ def run_benchmark_suite(
         finally:  # remove the labs even on Ctrl-C
             for lab in lab_names:
                 sweep(lab)
-        output.parent.mkdir(parents=True, exist_ok=True)
-        output.write_text(json.dumps(results, indent=1) + "\n", encoding="utf-8")
+        output_path.parent.mkdir(parents=True, exist_ok=True)
+        output_path.write_text(json.dumps(results, indent=1) + "\n", encoding="utf-8")
     return results
 
 
 def _plan_benchmarks(
-    kinds: Sequence[str], repeat: int, *, is_quick_run: bool, is_full_run: bool
+    benchmark_names: Sequence[str], repeat: int, *, is_quick_run: bool, is_full_run: bool
 ) -> Iterator[tuple[str, list[str], list[str]]]:
     """Yield ``(name, labs, arguments)`` for each benchmark to run. ``labs`` names the labs that it will create."""
     repeat_option = ["--repeat", str(repeat)]
-    for size in sorted(
+    for worker_count in sorted(
         {
-            QUICK_WORKER_COUNTS[0] if is_quick_run else size
-            for kind, size in START_BENCHMARK_WORKER_COUNTS.items()
-            if kind in kinds
+            QUICK_WORKER_COUNTS[0] if is_quick_run else worker_count
+            for kind, worker_count in START_BENCHMARK_WORKER_COUNTS.items()
+            if kind in benchmark_names
         }
     ):
-        sequential_start_option = ["--today"] if is_full_run or size in SEQUENTIAL_START_WORKER_COUNTS else []
-        lab = f"{LAB_NAME_PREFIX}-start-{size}"
+        sequential_start_option = ["--today"] if is_full_run or worker_count in SEQUENTIAL_START_WORKER_COUNTS else []
+        lab = f"{LAB_NAME_PREFIX}-start-{worker_count}"
         yield (
-            f"start {size}",
+            f"start {worker_count}",
             [lab],
-            ["start", "--lab", lab, "--workers", str(size), *repeat_option, *sequential_start_option],
+            ["start", "--lab", lab, "--workers", str(worker_count), *repeat_option, *sequential_start_option],
         )
     simultaneous_start_options = [
         "--workers",
@@ -99,13 +105,13 @@ def _plan_benchmarks(
     yield from (
         (kind, [f"{LAB_NAME_PREFIX}-{kind}"], [*arguments, "--lab", f"{LAB_NAME_PREFIX}-{kind}"])
         for kind, arguments in arguments_by_kind.items()
-        if kind in kinds
+        if kind in benchmark_names
     )
-    if "status" in kinds:
-        size = QUICK_WORKER_COUNTS[0] if is_quick_run else LARGE_WORKER_COUNT
+    if "status" in benchmark_names:
+        worker_count = QUICK_WORKER_COUNTS[0] if is_quick_run else LARGE_WORKER_COUNT
         lab = f"{LAB_NAME_PREFIX}-status"
-        yield "status", [lab], ["status", "--lab", lab, "--workers", str(size), *repeat_option]
-    if "fanout" in kinds:
+        yield "status", [lab], ["status", "--lab", lab, "--workers", str(worker_count), *repeat_option]
+    if "fanout" in benchmark_names:
         quick_option = ["--quick"] if is_quick_run else []
         lab = f"{LAB_NAME_PREFIX}-fanout"
         yield (
@@ -113,23 +119,29 @@ def _plan_benchmarks(
             [lab],
             ["fanout", "--lab", lab, "--workers", str(LARGE_WORKER_COUNT), *repeat_option, *quick_option],
         )
-    if "lab" in kinds:
-        sizes = QUICK_LAB_WORKER_COUNTS if is_quick_run else LAB_WORKER_COUNTS
-        labs = [f"{LAB_NAME_PREFIX}-lab-{size}" for size in sizes]
+    if "lab" in benchmark_names:
+        worker_counts = QUICK_LAB_WORKER_COUNTS if is_quick_run else LAB_WORKER_COUNTS
+        labs = [f"{LAB_NAME_PREFIX}-lab-{worker_count}" for worker_count in worker_counts]
         yield (
             "lab",
             labs,
-            ["lab", "--lab", f"{LAB_NAME_PREFIX}-lab", *(f"--workers={size}" for size in sizes), *repeat_option],
+            [
+                "lab",
+                "--lab",
+                f"{LAB_NAME_PREFIX}-lab",
+                *(f"--workers={worker_count}" for worker_count in worker_counts),
+                *repeat_option,
+            ],
         )
 
     for kind in ("ray-up", "deployment"):
-        if kind in kinds:
-            size, lab = (
+        if kind in benchmark_names:
+            worker_count, lab = (
                 QUICK_WORKER_COUNTS[0] if is_quick_run else TOOL_COMPARISON_WORKER_COUNT,
                 f"{LAB_NAME_PREFIX}-{kind}",
             )
-            yield kind, [lab], [kind, "--lab", lab, "--workers", str(size), *repeat_option]
-    for payload_size in LARGE_DEPLOYMENT_SIZES if "deployment" in kinds and not is_quick_run else ():
+            yield kind, [lab], [kind, "--lab", lab, "--workers", str(worker_count), *repeat_option]
+    for payload_size in LARGE_DEPLOYMENT_SIZES if "deployment" in benchmark_names and not is_quick_run else ():
         lab = f"{LAB_NAME_PREFIX}-deployment"
         yield (
             f"deployment {payload_size}",
@@ -143,19 +155,22 @@ def _plan_benchmarks(
                 *repeat_option,
             ],
         )
-    if "power-on" in kinds:  # two machines, so that each has a core
+    if "power-on" in benchmark_names:  # two machines, so that each has a core
         yield (
             "power-on",
             [f"{LAB_NAME_PREFIX}-power"],
             ["power-on", "--lab", f"{LAB_NAME_PREFIX}-power", "--workers", "1", *repeat_option],
         )
-    if "commands" in kinds:
+    if "commands" in benchmark_names:
         yield "commands", [], ["commands"]
-    if "scale" in kinds:
+    if "scale" in benchmark_names:
         yield (
             "scale",
             [],
-            ["scale", *([f"--workers={size}" for size in QUICK_SCALE_WORKER_COUNTS] if is_quick_run else [])],
+            [
+                "scale",
+                *([f"--workers={worker_count}" for worker_count in QUICK_SCALE_WORKER_COUNTS] if is_quick_run else []),
+            ],
         )
 
 

@@ -53,7 +53,7 @@ def measure_call(
     variant: str,
     round_index: int,
     function: Callable[[], dict[str, Any]],
-    lab: str = "",
+    lab_name: str = "",
     *,
     include_children: bool = False,
 ) -> Sample:
@@ -62,10 +62,10 @@ def measure_call(
     The function's result is stored in `Sample.details`. If it raises BenchmarkError, SageError or LabError, the message
     is stored in `Sample.error`. ``include_children`` is passed to `CpuUsage.now`.
     """
-    load = os.getloadavg()[0]
+    load_average = os.getloadavg()[0]
     details: dict[str, Any] = {}
     error = ""
-    usage_before = CpuUsage.now(lab, include_children=include_children)
+    usage_before = CpuUsage.now(lab_name, include_children=include_children)
     cpu_before = time.process_time()
     started_at = time.monotonic()
     try:
@@ -73,15 +73,15 @@ def measure_call(
     except (BenchmarkError, SageError, LabError) as problem:
         error = str(problem)
     seconds, client_cpu = time.monotonic() - started_at, time.process_time() - cpu_before
-    usage_after = CpuUsage.now(lab, include_children=include_children)
+    usage_after = CpuUsage.now(lab_name, include_children=include_children)
     return Sample(
         variant,
         round_index,
         seconds,
         client_cpu,
-        usage_after.lab - usage_before.lab,
+        usage_after.lab_cpu_seconds - usage_before.lab_cpu_seconds,
         usage_after.background_cores_since(usage_before),
-        load,
+        load_average,
         details,
         error,
     )

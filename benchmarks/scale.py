@@ -18,7 +18,7 @@ LINEAR_GROWTH_METRICS = ("cpu", "watch_cores", "memory", "threads", "files")
 Wall time is excluded because other programs affect it. ``cpu_next`` (the CPU time of a repeated status call) is
 excluded because it is only 0.02 s for ten nodes, which is less than the noise between runs.
 """
-LINEAR_GROWTH_CHECK_EXEMPTION = ("supervise", "cpu")
+EXEMPT_OPERATION_AND_METRIC = ("supervise", "cpu")
 """The operation and metric that are exempt from the check for linear growth.
 
 During start-up, the supervisor already watches some nodes while it logs in to the rest.
@@ -43,7 +43,7 @@ def measure_scale(worker_counts: list[int]) -> dict[str, Any]:
                 usage_before = CpuUsage.now(include_children=True)
                 try:
                     metrics = run_in_subprocess(
-                        str(config.path), operation, seconds=CLIENT_TIMEOUT_SECONDS, module=CLIENT_MODULE
+                        str(config.path), operation, timeout_seconds=CLIENT_TIMEOUT_SECONDS, module=CLIENT_MODULE
                     )
                 except BenchmarkError as error:  # continue with the other measurements
                     errors.append(f"{operation}, {workers} workers: {error}")
@@ -62,7 +62,7 @@ def find_superlinear_growth(rows: list[dict[str, Any]]) -> list[str]:
         for smaller_run, larger_run in pairwise(operation_rows):
             worker_count_ratio = larger_run["workers"] / smaller_run["workers"]
             for metric in LINEAR_GROWTH_METRICS:
-                if (operation, metric) == LINEAR_GROWTH_CHECK_EXEMPTION:
+                if (operation, metric) == EXEMPT_OPERATION_AND_METRIC:
                     continue
                 if (
                     metric in smaller_run

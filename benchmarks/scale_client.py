@@ -31,21 +31,21 @@ NODE_STATE_TIMEOUT_SECONDS = 300.0
 class PeakUsageSampler(threading.Thread):
     """A thread that records this process's peak numbers of threads and open files until `stop` is called.
 
-    ``cpu`` is the CPU time that the sampling itself has used.
+    ``own_cpu_seconds`` is the CPU time that the sampling itself has used.
     """
 
     def __init__(self) -> None:
         super().__init__(daemon=True)
-        self.threads = self.files = 0
-        self.cpu = 0.0
+        self.peak_thread_count = self.peak_open_file_count = 0
+        self.own_cpu_seconds = 0.0
         self._stop_event = threading.Event()
 
     def run(self) -> None:
         """Sample until stopped."""
         while True:
-            self.threads = max(self.threads, threading.active_count() - 1)  # excluding this thread
-            self.files = max(self.files, len(os.listdir("/proc/self/fd")) - 1)  # noqa: PTH208 - faster; -1 for its own fd
-            self.cpu = time.thread_time()
+            self.peak_thread_count = max(self.peak_thread_count, threading.active_count() - 1)  # excluding this thread
+            self.peak_open_file_count = max(self.peak_open_file_count, len(os.listdir("/proc/self/fd")) - 1)  # noqa: PTH208 - faster; -1 for its own fd
+            self.own_cpu_seconds = time.thread_time()
             if self._stop_event.wait(POLL_SECONDS):
                 return
 
@@ -70,8 +70,12 @@ def record_resource_usage(metrics: dict[str, Any]) -> Iterator[PeakUsageSampler]
     finally:
         metrics["seconds"] = time.monotonic() - started_at
         peak_sampler.stop()
-        metrics["cpu"] = time.process_time() - cpu_start - peak_sampler.cpu
-        metrics |= {"memory": _read_peak_memory_bytes(), "threads": peak_sampler.threads, "files": peak_sampler.files}
+        metrics["cpu"] = time.process_time() - cpu_start - peak_sampler.own_cpu_seconds
+        metrics |= {
+            "memory": _read_peak_memory_bytes(),
+            "threads": peak_sampler.peak_thread_count,
+            "files": peak_sampler.peak_open_file_count,
+        }
 
 
 def run_client(config_path: Path, operation: str) -> dict[str, Any]:
@@ -162,25 +166,25 @@ def _measure_supervisor(config: ConfigManager) -> dict[str, Any]:
     thread = threading.Thread(target=supervisor.run, name="supervisor")
     fault_injection_context = ClusterContext.of(config)
     workers = get_worker_nodes(config.load())
-    names = [config.load().head.host, *(node.name for node in workers)]
+    node_names = [config.load().head.host, *(node.name for node in workers)]
     with record_resource_usage(metrics) as peak_sampler:
         started_at, cpu_start = time.monotonic(), time.process_time()
         thread.start()
-        state_tracker.wait_for_state(names, "running")
+        state_tracker.wait_for_state(node_names, "running")
         startup_metrics = {"seconds": time.monotonic() - started_at, "cpu": time.process_time() - cpu_start}
-        cpu_start, steady_state_start_time = time.process_time() - peak_sampler.cpu, time.monotonic()
+        cpu_start, steady_state_start_time = time.process_time() - peak_sampler.own_cpu_seconds, time.monotonic()
         time.sleep(STEADY_STATE_SECONDS)  # the measurement interval
-        metrics["watch_cores"] = (time.process_time() - peak_sampler.cpu - cpu_start) / (
+        metrics["watch_cores"] = (time.process_time() - peak_sampler.own_cpu_seconds - cpu_start) / (
             time.monotonic() - steady_state_start_time
         )
         metrics["false_alarms"] = state_tracker.count_nodes_not_in_state("running")
-        nodes, target = fault_injection_context.nodes, workers[-1]
-        nodes.probe(target)  # log in now, so that it does not count as detection time
+        node_client, target = fault_injection_context.nodes, workers[-1]
+        node_client.probe(target)  # log in now, so that it does not count as detection time
         killed_at = time.monotonic()
-        nodes.kill_raylet(target)
-        state_tracker.wait_for_state(names[-1:], "running", until_state_is_left=True)
+        node_client.kill_raylet(target)
+        state_tracker.wait_for_state(node_names[-1:], "running", until_state_is_left=True)
         metrics["noticed"] = time.monotonic() - killed_at
-        state_tracker.wait_for_state(names[-1:], "running")
+        state_tracker.wait_for_state(node_names[-1:], "running")
         metrics["repaired"] = time.monotonic() - killed_at
     metrics |= startup_metrics
     supervisor.stop()

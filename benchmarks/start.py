@@ -37,7 +37,8 @@ DRIVER_TIMEOUT_SECONDS = 180.0
 class ClusterStarter:
     """Starts a cluster in the current lab in one of several ways.
 
-    ``variants`` maps names to start functions. Each function returns a dictionary to store in `Sample.details`.
+    ``start_functions_by_variant`` maps names to start functions. Each function returns a dictionary to store in
+    `Sample.details`.
     """
 
     def __init__(self, lab: Lab, *, pin_cores: bool = False) -> None:
@@ -50,20 +51,22 @@ class ClusterStarter:
         self.config = ConfigManager(lab.config_path).load()
         self._head = get_head_node(self.config)
         self._workers = get_worker_nodes(self.config)
-        self.variants: dict[str, Callable[[], dict[str, Any]]] = {
+        self.start_functions_by_variant: dict[str, Callable[[], dict[str, Any]]] = {
             MANAGER_VARIANT: self._start_with_manager,
             BASELINE_VARIANT: self._start_manually,
             SAGE_SEQUENTIAL_VARIANT: self._start_sequentially,
         }
 
-    def run(self, variant: str, round_index: int) -> Sample:
+    def measure_variant(self, variant: str, round_index: int) -> Sample:
         """Time how long it takes to start the cluster and run a task on every node. Then stop the cluster.
 
         Raises BenchmarkError.
         """
         wait_for_idle_cpu(self._lab.name)
         started_at = time.time()
-        sample = measure_call(variant, round_index, self.wrap_with_smoke_test(self.variants[variant]), self._lab.name)
+        sample = measure_call(
+            variant, round_index, self.wrap_with_smoke_test(self.start_functions_by_variant[variant]), self._lab.name
+        )
         if not sample.error:
             # Seconds until the last node joined. Ray records the join time, so it is comparable across variants.
             sample.details["last_registered"] = (
@@ -147,35 +150,37 @@ class ClusterStarter:
         The cluster manager's concurrency limit applies here too, because raylets abort when too many compete for the
         CPU.
         """
-        times = {self._head.name: self.run_ray_start(self._head)}
+        seconds_by_node = {self._head.name: self.run_ray_start(self._head)}
         with ThreadPoolExecutor(max_workers=self.config.cluster.start_concurrency) as executor:
             durations = list(executor.map(self.run_ray_start, self._workers))
-        return {"nodes": {**times, **dict(zip((worker.name for worker in self._workers), durations, strict=True))}}
+        return {
+            "nodes": {**seconds_by_node, **dict(zip((worker.name for worker in self._workers), durations, strict=True))}
+        }
 
     def _start_sequentially(self) -> dict[str, Any]:
-        times = {self._head.name: self.run_ray_start(self._head)}
+        seconds_by_node = {self._head.name: self.run_ray_start(self._head)}
         for worker in self._workers:
-            times[worker.name] = self.run_ray_start(worker)
+            seconds_by_node[worker.name] = self.run_ray_start(worker)
             time.sleep(SEQUENTIAL_START_DELAY_SECONDS)  # SAGE's fixed delay, which is part of the measurement
         wait_for_all_nodes_alive(self._lab, self.config)
-        return {"nodes": times, "asleep": SEQUENTIAL_START_DELAY_SECONDS * len(self._workers)}
+        return {"nodes": seconds_by_node, "asleep": SEQUENTIAL_START_DELAY_SECONDS * len(self._workers)}
 
     def run_ray_start(self, node: RayNode) -> float:
         """Run `ray start` on a node as the user "sage", without SSH. Return the elapsed seconds."""
         started_at = time.monotonic()
-        environ = f"{TEMP_DIR_VARIABLE}={node.spec['temp_dir']}"
-        limit = self.config.cluster.start_timeout
+        temp_dir_assignment = f"{TEMP_DIR_VARIABLE}={node.spec['temp_dir']}"
+        timeout_seconds = self.config.cluster.start_timeout
         result = self._lab.run(
             node.name,
             [
                 *self._taskset_prefixes.get(node.name, ()),
                 "env",
                 "RAY_AUTH_MODE=disabled",
-                environ,
+                temp_dir_assignment,
                 *self._build_start_command(node),
             ],
             user="sage",
-            timeout=limit,
+            timeout=timeout_seconds,
         )
         if result.returncode:
             output = (result.stdout + result.stderr).strip()[-1000:]
@@ -203,22 +208,22 @@ def _pin_nodes_to_cores(lab: Lab) -> dict[str, list[str]]:
     return {node.name: ["taskset", "-c", str(core)] for node, core in zip(lab.nodes, cores, strict=False)}
 
 
-def measure_simultaneous_starts(name: str, workers: int, repeat: int) -> dict[str, Any]:
+def measure_simultaneous_starts(lab_name: str, workers: int, repeat: int) -> dict[str, Any]:
     """Start all workers at once, ``repeat`` times, to find out how often Ray aborts under that load.
 
     An abort appears in the results as a retried or failed start.
     """
-    with temporary_lab(name, workers) as lab:
+    with temporary_lab(lab_name, workers) as lab:
         ConfigManager(lab.config_path).set("cluster.start_concurrency", workers)
         starter, samples = ClusterStarter(lab), []
         for round_index in range(repeat):
-            samples.append(starter.run(MANAGER_VARIANT, round_index))
+            samples.append(starter.measure_variant(MANAGER_VARIANT, round_index))
             log(f"{workers} workers at once, round {round_index + 1}: {samples[-1].seconds:.2f} s {samples[-1].error}")
     return {"workers": workers, "samples": [sample.to_dict() for sample in samples]}
 
 
 def measure_start(
-    name: str, workers: int, repeat: int, include_sequential: bool, pin_cores: bool = False
+    lab_name: str, workers: int, repeat: int, include_sequential: bool, pin_cores: bool = False
 ) -> dict[str, Any]:
     """Time each way of starting a cluster ``repeat`` times, in alternating order.
 
@@ -232,7 +237,7 @@ def measure_start(
     )
     samples: list[Sample] = []
     error = ""
-    with temporary_lab(name, workers) as lab:
+    with temporary_lab(lab_name, workers) as lab:
         starter = ClusterStarter(lab, pin_cores=pin_cores)
         try:
             starter.warm_up()
@@ -242,7 +247,7 @@ def measure_start(
                 and round_index < MAX_ATTEMPTS_PER_REQUESTED_ROUND * repeat
             ):
                 for variant in order_variants_for_round(variants, round_index):
-                    samples.append(starter.run(variant, round_index))
+                    samples.append(starter.measure_variant(variant, round_index))
                     log(f"start, {workers} workers, round {round_index + 1}, {variant}: {samples[-1].seconds:.2f} s")
                 round_index += 1
         except BenchmarkError as problem:  # keep the samples measured so far

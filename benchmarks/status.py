@@ -21,14 +21,14 @@ NOOP_COMMAND_VARIANT = "true"
 CALLS_PER_ROUND = 20
 
 
-def measure_status(name: str, workers: int, repeat: int) -> dict[str, Any]:
+def measure_status(lab_name: str, workers: int, repeat: int) -> dict[str, Any]:
     """Time status queries on a running cluster.
 
     Each round creates a new manager, and times its first query and CALLS_PER_ROUND further queries. As a baseline, it
     also times trivial commands over open connections.
     """
     samples: list[Sample] = []
-    with temporary_lab(name, workers) as lab:
+    with temporary_lab(lab_name, workers) as lab:
         manager = ClusterManager(ConfigManager(lab.config_path))
         result = manager.start_cluster()
         if not result.success:
@@ -76,19 +76,19 @@ def _measure_baseline_commands(lab: Lab, round_index: int) -> list[Sample]:
             (BARE_PYTHON_VARIANT, lambda python: [python, "-I", "-S", "-c", "pass"]),
         ):
 
-            def run(build_argv: Any = build_argv) -> dict[str, Any]:  # noqa: ANN401
-                answers = map_in_parallel(
+            def run_on_all_nodes(build_argv: Any = build_argv) -> dict[str, Any]:  # noqa: ANN401
+                results = map_in_parallel(
                     nodes,
                     lambda node: pool.run(node.target, build_argv(node.spec["pythons"][0])),
                     config.ssh.max_connections,
                 )
-                for node, answer in answers:
-                    if isinstance(answer, SageError):
-                        raise answer
-                    if answer.returncode:
-                        raise BenchmarkError(answer.stderr, where=node.name, fix="run it by hand there")
+                for node, result in results:
+                    if isinstance(result, SageError):
+                        raise result
+                    if result.returncode:
+                        raise BenchmarkError(result.stderr, where=node.name, fix="run it by hand there")
                 return {}
 
-            run()  # opens the connections
-            samples += [measure_call(variant, round_index, run, lab.name) for _ in range(CALLS_PER_ROUND)]
+            run_on_all_nodes()  # opens the connections
+            samples += [measure_call(variant, round_index, run_on_all_nodes, lab.name) for _ in range(CALLS_PER_ROUND)]
     return samples

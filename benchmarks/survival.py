@@ -37,7 +37,7 @@ WARM_UP_SECONDS = 2.0
 SUPERVISED_VARIANT, UNSUPERVISED_VARIANT = "supervised", "unsupervised"
 
 
-def measure_survival(name: str, rounds: int, selected_fault: FaultKind | None = None) -> dict[str, Any]:
+def measure_survival(lab_name: str, rounds: int, selected_fault: FaultKind | None = None) -> dict[str, Any]:
     """Inject faults into one of three workers, and measure the effect on running workloads.
 
     Each fault is injected ``rounds`` times with a supervisor and ``rounds`` times without one. If ``selected_fault`` is
@@ -46,7 +46,7 @@ def measure_survival(name: str, rounds: int, selected_fault: FaultKind | None = 
     """
     samples_by_case: dict[tuple[str, str, str], list[dict[str, Any]]] = defaultdict(list)
     violations: dict[tuple[str, str], list[str]] = defaultdict(list)
-    with temporary_lab(name, WORKER_COUNT) as lab:
+    with temporary_lab(lab_name, WORKER_COUNT) as lab:
         manager = ClusterManager(ConfigManager(lab.config_path))
         try:
             for round_index in range(rounds):

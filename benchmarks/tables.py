@@ -74,7 +74,7 @@ def _build_status_table(measurements: dict[str, Any]) -> Table:
     table = _create_table("status of a running cluster", *columns)
     for measurement in _select_measurements(measurements, "status"):
         samples = _load_samples(measurement)
-        names = {
+        labels_by_variant = {
             NOOP_COMMAND_VARIANT: "only `true` on each node",
             BARE_PYTHON_VARIANT: "only a Python start on each node",
         }
@@ -86,7 +86,7 @@ def _build_status_table(measurements: dict[str, Any]) -> Table:
                     [valid_sample.client_cpu for valid_sample in select_valid_samples(samples, variant)],
                     3,
                 )
-                label = names.get(variant, f"status_cluster, {variant}")
+                label = labels_by_variant.get(variant, f"status_cluster, {variant}")
                 table.add_row(str(measurement["workers"]), label, str(len(values)), *timing_cells, cpu_cell)
     return table
 
@@ -110,9 +110,11 @@ def _build_lab_table(measurements: dict[str, Any]) -> Table:
     table = _create_table("sage-lab up and down", "nodes", "up s", "down s")
     for measurement in _select_measurements(measurements, "lab"):
         samples = _load_samples(measurement)
-        for nodes in measurement["nodes"]:
+        for node_count in measurement["nodes"]:
             table.add_row(
-                str(nodes), format_sample_times(samples, f"up {nodes}"), format_sample_times(samples, f"down {nodes}")
+                str(node_count),
+                format_sample_times(samples, f"up {node_count}"),
+                format_sample_times(samples, f"down {node_count}"),
             )
     return table
 

@@ -30,9 +30,9 @@ TIME_RATIO_TARGETS = (
 def build_targets_table(measurements: dict[str, Any]) -> Table:
     """Build a table that compares the measured results with their speed targets."""
     table = Table("benchmark", "measured", "target", title="speed targets", title_justify="left")
-    for name, label, variant, baseline, limit in TIME_RATIO_TARGETS:
+    for name, label, variant, baseline, max_ratio in TIME_RATIO_TARGETS:
         if samples := _load_samples(measurements, name):
-            table.add_row(label, format_ratio(samples, variant, baseline), f"at most {limit:.2f} x")
+            table.add_row(label, format_ratio(samples, variant, baseline), f"at most {max_ratio:.2f} x")
     if samples := _load_samples(measurements, "burst"):
         num_rounds_with_aborts = sum(bool(sample.error or sample.details["retries"]) for sample in samples)
         label = f"{measurements['burst']['workers']} workers started at once"

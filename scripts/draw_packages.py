@@ -32,10 +32,10 @@ ImportEdge = tuple[str, str]
 
 def read_import_layers() -> dict[str, list[list[str]]]:
     """Read the import-linter layers of each top-level package from pyproject.toml. The top layer comes first."""
-    project = tomllib.loads((REPOSITORY_ROOT / "pyproject.toml").read_text(encoding="utf-8"))
+    pyproject = tomllib.loads((REPOSITORY_ROOT / "pyproject.toml").read_text(encoding="utf-8"))
     return {
         contract["containers"][0]: [layer.split(" | ") for layer in contract["layers"]]
-        for contract in project["tool"]["importlinter"]["contracts"]
+        for contract in pyproject["tool"]["importlinter"]["contracts"]
         if "containers" in contract
     }
 
@@ -57,9 +57,9 @@ def find_import_edges(root_package: str, packages: list[str]) -> list[ImportEdge
         for importer in packages
     }
 
-    def find_dependencies(source_package: str) -> set[str]:
+    def find_transitive_imports(source_package: str) -> set[str]:
         return direct_imports[source_package].union(
-            *(find_dependencies(dependency) for dependency in direct_imports[source_package])
+            *(find_transitive_imports(dependency) for dependency in direct_imports[source_package])
         )
 
     return [
@@ -68,7 +68,8 @@ def find_import_edges(root_package: str, packages: list[str]) -> list[ImportEdge
         for dependency in packages
         if dependency in direct_imports[importer]
         and not any(
-            dependency in find_dependencies(intermediate_package) for intermediate_package in direct_imports[importer]
+            dependency in find_transitive_imports(intermediate_package)
+            for intermediate_package in direct_imports[importer]
         )
     ]
 
@@ -84,25 +85,28 @@ def draw_diagram() -> str:
     layers_by_root_package = read_import_layers()
     max_columns = max(len(layer) for root_package in layers_by_root_package.values() for layer in root_package)
     width = 2 * MARGIN + max_columns * BOX_WIDTH + (max_columns - 1) * BOX_GAP
-    parts, y_offset = [], MARGIN
-    for root_package, rows in layers_by_root_package.items():
-        parts.append(f'<text class="title" x="{MARGIN}" y="{y_offset + 14}">{root_package}</text>')
+    svg_elements, y_offset = [], MARGIN
+    for root_package, layers in layers_by_root_package.items():
+        svg_elements.append(f'<text class="title" x="{MARGIN}" y="{y_offset + 14}">{root_package}</text>')
         y_offset += 30
-        positions = {}
-        for row_index, row in enumerate(rows):
+        position_by_package = {}
+        for row_index, row in enumerate(layers):
             x_offset = (width - len(row) * BOX_WIDTH - (len(row) - 1) * BOX_GAP) / 2
             for column, package in enumerate(row):
-                positions[package] = (x_offset + column * (BOX_WIDTH + BOX_GAP), y_offset + row_index * LAYER_HEIGHT)
-        for importer, dependency in find_import_edges(root_package, list(positions)):
-            (x1, y1), (x2, y2) = positions[importer], positions[dependency]
+                position_by_package[package] = (
+                    x_offset + column * (BOX_WIDTH + BOX_GAP),
+                    y_offset + row_index * LAYER_HEIGHT,
+                )
+        for importer, dependency in find_import_edges(root_package, list(position_by_package)):
+            (x1, y1), (x2, y2) = position_by_package[importer], position_by_package[dependency]
             x1, x2, y1 = x1 + BOX_WIDTH / 2, x2 + BOX_WIDTH / 2, y1 + 30
             curve_offset = (y2 - y1) / 2
             curve = f"M{x1:g},{y1:g} C{x1:g},{y1 + curve_offset:g} {x2:g},{y2 - curve_offset:g} {x2:g},{y2:g}"
-            parts.append(f'<path d="{curve}" marker-end="url(#head)"/>')
-        for package, (x, y) in positions.items():
-            parts.append(f'<rect x="{x:g}" y="{y:g}" width="{BOX_WIDTH}" height="30" rx="4"/>')
-            parts.append(f'<text x="{x + BOX_WIDTH / 2:g}" y="{y + 20:g}">{escape(package)}</text>')
-        y_offset += len(rows) * LAYER_HEIGHT
+            svg_elements.append(f'<path d="{curve}" marker-end="url(#head)"/>')
+        for package, (x, y) in position_by_package.items():
+            svg_elements.append(f'<rect x="{x:g}" y="{y:g}" width="{BOX_WIDTH}" height="30" rx="4"/>')
+            svg_elements.append(f'<text x="{x + BOX_WIDTH / 2:g}" y="{y + 20:g}">{escape(package)}</text>')
+        y_offset += len(layers) * LAYER_HEIGHT
     arrow_head = '<marker id="head" viewBox="0 0 8 8" refX="7" refY="4" markerWidth="7" markerHeight="7" orient="auto">'
     return "\n".join(
         [
@@ -111,7 +115,7 @@ def draw_diagram() -> str:
             '<title id="title">The packages by layer; arrows point to imported packages</title>',
             f"<style>{SVG_STYLESHEET}</style>",
             f'<defs>{arrow_head}<path d="M0,0 L8,4 L0,8 z"/></marker></defs>',
-            *parts,
+            *svg_elements,
             "</svg>",
             "",
         ]

@@ -41,18 +41,18 @@ def _format_list_item(code: str, docstring: str | None = None) -> str:
     return f"- `{code}`<br>\n{text}" if text else f"- `{code}`"
 
 
-def _format_signature(function: ast.FunctionDef, owner: str = "") -> str:
-    """Format a function's signature, or a property's name and type. ``owner`` is the name of a method's class."""
+def _format_signature(function: ast.FunctionDef, class_name: str = "") -> str:
+    """Format a function's signature, or a property's name and type. ``class_name`` is the name of a method's class."""
     decorators = {ast.unparse(decorator).rpartition(".")[2] for decorator in function.decorator_list}
     arguments = re.sub(r"^(self|cls)\b(, )?", "", ast.unparse(function.args))
     return_type = ast.unparse(function.returns) if function.returns else "None"
     if function.name == "__init__":
-        return f"{owner}({arguments})"
+        return f"{class_name}({arguments})"
     if decorators & {"property", "cached_property"}:
         return f"{function.name}: {return_type}"
     if "contextmanager" in decorators:
         return_type = return_type.replace("Iterator", "ContextManager", 1)
-    prefix = f"{owner}." if decorators & {"classmethod", "staticmethod"} else ""
+    prefix = f"{class_name}." if decorators & {"classmethod", "staticmethod"} else ""
     return f"{prefix}{function.name}({arguments}) -> {return_type}"
 
 
@@ -94,11 +94,11 @@ def _format_class(cls: type) -> Iterator[str]:
         yield "Subclass of " + " and ".join(f"`{base.__name__}`" for base in cls.__bases__) + "."
         if cls.__bases__[0].__module__.startswith(PUBLIC_PACKAGES):
             return  # its members are listed with the package's base error
-    items: dict[str, str] = {}
+    list_item_by_member: dict[str, str] = {}
     for name, item in _format_members(cls):
         if name == "__init__" or not name.startswith("_"):
-            items.setdefault(name, item)
-    yield "\n".join(items.values())
+            list_item_by_member.setdefault(name, item)
+    yield "\n".join(list_item_by_member.values())
 
 
 def _format_entry(name: str, value: object) -> Iterator[str]:

@@ -59,7 +59,7 @@ class ErrorMessage(NamedTuple):
     """An error message found in the source, with its package, error class, fix and location."""
 
     package: str
-    error: str
+    error_class_name: str
     text: str
     fix: str
     location: str
@@ -114,46 +114,56 @@ def _read_error_class_docstrings(package: str) -> dict[str, str]:
     }
 
 
-def render_page(advice: dict[str, dict[str, str]]) -> str:
-    """Return the error reference page as Markdown. ``advice`` is the content of docs/fixes.yaml."""
+def render_page(fixes_and_causes: dict[str, dict[str, str]]) -> str:
+    """Return the error reference page as Markdown. ``fixes_and_causes`` is the content of docs/fixes.yaml."""
     parts = [PAGE_HEADER]
     for package, title in SECTION_TITLES_BY_PACKAGE.items():
         parts.append(f"## {title}\n")
         descriptions = read_error_descriptions(package)
-        entries = sorted(set(find_error_messages(package)), key=lambda entry: (entry.error, entry.text))
-        for error in dict.fromkeys(message.error for message in entries):
-            parts.append(f"### {error}\n\n{descriptions[error]}\n")
+        error_messages = sorted(
+            set(find_error_messages(package)), key=lambda entry: (entry.error_class_name, entry.text)
+        )
+        for error_class_name in dict.fromkeys(message.error_class_name for message in error_messages):
+            parts.append(f"### {error_class_name}\n\n{descriptions[error_class_name]}\n")
             parts += _format_messages_with_fixes(
-                [entry for entry in entries if entry.error == error], advice["fix"].get(error, ""), advice
+                [entry for entry in error_messages if entry.error_class_name == error_class_name],
+                fixes_and_causes["fix"].get(error_class_name, ""),
+                fixes_and_causes,
             )
     return "\n".join(parts)
 
 
 def _format_messages_with_fixes(
-    entries: list[ErrorMessage], default_fix: str, advice: dict[str, dict[str, str]]
+    error_messages: list[ErrorMessage], default_fix: str, fixes_and_causes: dict[str, dict[str, str]]
 ) -> Iterator[str]:
     """Yield Markdown that lists the messages of one error class and how to fix them.
 
     Messages without a specific fix come first, as a list below the text ``default_fix``. Messages with a specific fix
-    follow in a table. ``advice`` is the content of docs/fixes.yaml.
+    follow in a table. ``fixes_and_causes`` is the content of docs/fixes.yaml.
     """
-    fixes = sorted({(entry.text, entry.fix or advice["fix"].get(entry.text, "")) for entry in entries})
-    items = [f"- {_format_cell(text)}{_format_cause(text, advice)}" for text, fix in fixes if not fix]
-    rows = [
-        f"| {_format_cell(text)} | {_format_cell(fix)}{_format_cause(text, advice)} |" for text, fix in fixes if fix
+    message_fix_pairs = sorted(
+        {(entry.text, entry.fix or fixes_and_causes["fix"].get(entry.text, "")) for entry in error_messages}
+    )
+    list_items = [
+        f"- {_format_cell(text)}{_format_cause(text, fixes_and_causes)}" for text, fix in message_fix_pairs if not fix
     ]
-    if items:
-        yield "\n".join([f"**What to do:** {default_fix}\n", *items, ""])
-    if rows:
-        yield "\n".join(["| message | what to do |", "|---|---|", *rows, ""])
+    table_rows = [
+        f"| {_format_cell(text)} | {_format_cell(fix)}{_format_cause(text, fixes_and_causes)} |"
+        for text, fix in message_fix_pairs
+        if fix
+    ]
+    if list_items:
+        yield "\n".join([f"**What to do:** {default_fix}\n", *list_items, ""])
+    if table_rows:
+        yield "\n".join(["| message | what to do |", "|---|---|", *table_rows, ""])
 
 
 def _has_literal_text(text: str) -> bool:
     return bool(text.replace(VARIABLE_TEXT_PLACEHOLDER, "").strip(" :;,.()'\n"))
 
 
-def _format_cause(text: str, advice: dict[str, dict[str, str]]) -> str:
-    return f"<br>**Cause:** {_format_cell(advice['why'][text])}" if text in advice["why"] else ""
+def _format_cause(text: str, fixes_and_causes: dict[str, dict[str, str]]) -> str:
+    return f"<br>**Cause:** {_format_cell(fixes_and_causes['why'][text])}" if text in fixes_and_causes["why"] else ""
 
 
 def _format_cell(text: str) -> str:
@@ -174,11 +184,11 @@ def _split_message_and_advice(node: ast.expr, tree: ast.Module) -> list[ast.expr
         for statement in ast.walk(tree)
         if isinstance(statement, ast.Assign) and statement.lineno < node.lineno
     )
-    values = {
+    value_by_variable = {
         ast.unparse(statement.targets[0]): statement.value
         for statement in sorted(assignments, key=lambda statement: statement.lineno)
     }
-    return [values.get(ast.unparse(argument), argument) for argument in node.args]
+    return [value_by_variable.get(ast.unparse(argument), argument) for argument in node.args]
 
 
 def _find_string_constants(tree: ast.Module) -> dict[str, str]:

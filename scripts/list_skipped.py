@@ -21,18 +21,18 @@ def read_skip_reasons(report_path: Path) -> Iterator[str]:
         yield status.text or ""
 
 
-def main(files: list[Path]) -> None:
+def main(report_paths: list[Path]) -> None:
     """Print one line per skip reason, most frequent first."""
-    for report_path in filter(Path.exists, files):
-        counts = Counter(" ".join(reason.split()) for reason in read_skip_reasons(report_path))
-        test_layer = "acceptance" if report_path.stem == "output" else report_path.stem
-        for reason, count in counts.most_common():
+    for report_path in filter(Path.exists, report_paths):
+        count_by_reason = Counter(" ".join(reason.split()) for reason in read_skip_reasons(report_path))
+        test_category = "acceptance" if report_path.stem == "output" else report_path.stem
+        for reason, count in count_by_reason.most_common():
             hint = (
                 " ('sage-lab faults matrix' names a lab that can)"
                 if any(phrase in reason for phrase in LAB_LIMITATION_PHRASES)
                 else ""
             )
-            sys.stdout.write(f"skipped {count:3} {test_layer}: {reason}{hint}\n")
+            sys.stdout.write(f"skipped {count:3} {test_category}: {reason}{hint}\n")
 
 
 if __name__ == "__main__":

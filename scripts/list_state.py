@@ -64,28 +64,28 @@ files are in `temp_dir`.
 """
 
 
-def _find_possible_string_values(value: ast.expr, module: ast.Module) -> list[str]:
+def _find_possible_string_values(expression: ast.expr, module: ast.Module) -> list[str]:
     """Return the possible string values of an AST expression. For a dictionary, return its keys.
 
     Raises ValueError if the kind of expression is not supported.
     """
-    sources: list[ast.expr] = []
-    match value:
+    candidate_expressions: list[ast.expr] = []
+    match expression:
         case ast.Constant(value=str(text)):
             return [text]
         case ast.Dict(keys=keys) if all(keys):
             return [text for key in keys if key for text in _find_possible_string_values(key, module)]
-        case ast.Call() if ast.unparse(value) == "result.to_dict()":
+        case ast.Call() if ast.unparse(expression) == "result.to_dict()":
             return list(OperationResult("").to_dict())
         case ast.IfExp():
-            sources = [value.body, value.orelse]
+            candidate_expressions = [expression.body, expression.orelse]
         case ast.Tuple():
-            sources = value.elts
+            candidate_expressions = expression.elts
         case ast.Name():
-            sources = list(_find_assigned_values(value.id, module))
-    if not sources:
-        raise ValueError(f"cannot derive journal events or keys from '{ast.unparse(value)}'; use literals")
-    return [text for source in sources for text in _find_possible_string_values(source, module)]
+            candidate_expressions = list(_find_assigned_values(expression.id, module))
+    if not candidate_expressions:
+        raise ValueError(f"cannot derive journal events or keys from '{ast.unparse(expression)}'; use literals")
+    return [text for source in candidate_expressions for text in _find_possible_string_values(source, module)]
 
 
 def _find_assigned_values(name: str, module: ast.Module) -> Iterator[ast.expr]:
@@ -96,10 +96,13 @@ def _find_assigned_values(name: str, module: ast.Module) -> Iterator[ast.expr]:
             yield node.iter
 
 
-def find_journal_events(sources: Iterable[str]) -> dict[str, set[str]]:
-    """Find the journal events that are recorded in ``sources``. Map each event's name to the keys that it can have."""
+def find_journal_events(source_texts: Iterable[str]) -> dict[str, set[str]]:
+    """Find the journal events that are recorded in ``source_texts``.
+
+    Map each event's name to the keys that it can have.
+    """
     keys_by_event: dict[str, set[str]] = {}
-    for module in (ast.parse(source) for source in sources if "journal.record(" in source):
+    for module in (ast.parse(source) for source in source_texts if "journal.record(" in source):
         for call in ast.walk(module):
             if isinstance(call, ast.Call) and ast.unparse(call.func).endswith("journal.record"):
                 keys = [
@@ -127,19 +130,20 @@ def _format_names(names: Iterable[str]) -> str:
 
 
 def _format_event_table(descriptions: dict[str, str]) -> str:
-    keys = find_journal_events(
+    keys_by_event = find_journal_events(
         path.read_text(encoding="utf-8") for path in (REPOSITORY_ROOT / "libraries" / "sage_cluster").rglob("*.py")
     )
     return "\n".join(
-        f"| {_format_names(names)} | {_format_names(sorted({key for name in names for key in keys[name]}))} | {text} |"
-        for names, text in _build_description_rows(descriptions, keys)
+        f"| {_format_names(names)} | "
+        f"{_format_names(sorted({key for name in names for key in keys_by_event[name]}))} | {text} |"
+        for names, text in _build_description_rows(descriptions, keys_by_event)
     )
 
 
 def _format_controller_files_table(descriptions: dict[str, str]) -> str:
-    state = StatePaths.for_config(EXAMPLE_CONFIG_PATH)
-    paths = {name: path for name, path in vars(state).items() if path}
-    paths |= {"rotated_journal": state.rotated_journal, "config_lock": get_lock_path(EXAMPLE_CONFIG_PATH)}
+    state_paths = StatePaths.for_config(EXAMPLE_CONFIG_PATH)
+    paths = {name: path for name, path in vars(state_paths).items() if path}
+    paths |= {"rotated_journal": state_paths.rotated_journal, "config_lock": get_lock_path(EXAMPLE_CONFIG_PATH)}
     return "\n".join(
         f"| {_format_names(str(paths[name].relative_to(EXAMPLE_CONFIG_PATH.parent)) for name in names)} | {text} |"
         for names, text in _build_description_rows(descriptions, paths)

@@ -125,19 +125,19 @@ class NodeScriptChecker(VisitorChecker):
 
     def __init__(self) -> None:
         self._variables: dict[str, str] = {}
-        self._is_template = False
+        self._has_run_on_node_template = False
         super().__init__()
 
     def visit_File(self, node: File) -> None:  # noqa: N802 - robocop calls it by this name
         """Reset the state for each suite or resource file."""
-        self._variables, self._is_template = {}, False
+        self._variables, self._has_run_on_node_template = {}, False
         self.generic_visit(node)
 
     def visit_TestCase(self, node: Block) -> None:  # noqa: N802 - robocop calls it by this name
         """Visit a test or keyword, then restore the variables and template setting of the enclosing scope."""
-        outer_state = dict(self._variables), self._is_template
+        outer_state = dict(self._variables), self._has_run_on_node_template
         self.generic_visit(node)
-        self._variables, self._is_template = outer_state
+        self._variables, self._has_run_on_node_template = outer_state
 
     visit_Keyword = visit_TestCase  # noqa: N815 - robocop calls it by this name
 
@@ -155,8 +155,8 @@ class NodeScriptChecker(VisitorChecker):
             if _split_step_prefix_and_keyword(cell.value)[2] in RUN_ON_NODE_KEYWORDS
         ]
         if node.type in {Token.TEMPLATE, Token.TEST_TEMPLATE}:
-            self._is_template = bool(call_indexes)
-        elif isinstance(node, TemplateArguments) and self._is_template:
+            self._has_run_on_node_template = bool(call_indexes)
+        elif isinstance(node, TemplateArguments) and self._has_run_on_node_template:
             self._check_script(cells)
         for index in call_indexes:
             self._check_script(cells[index + 1 :])
@@ -205,50 +205,50 @@ class SuiteStyleChecker(VisitorChecker):
     fault_without_teardown: FaultWithoutTeardownRule
 
     def __init__(self) -> None:
-        self._has_teardown = False
-        self._has_template = False
+        self._has_default_teardown = False
+        self._has_default_template = False
         super().__init__()
 
     def visit_File(self, node: File) -> None:  # noqa: N802 - robocop calls it by this name
         """Record the suite's default teardown and template."""
         sections = [section for section in node.sections if isinstance(section, SettingSection)]
-        settings = {statement.type for section in sections for statement in section.body}
-        self._has_teardown = Token.TEST_TEARDOWN in settings
-        self._has_template = Token.TEST_TEMPLATE in settings
+        setting_types = {statement.type for section in sections for statement in section.body}
+        self._has_default_teardown = Token.TEST_TEARDOWN in setting_types
+        self._has_default_template = Token.TEST_TEMPLATE in setting_types
         self.generic_visit(node)
 
     def visit_TestCase(self, node: TestCase) -> None:  # noqa: N802 - robocop calls it by this name
         """Apply the style rules to one test."""
-        if self._has_template or any(isinstance(item, Template) for item in node.body):
+        if self._has_default_template or any(isinstance(item, Template) for item in node.body):
             self._check_column_names(node)
             return
         keyword_calls = [item for item in node.body if isinstance(item, KeywordCall) and item.keyword]
         self._check_step_order(keyword_calls)
         for call in keyword_calls:
-            self._report_commands_that_have_keywords(call)
-        if not self._has_teardown and not any(isinstance(item, Teardown) and item.name for item in node.body):
+            self._report_replaceable_commands(call)
+        if not self._has_default_teardown and not any(isinstance(item, Teardown) and item.name for item in node.body):
             setups = [item for item in node.body if isinstance(item, Setup) and item.name]
             self._check_teardown(node, [*setups, *keyword_calls])
 
     def _check_step_order(self, calls: list[KeywordCall]) -> None:
         current_phase = ""
         for call in calls:
-            prefix, kind, _ = _split_step_prefix_and_keyword(call.keyword)
-            if not kind:
+            prefix, prefix_kind, _ = _split_step_prefix_and_keyword(call.keyword)
+            if not prefix_kind:
                 continue
             wrong_position_text = ""
-            if kind in {"and", "but"}:
+            if prefix_kind in {"and", "but"}:
                 wrong_position_text = "" if current_phase else "first"
-            elif kind == "given" and current_phase in {"when", "then"}:
+            elif prefix_kind == "given" and current_phase in {"when", "then"}:
                 wrong_position_text = f"after {current_phase.title()}"
             else:
-                current_phase = kind
+                current_phase = prefix_kind
             if wrong_position_text:
                 self.steps_out_of_order.report(
                     word=prefix, where=wrong_position_text, node=call.get_token(Token.KEYWORD)
                 )
 
-    def _report_commands_that_have_keywords(self, call: KeywordCall) -> None:
+    def _report_replaceable_commands(self, call: KeywordCall) -> None:
         command_arg_index = COMMAND_ARG_INDEX_BY_KEYWORD.get(_split_step_prefix_and_keyword(call.keyword)[2])
         if command_arg_index is None:
             return

@@ -41,8 +41,8 @@ class KeywordUsageListener:
     ROBOT_LISTENER_API_VERSION = 3
 
     def __init__(self) -> None:
-        self.keywords: set[str] = set()
-        self.values: set[str] = set()
+        self.used_keywords: set[str] = set()
+        self.used_argument_values: set[str] = set()
 
     def start_library_keyword(self, data: running.Keyword, keyword: running.LibraryKeyword, _: result.Keyword) -> None:
         """Record a library keyword."""
@@ -52,28 +52,32 @@ class KeywordUsageListener:
         """Record a user keyword."""
         self._record_call(data, keyword.name)
 
-    def _record_call(self, data: running.Keyword, name: str | None) -> None:
-        self.keywords.add(name or "")
-        for argument in data.args:
+    def _record_call(self, keyword_call: running.Keyword, name: str | None) -> None:
+        self.used_keywords.add(name or "")
+        for argument in keyword_call.args:
             try:
                 value = BuiltIn().replace_variables(argument)
             except DataError:  # the variable has a value only in a real run
                 continue
             for item in value if isinstance(value, list) else [value]:
                 for term in re.split(r",| \+ ", re.sub(r"^\w+=", "", str(item))):
-                    self.values |= {normalise_name(term), TRAILING_ARGUMENT_PATTERN.sub("", normalise_name(term))}
+                    self.used_argument_values |= {
+                        normalise_name(term),
+                        TRAILING_ARGUMENT_PATTERN.sub("", normalise_name(term)),
+                    }
 
 
 def find_unused_terms(*suites: Path) -> set[str]:
     """Return the keywords and values that none of the suites uses. This is a dry run, so no machine is contacted."""
-    usage = KeywordUsageListener()
-    running.TestSuite.from_file_system(*suites).run(dryrun=True, output=None, console="none", listener=usage)
+    usage_listener = KeywordUsageListener()
+    running.TestSuite.from_file_system(*suites).run(dryrun=True, output=None, console="none", listener=usage_listener)
     unused_terms = {
         entry.word
         for entry in list_argument_value_entries()
-        if entry.kind not in FREE_FORM_VALUE_KINDS and normalise_name(entry.word) not in usage.values
+        if entry.kind not in FREE_FORM_VALUE_KINDS
+        and normalise_name(entry.word) not in usage_listener.used_argument_values
     }
-    return unused_terms | {entry.name for entry in load_keywords() if entry.name not in usage.keywords}
+    return unused_terms | {entry.name for entry in load_keywords() if entry.name not in usage_listener.used_keywords}
 
 
 def main(*suites: str) -> int:

@@ -58,20 +58,20 @@ def run_fault_rounds(rounds: int, kill_count: int, seed: int) -> dict[str, Any]:
 
 
 def _run_round(simulation_config: ConfigManager, directory: Path, rng: Random, kill_count: int) -> str:
-    disk = directory / "disk"
-    disk.mkdir(exist_ok=True)
-    kernel.mount("sage-controller", disk, "tmpfs", options=TMPFS_OPTIONS)
-    controller = _create_controller_harness(simulation_config, disk / "config.yaml", directory / "output")
+    mount_point = directory / "disk"
+    mount_point.mkdir(exist_ok=True)
+    kernel.mount("sage-controller", mount_point, "tmpfs", options=TMPFS_OPTIONS)
+    controller = _create_controller_harness(simulation_config, mount_point / "config.yaml", directory / "output")
     try:
         # In half of the rounds, the killed operations also start and stop a supervisor.
         controller.config.set("recovery.enabled", rng.random() < 0.5)  # noqa: PLR2004
         run_and_kill_commands(controller, rng, kill_count)
         controller.config.set("recovery.enabled", True)
-        for fault in rng.sample(FAULT_INJECTORS, len(FAULT_INJECTORS)):
+        for inject_fault in rng.sample(FAULT_INJECTORS, len(FAULT_INJECTORS)):
             controller.run_checked("start")
-            fault(controller, rng)
+            inject_fault(controller, rng)
             controller.wait_for_node_states("running")
-            controller.check_no_data_lost(fault.__name__)
+            controller.check_no_data_lost(inject_fault.__name__)
         controller.run_checked("stop")
         controller.wait_for_node_states("stopped")
         return f"supervisor {supervisor_pids} is left" if (supervisor_pids := controller.find_supervisor_pids()) else ""
@@ -79,16 +79,18 @@ def _run_round(simulation_config: ConfigManager, directory: Path, rng: Random, k
         return str(error)
     finally:
         controller.kill_supervisors()
-        kernel.umount(disk, kernel.MNT_DETACH)
+        kernel.umount(mount_point, kernel.MNT_DETACH)
 
 
-def _create_controller_harness(simulation_config: ConfigManager, path: Path, output: Path) -> ControllerHarness:
-    """Write a configuration file to ``path`` and return a `ControllerHarness` that uses it.
+def _create_controller_harness(
+    simulation_config: ConfigManager, config_path: Path, output_path: Path
+) -> ControllerHarness:
+    """Write a configuration file to ``config_path`` and return a `ControllerHarness` that uses it.
 
     The last worker is left out of the file, so that scaling commands can add it.
     """
     config = simulation_config.load_config()
     *workers, spare = config["workers_ssh_hosts"].split(",")
     config |= {"workers_ssh_hosts": ",".join(workers), "recovery": RECOVERY_SETTINGS}
-    path.write_text(COMMENT_TO_PRESERVE + yaml.safe_dump(config), encoding="utf-8")
-    return ControllerHarness(path, output, spare)
+    config_path.write_text(COMMENT_TO_PRESERVE + yaml.safe_dump(config), encoding="utf-8")
+    return ControllerHarness(config_path, output_path, spare)

@@ -34,21 +34,21 @@ UNREADABLE_SUFFIX = ".unreadable"
 class ControllerHarness:
     """Runs `sage-cluster` commands with one configuration file.
 
-    Command output is written to the file ``output``. It must be on a different disk from the configuration, because one
-    test fills the configuration's disk. ``spare`` is an extra node that can be added as a worker.
+    Command output is written to the file ``output_path``. It must be on a different disk from the configuration,
+    because one test fills the configuration's disk. ``spare_host`` is an extra node that can be added as a worker.
     """
 
-    def __init__(self, config: Path, output: Path, spare: str) -> None:
-        self.config = ConfigManager(config)
-        self.paths = StatePaths.for_config(config)
-        self.spare = spare
-        self.supervision = SupervisorProcess(config)
-        self._output = output
-        self._journal = b""
+    def __init__(self, config_path: Path, output_path: Path, spare_host: str) -> None:
+        self.config = ConfigManager(config_path)
+        self.paths = StatePaths.for_config(config_path)
+        self.spare_host = spare_host
+        self.supervisor_process = SupervisorProcess(config_path)
+        self._output_path = output_path
+        self._last_journal_content = b""
         """The journal's content at the last check."""
-        self.required_comments = {line for line in config.read_text().splitlines() if line.startswith("#")}
+        self.required_comments = {line for line in config_path.read_text().splitlines() if line.startswith("#")}
         """Comments that must remain in the configuration."""
-        self.workers = set(self.config.get_workers_ssh_hosts())
+        self.required_workers = set(self.config.get_workers_ssh_hosts())
         """The workers that must remain in the configuration throughout the benchmark."""
 
     def start_command(self, *argv: str) -> ForkProcess:
@@ -116,11 +116,13 @@ class ControllerHarness:
         """Raise BenchmarkError if any data was lost. ``last_fault`` is included in the error message."""
         text = self.config.path.read_text()
         losses = [f"the line '{line}'" for line in sorted(self.required_comments - set(text.splitlines()))]
-        losses += [f"worker {worker}" for worker in sorted(self.workers - set(self.config.get_workers_ssh_hosts()))]
+        losses += [
+            f"worker {worker}" for worker in sorted(self.required_workers - set(self.config.get_workers_ssh_hosts()))
+        ]
         journal = self.paths.journal.read_bytes() if self.paths.journal.exists() else b""
-        if not journal.startswith(self._journal):
+        if not journal.startswith(self._last_journal_content):
             losses.append("events of the journal")
-        self._journal = journal
+        self._last_journal_content = journal
         files = [file.name for file in self.config.path.parent.iterdir()]
         if any(name.endswith(UNREADABLE_SUFFIX) for name in files):
             losses.append(f"a state file that had to be put aside: {files}")
@@ -134,7 +136,7 @@ class ControllerHarness:
 
         Later checks compare the event journal with its current content. All ``*.unreadable`` files are deleted.
         """
-        self._journal = self.paths.journal.read_bytes()
+        self._last_journal_content = self.paths.journal.read_bytes()
         for file in self.config.path.parent.iterdir():
             if file.name.endswith(UNREADABLE_SUFFIX):
                 file.unlink()
@@ -155,14 +157,14 @@ class ControllerHarness:
             psutil.Process(pid).kill()
 
     def _run_in_child(self, argv: tuple[str, ...]) -> None:
-        descriptor = os.open(self._output, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+        descriptor = os.open(self._output_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
         for standard_descriptor in (1, 2):
             os.dup2(descriptor, standard_descriptor)
         sys.stdout, sys.stderr = os.fdopen(1, "w"), os.fdopen(2, "w")
         main(["--config", str(self.config.path), *argv], prog_name="sage-cluster")
 
     def _read_output(self) -> str:
-        return self._output.read_text(errors="replace")
+        return self._output_path.read_text(errors="replace")
 
 
 def _make_error(message: str, details: str) -> BenchmarkError:

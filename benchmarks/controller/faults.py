@@ -25,7 +25,7 @@ This is longer than the benchmark's ``recovery.silent_after`` setting, after whi
 SECONDS_PER_DAY = 86400
 FORK_CONTEXT = multiprocessing.get_context("fork")
 CONCURRENT_CONFIG_EDIT_COUNT = 10
-STATE_FILE_ATTRIBUTE_NAMES = (
+STATE_FILES_TO_CORRUPT = (
     "operation_lock",
     "supervisor_lock",
     "supervisor_states",
@@ -40,31 +40,31 @@ def run_and_kill_commands(controller: ControllerHarness, rng: Random, kill_count
 
     Each command is run ``kill_count`` times. The order is random.
     """
-    operations = {
+    argv_by_operation = {
         "start": ["start"],
         "stop": ["stop"],
         "restart": ["restart"],
         "rolling restart": ["restart", "--rolling"],
-        "scale add": ["scale", "add", controller.spare],
-        "scale remove": ["scale", "remove", controller.spare],
+        "scale add": ["scale", "add", controller.spare_host],
+        "scale remove": ["scale", "remove", controller.spare_host],
         "config set": ["config", "set", "monitor.refresh_interval"],
     }
     durations = {}
-    for name, argv in operations.items():
+    for name, argv in argv_by_operation.items():
         started_at = time.monotonic()
         controller.run_checked(*argv, *_make_random_arguments(name, rng))
         durations[name] = time.monotonic() - started_at
         controller.run_checked("start")
-    kill_order = [name for name in operations for _ in range(kill_count)]
+    kill_order = [name for name in argv_by_operation for _ in range(kill_count)]
     rng.shuffle(kill_order)
     for name in kill_order:
-        process = controller.start_command(*operations[name], *_make_random_arguments(name, rng))
+        process = controller.start_command(*argv_by_operation[name], *_make_random_arguments(name, rng))
         kill_delay = rng.uniform(0.0, durations[name])
         process.join(kill_delay)
         process.kill()
         process.join()
         controller.check_no_data_lost(f"'{name}' was killed after {kill_delay:.3f} s")
-    controller.run_command("scale", "remove", controller.spare)  # may fail: the spare may be half added or absent
+    controller.run_command("scale", "remove", controller.spare_host)  # may fail: the spare may be half added or absent
     controller.run_checked("start")
     controller.wait_for_node_states("running")
     controller.check_no_data_lost("the next start")
@@ -72,7 +72,7 @@ def run_and_kill_commands(controller: ControllerHarness, rng: Random, kill_count
 
 def inject_supervisor_kill(controller: ControllerHarness, _: Random) -> None:
     """Kill the supervisor, and check that the next start launches exactly one new one."""
-    os.kill(controller.supervision.pid(), signal.SIGKILL)
+    os.kill(controller.supervisor_process.pid(), signal.SIGKILL)
     controller.run_checked("start")
     if len(controller.find_supervisor_pids()) != 1:
         raise BenchmarkError(
@@ -85,7 +85,7 @@ def inject_suspend(controller: ControllerHarness, rng: Random) -> None:
 
     The pause must not cause any node to be reported as lost.
     """
-    supervisor_pid = controller.supervision.pid()
+    supervisor_pid = controller.supervisor_process.pid()
     process = controller.start_command("restart", "--rolling")
     process.join(rng.uniform(0.0, 0.2))
     for pid in (supervisor_pid, process.pid or 0):
@@ -108,16 +108,20 @@ def inject_clock_jump(controller: ControllerHarness, rng: Random) -> None:
     fakes only the boot time, and leaves the system clock unchanged.
     """
     lines = Path("/proc/stat").read_text().splitlines()
-    seconds = rng.randint(-SECONDS_PER_DAY, SECONDS_PER_DAY)
-    shifted_lines = [f"btime {int(line.split()[1]) + seconds}" if line.startswith("btime") else line for line in lines]
+    jump_seconds = rng.randint(-SECONDS_PER_DAY, SECONDS_PER_DAY)
+    shifted_lines = [
+        f"btime {int(line.split()[1]) + jump_seconds}" if line.startswith("btime") else line for line in lines
+    ]
     fake_proc_stat_path = controller.config.path.with_name("stat")
     fake_proc_stat_path.write_text("\n".join(shifted_lines) + "\n")
     kernel.mount(str(fake_proc_stat_path), Path("/proc/stat"), flags=kernel.MS_BIND)
     try:
-        original_pid = controller.supervision.pid()
+        original_pid = controller.supervisor_process.pid()
         controller.run_checked("start")
         if [original_pid] != controller.find_supervisor_pids():
-            raise BenchmarkError("another supervisor started", where=f"clock set by {seconds} s", fix="see its lock")
+            raise BenchmarkError(
+                "another supervisor started", where=f"clock set by {jump_seconds} s", fix="see its lock"
+            )
         controller.wait_for_node_states("running")
         controller.run_checked("stop")
         controller.run_checked("start")
@@ -151,7 +155,7 @@ def inject_full_disk(controller: ControllerHarness, rng: Random) -> None:
 
 def inject_state_corruption(controller: ControllerHarness, rng: Random) -> None:
     """Truncate or corrupt the state files, as a power cut or a bad disk would."""
-    for name in STATE_FILE_ATTRIBUTE_NAMES:
+    for name in STATE_FILES_TO_CORRUPT:
         file: Path = getattr(controller.paths, name)
         content = file.read_bytes() if file.exists() else b""
         corrupt_contents = [
@@ -185,8 +189,8 @@ def inject_concurrent_edits(controller: ControllerHarness, rng: Random) -> None:
     editor_process.start()
     for _ in range(CONCURRENT_CONFIG_EDIT_COUNT):
         controller.run_command("config", "set", "monitor.refresh_interval", str(rng.randint(1, 99)))
-    controller.run_checked("scale", "add", controller.spare)
-    controller.run_checked("scale", "remove", controller.spare)
+    controller.run_checked("scale", "add", controller.spare_host)
+    controller.run_checked("scale", "remove", controller.spare_host)
     _join_and_check_exit_code(editor_process)
     controller.required_comments |= {f"# edit {number}" for number in range(CONCURRENT_CONFIG_EDIT_COUNT)}
 
@@ -226,5 +230,5 @@ def _join_and_check_exit_code(process: ForkProcess) -> None:
         raise BenchmarkError(f"status {process.exitcode}", where="the campaign itself", fix="see its output")
 
 
-def _make_random_arguments(name: str, rng: Random) -> list[str]:
-    return [str(rng.randint(1, 99))] if name == "config set" else []
+def _make_random_arguments(operation: str, rng: Random) -> list[str]:
+    return [str(rng.randint(1, 99))] if operation == "config set" else []

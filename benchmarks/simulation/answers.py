@@ -7,7 +7,7 @@ from typing import Any
 from uuid import uuid4
 
 GCS_PORT = 6379
-Spec = dict[str, Any]
+JsonObject = dict[str, Any]
 
 
 class SimulatedCluster:
@@ -16,13 +16,13 @@ class SimulatedCluster:
     def __init__(self) -> None:
         self._session = ""
         self._gcs_address = ""
-        self._raylets: dict[str, tuple[str, str]] = {}
+        self._raylets_by_address: dict[str, tuple[str, str]] = {}
         """Maps a node's address to the node id and name of its running raylet."""
         self._exit_callbacks: dict[str, set[Callable[[], None]]] = {}
 
-    def build_reply(self, address: str, command: str, spec: Spec) -> Spec:
+    def build_reply(self, address: str, command: str, spec: JsonObject) -> JsonObject:
         """Return a simulated node's reply to a command. An unknown command gets an error reply, as on a real node."""
-        commands: dict[str, Callable[[str, Spec], Spec]] = {
+        commands: dict[str, Callable[[str, JsonObject], JsonObject]] = {
             "plan_start": self._build_start_plan,
             "start": self._start_node,
             "start_head": self._start_head,
@@ -33,16 +33,16 @@ class SimulatedCluster:
             "dashboard": lambda _address, _spec: self._build_dashboard_info(),
             "drain": self._drain_node,
             "exchange": self._handle_state_exchange,
-            "await_raylet_end": lambda address, _spec: {"ended": address not in self._raylets},
+            "await_raylet_end": lambda address, _spec: {"ended": address not in self._raylets_by_address},
         }
         if command not in commands:
             return {"problem": f"simulated nodes do not know '{command}'", "kind": "NotSimulated"}
         return commands[command](address, spec)
 
-    def build_heartbeat(self, address: str, spec: Spec) -> Spec:
+    def build_heartbeat(self, address: str, spec: JsonObject) -> JsonObject:
         """Return a simulated node's heartbeat message, in the format of `sage_cluster.on_node.watch`."""
         is_head = spec["role"] == "head"
-        node_id, _ = self._raylets.get(address, ("", ""))
+        node_id, _ = self._raylets_by_address.get(address, ("", ""))
         running_roles = [*(["dashboard", "gcs"] if is_head else []), "raylet"] if node_id else []
         return {
             "running": running_roles,
@@ -60,19 +60,19 @@ class SimulatedCluster:
         callbacks.add(on_raylet_exit)
         return lambda: callbacks.discard(on_raylet_exit)
 
-    def _handle_state_exchange(self, _: str, spec: Spec) -> Spec:
+    def _handle_state_exchange(self, _: str, spec: JsonObject) -> JsonObject:
         """Reply to a request to synchronise the cluster's shared state.
 
         Only one sage-cluster instance uses the simulated nodes, so the reply never reports a competing lease or a
         change made by someone else.
         """
-        echoed_fields: Spec = {key: spec[key] for key in ("entries", "definition_tag") if key in spec}
+        echoed_fields: JsonObject = {key: spec[key] for key in ("entries", "definition_tag") if key in spec}
         return {**echoed_fields, "leases": {}, "outcome": "kept", "missed_stop": False}
 
-    def _build_start_plan(self, address: str, _: Spec) -> Spec:
-        return {"already_running": address in self._raylets, "address": address, "ends": [], "command": []}
+    def _build_start_plan(self, address: str, _: JsonObject) -> JsonObject:
+        return {"already_running": address in self._raylets_by_address, "address": address, "ends": [], "command": []}
 
-    def _start_head(self, address: str, spec: Spec) -> Spec:
+    def _start_head(self, address: str, spec: JsonObject) -> JsonObject:
         self._gcs_address = f"{address}:{spec['head_port']}"
         start_reply = self._start_node(address, spec)
         return {
@@ -81,38 +81,38 @@ class SimulatedCluster:
             "dashboard": self._build_dashboard_info() if spec["dashboard"] else None,
         }
 
-    def _start_node(self, address: str, spec: Spec) -> Spec:
-        is_running = address in self._raylets
+    def _start_node(self, address: str, spec: JsonObject) -> JsonObject:
+        is_running = address in self._raylets_by_address
         if not is_running:
             if spec["role"] == "head":
                 self._session = f"session_{uuid4().hex}"
-            self._raylets[address] = ((uuid4().hex + uuid4().hex)[:56], spec["name"])
+            self._raylets_by_address[address] = ((uuid4().hex + uuid4().hex)[:56], spec["name"])
         return {"already_running": is_running, "cleared": [], "command": [], **self._build_raylet_info(address)}
 
-    def _stop_node(self, address: str, _: Spec) -> Spec:
-        raylet = self._raylets.pop(address, None)
+    def _stop_node(self, address: str, _: JsonObject) -> JsonObject:
+        raylet = self._raylets_by_address.pop(address, None)
         stopped_pids = [1] if raylet else []
-        empty_fields: Spec = {"forced": [], "remaining": [], "sessions_removed": [], "logs_waiting": []}
+        empty_fields: JsonObject = {"forced": [], "remaining": [], "sessions_removed": [], "logs_waiting": []}
         return {"was_running": bool(raylet), "stopped": stopped_pids, **empty_fields}
 
-    def _drain_node(self, _: str, spec: Spec) -> Spec:
+    def _drain_node(self, _: str, spec: JsonObject) -> JsonObject:
         """Simulate draining a node. Its raylet is removed immediately, because it has no work to finish."""
         drained_addresses = [
-            address for address, (node_id, _name) in self._raylets.items() if node_id == spec["node_id"]
+            address for address, (node_id, _name) in self._raylets_by_address.items() if node_id == spec["node_id"]
         ]
         for address in drained_addresses:
-            del self._raylets[address]
+            del self._raylets_by_address[address]
         return {"accepted": True}
 
-    def _kill_raylet(self, address: str, _: Spec) -> Spec:
-        raylet = self._raylets.pop(address, None)
+    def _kill_raylet(self, address: str, _: JsonObject) -> JsonObject:
+        raylet = self._raylets_by_address.pop(address, None)
         for on_raylet_exit in list(self._exit_callbacks.get(address, ())):
             on_raylet_exit()
         return {"pid": 1 if raylet else None}
 
-    def _build_probe_reply(self, address: str, spec: Spec) -> Spec:
+    def _build_probe_reply(self, address: str, spec: JsonObject) -> JsonObject:
         is_head = spec["role"] == "head"
-        is_running = address in self._raylets
+        is_running = address in self._raylets_by_address
         roles = [*(["gcs", "dashboard"] if is_head else []), "raylet", "log_monitor"] if is_running else []
         return {
             **({"nodes": self._build_node_table()} if is_head and is_running else {}),
@@ -126,9 +126,9 @@ class SimulatedCluster:
             "free_bytes": 10_000_000_000,
         }
 
-    def _build_raylet_info(self, address: str) -> Spec:
+    def _build_raylet_info(self, address: str) -> JsonObject:
         return {
-            "node_id": self._raylets[address][0],
+            "node_id": self._raylets_by_address[address][0],
             "session": self._session,
             "address": address,
             "gcs_address": self._gcs_address,
@@ -136,11 +136,11 @@ class SimulatedCluster:
             "raylet_pid": 1,
         }
 
-    def _build_node_table(self) -> list[Spec]:
+    def _build_node_table(self) -> list[JsonObject]:
         return [
             {"node_id": node_id, "node_ip": address, "node_name": name, "state": "ALIVE", "state_message": ""}
-            for address, (node_id, name) in self._raylets.items()
+            for address, (node_id, name) in self._raylets_by_address.items()
         ]
 
-    def _build_dashboard_info(self) -> Spec:
+    def _build_dashboard_info(self) -> JsonObject:
         return {"url": "http://simulated", "ray_version": "2.60.0", "session": self._session}

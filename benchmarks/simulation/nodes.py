@@ -27,9 +27,9 @@ def simulated_nodes(workers: int) -> Iterator[ConfigManager]:
 
     Raises BenchmarkError if the simulation server fails to start.
     """
-    with TemporaryDirectory(prefix="sage-simulation-") as name:
-        directory = Path(name)
-        command = [sys.executable, "-m", "benchmarks.simulation.server", name, str(workers + 1)]
+    with TemporaryDirectory(prefix="sage-simulation-") as temp_dir:
+        directory = Path(temp_dir)
+        command = [sys.executable, "-m", "benchmarks.simulation.server", temp_dir, str(workers + 1)]
         environ = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[2])}
         server = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environ)
         try:

@@ -27,19 +27,19 @@ def make_loopback_addresses(count: int) -> list[str]:
     return [f"127.77.{number // 250}.{number % 250 + 1}" for number in range(count)]
 
 
-async def serve(directory: Path, count: int) -> None:
-    """Simulate ``count`` nodes until standard input closes.
+async def serve(directory: Path, node_count: int) -> None:
+    """Simulate ``node_count`` nodes until standard input closes.
 
     Write the client's private key to ``directory/key`` and the host keys to ``directory/known_hosts``. Then print the
     SSH port.
     """
-    key, host_key = (asyncssh.generate_private_key("ssh-ed25519") for _ in range(2))
-    key.write_private_key(str(directory / "key"))
+    client_key, host_key = (asyncssh.generate_private_key("ssh-ed25519") for _ in range(2))
+    client_key.write_private_key(str(directory / "key"))
     (directory / "key").chmod(0o600)
-    authorized_keys = asyncssh.import_authorized_keys(key.export_public_key().decode())
+    authorized_keys = asyncssh.import_authorized_keys(client_key.export_public_key().decode())
     cluster = SimulatedCluster()
 
-    async def handle(process: asyncssh.SSHServerProcess[bytes]) -> None:
+    async def handle_session(process: asyncssh.SSHServerProcess[bytes]) -> None:
         try:
             await _handle_command(cluster, process)
         except (asyncssh.Error, BrokenPipeError):
@@ -47,22 +47,22 @@ async def serve(directory: Path, count: int) -> None:
 
     port = _find_free_port()
     # asyncssh 2.25 counts unfinished logins over all listeners; real nodes each have a limit of their own.
-    (directory / "sshd_config").write_text(f"MaxStartups {count + MAX_CONCURRENT_LOGINS}\n", encoding="utf-8")
+    (directory / "sshd_config").write_text(f"MaxStartups {node_count + MAX_CONCURRENT_LOGINS}\n", encoding="utf-8")
     options = asyncssh.SSHServerConnectionOptions(
         config=[directory / "sshd_config"],
         server_host_keys=[host_key],
         authorized_client_keys=authorized_keys,
-        process_factory=handle,
+        process_factory=handle_session,
         encoding=None,
         compression_algs=None,
         line_editor=False,
     )
     listeners = [
         await asyncssh.listen(address, port, options=options, backlog=MAX_CONCURRENT_LOGINS)
-        for address in make_loopback_addresses(count)
+        for address in make_loopback_addresses(node_count)
     ]
     public_host_key = host_key.export_public_key().decode().strip()
-    lines = [f"[{address}]:{port} {public_host_key}\n" for address in make_loopback_addresses(count)]
+    lines = [f"[{address}]:{port} {public_host_key}\n" for address in make_loopback_addresses(node_count)]
     (directory / "known_hosts").write_text("".join(lines), encoding="utf-8")
     print(port, flush=True)
     await asyncio.get_running_loop().run_in_executor(None, sys.stdin.read)

@@ -37,13 +37,13 @@ Shorter starvation is ignored, because the controller itself competes with the l
 """
 
 
-def judged(error: Exception) -> Exception:
+def classify_error(error: Exception) -> Exception:
     """Convert a lab error to InfraError or InconclusiveError. Other errors are returned unchanged."""
     if isinstance(error, FaultNotEffectiveError | UnknownNodeError):  # a suite may name more nodes than there are
         return InconclusiveError(str(error))
     if isinstance(error, LabError):
         return InfraError(str(error))
-    if not isinstance(error, AssertionError) and raised_by_the_lab(error):
+    if not isinstance(error, AssertionError) and is_raised_by_lab(error):
         return InfraError(f"{type(error).__name__}: {error}")
     return error
 
@@ -57,16 +57,17 @@ def is_timeout_error(error: Exception) -> bool:
     return not is_already_classified and bool(TIMEOUT_MESSAGE_PATTERN.search(str(error)))
 
 
-def reclassify_if_cpu_starved(error: Exception, starved_seconds: float, seconds: float) -> Exception:
+def reclassify_if_cpu_starved(error: Exception, starved_seconds: float, elapsed_seconds: float) -> Exception:
     """Convert a timeout error to InfraError if CPU starvation explains it. Other errors are returned unchanged.
 
-    ``seconds`` is the elapsed time, and ``starved_seconds`` is the part of that time in which the lab got no CPU.
+    ``elapsed_seconds`` is the elapsed time, and ``starved_seconds`` is the part of that time in which the lab got no
+    CPU.
     """
     if not is_timeout_error(error) or starved_seconds < max(
-        MIN_CPU_STARVED_SECONDS, MIN_CPU_STARVED_TIME_FRACTION * seconds
+        MIN_CPU_STARVED_SECONDS, MIN_CPU_STARVED_TIME_FRACTION * elapsed_seconds
     ):
         return error
-    return _make_starvation_error(error, starved_seconds, seconds)
+    return _make_starvation_error(error, starved_seconds, elapsed_seconds)
 
 
 def reclassify_if_starvation_caused_stalls(
@@ -83,18 +84,20 @@ def reclassify_if_starvation_caused_stalls(
             return error
         starved_seconds = stall.seconds - monitor.subtract_stall_and_starvation_time(stall.start_time, stall.seconds)
         if starved_seconds < max(
-            stall.seconds - stall.limit, MIN_CPU_STARVED_SECONDS, MIN_CPU_STARVED_FRACTION_OF_STALL * stall.seconds
+            stall.seconds - stall.limit_seconds,
+            MIN_CPU_STARVED_SECONDS,
+            MIN_CPU_STARVED_FRACTION_OF_STALL * stall.seconds,
         ):
             return error
         classified_error = _make_starvation_error(error, starved_seconds, stall.seconds)
     return classified_error
 
 
-def _make_starvation_error(error: Exception, starved_seconds: float, seconds: float) -> InfraError:
+def _make_starvation_error(error: Exception, starved_seconds: float, elapsed_seconds: float) -> InfraError:
     message = textwrap.indent(str(error), "    ")  # so that the verdict does not classify each part separately
     return InfraError(
         f"a deadline was missed while this machine withheld the CPU from the lab for {starved_seconds:.1f} of "
-        f"{seconds:.1f} s; run it again without other load:\n{message}"
+        f"{elapsed_seconds:.1f} s; run it again without other load:\n{message}"
     )
 
 
@@ -113,7 +116,7 @@ def reclassify_if_lab_failed(error: Exception, context: Context, start_time: flo
     )
 
 
-def raised_by_the_lab(error: BaseException) -> bool:
+def is_raised_by_lab(error: BaseException) -> bool:
     """Return whether an error originated in `sage_lab` rather than in `sage_cluster`.
 
     The innermost traceback frame that belongs to either package decides.

@@ -19,7 +19,7 @@ class CleanupStack:
 
     def __init__(self) -> None:
         self._scopes: list[list[Callable[[], object]]] = [[]]
-        self.count = 0
+        self.executed_count = 0
         """The number of cleanup callbacks that have run so far."""
 
     def open_scope(self) -> None:
@@ -43,7 +43,7 @@ class CleanupStack:
         cleanups = self._scopes.pop()
         self._scopes = self._scopes or [[]]
         for cleanup in reversed(cleanups):
-            self.count += 1
+            self.executed_count += 1
             try:
                 cleanup()
             except (AssertionError, LabError, SageError) as error:

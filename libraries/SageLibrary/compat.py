@@ -11,7 +11,8 @@ from robot.api.deco import keyword
 
 from sage_cli.deprecation import accept_deprecated_arguments, rename_deprecated_kwargs
 from sage_results.recording import history, recording
-from sage_results.recording.figures import Figures, measure
+from sage_results.recording.figures import FaultTimings as Figures
+from sage_results.recording.figures import measure_fault_timings as measure
 from sage_results.recording.run import RecordedTest
 from sage_results.report import lanes
 from SageLibrary.arguments.node_name import NodeName
@@ -105,10 +106,10 @@ class Timeline:
         self.current.clear()
 
     def record(self, node: str, state: str) -> None:
-        self.current.record(node, state)
+        self.current.record_node_state(node, state)
 
     def states(self) -> dict[str, str]:
-        return self.current.states()
+        return self.current.get_latest_states()
 
     def record_ray(self, sight: recording.RayObservation) -> None:
         self.current.ray.append(sight)
@@ -120,7 +121,7 @@ class Timeline:
         self.current.record_duration(what, seconds)
 
     def measures(self) -> dict[str, list[float]]:
-        return dict(self.current.measures)
+        return dict(self.current.durations_by_name)
 
     def mark(self, text: str) -> None:
         self.current.add_marker(text)
@@ -128,7 +129,7 @@ class Timeline:
     def recording(
         self, begin: float | None = None, journal: Path | None = None, faults: Path | None = None
     ) -> Recording:
-        return _to_legacy_recording(self.current.recording(begin, journal, faults))
+        return _to_legacy_recording(self.current.get_recording(begin, journal, faults))
 
     def svg(self) -> str:
         return self.current.render_html_chart()
@@ -153,7 +154,7 @@ class Recorder:
 
         If ``history_path`` names a different file, the run is appended to that file too.
         """
-        page = self._current.close(directory)
+        page = self._current.write_report(directory)
         if self._current.run and page and history_path not in {None, directory / history.HISTORY_FILE_NAME}:
             history.append_run_summary(history_path or directory, self._current.run.build_summary())
         return page

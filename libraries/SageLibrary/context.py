@@ -23,7 +23,7 @@ from SageLibrary.managers.by_command import CommandBasedManager
 from SageLibrary.managers.choice import create_cluster_manager, get_selected_manager
 from SageLibrary.observers.host_stall import StallMonitor
 from SageLibrary.observers.log_search import LogOffsets
-from SageLibrary.observers.process_table import Snapshot, snapshot_nodes
+from SageLibrary.observers.process_table import RayStateByNode, snapshot_nodes
 from SageLibrary.observers.ray_watch import RayNodeMonitor, query_dashboard
 from SageLibrary.observers.residue_check import ResidueCheck
 from SageLibrary.observers.timeline import Timeline
@@ -61,7 +61,7 @@ class Context:
         """Maps the deployed requirements to the requirements that applications asked for."""
         self._cluster: ClusterManager | None = None
         self._stall_monitor: StallMonitor | None = None
-        self._ray_watch: RayNodeMonitor | None = None
+        self._ray_node_monitor: RayNodeMonitor | None = None
         self._saved_config = self._initial_config = self._config_before_run = b""
 
     @property
@@ -148,7 +148,7 @@ class Context:
         self.lab_description = f"{lab.name} ({lab.summary()}): {', '.join(node.name for node in lab.nodes)}"
         logger.info(f"lab {self.lab_description}", also_console=True)
         self._config_before_run = lab.config_path.read_bytes()
-        self._cluster = create_cluster_manager(lab.config_path, self.timeline.record)
+        self._cluster = create_cluster_manager(lab.config_path, self.timeline.record_node_state)
         randomize_config(self._cluster.config, config_seed)
         if workers is not None:
             for host, port in self._cluster.config.get_workers_ssh_hosts()[workers:]:
@@ -164,8 +164,8 @@ class Context:
         }
         if self._cluster.config.get("head.dashboard") is not False:
             query = partial(query_dashboard, lab, self._cluster.config)
-            self._ray_watch = RayNodeMonitor(query, node_names_by_address, self.timeline.ray.append)
-            self._ray_watch.start()
+            self._ray_node_monitor = RayNodeMonitor(query, node_names_by_address, self.timeline.ray.append)
+            self._ray_node_monitor.start()
         self._stall_monitor = StallMonitor(lab.starved_seconds)
         self._stall_monitor.start()
 
@@ -179,7 +179,7 @@ class Context:
         for observer in self.fault_observers:
             observer(nodes)
 
-    def snapshot_ray_processes(self) -> Snapshot:
+    def snapshot_ray_processes(self) -> RayStateByNode:
         """Read Ray's current processes from the process table of each node."""
         return snapshot_nodes(self.lab, {node.name: self.ray_directory(node.name) for node in self.lab.nodes})
 
@@ -245,12 +245,12 @@ class Context:
             self._lab.config_path.write_bytes(self._config_before_run)
         if self._cluster:
             self._cluster.close()
-        for monitor in (self._ray_watch, self._stall_monitor):
+        for monitor in (self._ray_node_monitor, self._stall_monitor):
             if monitor:
                 monitor.stop()
         if self._lab:
             self._lab.disconnect()
-        self._lab = self._cluster = self._ray_watch = self._stall_monitor = None
+        self._lab = self._cluster = self._ray_node_monitor = self._stall_monitor = None
         set_slowdown(1.0)
 
     def _skip_unless_manager_has(self, attribute_name: str) -> None:

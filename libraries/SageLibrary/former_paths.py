@@ -21,8 +21,13 @@ MOVED_MODULES = {
     "SageLibrary.report": "sage_results.report",
 }
 """Maps old module names to new ones. An entry also applies to submodules, and the first matching entry is used."""
-MOVED_NAMES = {"SageLibrary.recording.verdict": ("SageLibrary.blame", ("judged", "raised_by_the_lab"))}
-"""Functions that moved out of a renamed module, as ``{old module: (new module, function names)}``."""
+MOVED_NAMES = {
+    "SageLibrary.recording.verdict": (
+        "SageLibrary.blame",
+        {"judged": "classify_error", "raised_by_the_lab": "is_raised_by_lab"},
+    )
+}
+"""Functions that moved out of a renamed module, as ``{old module: (new module, {old name: new name})}``."""
 
 
 class _MovedModuleFinder(MetaPathFinder):
@@ -45,9 +50,9 @@ class _AliasLoader(Loader):
         old_name = module.__name__
         warnings.warn(f"{old_name} is deprecated: use {self._new_spec.name}", DeprecationWarning, stacklevel=2)
         sys.modules[old_name] = moved_module = import_module(self._new_spec.name)
-        new_module, names = MOVED_NAMES.get(old_name, ("", ()))
-        for name in names:
-            setattr(moved_module, name, getattr(import_module(new_module), name))
+        new_module, renamed_functions = MOVED_NAMES.get(old_name, ("", {}))
+        for old_function, new_function in renamed_functions.items():
+            setattr(moved_module, old_function, getattr(import_module(new_module), new_function))
 
     def get_code(self, _: str) -> CodeType | None:
         """Return the module's code, so that ``python -m`` works with the former name."""

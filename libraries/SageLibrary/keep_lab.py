@@ -39,40 +39,40 @@ def read_keep_lab_mode() -> str:
     return KEEP_MODES_BY_ENV_VALUE[value.lower()]
 
 
-def should_keep_lab(*, failed: bool) -> bool:
+def should_keep_lab(*, has_failed: bool) -> bool:
     """Return whether the lab should stay up after the test run. Raises ValueError if KEEP_LAB is invalid."""
-    return read_keep_lab_mode() == KEEP_ALWAYS or (failed and read_keep_lab_mode() == KEEP_ON_FAILURE)
+    return read_keep_lab_mode() == KEEP_ALWAYS or (has_failed and read_keep_lab_mode() == KEEP_ON_FAILURE)
 
 
-def find_suspect_nodes(failures: Sequence[str], nodes: Sequence[str], states: Mapping[str, str]) -> list[str]:
+def find_suspect_nodes(failure_messages: Sequence[str], nodes: Sequence[str], states: Mapping[str, str]) -> list[str]:
     """Return the nodes that are worth inspecting after a test failure.
 
     These are the nodes that the failure messages mention. If none is mentioned, the nodes that are not running are
     returned. If all are running, all are returned.
     """
     mentioned_nodes = {
-        node for node in nodes for text in failures if re.search(rf"(?<![\w-]){re.escape(node)}(?![\w-])", text)
+        node for node in nodes for text in failure_messages if re.search(rf"(?<![\w-]){re.escape(node)}(?![\w-])", text)
     }
     unhealthy_nodes = {node for node in nodes if states.get(node, "running") != "running"}
     return [node for node in nodes if node in (mentioned_nodes or unhealthy_nodes or nodes)]
 
 
-def format_login_commands(lab: str, nodes: Sequence[str]) -> str:
+def format_login_commands(lab_name: str, nodes: Sequence[str]) -> str:
     """Return the shell commands that log in to these lab nodes, one per line."""
-    return "\n".join(f"    {_format_sage_lab_command()} ssh --name {lab} {node}" for node in nodes)
+    return "\n".join(f"    {_format_sage_lab_command()} ssh --name {lab_name} {node}" for node in nodes)
 
 
-def format_inspection_commands(lab: str, nodes: Sequence[str]) -> str:
+def format_inspection_commands(lab_name: str, nodes: Sequence[str]) -> str:
     """Return the shell commands that log in to these nodes, followed by the command that removes the lab."""
-    return f"{format_login_commands(lab, nodes)}\n    {format_lab_removal_command(lab)}"
+    return f"{format_login_commands(lab_name, nodes)}\n    {format_lab_removal_command(lab_name)}"
 
 
-def format_lab_removal_command(lab: str) -> str:
+def format_lab_removal_command(lab_name: str) -> str:
     """Return the shell command that removes this lab.
 
     The command includes the lab's name, so it does not depend on the user's environment.
     """
-    return f"{_format_sage_lab_command()} down --name {lab}"
+    return f"{_format_sage_lab_command()} down --name {lab_name}"
 
 
 def _format_sage_lab_command() -> str:
@@ -82,6 +82,6 @@ def _format_sage_lab_command() -> str:
 
 if __name__ == "__main__":
     try:
-        sys.exit(not should_keep_lab(failed=sys.argv[1] != "0"))
+        sys.exit(not should_keep_lab(has_failed=sys.argv[1] != "0"))
     except ValueError as error:
         sys.exit(str(error))

@@ -25,7 +25,7 @@ from SageLibrary.arguments.target import Target
 from SageLibrary.arguments.times import parse_timedelta
 from SageLibrary.arguments.vocabulary import make_enum_converter, normalise_name
 from SageLibrary.arguments.workload import Workload
-from SageLibrary.blame import judged, reclassify_if_lab_failed
+from SageLibrary.blame import classify_error, reclassify_if_lab_failed
 from SageLibrary.compat import FormerKeywords
 from SageLibrary.context import Context
 from SageLibrary.keyword_aliases import add_aliases
@@ -39,7 +39,7 @@ from SageLibrary.keywords.deployment import DeploymentKeywords
 from SageLibrary.keywords.expectations import ExpectationKeywords
 from SageLibrary.keywords.exploration import ExplorationKeywords
 from SageLibrary.keywords.faults import FaultKeywords
-from SageLibrary.keywords.jobs import JobKeywords
+from SageLibrary.keywords.jobs import DriverScriptKeywords
 from SageLibrary.keywords.lab import LabKeywords
 from SageLibrary.keywords.nodes import NodeKeywords
 from SageLibrary.keywords.own_job import OwnJobKeywords
@@ -64,7 +64,7 @@ from SageLibrary.listeners.verdict import VerdictListener
 from SageLibrary.warnings_log import redirect_warnings_to_log
 from SageLibrary.work.promise import Promise
 
-IMMEDIATE_FAILURE_THRESHOLD_SECONDS = 0.2
+MAX_RESULT_CHECK_SECONDS = 0.2
 """A keyword that fails faster than this is assumed to have only checked the previous operation's result."""
 
 
@@ -127,7 +127,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
                 ConfigurationKeywords(context),
                 ExpectationKeywords(context),
                 NodeKeywords(context),
-                JobKeywords(context),
+                DriverScriptKeywords(context),
                 FaultKeywords(context),
                 WorkloadKeywords(context),
                 OwnJobKeywords(context),
@@ -166,7 +166,9 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
             return super().run_keyword(name, args, kwargs)
         except Exception as error:
             self.context.timeline.record_table_row_failure(start_time)
-            classified_error = _localize_error_message(self._reclassify_if_lab_failed(judged(error), start_time))
+            classified_error = _localize_error_message(
+                self._reclassify_if_lab_failed(classify_error(error), start_time)
+            )
             if classified_error is error:
                 raise
             raise classified_error from error
@@ -187,9 +189,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
         if not self.context.has_lab:
             return error
         now = time.monotonic()
-        is_result_check = (
-            self.context.last_result is not None and now - keyword_start_time < IMMEDIATE_FAILURE_THRESHOLD_SECONDS
-        )
+        is_result_check = self.context.last_result is not None and now - keyword_start_time < MAX_RESULT_CHECK_SECONDS
         period_start = self._operation_start_time if is_result_check else keyword_start_time
         return reclassify_if_lab_failed(error, self.context, period_start)
 

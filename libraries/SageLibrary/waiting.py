@@ -47,14 +47,14 @@ def wait_until(
     observe: Callable[[], Value],
     is_acceptable: Callable[[Value], bool],
     timeout: timedelta,
-    expected: str,
+    expected_text: str,
 ) -> Value:
     """Poll ``observe`` until its value satisfies ``is_acceptable``, and return that value. Each change is logged.
 
     ``timeout`` is multiplied by the lab's slowdown factor. Raises AssertionError when it expires. The error lists every
     observed value with its time.
     """
-    seconds = scale_seconds(timeout)
+    timeout_seconds = scale_seconds(timeout)
     start_time = time.monotonic()
     changes: list[tuple[float, Value]] = []
 
@@ -66,14 +66,15 @@ def wait_until(
         return value
 
     if is_acceptable(
-        last_value := poll(observe_and_log, Deadline(seconds), is_acceptable, interval_seconds=POLL_SECONDS)
+        last_value := poll(observe_and_log, Deadline(timeout_seconds), is_acceptable, interval_seconds=POLL_SECONDS)
     ):
         return last_value
     history = ", then ".join(
         f"'{format_for_message(state)}' from {change_time:.1f} s on" for change_time, state in changes
     )
     raise AssertionError(
-        f"{description} was '{format_for_message(last_value)}', should be '{expected}' within {seconds:g} s; seen: "
+        f"{description} was '{format_for_message(last_value)}', "
+        f"should be '{expected_text}' within {timeout_seconds:g} s; seen: "
         f"{history}"
     )
 

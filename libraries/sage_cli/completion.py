@@ -18,9 +18,12 @@ Examples:
 
 def make_completion_command(program: str) -> click.Command:
     """Create the `completion` subcommand. ``program`` is the command name to show in the help examples."""
-    shell = click.Argument(["shell"], type=click.Choice(["bash", "zsh", "fish"]))
+    shell_argument = click.Argument(["shell"], type=click.Choice(["bash", "zsh", "fish"]))
     return click.Command(
-        "completion", params=[shell], callback=_print_completion_script, help=HELP_TEMPLATE.format(program=program)
+        "completion",
+        params=[shell_argument],
+        callback=_print_completion_script,
+        help=HELP_TEMPLATE.format(program=program),
     )
 
 

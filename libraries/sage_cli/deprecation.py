@@ -99,12 +99,12 @@ def accept_deprecated_arguments(
     return decorate
 
 
-def rename_deprecated_kwargs(kwargs: dict[str, Any], **names: str) -> None:
+def rename_deprecated_kwargs(kwargs: dict[str, Any], **new_name_by_old: str) -> None:
     """Rename deprecated keys of ``kwargs`` in place, with a warning. Pass each renaming as ``old="new"``.
 
     Call this from the ``convert_arguments`` function of `accept_deprecated_arguments`.
     """
-    for old_name, new_name in names.items():
+    for old_name, new_name in new_name_by_old.items():
         if old_name in kwargs and new_name not in kwargs:
             warn_deprecated(f"the argument {old_name}", new_name, stack_depth=3)
             kwargs[new_name] = kwargs.pop(old_name)

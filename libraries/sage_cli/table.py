@@ -21,19 +21,19 @@ def print_table(headings: Sequence[str], rows: Sequence[Sequence[str]], *, text:
     import shutil
 
     terminal_width = shutil.get_terminal_size().columns if sys.stdout.isatty() else 0
-    for line in _format_table([list(headings), *map(list, rows)], terminal_width, text=text):
+    for line in _format_table([list(headings), *map(list, rows)], terminal_width, wrap_last_column=text):
         click.echo(line)
 
 
-def _format_table(rows: list[list[str]], terminal_width: int, *, text: bool) -> list[str]:
+def _format_table(rows: list[list[str]], terminal_width: int, *, wrap_last_column: bool) -> list[str]:
     widths = [max(map(_cell_width, column)) for column in zip(*rows, strict=True)]
-    if text:
-        width = (
+    if wrap_last_column:
+        wrap_width = (
             max(MIN_WRAPPED_COLUMN_WIDTH, terminal_width - sum(widths[:-1]) - len(COLUMN_SEPARATOR) * (len(widths) - 1))
             if terminal_width
             else 0
         )
-        return [line for row in rows for line in _wrap_row(row, widths, width)]
+        return [line for row in rows for line in _wrap_row(row, widths, wrap_width)]
     while (
         terminal_width and len(widths) > 1 and sum(widths) + len(COLUMN_SEPARATOR) * (len(widths) - 1) > terminal_width
     ):

@@ -38,15 +38,15 @@ class YamlError(ExplainedError, ValueError):
 class YamlReader:
     """A YAML reader for one kind of file.
 
-    ``error`` is the exception class to raise for invalid content. ``location`` is the format string for the file name
-    and line number in that exception.
+    ``error_class`` is the exception class to raise for invalid content. ``location_format`` is the format string for
+    the file name and line number in that exception.
     """
 
-    error: type[ExplainedError] = YamlError
+    error_class: type[ExplainedError] = YamlError
     constructor: type[SafeConstructor] = SafeConstructor
     max_depth: int = 50
     max_nodes: int = 100_000
-    location: str = "{}:{}"
+    location_format: str = "{}:{}"
 
     def read(self, path: Path) -> tuple[Node | None, Any]:
         """Read and `parse` a file. Raises OSError if the file cannot be read."""
@@ -75,11 +75,11 @@ class YamlReader:
 
     def compose_root_node(self, text: str) -> Node | None:
         """Return the root node of YAML text without resolving merge keys. Validate the text with `parse` first."""
-        root: Node | None = _Loader(self, text).get_single_node()
+        root: Node | None = _SizeLimitedLoader(self, text).get_single_node()
         return None if isinstance(root, ScalarNode) and root.value == "" and root.style is None else root
 
     def _parse(self, text: str) -> tuple[Node | None, Any]:
-        if typo := find_typo(text, partial(_Loader, self)):
+        if typo := find_typo(text, partial(_SizeLimitedLoader, self)):
             raise YamlError(typo.message, typo.line, fix=typo.fix)
         try:
             if (root := self.compose_root_node(text)) is None:
@@ -101,8 +101,8 @@ class YamlReader:
             raise YamlError(f"has a character that YAML forbids: {error.reason}", line) from error
 
     def _make_error_with_location(self, source_name: str, error: YamlError) -> ExplainedError:
-        location = self.location.format(source_name, error.line) if error.line else source_name
-        return self.error(error.what, where=location, fix=error.fix)
+        location = self.location_format.format(source_name, error.line) if error.line else source_name
+        return self.error_class(error.what, where=location, fix=error.fix)
 
 
 def get_short_tag(node: Node) -> str:
@@ -127,7 +127,7 @@ def _read_text(path: Path) -> str:
         raise YamlError(f"has the byte {byte:#04x}, expected UTF-8 text", line, fix="save the file as UTF-8") from error
 
 
-class _Loader(yaml.SafeLoader):
+class _SizeLimitedLoader(yaml.SafeLoader):
     """A PyYAML safe loader that enforces a `YamlReader`'s limits on nesting depth and node count."""
 
     def __init__(self, reader: YamlReader, text: str) -> None:
@@ -157,19 +157,19 @@ class _Loader(yaml.SafeLoader):
             raise yaml.MarkedYAMLError(problem=f"more than {limit} {unit}", problem_mark=self.get_mark())
 
 
-def _validate_and_measure_tree(node: Node, sizes: dict[Node, tuple[int, int] | None]) -> tuple[int, int]:
+def _validate_and_measure_tree(node: Node, size_by_node: dict[Node, tuple[int, int] | None]) -> tuple[int, int]:
     """Check that a YAML tree contains only plain data, and return its number of nodes and its depth.
 
-    Aliases count as if they were expanded. ``sizes`` caches the result for each node, so that a node with many aliases
-    is measured only once. To detect cycles, a node's entry is None while its children are being checked.
+    Aliases count as if they were expanded. ``size_by_node`` caches the result for each node, so that a node with many
+    aliases is measured only once. To detect cycles, a node's entry is None while its children are being checked.
     """
-    if size := sizes.get(node):
+    if size := size_by_node.get(node):
         return size
-    if node in sizes:
+    if node in size_by_node:
         raise YamlError("has an alias inside the value that it stands for", node.start_mark.line + 1)
     if get_short_tag(node) not in _ALLOWED_YAML_TAGS:
         raise YamlError(f"has the tag {get_short_tag(node)}; expected plain values only", node.start_mark.line + 1)
-    sizes[node] = None
+    size_by_node[node] = None
     children: list[Node] = []
     if isinstance(node, MappingNode):
         _reject_duplicate_or_complex_keys(node)
@@ -180,8 +180,8 @@ def _validate_and_measure_tree(node: Node, sizes: dict[Node, tuple[int, int] | N
         children = node.value
     elif get_short_tag(node) != "!!str":
         _check_scalar_matches_tag(node)
-    child_sizes = [_validate_and_measure_tree(child, sizes) for child in children]
-    sizes[node] = size = (
+    child_sizes = [_validate_and_measure_tree(child, size_by_node) for child in children]
+    size_by_node[node] = size = (
         1 + sum(nodes for nodes, _ in child_sizes),
         1 + max((child_depth for _, child_depth in child_sizes), default=0),
     )

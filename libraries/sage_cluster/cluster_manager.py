@@ -67,7 +67,7 @@ class ClusterManager:
         self.supervision = SupervisorProcess(self.config.path)
         self.head = HeadManager(context=self._context)
         self.workers = WorkerManager(context=self._context)
-        self._plans = DryRunPlanner(self._context)
+        self._planner = DryRunPlanner(self._context)
         self._coordinator = self._context.coordinator
 
     @cached_property
@@ -87,7 +87,7 @@ class ClusterManager:
         validate_operation_options(wait=wait, dry_run=dry_run)
         pack_declared_workloads(self._shared_config)  # report an invalid Serve config before anything starts
         if dry_run:
-            return self._dry_run("start cluster", lambda: self._plan_start(self._plans.plan_start))
+            return self._dry_run("start cluster", lambda: self._plan_start(self._planner.plan_start))
         return self._run_operation(_make_cluster_operation("start"), wait, self._start)
 
     @accept_deprecated_positional("force", "wait")
@@ -99,7 +99,7 @@ class ClusterManager:
         """
         validate_operation_options(force=force, wait=wait, dry_run=dry_run)
         if dry_run:
-            return self._dry_run("stop cluster", self._plans.plan_stop)
+            return self._dry_run("stop cluster", self._planner.plan_stop)
         current_operation = self.operations.current()
         if (
             current_operation is not None and get_operation_kind(current_operation) is Kind.REPAIR
@@ -129,8 +129,8 @@ class ClusterManager:
             )
         pack_declared_workloads(self._shared_config)
         if dry_run:
-            plan = partial(self._plan_start, partial(self._plans.plan_start, restart=True), is_restart=True)
-            return self._dry_run("restart cluster", self._plans.plan_rolling_restart if rolling else plan)
+            plan = partial(self._plan_start, partial(self._planner.plan_start, restart=True), is_restart=True)
+            return self._dry_run("restart cluster", self._planner.plan_rolling_restart if rolling else plan)
         if rolling:
             operation = Operation(
                 Kind.NODES, "restart workers", ("restart", *format_flags(rolling=True, no_check=not check))
@@ -147,7 +147,7 @@ class ClusterManager:
             self._shared_config.mark_edited([AUTH_TOKEN_KEY] if auth else [])
             was_auth_just_enabled = auth and self.config.require_token()
             try:
-                with self._shared_config.use_environment(rollout.target) if rollout else nullcontext():
+                with self._shared_config.use_environment(rollout.target_environment) if rollout else nullcontext():
                     self.head.check_restart(nodes=check)
             except NodeError:
                 if was_auth_just_enabled:
@@ -180,7 +180,7 @@ class ClusterManager:
 
         def plan() -> Sequence[NodeResult]:
             with self._shared_config.assume_edited(get_keys_to_override()):
-                return self._plan_start(self._plans.plan_reconcile)
+                return self._plan_start(self._planner.plan_reconcile)
 
         if dry_run:
             return self._dry_run("reconcile cluster", plan)
@@ -246,8 +246,8 @@ class ClusterManager:
                 head_move.stop_old_cluster()
             if not head_move.transfer_state_to_new_head():
                 return [*stop_results, self._start_supervisor()]
-            head, *other_results = self._start(may_upgrade=False)
-            return [*stop_results, _with_warnings(head, head_move.warnings), *other_results]
+            head_result, *other_results = self._start(may_upgrade=False)
+            return [*stop_results, _with_warnings(head_result, head_move.warnings), *other_results]
 
         arguments = ("head", "move", address, *format_flags(no_check=not check))
         return self._run_operation(Operation(Kind.MOVE, f"move head to {target.host}", arguments), wait, move)
@@ -383,21 +383,21 @@ class ClusterManager:
         """Close the connections to the nodes. The cluster keeps running."""
         self._context.close()
 
-    def _dry_run(self, operation: str, plan: OperationBody) -> OperationResult:
-        """Call ``plan`` and return its result as a dry run. No lock is taken and the journal is not written."""
+    def _dry_run(self, operation: str, make_plan: OperationBody) -> OperationResult:
+        """Call ``make_plan`` and return its result as a dry run. No lock is taken and the journal is not written."""
         self._coordinator.fetch_shared_config()
-        return run_and_collect_results(operation, plan, dry_run=True)
+        return run_and_collect_results(operation, make_plan, dry_run=True)
 
-    def _run_operation(self, operation: Operation | str, wait: float, work: OperationBody) -> OperationResult:
+    def _run_operation(self, operation: Operation | str, wait: float, operation_body: OperationBody) -> OperationResult:
         self._shared_config.load()  # report an invalid configuration before waiting for the lock
-        return self.operations.run(operation, work, wait=wait)
+        return self.operations.run(operation, operation_body, wait=wait)
 
     def _add_workers(self, address: str) -> OperationResult:
         if not self._shared_config.load().deploy.content:
             return self._add_workers_without_deploy(address)
         workers = parse_workers(address)
 
-        def work() -> list[NodeResult | OperationResult]:
+        def deploy_and_add() -> list[NodeResult | OperationResult]:
             deploy_result = self.deployment.deploy_to(workers)
             ready_addresses = [
                 part for part, node in zip(address.split(","), deploy_result.nodes, strict=False) if node.success
@@ -406,15 +406,15 @@ class ClusterManager:
                 return [deploy_result]
             return [*deploy_result.failed, self.workers.add_worker(",".join(ready_addresses))]
 
-        return run_and_collect_results("add workers", work)
+        return run_and_collect_results("add workers", deploy_and_add)
 
     def _add_workers_without_deploy(self, address: str) -> OperationResult:
-        failures = {
+        install_failure_by_node = {
             result.name: result
             for result in self._install_environment(resolve_nodes_to_add(self._shared_config, address))
         }
         result = self.workers.add_worker(address)
-        return replace(result, nodes=tuple(failures.get(node.name, node) for node in result.nodes))
+        return replace(result, nodes=tuple(install_failure_by_node.get(node.name, node) for node in result.nodes))
 
     def _make_environment_rollout(self, *, is_restart: bool = False, check: bool = True) -> EnvironmentRollout | None:
         """Create an `EnvironmentRollout` that installs Python and Ray. Return None if the nodes provide their own."""
@@ -433,10 +433,14 @@ class ClusterManager:
         return tuple(rollout.installer.install_current_environment(nodes)) if rollout else ()
 
     def _plan_start(
-        self, plan: Callable[[], Sequence[NodeResult]], added_nodes: Sequence[RayNode] = (), *, is_restart: bool = False
+        self,
+        make_plan: Callable[[], Sequence[NodeResult]],
+        added_nodes: Sequence[RayNode] = (),
+        *,
+        is_restart: bool = False,
     ) -> Sequence[NodeResult]:
         rollout = self._make_environment_rollout(is_restart=is_restart)
-        return rollout.plan(plan, added_nodes) if rollout else plan()
+        return rollout.plan(make_plan, added_nodes) if rollout else make_plan()
 
     def _plan_adding_workers(self, address: str) -> Sequence[NodeResult]:
         return self._plan_start(
@@ -445,7 +449,7 @@ class ClusterManager:
 
     def _add_version_warnings(self, result: OperationResult) -> OperationResult:
         return (
-            _with_warnings(result, self._shared_config.warnings())
+            _with_warnings(result, self._shared_config.get_warnings())
             if self._shared_config.load().uses_managed_environment
             else result
         )
@@ -466,7 +470,7 @@ class ClusterManager:
     def _set_paused(self, operation: str, pause_timestamp: str, wait: float) -> OperationResult:
         validate_operation_options(wait=wait)
 
-        def record() -> list[OperationResult]:
+        def record_pause_state() -> list[OperationResult]:
             if not self._coordinator.record_intent({PAUSED_KEY: pause_timestamp}, send_immediately=True):
                 raise NodeError(
                     "neither the head nor one of the first two workers has recorded it, so only this controller knows",
@@ -475,7 +479,7 @@ class ClusterManager:
                 )
             return []
 
-        return self._run_operation(operation, wait, record)
+        return self._run_operation(operation, wait, record_pause_state)
 
     def _update_supervisor_on_head(self, removed_workers: Sequence[RayNode] = ()) -> OperationResult:
         """Send the current configuration to the supervisor service on the head, if that service is installed.
@@ -507,7 +511,7 @@ class ClusterManager:
         ]
         if self._coordinator.intent.value(PAUSED_KEY):
             warnings.append(f"{self._coordinator.intent.author(PAUSED_KEY)} has paused repairs: sage-cluster resume")
-        return [*warnings, *self._shared_config.warnings()]
+        return [*warnings, *self._shared_config.get_warnings()]
 
     def _start(
         self,
@@ -538,18 +542,22 @@ class ClusterManager:
             if self._needs_supervisor():
                 supervisor_processes.append(self.supervision.begin())
 
-        cluster_start = HeadAndWorkersStarter(self._context, set(self.workers.list_workers()), StartRequest())
-        head_outcome, workers_result = cluster_start.run(before_starting_workers=launch_supervisor)
+        starter = HeadAndWorkersStarter(self._context, set(self.workers.list_workers()), StartRequest())
+        head_outcome, workers_result = starter.run(before_starting_workers=launch_supervisor)
         error = "the workers were not started, because the head did not start"
         results = [
             _with_warnings(head_outcome.result, self._collect_start_warnings()),
             workers_result or OperationResult("start workers", error=error),
         ]
-        if head_outcome.runs:
-            members = set(self.workers.list_workers())
-            self._coordinator.record_applied_edits(lambda key: key[0] == WORKER_ENTRY_SECTION and key[1] not in members)
+        if head_outcome.is_running:
+            worker_names = set(self.workers.list_workers())
+            self._coordinator.record_applied_edits(
+                lambda key: key[0] == WORKER_ENTRY_SECTION and key[1] not in worker_names
+            )
             results += [
-                WorkManager(self._context).start_workloads(remove_if_empty=is_reconcile or head_outcome.is_new),
+                WorkManager(self._context).start_workloads(
+                    remove_if_empty=is_reconcile or head_outcome.is_newly_started
+                ),
                 self._update_supervisor_on_head(),
             ]
         if supervisor_processes:
@@ -611,9 +619,9 @@ def _with_warnings(result: OperationResult, warnings: Sequence[str]) -> Operatio
     return replace(result, nodes=tuple(nodes)) if warnings else result
 
 
-def _run_and_capture_error(operation: str, work: Callable[[], object]) -> OperationResult:
+def _run_and_capture_error(operation_name: str, action: Callable[[], object]) -> OperationResult:
     try:
-        work()
+        action()
     except SageError as error:
-        return OperationResult(operation, error=str(error))
-    return OperationResult(operation)
+        return OperationResult(operation_name, error=str(error))
+    return OperationResult(operation_name)

@@ -43,22 +43,26 @@ class ClusterReport:
     def __init__(self, context: ClusterContext, supervisor_process: SupervisorProcess) -> None:
         self._start_time = time.monotonic()
         self._context = context
-        self._supervision = supervisor_process
+        self._supervisor_process = supervisor_process
         self._probe_results = probe_cluster(context)
         self._config = context.config.load()
-        self._probes = [(node, probe) for node, probe in self._probe_results if not isinstance(probe, SageError)]
-        self._records = [probe["record"] for _, probe in self._probes if "record" in probe]
-        self._intent = Intent(merge_entries(context.coordinator.intent.entries, merge_record_entries(self._records)))
-        self._controller = get_controller_id(context.config.path)
-        self._leader_lease = self._find_lease(SUPERVISOR_LEASE_NAME)
+        self._successful_probes = [
+            (node, probe) for node, probe in self._probe_results if not isinstance(probe, SageError)
+        ]
+        self._shared_state_records = [probe["record"] for _, probe in self._successful_probes if "record" in probe]
+        self._intent = Intent(
+            merge_entries(context.coordinator.intent.entries, merge_record_entries(self._shared_state_records))
+        )
+        self._controller_id = get_controller_id(context.config.path)
+        self._supervisor_lease = self._find_lease(SUPERVISOR_LEASE_NAME)
 
     def build_status(self) -> ClusterStatus:
-        head, workers, rows = build_cluster_node_statuses(self._probe_results)
+        head, workers, ray_node_rows = build_cluster_node_statuses(self._probe_results)
         pause_timestamp = self._intent.value(PAUSED_KEY)
         return ClusterStatus(
             head=head,
             workers=workers,
-            unknown_nodes=tuple(node.name for node in select_unknown_nodes(rows, [head, *workers])),
+            unknown_nodes=tuple(node.name for node in select_unknown_nodes(ray_node_rows, [head, *workers])),
             problem=head.problem,
             supervisor=self._get_supervised_node_states(),
             incidents=find_last_incidents(self._context.journal.last(MAX_EVENTS_TO_SCAN)),
@@ -76,11 +80,11 @@ class ClusterReport:
 
         Returns None if the lease was released, or if its holder is known to have exited.
         """
-        lease = find_latest_lease(self._records, name)
+        lease = find_latest_lease(self._shared_state_records, name)
         return None if lease is None or lease["is_released"] or has_holder_exited(lease["holder"]) else lease
 
     def _is_held_by_other_controller(self, lease: LeaseState | None) -> bool:
-        return lease is not None and lease["is_live"] and lease["holder"]["controller"] != self._controller
+        return lease is not None and lease["is_live"] and lease["holder"]["controller"] != self._controller_id
 
     def _get_desired_node_names(self) -> set[str]:
         """Return the names of the nodes that should be running, according to the shared state or to this machine.
@@ -88,7 +92,7 @@ class ClusterReport:
         An older sage-cluster starts nodes without updating the cluster's shared state. So a running node that was
         started from this machine is included even if the shared state marks it as stopped.
         """
-        running_names = {node.name for node, probe in self._probes if probe["raylet"]}
+        running_names = {node.name for node, probe in self._successful_probes if probe["raylet"]}
         locally_desired_nodes = {
             name
             for name in self._context.membership.read_wanted_nodes()
@@ -97,23 +101,27 @@ class ClusterReport:
         return locally_desired_nodes | self._intent.wanted_nodes
 
     def _get_active_supervisor(self) -> SupervisedBy | None:
-        if self._leader_lease is None:
+        if self._supervisor_lease is None:
             return None
-        holder, lease_age = self._leader_lease["holder"], round(self._leader_lease["age"], 1)
+        holder, lease_age = self._supervisor_lease["holder"], round(self._supervisor_lease["age"], 1)
         is_service = get_operation_kind(holder) is Kind.SERVICE
         return SupervisedBy(
-            holder["user"], holder["host"], holder["pid"], is_service, lease_age, self._leader_lease["is_live"]
+            holder["user"], holder["host"], holder["pid"], is_service, lease_age, self._supervisor_lease["is_live"]
         )
 
     def _get_supervised_node_states(self) -> dict[str, SupervisorView]:
         """Return each node's state as seen by the active supervisor. The result is empty if that data is stale."""
-        if self._leader_lease is None or not self._is_held_by_other_controller(self._leader_lease):
-            return {} if self._leader_lease and not self._leader_lease["is_live"] else self._supervision.states()
+        if self._supervisor_lease is None or not self._is_held_by_other_controller(self._supervisor_lease):
+            return (
+                {}
+                if self._supervisor_lease and not self._supervisor_lease["is_live"]
+                else self._supervisor_process.states()
+            )
         view_by_node: dict[str, SupervisorView] = {
             node_name: {"state": "running", "reason": "", "tried": []} for node_name in self._get_desired_node_names()
         }
         with suppress(ValueError, TypeError, AttributeError):  # the supervisor has not published any state yet
-            for name, (state, reason) in json.loads(self._leader_lease["note"]).items():
+            for name, (state, reason) in json.loads(self._supervisor_lease["note"]).items():
                 view_by_node[name] = {
                     "state": escape_control_characters(str(state)),
                     "reason": escape_control_characters(str(reason)),
@@ -133,13 +141,13 @@ class ClusterReport:
         )
         with suppress(ConfigError):  # reported as a warning
             declared_work = load_declared_workloads(self._context.config)
-            names = [
+            kind_name_pairs = [
                 ("application", application.get("name", "default"))
                 for application in (declared_work["serve"] or {}).get("applications", ())
             ]
             return tuple(
                 WorkStatus(kind, name, state)
-                for kind, name in (*names, *(("job", job_name) for job_name in declared_work["jobs"]))
+                for kind, name in (*kind_name_pairs, *(("job", job_name) for job_name in declared_work["jobs"]))
             )
         return ()
 
@@ -162,7 +170,7 @@ class ClusterReport:
             yield from self._iter_interruption_warnings()
         yield from self._iter_supervisor_warnings()
         yield from self._iter_desired_state_warnings(stopped_node_names)
-        yield from self._context.config.warnings()
+        yield from self._context.config.get_warnings()
         yield from self._iter_config_drift_warnings()
 
     def _iter_interruption_warnings(self) -> Iterator[str]:
@@ -180,27 +188,27 @@ class ClusterReport:
 
     def _iter_supervisor_warnings(self) -> Iterator[str]:
         if (
-            self._leader_lease
-            and self._is_held_by_other_controller(self._leader_lease)
-            and is_running_older_version(self._leader_lease["holder"])
+            self._supervisor_lease
+            and self._is_held_by_other_controller(self._supervisor_lease)
+            and is_running_older_version(self._supervisor_lease["holder"])
         ):
-            leader_description = describe_holder(self._leader_lease["holder"])
+            supervisor_description = describe_holder(self._supervisor_lease["holder"])
             yield (
-                f"the supervisor, {leader_description}, is of an earlier release "
+                f"the supervisor, {supervisor_description}, is of an earlier release "
                 "and repairs only workers in its file: upgrade it"
             )
         if not (self._get_desired_node_names() and self._config.recovery.enabled) or self._is_held_by_other_controller(
-            self._leader_lease
+            self._supervisor_lease
         ):
             return
-        if self._leader_lease and not self._leader_lease["is_live"]:
-            problem = f"the supervisor, {describe_holder(self._leader_lease['holder'])}, has been silent"
+        if self._supervisor_lease and not self._supervisor_lease["is_live"]:
+            problem = f"the supervisor, {describe_holder(self._supervisor_lease['holder'])}, has been silent"
             fix = "'sage-cluster supervisor install --on head' makes it independent of that machine"
-            yield f"{problem} for {self._leader_lease['age']:.0f} s, so nothing is repaired; {fix}"
-        elif not self._supervision.is_running():
-            detail = f" (process {dead_pid} was killed)" if (dead_pid := self._supervision.died()) else ""
+            yield f"{problem} for {self._supervisor_lease['age']:.0f} s, so nothing is repaired; {fix}"
+        elif not self._supervisor_process.is_running():
+            detail = f" (process {dead_pid} was killed)" if (dead_pid := self._supervisor_process.died()) else ""
             yield f"no supervisor, though recovery is on{detail}: sage-cluster start launches one"
-        elif self._supervision.is_outdated():
+        elif self._supervisor_process.is_outdated():
             yield "the supervisor is of an earlier release: sage-cluster start replaces it; Ray runs on"
 
     def _iter_desired_state_warnings(self, stopped_node_names: set[str]) -> Iterator[str]:
@@ -224,7 +232,7 @@ class ClusterReport:
 
     def _iter_config_drift_warnings(self) -> Iterator[str]:
         nodes_by_changed_settings: dict[str, list[str]] = {}
-        for node, probe in self._probes:
+        for node, probe in self._successful_probes:
             if changes := find_changed_settings(node, probe.get("fingerprint", "")):
                 nodes_by_changed_settings.setdefault(", ".join(changes), []).append(node.name)
         for settings, names in nodes_by_changed_settings.items():

@@ -152,16 +152,16 @@ class ConfigManager:
         """Remove a dotted key from the file, so that its default applies. Returns False if the key was not set."""
         parts = _split_key(key)
 
-        def change(data: ConfigData, _: Document) -> bool:
+        def remove_key(data: ConfigData, _: Document) -> bool:
             parent: Any = data
             for part in parts[:-1]:
-                parent = None if (subscript := _find_key_or_index(parent, part)) is None else parent[subscript]
+                parent = None if (key_or_index := _find_key_or_index(parent, part)) is None else parent[key_or_index]
             is_present = isinstance(parent, dict) and (name := _get_key_name_in_file(parent, parts)) in parent
             if is_present:
                 del parent[name]
             return is_present
 
-        return self._update_file(change)
+        return self._update_file(remove_key)
 
     def add_worker_ssh_host(
         self, host: str, port: int = SSH_PORT, *, name: str | None = None, user: str | None = None
@@ -173,7 +173,7 @@ class ConfigManager:
         example if another node has the same name.
         """
 
-        def change(data: ConfigData, document: Document) -> bool:
+        def add_worker(data: ConfigData, document: Document) -> bool:
             config = validate_document(self._path, document)
             worker, unnamed_worker = make_worker(host, port, name=name), make_worker(host, port, user=user)
             if config.configured(worker) is not worker:
@@ -185,7 +185,7 @@ class ConfigManager:
             section[key] = add_to_worker_list(section.get(key), entry)
             return True
 
-        return self._update_file(change)
+        return self._update_file(add_worker)
 
     def remove_worker_ssh_host(self, host: str, port: int = SSH_PORT, *, name: str | None = None) -> bool:
         """Remove a worker, keeping the other workers' names. Returns False if it is not listed.
@@ -195,7 +195,7 @@ class ConfigManager:
         worker = self.load().configured(make_worker(host, port, name=name))
         self._pin_worker_names_before_removal(worker)
 
-        def change(data: ConfigData, document: Document) -> bool:
+        def remove_worker(data: ConfigData, document: Document) -> bool:
             if worker.place not in validate_document(self._path, document).worker_names():
                 return False
             worker_lists = _find_worker_lists(data)
@@ -208,7 +208,7 @@ class ConfigManager:
                 data["workers_ssh_hosts"] = type(ignored_hosts)()
             return True
 
-        return self._update_file(change)
+        return self._update_file(remove_worker)
 
     def save_config(self, config: Mapping[str, Any]) -> None:
         """Write ``config`` to the file, creating it if needed. Comments on remaining keys are kept.
@@ -216,11 +216,11 @@ class ConfigManager:
         This overwrites other writers' changes since ``config`` was loaded: use ``set`` for single values.
         """
 
-        def change(data: ConfigData, _: Document) -> None:
+        def replace_data(data: ConfigData, _: Document) -> None:
             data.clear()
             data.update(config)
 
-        self._update_file(change, create_if_missing=True)
+        self._update_file(replace_data, create_if_missing=True)
 
     def create_default_config(self, *, auth: bool = False) -> Path:
         """Create a commented, owner-only configuration file and return its path. Raises ConfigError if one exists.
@@ -228,8 +228,8 @@ class ConfigManager:
         With ``auth`` the cluster requires a token, if its Ray supports that.
         """
         text = resources.files(sage_cluster.config).joinpath("default.yaml").read_text("utf-8")
-        setting = f"{AUTH_FALLBACK_YAML_LINE}\n  auth_token_path: {generate_token_path()}"
-        return self._create_file(text.replace(TOKEN_PATH_PLACEHOLDER_LINE, setting) if auth else text)
+        auth_yaml = f"{AUTH_FALLBACK_YAML_LINE}\n  auth_token_path: {generate_token_path()}"
+        return self._create_file(text.replace(TOKEN_PATH_PLACEHOLDER_LINE, auth_yaml) if auth else text)
 
     def import_config(self, source: str | os.PathLike[str], *, pool: str = "", auth: bool = False) -> Path:
         """Convert another tool's cluster file to a new configuration file, and return the new file's path.
@@ -241,8 +241,8 @@ class ConfigManager:
         Raises ConfigError if the source lists no machines, or if the configuration file already exists.
         """
         path = Path(source).expanduser()
-        cluster = {"auth_token_path": generate_token_path(), "auth_fallback": True} if auth else None
-        text = convert_foreign_file(str(path), read_foreign_file(path), pool, cluster)
+        auth_settings = {"auth_token_path": generate_token_path(), "auth_fallback": True} if auth else None
+        text = convert_foreign_file(str(path), read_foreign_file(path), pool, auth_settings)
         try:
             return self._create_file(text)
         except ConfigError as error:
@@ -283,7 +283,7 @@ class ConfigManager:
         change such a name, the current name is written to the configuration file as an explicit ``name``.
         """
 
-        def change(data: ConfigData, document: Document) -> None:
+        def pin_names(data: ConfigData, document: Document) -> None:
             config = validate_document(self._path, document)
             names = config.worker_names()
             names_after_removal = choose_node_names(
@@ -298,31 +298,31 @@ class ConfigManager:
                 for section, key in _find_worker_lists(data):
                     section[key] = assign_worker_names(section.get(key), names_to_keep)
 
-        self._update_file(change)
+        self._update_file(pin_names)
 
     def _update_file(
-        self, change: Callable[[ConfigData, Document], ResultT], *, create_if_missing: bool = False
+        self, edit_data: Callable[[ConfigData, Document], ResultT], *, create_if_missing: bool = False
     ) -> ResultT:
-        """Lock the file, call ``change`` to edit its data, and save the file. Return what ``change`` returns."""
+        """Lock the file, call ``edit_data`` to edit its data, and save the file. Return what ``edit_data`` returns."""
         if not create_if_missing:
             # Fail before locking, which would create a directory and a lock file for a missing configuration.
             read_text(self._path)
         with lock_for_writing(self._path, self._lock_timeout) as target:
             while True:
-                file_identity = get_file_version(target)
+                file_version = get_file_version(target)
                 is_missing = create_if_missing and not os.path.lexists(target)
                 old_document = parse(self._path, "" if is_missing else read_text(self._path))
                 if problem := describe_unsupported_format(old_document.data):
                     raise NewerFormatError(problem, where=str(self._path), fix=UPGRADE_ADVICE)
                 data = self._copy_document_data(old_document)
-                result = change(data, old_document)
+                result = edit_data(data, old_document)
                 new_data = to_plain_data(data, self._path)
                 if are_strictly_equal(new_data, old_document.data) and not is_missing:
                     return result
                 new_document = self._edit_document(old_document, new_data)
                 self._validate_edited_document(old_document, new_document)
                 try:
-                    write_text_atomically(target, new_document.text, expected_file_version=file_identity)
+                    write_text_atomically(target, new_document.text, expected_file_version=file_version)
                 except ConcurrentWriteError:
                     continue  # redo the change on the text that an editor has just saved
                 return result
@@ -337,7 +337,7 @@ class ConfigManager:
             raise
 
     def _edit_document(self, old_document: Document, new_data: ConfigData) -> Document:
-        reason: ConfigError | None = None
+        edit_error: ConfigError | None = None
         try:
             new_document = parse(
                 self._path, edit_yaml(old_document.text, old_document.root, old_document.data, new_data)
@@ -345,12 +345,12 @@ class ConfigManager:
             if are_strictly_equal(new_document.data, new_data):
                 return new_document
         except ConfigError as error:
-            reason = error
+            edit_error = error
         raise ConfigError(
             "the change cannot be written to the file, perhaps because of an alias (*name) there",
             where=str(self._path),
             fix="make this change in an editor; the file is unchanged",
-        ) from reason
+        ) from edit_error
 
     def _copy_document_data(self, document: Document) -> ConfigData:
         # The copy expands YAML aliases, so that changing one value cannot change another.
@@ -384,32 +384,32 @@ def _split_key(key: str) -> list[str]:
     return RENAMED_KEYS.get(key, key).split(".")
 
 
-def _expand_to_mapping(value: object, parts: list[str]) -> object:
+def _expand_to_mapping(value: object, key_parts: list[str]) -> object:
     """Convert a configuration value to a mapping, so that a key can be set in it.
 
     None becomes an empty mapping. A job or health check that is written as a string is expanded to its long form. Other
     values are returned unchanged.
     """
-    if isinstance(value, str) and parts[:-1] == ["work", "jobs"]:
+    if isinstance(value, str) and key_parts[:-1] == ["work", "jobs"]:
         return {"entrypoint": value}
-    if isinstance(value, str) and parts[-1] == "health_check":
+    if isinstance(value, str) and key_parts[-1] == "health_check":
         return {"command": value}
     return {} if value is None else value
 
 
-def _get_key_name_in_file(container: object, parts: list[str]) -> str:
+def _get_key_name_in_file(container: object, key_parts: list[str]) -> str:
     """Return the name under which a setting is stored in ``container``, a section of the configuration file.
 
-    ``parts`` is the setting's dotted key, split at the dots. The result is normally the last part. If the section has
-    only the setting's deprecated name, that name is returned instead.
+    ``key_parts`` is the setting's dotted key, split at the dots. The result is normally the last part. If the section
+    has only the setting's deprecated name, that name is returned instead.
     """
     former_name = next(
-        (old_key.split(".")[-1] for old_key, new_key in RENAMED_KEYS.items() if new_key == ".".join(parts)), None
+        (old_key.split(".")[-1] for old_key, new_key in RENAMED_KEYS.items() if new_key == ".".join(key_parts)), None
     )
     return (
         former_name
-        if former_name and isinstance(container, dict) and former_name in container and parts[-1] not in container
-        else parts[-1]
+        if former_name and isinstance(container, dict) and former_name in container and key_parts[-1] not in container
+        else key_parts[-1]
     )
 
 
@@ -423,8 +423,8 @@ def _find_key_or_index(value: object, part: str) -> str | int | None:
 def _require_key_or_index(container: object, part: str, key: str, path: Path) -> str | int:
     if isinstance(container, dict):
         return part
-    if (subscript := _find_key_or_index(container, part)) is not None:
-        return subscript
+    if (key_or_index := _find_key_or_index(container, part)) is not None:
+        return key_or_index
     raise ConfigError(
         f"{key} cannot be set: {part!r} is in {format_value(container)}, expected a mapping or a longer list",
         where=str(path),

@@ -61,7 +61,7 @@ class DeploymentManager:
     def __init__(self, config_manager: ConfigManager | None = None, *, context: ClusterContext | None = None) -> None:
         self._context = context or ClusterContext.of(config_manager)
         self.config = self._context.config.file
-        self._nodes = NodeDeployer(self._context.pool)
+        self._node_deployer = NodeDeployer(self._context.pool)
 
     def create_deployment_package(
         self, project: str | Path | None = None, platform: NodePlatform | None = None
@@ -71,13 +71,15 @@ class DeploymentManager:
         ``platform`` defaults to the platform of the head. Raises DeploymentError. Raises SshError or NodeError if the
         head has to be queried and does not respond.
         """
-        wheel, left_out = self._build_project_wheel(project)
+        wheel, omitted_paths = self._build_project_wheel(project)
         head = get_head_node(self._context.config.load())
-        return self._build_package(wheel, left_out, platform or NodePlatform.of(self._nodes.query_python_info(head)))
+        return self._build_package(
+            wheel, omitted_paths, platform or NodePlatform.of(self._node_deployer.query_python_info(head))
+        )
 
     def platforms(self) -> set[NodePlatform]:
         """Return the distinct platforms of the head and all workers. Raises SshError or NodeError."""
-        return {NodePlatform.of(self._nodes.query_python_info(node)) for node in self._select_nodes(None)}
+        return {NodePlatform.of(self._node_deployer.query_python_info(node)) for node in self._select_nodes(None)}
 
     def fetch(self, platform: NodePlatform) -> list[Path]:
         """Download the project's dependencies to the cache, so that a later deployment needs no package index.
@@ -139,10 +141,10 @@ class DeploymentManager:
         validate_operation_options(names=names, wait=wait)
         self._select_nodes(names)
 
-        def work() -> list[OperationResult]:
+        def roll_back_nodes() -> list[OperationResult]:
             timeout = self._context.config.load().deploy.timeout
             roll_back_node = partial(
-                self._nodes.rollback, timeout=timeout, operation_id=self._context.coordinator.operation_id
+                self._node_deployer.rollback, timeout=timeout, operation_id=self._context.coordinator.operation_id
             )
             results = run_on_nodes(
                 self._context,
@@ -160,14 +162,14 @@ class DeploymentManager:
             ]
 
         operation = Operation(Kind.DEPLOY, "roll back", ("deploy", "--rollback", *sorted(names or ())))
-        return self._context.operations.run(operation, work, wait=wait)
+        return self._context.operations.run(operation, roll_back_nodes, wait=wait)
 
     def close(self) -> None:
         self._context.close()
 
     def _deploy(
         self,
-        nodes: Callable[[], list[RayNode]],
+        get_nodes: Callable[[], list[RayNode]],
         project: str | Path | None,
         dry_run: bool,
         wait: float,
@@ -178,11 +180,11 @@ class DeploymentManager:
         arguments = ("deploy", *(("--project", str(Path(project).absolute())) if project else ()), *names)
         operation = Operation(Kind.DEPLOY, "plan deployment" if dry_run else "deploy", arguments)
         return self._context.operations.run(
-            operation, lambda: self._install_and_deploy(nodes, project, dry_run), wait=wait, dry_run=dry_run
+            operation, lambda: self._install_and_deploy(get_nodes, project, dry_run), wait=wait, dry_run=dry_run
         )
 
     def _install_and_deploy(
-        self, nodes: Callable[[], list[RayNode]], project: str | Path | None, dry_run: bool
+        self, get_nodes: Callable[[], list[RayNode]], project: str | Path | None, dry_run: bool
     ) -> tuple[NodeResult, ...]:
         shared_config = self._context.config
         if (
@@ -190,24 +192,24 @@ class DeploymentManager:
             or not shared_config.load().uses_managed_environment
             or shared_config.candidate_environment is not None
         ):
-            return self._deploy_to_nodes(nodes(), project, dry_run)
+            return self._deploy_to_nodes(get_nodes(), project, dry_run)
         installer = Installer(self._context)
-        results = {result.name: result for result in installer.install_current_environment(nodes())}
-        ready_nodes = [node for node in nodes() if node.name not in results]
+        results = {result.name: result for result in installer.install_current_environment(get_nodes())}
+        ready_nodes = [node for node in get_nodes() if node.name not in results]
         results |= {result.name: result for result in self._deploy_to_nodes(ready_nodes, project, dry_run)}
         installer.activate_environment(ready_nodes)
-        return tuple(results[node.name] for node in nodes())
+        return tuple(results[node.name] for node in get_nodes())
 
     def _deploy_to_nodes(
         self, nodes: Sequence[RayNode], project: str | Path | None, dry_run: bool
     ) -> tuple[NodeResult, ...]:
         config = self._context.config.load()
         self._context.report(CONTROLLER_PROGRESS_LABEL, "packaging")
-        wheel, left_out = self._build_project_wheel(project)
-        name = wheel.path.name if wheel else ""
-        self._context.journal.record("package", wheel=name, left_out=[item.path for item in left_out])
+        wheel, omitted_paths = self._build_project_wheel(project)
+        wheel_name = wheel.path.name if wheel else ""
+        self._context.journal.record("package", wheel=wheel_name, left_out=[item.path for item in omitted_paths])
         omitted_paths_summary = list(
-            summarize_omitted_paths(entry for entry in left_out if entry.reason != DEPLOY_EXCLUDE_MATCH_REASON)
+            summarize_omitted_paths(entry for entry in omitted_paths if entry.reason != DEPLOY_EXCLUDE_MATCH_REASON)
         )
         head = get_head_node(config)
         targets = {node.name: node for node in (head, *nodes)}
@@ -215,7 +217,7 @@ class DeploymentManager:
         with ExitStack() as session_stack:
 
             def open_session(node: RayNode) -> tuple[NodeSession[DeployResponse], NodePlatform]:
-                session = self._nodes.open_session(
+                session = self._node_deployer.open_session(
                     node, releases_to_keep=config.deploy.keep, timeout=timeout, dry_run=dry_run
                 )
                 return session_stack.enter_context(session), NodePlatform.of(session.wait_for_python_info())
@@ -225,10 +227,10 @@ class DeploymentManager:
                 for node, item in map_in_parallel(targets.values(), open_session, config.ssh.max_connections)
             }
             platforms = {item[1] for item in sessions_by_node.values() if not isinstance(item, SageError)}
-            packages = {platform: self._try_build_package(wheel, left_out, platform) for platform in platforms}
+            packages = {platform: self._try_build_package(wheel, omitted_paths, platform) for platform in platforms}
             config_data = self._context.config.load_as_dict()
 
-            def work(node: RayNode) -> Mapping[str, object]:
+            def deploy_to_node(node: RayNode) -> Mapping[str, object]:
                 node_session, head_session = sessions_by_node[node.name], sessions_by_node[head.name]
                 if isinstance(node_session, SageError):
                     raise node_session
@@ -238,7 +240,7 @@ class DeploymentManager:
                 package = packages[node_platform]
                 if isinstance(package, DeploymentError):
                     raise NodeError(package.what, where=f"{node.name}: {package.where}", fix=package.fix)
-                result = self._nodes.deploy(
+                result = self._node_deployer.deploy(
                     session,
                     package.with_text_file(CONFIG_FILE_NAME, render_node_config(config_data, node)),
                     timeout=timeout,
@@ -250,16 +252,16 @@ class DeploymentManager:
             return run_on_nodes(
                 self._context,
                 nodes,
-                work,
+                deploy_to_node,
                 running_phase="deploying",
                 success_phase="planned" if dry_run else "deployed",
             )
 
     def _try_build_package(
-        self, wheel: Wheel | None, left_out: tuple[OmittedPath, ...], platform: NodePlatform
+        self, wheel: Wheel | None, omitted_paths: tuple[OmittedPath, ...], platform: NodePlatform
     ) -> Package | DeploymentError:
         try:
-            return self._build_package(wheel, left_out, platform)
+            return self._build_package(wheel, omitted_paths, platform)
         except DeploymentError as error:
             return error
 
@@ -280,11 +282,13 @@ class DeploymentManager:
         tree = read_source_tree(path, settings.exclude, self.config)
         return wrap_directory_as_wheel(tree) if should_deploy_without_build(path) else read_cached_wheel(
             self._open_wheel_cache().build(tree)
-        ), tree.left_out
+        ), tree.omitted_paths
 
-    def _build_package(self, wheel: Wheel | None, left_out: tuple[OmittedPath, ...], platform: NodePlatform) -> Package:
+    def _build_package(
+        self, wheel: Wheel | None, omitted_paths: tuple[OmittedPath, ...], platform: NodePlatform
+    ) -> Package:
         return make_package(
-            wheel, [read_cached_wheel(path) for path in self._fetch_required_wheels(wheel, platform)], left_out
+            wheel, [read_cached_wheel(path) for path in self._fetch_required_wheels(wheel, platform)], omitted_paths
         )
 
     def _fetch_required_wheels(self, wheel: Wheel | None, platform: NodePlatform) -> list[Path]:

@@ -37,9 +37,9 @@ class EnvironmentRollout:
         self._context, self._is_restart, self._should_check = context, is_restart, check
         self.installer = Installer(context)
         self._initial_selection = self.installer.environment_selection
-        self.target = self._initial_selection.current
-        self._was_running = False
-        self._failures: dict[str, NodeResult] = {}
+        self.target_environment = self._initial_selection.current
+        self._was_head_running = False
+        self._failures_by_node: dict[str, NodeResult] = {}
 
     def plan(
         self, plan_without_install: Callable[[], Sequence[NodeResult]], added_nodes: Sequence[RayNode] = ()
@@ -50,17 +50,19 @@ class EnvironmentRollout:
         SshError.
         """
         if not added_nodes:
-            self._choose_target_environment(save_lock=False)
+            self._choose_target_environment(save_lockfile=False)
 
         def plan(node: RayNode) -> Mapping[str, object]:
             is_ready = (
-                not self.target
-                or NodeEnvironment(self._context, node, self.target).query_installation_state().is_installed
+                not self.target_environment
+                or NodeEnvironment(self._context, node, self.target_environment).query_installation_state().is_installed
             )
             return (
                 {}
                 if is_ready
-                else {"steps": [f"install {describe_environment(self.target)}", "check the node", "start Ray"]}
+                else {
+                    "steps": [f"install {describe_environment(self.target_environment)}", "check the node", "start Ray"]
+                }
             )
 
         results = run_on_nodes(
@@ -72,7 +74,7 @@ class EnvironmentRollout:
                 unready_node_results.get(result.name) or replace(result, details={"steps": ["start Ray"]})
                 for result in results
             ]
-        with self._context.config.use_environment(self.target):
+        with self._context.config.use_environment(self.target_environment):
             return [unready_node_results.get(result.name, result) for result in plan_without_install()]
 
     def install_and_deploy(self, *, may_upgrade: bool = True) -> None:
@@ -81,35 +83,35 @@ class EnvironmentRollout:
         Raises NodeError or DeploymentError.
         """
         coordinator = self._context.coordinator
-        coordinator.is_refused = True  # stays set if any step below raises
+        coordinator.is_operation_refused = True  # stays set if any step below raises
         if may_upgrade:
             self._choose_target_environment()
         if self._is_changing_environment and self._should_check:
             self._check_target_keeps_deployed_code()
-        install_results = self.installer.install(self.target, self._nodes)
+        install_results = self.installer.install(self.target_environment, self._nodes)
         self._record_failures_and_raise_if_fatal(install_results)
-        names = [
+        node_names_to_deploy = [
             result.name
             for result in install_results
             if result.success and (self._is_changing_environment or not result.details["has_release"])
         ]
-        if names and self._context.config.load().deploy.content:
-            with self._context.config.use_environment(self.target):
-                deploy_result = DeploymentManager(context=self._context).deploy(names=names)
+        if node_names_to_deploy and self._context.config.load().deploy.content:
+            with self._context.config.use_environment(self.target_environment):
+                deploy_result = DeploymentManager(context=self._context).deploy(names=node_names_to_deploy)
             if deploy_result.error:
                 raise DeploymentError(deploy_result.error)
             self._record_failures_and_raise_if_fatal(deploy_result.nodes)
-        coordinator.is_refused = False
+        coordinator.is_operation_refused = False
 
     def start(self, start: ClusterAction, stop: ClusterAction) -> list[OperationResult]:
         """Start the cluster in the prepared environment. If a new environment fails, roll back to the previous one."""
         selection = self._initial_selection
         if self._is_changing_environment:
-            working_environment = selection.current if selection.current or self._was_running else None
+            working_environment = selection.current if selection.current or self._was_head_running else None
             previous_environment = working_environment if selection.is_proven else selection.previous
             selection = EnvironmentSelection(
-                current=self.target,
-                previous=None if previous_environment == self.target else previous_environment,
+                current=self.target_environment,
+                previous=None if previous_environment == self.target_environment else previous_environment,
                 is_proven=False,
             )
             self.installer.save_environment_selection(selection)
@@ -123,15 +125,15 @@ class EnvironmentRollout:
         if results[0].success:
             if not selection.is_proven:
                 self.installer.save_environment_selection(selection.model_copy(update={"is_proven": True}))
-                self.installer.drop_unused_environment_locks()
-            if has_requested_versions(self.target, self._context.config.load()):
+                self.installer.drop_unused_lockfiles()
+            if has_requested_versions(self.target_environment, self._context.config.load()):
                 self._context.coordinator.record_applied_edits(VERSION_KEYS.__contains__)
-            self.installer.activate_environment(node for node in self._nodes if node.name not in self._failures)
+            self.installer.activate_environment(node for node in self._nodes if node.name not in self._failures_by_node)
         return results
 
     @property
     def _is_changing_environment(self) -> bool:
-        return self.target != self._initial_selection.current
+        return self.target_environment != self._initial_selection.current
 
     @property
     def _head(self) -> RayNode:
@@ -141,45 +143,50 @@ class EnvironmentRollout:
     def _nodes(self) -> list[RayNode]:
         return [self._head, *get_worker_nodes(self._context.config.load())]
 
-    def _choose_target_environment(self, *, save_lock: bool = True) -> None:
-        if not has_requested_versions(self.target, self._context.config.load()):
-            self._was_running = self.installer.is_head_running()
-            if self._is_restart or not self._was_running:
-                self.target = self.installer.resolve_requested_environment(save_lock=save_lock)
+    def _choose_target_environment(self, *, save_lockfile: bool = True) -> None:
+        if not has_requested_versions(self.target_environment, self._context.config.load()):
+            self._was_head_running = self.installer.is_head_running()
+            if self._is_restart or not self._was_head_running:
+                self.target_environment = self.installer.resolve_requested_environment(save_lockfile=save_lockfile)
 
     def _check_target_keeps_deployed_code(self) -> None:
         if self._context.config.load().deploy.content:
             return
         old_environment, new_environment = (
-            NodeEnvironment(self._context, self._head, name) for name in (self._initial_selection.current, self.target)
+            NodeEnvironment(self._context, self._head, name)
+            for name in (self._initial_selection.current, self.target_environment)
         )
         if (
             old_environment.query_installation_state().has_deployed_release
             and not new_environment.query_installation_state().has_deployed_release
         ):
             raise NodeError(
-                f"the deployed code would be missing with {describe_environment(self.target)}; nothing was changed",
+                f"the deployed code would be missing with {describe_environment(self.target_environment)}; "
+                "nothing was changed",
                 where=self._head.name,
                 fix="name it in deploy.project or deploy.requirements, or go without it: restart --no-check",
             )
 
     def _record_failures_and_raise_if_fatal(self, results: Sequence[NodeResult]) -> None:
-        self._failures |= {result.name: result for result in results if not result.success}
-        if self._head.name in self._failures:
+        self._failures_by_node |= {result.name: result for result in results if not result.success}
+        if self._head.name in self._failures_by_node:
             outcome = "Ray was neither stopped nor started"
-        elif self._failures and self._is_changing_environment and self._was_running and self._should_check:
+        elif self._failures_by_node and self._is_changing_environment and self._was_head_running and self._should_check:
             outcome = "nothing was stopped; to go ahead without these workers, add --no-check (check=False in Python)"
         else:
             return
-        raise NodeError("\n".join([*(result.error for result in self._failures.values()), outcome]))
+        raise NodeError("\n".join([*(result.error for result in self._failures_by_node.values()), outcome]))
 
     def _merge_install_failures_into(self, result: OperationResult) -> OperationResult:
-        return replace(result, nodes=tuple(self._failures.get(node.name, node) for node in result.nodes))
+        return replace(result, nodes=tuple(self._failures_by_node.get(node.name, node) for node in result.nodes))
 
     def _find_rollback_reasons(self, results: Sequence[OperationResult]) -> list[str]:
         relevant_results = results if self._should_check else results[:1]
         errors = [
-            node.error for result in relevant_results for node in result.failed if node.name not in self._failures
+            node.error
+            for result in relevant_results
+            for node in result.failed
+            if node.name not in self._failures_by_node
         ]
         return errors or [result.error for result in relevant_results if result.error]
 
@@ -187,13 +194,15 @@ class EnvironmentRollout:
         self, previous_environment: str, reasons: Sequence[str], start: ClusterAction, stop: ClusterAction
     ) -> list[OperationResult]:
         self._context.report("cluster", f"returning to {describe_environment(previous_environment)}")
-        self._context.journal.record("environment rolled back", failed=self.target, restored=previous_environment)
+        self._context.journal.record(
+            "environment rolled back", failed=self.target_environment, restored=previous_environment
+        )
         stop()
         self.installer.save_environment_selection(EnvironmentSelection(current=previous_environment))
         results = start()
         outcome = "runs again" if all(result.success for result in results) else "has problems too"
         problem = NodeError(
-            f"it did not come up with {describe_environment(self.target)}, and {outcome} with "
+            f"it did not come up with {describe_environment(self.target_environment)}, and {outcome} with "
             f"{describe_environment(previous_environment)}",
             where="cluster",
             fix="correct the cause and restart, or set cluster.python_version and cluster.ray_version back",

@@ -172,10 +172,12 @@ class HeadManager:
         """Stream one of the head's logs to ``on_output`` for ``seconds``, starting with the last ``lines`` lines."""
         self._nodes.follow_log(get_head_node(self._config.load()), name, on_output, seconds, lines, containing)
 
-    def _run_operation(self, action: str, wait: float, work: OperationBody, **options: bool) -> OperationResult:
+    def _run_operation(
+        self, action: str, wait: float, operation_body: OperationBody, **options: bool
+    ) -> OperationResult:
         self._config.load()  # a wrong configuration is reported at once, not after the wait
         operation = Operation(Kind.NODES, f"{action} head", ("head", action, *format_flags(**options)))
-        return self._context.operations.run(operation, work, wait=wait)
+        return self._context.operations.run(operation, operation_body, wait=wait)
 
     def _stop(self, force: bool) -> NodeResult:
         return WorkerSteps(self._context).stop([get_head_node(self._config.load())], force)[0]

@@ -47,11 +47,14 @@ class HeadMove:
         self._nodes = context.nodes
         self._config = context.config.load()
         self._old_head = get_head_node(self._config)
-        self._settings: dict[str, object] = {"host": target.host, **({"user": target.user} if target.user else {})}
+        self._new_head_settings: dict[str, object] = {
+            "host": target.host,
+            **({"user": target.user} if target.user else {}),
+        }
         if target.port != self._old_head.target.port:
-            self._settings["ssh_port"] = target.port
+            self._new_head_settings["ssh_port"] = target.port
         if self._config.head.dashboard_host == self._old_head.name:
-            self._settings["dashboard_host"] = target.host
+            self._new_head_settings["dashboard_host"] = target.host
         self._new_config = self._build_new_config()
         self._former_head_key = f"{FORMER_HEAD_PREFIX}{self._old_head.name}"
         self._is_old_head_stopped = False
@@ -111,7 +114,7 @@ class HeadMove:
             (WORKER_ENTRY_SECTION, self._target.host): None,
             ("head", "bind_host"): None,
         }
-        if "dashboard_host" in self._settings:
+        if "dashboard_host" in self._new_head_settings:
             changes["head", "dashboard_host"] = self._target.host
         self._coordinator.update_shared_config(changes)
 
@@ -152,7 +155,7 @@ class HeadMove:
         data = apply_overrides(
             self._config, {}, {(WORKER_ENTRY_SECTION, self._target.host): None}, mark_cluster_logins=False
         )
-        head = self._config.head.model_copy(update={**self._settings, "bind_host": None})
+        head = self._config.head.model_copy(update={**self._new_head_settings, "bind_host": None})
         return (
             Config.model_validate(data)
             .model_copy(update={"head": head})
@@ -160,10 +163,10 @@ class HeadMove:
         )
 
     def _update_config_file(self) -> None:
-        file = self._context.config.file
-        for worker in get_worker_nodes(file.load()):
+        config_manager = self._context.config.file
+        for worker in get_worker_nodes(config_manager.load()):
             if worker.name == self._target.host:
-                file.remove_worker_ssh_host(worker.target.host, worker.target.port, name=worker.name)
-        data = file.load_config()
-        section = {key: value for key, value in (data.get("head") or {}).items() if key != "bind_host"}
-        file.save_config({**data, "head": section | self._settings})
+                config_manager.remove_worker_ssh_host(worker.target.host, worker.target.port, name=worker.name)
+        data = config_manager.load_config()
+        head_section = {key: value for key, value in (data.get("head") or {}).items() if key != "bind_host"}
+        config_manager.save_config({**data, "head": head_section | self._new_head_settings})

@@ -56,8 +56,8 @@ def pack_declared_workloads(config: ConfigManager | SharedConfig) -> PackedWorkl
     """
     from sage_cluster.deployment.local_work import pack_workload_files  # noqa: PLC0415 - it would slow down `status`
 
-    file = config.file if isinstance(config, SharedConfig) else config
-    return pack_workload_files(file, load_declared_workloads(file), load_declared_workloads(config))
+    config_file = config.file if isinstance(config, SharedConfig) else config
+    return pack_workload_files(config_file, load_declared_workloads(config_file), load_declared_workloads(config))
 
 
 def compute_workloads_digest(declared_work: dict[str, Any]) -> str:
@@ -123,10 +123,14 @@ class WorkManager:
         ``reported_run_ids`` lists the failed runs to mark as already reported. ``run_ids_to_retry`` lists the failed
         runs to resubmit. To resubmit runs, the caller must hold the cluster's lock. Raises NodeError or SshError.
         """
-        config, work = self._context.config.load(), self._get_recorded_workloads()
-        if work and not work["jobs"]:
+        config, recorded_workloads = self._context.config.load(), self._get_recorded_workloads()
+        if recorded_workloads and not recorded_workloads["jobs"]:
             return []
-        retry_limits = {name: job.get("retries", 0) for name, job in work["jobs"].items()} if work else {}
+        retry_limits = (
+            {name: job.get("retries", 0) for name, job in recorded_workloads["jobs"].items()}
+            if recorded_workloads
+            else {}
+        )
         head = get_head_node(config)
         spec: JobRetrySpec = {
             **head.spec,
@@ -146,7 +150,7 @@ class WorkManager:
         """
         packed_work = pack_declared_workloads(self._context.config)
         for (path, *_), archive in packed_work.archives.items():
-            for line in archive.left_out:
+            for line in archive.omission_summary:
                 log.warning("not uploaded from %s: %s", path, line)
             self._send_archive(archive)
         return packed_work.work_settings
@@ -175,10 +179,10 @@ class WorkManager:
 
         Returns None if sage-cluster 0.2.0 started them, because that version stores them only on the head.
         """
-        work = extract_jobs_and_applications(
+        workloads = extract_jobs_and_applications(
             {key: entry.value for key, entry in self._context.config.compare().recorded_settings.items()}
         )
-        return work if any(work.values()) or not self._coordinator.intent.value(WORK_DIGEST_KEY) else None
+        return workloads if any(workloads.values()) or not self._coordinator.intent.value(WORK_DIGEST_KEY) else None
 
     def _submit_workloads_to_head(self, declared_work: dict[str, Any], *, is_restore: bool) -> list[WorkStatus]:
         config = self._context.config.load()
@@ -194,24 +198,24 @@ class WorkManager:
         return [WorkStatus(**row) for row in answer["work"]]
 
 
-def _serialise_without_retry_limits(work: dict[str, Any] | None) -> str:
+def _serialise_without_retry_limits(workloads: dict[str, Any] | None) -> str:
     """Serialise jobs and applications as JSON.
 
     Retry limits are omitted, so that a job with a changed limit still counts as the same job.
     """
-    if work is None:
+    if workloads is None:
         return "null"
-    jobs = {name: {key: job[key] for key in job.keys() - {"retries"}} for name, job in work["jobs"].items()}
-    return json.dumps({**work, "jobs": jobs})
+    jobs = {name: {key: job[key] for key in job.keys() - {"retries"}} for name, job in workloads["jobs"].items()}
+    return json.dumps({**workloads, "jobs": jobs})
 
 
-def _to_node_result(status: WorkStatus, seconds: float) -> NodeResult:
+def _to_node_result(status: WorkStatus, elapsed_seconds: float) -> NodeResult:
     name = f"{status.kind} {status.name}"
     if status.is_well:
-        return NodeResult(name, True, status.state.lower(), seconds)
+        return NodeResult(name, True, status.state.lower(), elapsed_seconds)
     problem = NodeError(
         f"Ray calls it {status.state}: {status.message or 'no reason given'}",
         where=name,
         fix=FAILURE_ADVICE_BY_WORKLOAD_KIND[status.kind],
     )
-    return NodeResult(name, False, "starting", seconds, str(problem))
+    return NodeResult(name, False, "starting", elapsed_seconds, str(problem))

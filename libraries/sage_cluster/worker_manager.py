@@ -36,7 +36,7 @@ class WorkerManager:
         self._membership = self._context.membership
         self._run_operation = self._context.operations.run
         self._nodes = self._context.nodes
-        self._steps = WorkerSteps(self._context)
+        self._worker_steps = WorkerSteps(self._context)
 
     def list_workers(self) -> list[str]:
         """Return the names of the workers in configuration order. Raises ConfigError."""
@@ -53,7 +53,7 @@ class WorkerManager:
         another operation to end. Raises ClusterBusyError, ConfigError or NodeError.
         """
         validate_operation_options(names=names, wait=wait, fence=fence)
-        return self._run_worker_operation(names, "start", lambda nodes: self._start(nodes, fence), wait)
+        return self._run_worker_operation(names, "start", lambda nodes: self._start_and_mark_wanted(nodes, fence), wait)
 
     def start_held(self, *, names: Sequence[str], held: object) -> OperationResult:  # noqa: ARG002 - only saved time
         """Deprecated: use `start_workers`."""
@@ -66,7 +66,9 @@ class WorkerManager:
     ) -> OperationResult:
         """Stop all workers or the named ones. ``force`` sends SIGKILL at once. An unreachable worker is a failure."""
         validate_operation_options(names=names, wait=wait, force=force)
-        return self._run_worker_operation(names, "stop", lambda nodes: self._stop(nodes, force), wait, force=force)
+        return self._run_worker_operation(
+            names, "stop", lambda nodes: self._mark_unwanted_and_stop(nodes, force), wait, force=force
+        )
 
     @accept_deprecated_positional("names", "wait")
     def restart_workers(
@@ -90,9 +92,9 @@ class WorkerManager:
             if not all(result.success for result in plan_results):
                 return plan_results
             wanted_names = self._membership.read_wanted_nodes() | {node.name for node in nodes}
-            optional_names = set() if check else wanted_names.difference(names or ())
+            names_to_skip_if_down = set() if check else wanted_names.difference(names or ())
             results = RollingRestart(self._context).run(
-                nodes, wanted_names & set(self.list_workers()), names_to_skip_if_down=optional_names
+                nodes, wanted_names & set(self.list_workers()), names_to_skip_if_down=names_to_skip_if_down
             )
             self._membership.mark_wanted(result.name for result in results if result.phase != WAITING_PHASE)
             return results
@@ -103,12 +105,14 @@ class WorkerManager:
                 {result.name: result for result in planner.plan_worker_start(nodes, restart=True)} if check else {}
             )
 
-            def get_ready_nodes() -> list[RayNode]:
+            def get_nodes_without_failure() -> list[RayNode]:
                 return [node for node in nodes if node.name not in results or results[node.name].success]
 
             # The workers stay wanted, so the supervisor brings back any that are cut off now.
-            results |= {result.name: result for result in self._steps.stop(get_ready_nodes(), False)}
-            results |= {result.name: result for result in self._start(get_ready_nodes(), False)}
+            results |= {result.name: result for result in self._worker_steps.stop(get_nodes_without_failure(), False)}
+            results |= {
+                result.name: result for result in self._start_and_mark_wanted(get_nodes_without_failure(), False)
+            }
             return tuple(results.values())
 
         return self._run_worker_operation(
@@ -132,27 +136,27 @@ class WorkerManager:
         validate_operation_options(wait=wait)
         new_workers, operation = parse_workers(address), make_scale_operation(self._config, "add", address)
 
-        def add() -> tuple[NodeResult, ...]:
-            members = set(self.list_workers())
+        def start_and_register_workers() -> tuple[NodeResult, ...]:
+            existing_worker_names = set(self.list_workers())
             self._config.mark_edited(
                 (WORKER_ENTRY_SECTION, node.name)
                 for node in resolve_nodes_to_add(self._config, address)
-                if node.name not in members
+                if node.name not in existing_worker_names
             )
             nodes = resolve_nodes_to_add(self._config, address)  # their names may have been taken during the wait
-            results = self._steps.start(nodes)
+            results = self._worker_steps.start(nodes)
             started_names = {result.name for result in results if result.details.get("already_running") is False}
             try:
                 for worker, node, result in zip(new_workers, nodes, results, strict=True):
                     if result.success:
-                        self._add_to_config(worker, node.name, was_cluster_member=node.name in members)
+                        self._add_to_config(worker, node.name, was_cluster_member=node.name in existing_worker_names)
                         self._membership.mark_wanted([node.name])
             finally:  # an unconfigured worker would keep running unsupervised
                 unconfigured_names = started_names - set(self.list_workers())
-                self._steps.stop([node for node in nodes if node.name in unconfigured_names], force=True)
+                self._worker_steps.stop([node for node in nodes if node.name in unconfigured_names], force=True)
             return results
 
-        return self._run_operation(operation, add, wait=wait)
+        return self._run_operation(operation, start_and_register_workers, wait=wait)
 
     @accept_deprecated_positional("wait")
     def remove_worker(self, address: str, *, wait: float = 0.0) -> OperationResult:
@@ -167,9 +171,9 @@ class WorkerManager:
         validate_operation_options(wait=wait)
         operation = make_scale_operation(self._config, "remove", address)
 
-        def remove() -> tuple[NodeResult, ...]:
+        def drain_and_remove_workers() -> tuple[NodeResult, ...]:
             nodes, configured_names = resolve_nodes_to_remove(self._config, address), self._get_removable_names()
-            if self._context.coordinator.is_repeat:  # the interrupted attempt may have removed some already
+            if self._context.coordinator.is_resuming_operation:  # the interrupted attempt may have removed some already
                 configured_names |= {
                     key[1] for key in self._config.compare().recorded_settings if key[0] == WORKER_ENTRY_SECTION
                 }
@@ -178,7 +182,7 @@ class WorkerManager:
             results = run_on_nodes(
                 self._context,
                 nodes,
-                lambda node: self._steps.remove(node, node.name in configured_names),
+                lambda node: self._worker_steps.remove(node, node.name in configured_names),
                 running_phase="draining",
                 success_phase="removed",
             )
@@ -190,7 +194,7 @@ class WorkerManager:
                     self._membership.mark_wanted([node.name])
             return results
 
-        return self._run_operation(operation, remove, wait=wait)
+        return self._run_operation(operation, drain_and_remove_workers, wait=wait)
 
     def drain_unknown(self, *, wait: float = 0.0) -> OperationResult:
         """Drain the workers that are ALIVE in Ray but not in the configuration, and stop supervising them.
@@ -199,20 +203,20 @@ class WorkerManager:
         """
         validate_operation_options(wait=wait)
 
-        def drain() -> tuple[NodeResult, ...]:
+        def drain_unknown_workers() -> tuple[NodeResult, ...]:
             # Unmark unconfigured nodes, or the supervisor would start them as soon as their names are configured again.
             configured_names = {get_head_node(self._config.load()).name, *self.list_workers()}
             self._membership.mark_unwanted(self._membership.read_wanted_nodes() - configured_names)
-            unknown_nodes = self._steps.find_unknown_nodes()
+            unknown_nodes = self._worker_steps.find_unknown_nodes()
             return run_on_nodes(
                 self._context,
                 unknown_nodes,
-                self._steps.drain_unknown_node,
+                self._worker_steps.drain_unknown_node,
                 running_phase="draining",
                 success_phase="drained",
             )
 
-        return self._run_operation("drain unknown workers", drain, wait=wait)
+        return self._run_operation("drain unknown workers", drain_unknown_workers, wait=wait)
 
     def plan_to_add(self, address: str) -> tuple[NodeResult, ...]:
         """Return the steps that `add_worker` would take. Raises NodeError or SshError if the head is not running."""
@@ -287,7 +291,7 @@ class WorkerManager:
         names: Sequence[str] | None,
         action: str,
         work: Callable[[Sequence[RayNode]], tuple[NodeResult, ...]],
-        wait: float,
+        wait_seconds: float,
         **options: bool,
     ) -> OperationResult:
         """Run an operation on the named workers, or on all workers if ``names`` is None.
@@ -298,20 +302,20 @@ class WorkerManager:
         operation = Operation(
             Kind.NODES, f"{action} workers", ("worker", action, *format_flags(**options), *(names or ()))
         )
-        return self._run_operation(operation, lambda: work(self._select_workers(names)), wait=wait)
+        return self._run_operation(operation, lambda: work(self._select_workers(names)), wait=wait_seconds)
 
-    def _start(self, nodes: Sequence[RayNode], fence: bool) -> tuple[NodeResult, ...]:
+    def _start_and_mark_wanted(self, nodes: Sequence[RayNode], fence: bool) -> tuple[NodeResult, ...]:
         """Start the workers, and mark them as nodes that the supervisor should keep running.
 
         Workers that fail to start are marked too, because they may be only temporarily unreachable.
         """
-        results = self._steps.start(nodes, fence=fence)
+        results = self._worker_steps.start(nodes, fence=fence)
         self._membership.mark_wanted(node.name for node in nodes)
         return results
 
-    def _stop(self, nodes: Sequence[RayNode], force: bool) -> tuple[NodeResult, ...]:
+    def _mark_unwanted_and_stop(self, nodes: Sequence[RayNode], force: bool) -> tuple[NodeResult, ...]:
         self._membership.mark_unwanted(node.name for node in nodes)
-        return self._steps.stop(nodes, force)
+        return self._worker_steps.stop(nodes, force)
 
     def _add_to_config(self, worker: Worker, name: str, *, was_cluster_member: bool) -> None:
         """Record a newly joined worker in the configuration file and in the cluster's shared state.

@@ -11,17 +11,17 @@ from pathlib import Path
 from sage_lab.errors import LabError
 
 
-def save_logs(error: BaseException, directory: Path, logs: Iterable[Path]) -> None:
+def save_logs(error: BaseException, lab_directory: Path, log_paths: Iterable[Path]) -> None:
     """Copy a failed lab's logs to the results directory, and add their new location to ``error``.
 
-    ``directory`` is the lab's directory. Logs that cannot be read are skipped.
+    ``lab_directory`` is the lab's directory. Logs that cannot be read are skipped.
     """
-    destination = Path(os.environ.get("SAGE_RESULTS") or "results").absolute() / "failed-up" / directory.name
+    destination = Path(os.environ.get("SAGE_RESULTS") or "results").absolute() / "failed-up" / lab_directory.name
     shutil.rmtree(destination, ignore_errors=True)  # logs of an earlier failure would be misleading
-    for log_path in logs:
+    for log_path in log_paths:
         copy_path = destination / (
-            log_path.relative_to(directory)
-            if log_path.is_relative_to(directory)
+            log_path.relative_to(lab_directory)
+            if log_path.is_relative_to(lab_directory)
             else Path(log_path.parent.name, log_path.name)
         )
         with contextlib.suppress(OSError):  # a failed copy must not hide the original error

@@ -27,7 +27,7 @@ HOST_KEY_FILE_NAME = "ssh_host_ed25519_key"
 RAY_TEMP_DIRECTORY = "/tmp/ray"  # noqa: S108 - on the nodes
 SHARED_DIRECTORY = "/mnt/shared"
 """A directory that all container nodes can read and write. Its content survives the loss of a node."""
-CONNECT_TIMEOUT = 10
+SSH_CONNECT_TIMEOUT_SECONDS = 10
 """OpenSSH's connect timeout in seconds. It is increased for labs with slow nodes."""
 SLOWDOWN_ENTRY_POINT_GROUP = "sage_lab.slow_nodes"
 """The entry point group through which other packages increase their timeouts for a slow lab.
@@ -64,13 +64,13 @@ def write_lab_config_files(
     *,
     controller_addresses: Mapping[str, str] = CONTROLLER_ADDRESSES,
     python_prefix: str = sys.prefix,
-    dashboard: bool = True,
+    enable_dashboard: bool = True,
 ) -> None:
     """Write the hosts files, known_hosts, and the SSH and SAGE configurations into the lab's directory.
 
     ``host_keys`` has the public host key of each node in ``nodes``. ``controller_addresses`` maps this machine's host
     names to its addresses. ``python_prefix`` is the Python environment in which Ray is installed on the nodes. If
-    ``dashboard`` is false, Ray starts only its essential processes.
+    ``enable_dashboard`` is false, Ray starts only its essential processes.
     """
     public_keys = {node.name: key for node, key in zip(nodes, host_keys, strict=True)}
     key, known_hosts_path = directory / "keys" / CLUSTER_USER, directory / "known_hosts"
@@ -79,7 +79,9 @@ def write_lab_config_files(
         CONTROLLER_HOSTS_FILE_NAME: render_controller_hosts_file(nodes, controller_addresses),
         "known_hosts": render_known_hosts(nodes, public_keys),
         "ssh_config": render_ssh_config(nodes, key, known_hosts_path),
-        "config.yaml": render_sage_config(nodes, key, known_hosts_path, python_prefix, dashboard=dashboard),
+        "config.yaml": render_sage_config(
+            nodes, key, known_hosts_path, python_prefix, enable_dashboard=enable_dashboard
+        ),
     }.items():
         (directory / name).write_text(text, encoding="utf-8")
 
@@ -117,10 +119,10 @@ def render_known_hosts(nodes: Sequence[LabNode], public_keys: Mapping[str, str])
     return "".join(lines)
 
 
-def render_ssh_config(nodes: Sequence[LabNode], key: Path, known_hosts_path: Path) -> str:
+def render_ssh_config(nodes: Sequence[LabNode], key_path: Path, known_hosts_path: Path) -> str:
     """Return an OpenSSH client configuration with a Host entry for each node's control address."""
     host_blocks = [_format_host_block(node.name, node.control_address, node.port) for node in nodes]
-    return "\n".join([*host_blocks, _format_host_defaults(CLUSTER_USER, key, known_hosts_path)])
+    return "\n".join([*host_blocks, _format_host_defaults(CLUSTER_USER, key_path, known_hosts_path)])
 
 
 def _format_host_block(name: str, address: str, port: int) -> str:
@@ -128,28 +130,28 @@ def _format_host_block(name: str, address: str, port: int) -> str:
     return f"Host {name}\n    HostName {address}\n{port_line}"
 
 
-def _format_host_defaults(user: str, key: Path, known_hosts_path: Path) -> str:
+def _format_host_defaults(user: str, key_path: Path, known_hosts_path: Path) -> str:
     return (
         "Host *\n"
         f"    User {user}\n"
-        f'    IdentityFile "{key}"\n'
+        f'    IdentityFile "{key_path}"\n'
         "    IdentitiesOnly yes\n"
         f'    UserKnownHostsFile "{known_hosts_path}"\n'
         "    GlobalKnownHostsFile none\n"
         "    StrictHostKeyChecking yes\n"
         "    PasswordAuthentication no\n"
-        f"    ConnectTimeout {CONNECT_TIMEOUT}\n"
+        f"    ConnectTimeout {SSH_CONNECT_TIMEOUT_SECONDS}\n"
         "    LogLevel ERROR\n"
     )
 
 
 def render_sage_config(
     nodes: Sequence[LabNode],
-    key: Path,
+    key_path: Path,
     known_hosts_path: Path,
     python_prefix: str = sys.prefix,
     *,
-    dashboard: bool = True,
+    enable_dashboard: bool = True,
 ) -> str:
     """Return the lab's SAGE cluster configuration as YAML. Spare nodes are omitted."""
     program_paths = {"ray_command": f"{python_prefix}/bin/ray", "python_path": f"{python_prefix}/bin/python"}
@@ -158,7 +160,7 @@ def render_sage_config(
         "num_cpus": 1,
         "object_store_memory": 80_000_000,
     }
-    minimal_ray_options = {} if dashboard else {"ray_args": ["--include-log-monitor=false"]}
+    minimal_ray_options = {} if enable_dashboard else {"ray_args": ["--include-log-monitor=false"]}
     config = {
         "head": {
             "host": "head",
@@ -167,14 +169,14 @@ def render_sage_config(
             **node_settings,
             **(
                 {}
-                if dashboard
+                if enable_dashboard
                 else {"dashboard": False, "ray_args": [*minimal_ray_options["ray_args"], "--no-monitor"]}
             ),
         },
         "worker": {**node_settings, **minimal_ray_options},
         "ssh": {
             "user": CLUSTER_USER,
-            "key_path": str(key),
+            "key_path": str(key_path),
             "known_hosts": str(known_hosts_path),
             # The nodes are on this machine, so a healthy one answers at once.
             "connect_timeout": 3,
@@ -188,31 +190,31 @@ def render_sage_config(
     return _dump_yaml(config)
 
 
-def scale_timeouts(config: Path, ssh_config_path: Path, slowdown: float) -> None:
+def scale_timeouts(sage_config_path: Path, ssh_config_path: Path, slowdown: float) -> None:
     """Multiply the timeouts in the OpenSSH and SAGE configuration files by ``slowdown``."""
     scale_ssh_timeout(ssh_config_path, slowdown)
     from importlib.metadata import entry_points  # noqa: PLC0415 - only needed here
 
     for entry_point in entry_points(group=SLOWDOWN_ENTRY_POINT_GROUP):
-        entry_point.load()(config, slowdown)
+        entry_point.load()(sage_config_path, slowdown)
 
 
 def scale_ssh_timeout(ssh_config_path: Path, slowdown: float) -> None:
     """Set ConnectTimeout in an OpenSSH configuration file to the default timeout multiplied by ``slowdown``."""
-    timeout = f"ConnectTimeout {round(CONNECT_TIMEOUT * slowdown)}"
+    timeout_directive = f"ConnectTimeout {round(SSH_CONNECT_TIMEOUT_SECONDS * slowdown)}"
     ssh_config_path.write_text(
-        re.sub(r"ConnectTimeout \d+", timeout, ssh_config_path.read_text(encoding="utf-8")), encoding="utf-8"
+        re.sub(r"ConnectTimeout \d+", timeout_directive, ssh_config_path.read_text(encoding="utf-8")), encoding="utf-8"
     )
 
 
 def write_static_lab_configs(directory: Path, inventory: Inventory) -> None:
     """Write the OpenSSH and SAGE configuration files for the inventory's machines into ``directory``."""
-    key, known_hosts_path = Path(inventory.machines[0].key), Path(inventory.known_hosts)
+    key_path, known_hosts_path = Path(inventory.machines[0].key), Path(inventory.known_hosts)
     host_blocks = [
         _format_host_block(machine.name, machine.control_address or machine.host, machine.port)
         for machine in inventory.machines
     ]
-    host_blocks.append(_format_host_defaults(inventory.machines[0].user, key, known_hosts_path))
+    host_blocks.append(_format_host_defaults(inventory.machines[0].user, key_path, known_hosts_path))
     (directory / "ssh_config").write_text("\n".join(host_blocks), encoding="utf-8")
     (directory / "config.yaml").write_text(render_sage_config_from_inventory(inventory), encoding="utf-8")
 
@@ -221,8 +223,8 @@ def render_sage_config_from_inventory(inventory: Inventory) -> str:
     """Return the SAGE cluster configuration for the inventory's machines as YAML. Spare nodes are omitted."""
     head = inventory.machines[0]
     workers = [machine for machine in inventory.machines if machine.role == "worker"]
-    keys = ("temp_dir", "log_dir", "num_cpus", "object_store_memory")
-    node_settings = {key: value for key in keys if (value := getattr(inventory, key)) is not None}
+    setting_names = ("temp_dir", "log_dir", "num_cpus", "object_store_memory")
+    node_settings = {key: value for key in setting_names if (value := getattr(inventory, key)) is not None}
     # Spares can join as workers, so use a spare's Ray and Python paths if there is no worker.
     reference_machine = (workers or [machine for machine in inventory.machines if machine.role == "spare"] or [head])[0]
     return _dump_yaml(

@@ -11,8 +11,12 @@ from sage_lab.providers.container.base_layer import PROVISION_SCRIPTS_DIRECTORY
 def hash_source_files() -> str:
     """Return a SHA-256 digest of the provisioning scripts and of the source files that create nodes."""
     digest = hashlib.sha256()
-    package = Path(__file__).parent
-    sources = [*PROVISION_SCRIPTS_DIRECTORY.glob("*.sh"), *(package / "providers").rglob("*.py"), package / "files.py"]
+    package_directory = Path(__file__).parent
+    sources = [
+        *PROVISION_SCRIPTS_DIRECTORY.glob("*.sh"),
+        *(package_directory / "providers").rglob("*.py"),
+        package_directory / "files.py",
+    ]
     for path in sorted(sources):
         digest.update(path.read_bytes())
     return digest.hexdigest()

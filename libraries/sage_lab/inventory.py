@@ -92,9 +92,9 @@ class Inventory(DeprecatedInventoryMixin):
 
         Its memory and disk sizes are default values, not the machines' real sizes.
         """
-        workers = sum(machine.role == "worker" for machine in self.machines)
+        worker_count = sum(machine.role == "worker" for machine in self.machines)
         return Topology(
-            workers=workers, spares=tuple(machine.name for machine in self.machines if machine.role == "spare")
+            workers=worker_count, spares=tuple(machine.name for machine in self.machines if machine.role == "spare")
         )
 
     def need(self, wanted: Topology) -> None:
@@ -110,11 +110,11 @@ class Inventory(DeprecatedInventoryMixin):
             )
 
 
-def _parse_machine(entry: InventoryMapping, root: InventoryMapping) -> InventoryMachine:
+def _parse_machine(entry: InventoryMapping, root_mapping: InventoryMapping) -> InventoryMachine:
     entry.reject_unknown_keys(_MACHINE_KEYS)
 
     def find_mapping_with_key(key: str) -> InventoryMapping:
-        return entry if entry.has_key(key) or not root.has_key(key) else root
+        return entry if entry.has_key(key) or not root_mapping.has_key(key) else root_mapping
 
     name = entry.get_string("name")
     if not NODE_NAME_PATTERN.fullmatch(name):
@@ -127,7 +127,7 @@ def _parse_machine(entry: InventoryMapping, root: InventoryMapping) -> Inventory
             "port", f"{port} is not a port", "give a number from 1 to 65535"
         )
     role: Role = entry.get_choice("role", get_args(Role), "worker")
-    become: BecomeMethod = find_mapping_with_key("become").get_choice(
+    become_method: BecomeMethod = find_mapping_with_key("become").get_choice(
         "become", get_args(BecomeMethod), InventoryMachine.become
     )
     return InventoryMachine(
@@ -138,13 +138,13 @@ def _parse_machine(entry: InventoryMapping, root: InventoryMapping) -> Inventory
         key=find_mapping_with_key("key").get_local_path("key"),
         port=port,
         control_address=entry.get_string("control_address", ""),
-        become=become,
+        become=become_method,
         python=find_mapping_with_key("python").get_string("python", InventoryMachine.python),
         ray=find_mapping_with_key("ray").get_string("ray", InventoryMachine.ray),
     )
 
 
-def _validate_machines(machines: list[InventoryMachine], root: InventoryMapping) -> None:
+def _validate_machines(machines: list[InventoryMachine], root_mapping: InventoryMapping) -> None:
     """Check that the inventory has exactly one head and lists no machine twice.
 
     All machines must also have the same SSH ``user`` and ``key``. All workers and spares must have the same ``python``
@@ -152,23 +152,25 @@ def _validate_machines(machines: list[InventoryMachine], root: InventoryMapping)
     """
     heads = [machine.name for machine in machines if machine.role == "head"]
     if len(heads) != 1:
-        raise root.make_error_for_key("machines", f"{len(heads)} machines have the role head", "give it to exactly one")
+        raise root_mapping.make_error_for_key(
+            "machines", f"{len(heads)} machines have the role head", "give it to exactly one"
+        )
     for key in ("name", "host"):
         values = [f"{getattr(machine, key)}:{machine.port}" if key == "host" else machine.name for machine in machines]
         duplicates = sorted({value for value in values if values.count(value) > 1})
         if duplicates:
-            raise root.make_error_for_key(
+            raise root_mapping.make_error_for_key(
                 "machines", f"more than one machine has the {key} {duplicates[0]}", "name each machine once"
             )
     for key in ("user", "key"):
         values = sorted({getattr(machine, key) for machine in machines})
         if len(values) > 1:
-            raise root.make_error_for_key(
+            raise root_mapping.make_error_for_key(
                 key, f"differs between the machines: {', '.join(values)}", "use the same one on all machines"
             )
     for key in ("python", "ray"):
         values = sorted({getattr(machine, key) for machine in machines if machine.role != "head"})
         if len(values) > 1:
-            raise root.make_error_for_key(
+            raise root_mapping.make_error_for_key(
                 key, f"differs between the workers: {', '.join(values)}", "install it at the same path on all workers"
             )

@@ -61,17 +61,17 @@ class InventoryMapping:
 
     def __init__(self, path: Path, node: yaml.MappingNode) -> None:
         self._path = path
-        self._line = node.start_mark.line + 1
-        self._nodes: dict[str, yaml.Node] = {str(key.value): value for key, value in node.value}
-        self._keys = {str(key.value): key for key, _ in node.value}
+        self._first_line_number = node.start_mark.line + 1
+        self._value_node_by_key: dict[str, yaml.Node] = {str(key.value): value for key, value in node.value}
+        self._key_node_by_name = {str(key.value): key for key, _ in node.value}
 
     def has_key(self, key: str) -> bool:
         """Return whether this mapping contains the key."""
-        return key in self._nodes
+        return key in self._value_node_by_key
 
     def reject_unknown_keys(self, known_keys: Sequence[str]) -> None:
         """Raise InventoryError for any key that is not in ``known_keys``."""
-        for name, key in self._keys.items():
+        for name, key in self._key_node_by_name.items():
             if name not in known_keys:
                 raise self._make_error(key, name, "is not a known key", f"known keys: {', '.join(known_keys)}")
 
@@ -129,7 +129,7 @@ class InventoryMapping:
 
     def get_mappings(self, key: str) -> list[InventoryMapping]:
         """Return the value of ``key`` as a list of mappings. Raises InventoryError if it is missing or invalid."""
-        node = self._nodes.get(key)
+        node = self._value_node_by_key.get(key)
         if not isinstance(node, yaml.SequenceNode) or not node.value:
             raise self.make_error_for_key(
                 key, "is missing or not a list", "list one entry per machine below it, such as '- name: head'"
@@ -144,14 +144,14 @@ class InventoryMapping:
 
         If the key is missing, the error points to the first line of this mapping.
         """
-        return self._make_error(self._nodes.get(key), key, problem, fix)
+        return self._make_error(self._value_node_by_key.get(key), key, problem, fix)
 
     def _get_value(self, key: str) -> Any:  # noqa: ANN401 - any YAML value
-        node = self._nodes.get(key)
+        node = self._value_node_by_key.get(key)
         if node is None:
             return None
         return VerbatimScalarConstructor().construct_object(node, deep=True)
 
     def _make_error(self, node: yaml.Node | None, key: str, problem: str, fix: str) -> InventoryError:
-        line = node.start_mark.line + 1 if node is not None else self._line
-        return InventoryError(f"{key} {problem}", where=f"{self._path}, line {line}, {key}", fix=fix)
+        line_number = node.start_mark.line + 1 if node is not None else self._first_line_number
+        return InventoryError(f"{key} {problem}", where=f"{self._path}, line {line_number}, {key}", fix=fix)

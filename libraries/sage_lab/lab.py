@@ -53,7 +53,7 @@ class Lab(compat.DeprecatedLabMixin):
     def __init__(self, name: str, directory: Path, choice: Choice) -> None:
         self.name = name
         self.directory = directory
-        self._choice = choice
+        self._lab_spec = choice
         self._provider = choice.create_provider(name, directory)
         self.provider = self._provider.name
         self.topology = choice.topology
@@ -165,7 +165,7 @@ class Lab(compat.DeprecatedLabMixin):
     @property
     def is_adopted(self) -> bool:
         """Whether the user created the machines with ``vagrant up``. Such machines are not removed with the lab."""
-        return self._choice.vagrant_project is not None
+        return self._lab_spec.vagrant_project is not None
 
     def summary(self) -> str:
         """Return a one-line summary of the lab.
@@ -173,8 +173,11 @@ class Lab(compat.DeprecatedLabMixin):
         The summary names the provider, the virtualisation technology, and the kernel and Ray versions on the head node.
         Raises LabError.
         """
-        kernel, ray = self._kernel_and_ray_versions
-        return f"{self.provider}, {self._provider.acceleration}, Linux {kernel or 'unknown'}, Ray {ray or 'unknown'}"
+        kernel_version, ray_version = self._kernel_and_ray_versions
+        return (
+            f"{self.provider}, {self._provider.acceleration}, Linux {kernel_version or 'unknown'}, "
+            f"Ray {ray_version or 'unknown'}"
+        )
 
     @property
     def ray_version(self) -> str:
@@ -189,8 +192,10 @@ class Lab(compat.DeprecatedLabMixin):
         head = self.nodes[0]
         # If the topology selects a Ray release, the cluster uses that environment instead of the lab's Python.
         python = f"{self.offer_ray(self.topology.ray)}/bin/python" if self.topology.ray else head.python
-        kernel, _, ray = head.run([python, "-c", _PRINT_VERSIONS_SCRIPT], user="sage").stdout.strip().partition(" ")
-        return kernel, ray
+        kernel_version, _, ray_version = (
+            head.run([python, "-c", _PRINT_VERSIONS_SCRIPT], user="sage").stdout.strip().partition(" ")
+        )
+        return kernel_version, ray_version
 
     def check_ready(self) -> None:
         """Raise LabNotUpError unless every node is running, has no active fault and is reachable over SSH."""
@@ -338,7 +343,7 @@ class Lab(compat.DeprecatedLabMixin):
         if not replace and is_lab_complete(self.name):
             self._log_provider_warnings()
             raise LabExistsError(
-                f"the lab {self.name} is up, and {self._describe_difference_from_requested_lab()}",
+                f"the lab {self.name} is up, and {self._describe_why_not_reusable()}",
                 where=str(self.directory),
                 fix="use --replace to remove it first, or --name NAME to create a second lab",
             )
@@ -363,11 +368,11 @@ class Lab(compat.DeprecatedLabMixin):
 
     def _rediscover_machines(self, report: ProgressCallback) -> None:
         """Update the lab's files after the user has run ``vagrant up`` again. The cluster configuration is kept."""
-        configuration = self.config_path.read_bytes()
+        original_config = self.config_path.read_bytes()
         try:
             self._provider.build(report)
         finally:
-            self.config_path.write_bytes(configuration)
+            self.config_path.write_bytes(original_config)
         files.scale_ssh_timeout(self.ssh_config_path, self.slowdown)
         write_json_atomically(self.directory / DESCRIPTION_FILE_NAME, self._make_lab_description())
 
@@ -409,7 +414,7 @@ class Lab(compat.DeprecatedLabMixin):
                 problems.append(f"{node.name} {'is unplugged' if node.ssh else 'does not answer over SSH'}")
         return problems
 
-    def _describe_difference_from_requested_lab(self) -> str:
+    def _describe_why_not_reusable(self) -> str:
         """Describe how the running lab differs from the requested one."""
         saved_description, requested_description = (
             read_lab_description(self.directory) or {},
@@ -418,12 +423,12 @@ class Lab(compat.DeprecatedLabMixin):
         if saved_description == requested_description:
             return "one of its nodes is down or has a fault"
         # Parsing fills in defaults for keys that an earlier release did not write.
-        choices = (
+        lab_specs = (
             Choice.from_mapping(saved_description, where=str(self.directory / DESCRIPTION_FILE_NAME)),
-            self._choice,
+            self._lab_spec,
         )
         actual_settings, expected_settings = (
-            {"provider": choice.provider, **choice.topology.as_dict()} for choice in choices
+            {"provider": lab_spec.provider, **lab_spec.topology.as_dict()} for lab_spec in lab_specs
         )
         differences = [
             f"its {key} is {actual_settings.get(key)}, not {value}"
@@ -441,7 +446,7 @@ class Lab(compat.DeprecatedLabMixin):
             **FORMAT_VERSION_ENTRY,
             "name": self.name,
             "lifetime": self._provider.lifetime,
-            **self._choice.as_dict(),
+            **self._lab_spec.as_dict(),
             "made_of": build_inputs,
         }
 

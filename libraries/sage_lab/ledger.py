@@ -93,19 +93,19 @@ class Ledger:
         with self._lock, self._open(os.O_RDWR | os.O_CREAT) as descriptor:
             fcntl.flock(descriptor, fcntl.LOCK_EX)
             # A killed writer or a full disk may have left a partial line, which would corrupt the next entry.
-            complete_lines_length = os.pread(descriptor, os.fstat(descriptor).st_size, 0).rfind(b"\n") + 1
-            os.ftruncate(descriptor, complete_lines_length)
+            append_offset = os.pread(descriptor, os.fstat(descriptor).st_size, 0).rfind(b"\n") + 1
+            os.ftruncate(descriptor, append_offset)
             bytes_written = 0
             try:
-                bytes_written = os.pwrite(descriptor, line.encode(), complete_lines_length)
+                bytes_written = os.pwrite(descriptor, line.encode(), append_offset)
                 os.fsync(descriptor)
             finally:
                 if bytes_written < len(line):
-                    os.ftruncate(descriptor, complete_lines_length)
+                    os.ftruncate(descriptor, append_offset)
             if bytes_written < len(line):
                 raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
-    def entries(self) -> list[LedgerEntry]:
+    def read_entries(self) -> list[LedgerEntry]:
         """Return all entries in the order they were written, or an empty list if the ledger does not exist.
 
         A crash can leave the last line incomplete. That line is safe to skip, because a resource is created only after
@@ -134,7 +134,7 @@ class Ledger:
         removed_resources: list[str] = []
         failures: list[str] = []
         visited_entries: set[LedgerEntry] = set()
-        for entry in reversed(self.entries()):
+        for entry in reversed(self.read_entries()):
             if entry in visited_entries:
                 continue
             visited_entries.add(entry)

@@ -95,7 +95,7 @@ def list_topology_nodes(topology: Topology) -> tuple[LabNode, ...]:
     """Return the nodes of a topology: first the head, then the workers, then the spares."""
     names_and_roles: list[tuple[str, Role]] = [("head", "head")]
     names_and_roles += [(f"worker-{number}", "worker") for number in range(1, topology.workers + 1)]
-    names_and_roles += [(spare, "spare") for spare in topology.spares]
+    names_and_roles += [(spare_name, "spare") for spare_name in topology.spares]
     return tuple(
         LabNode(name, role, f"{CONTROL_NETWORK_PREFIX}.{number}", f"{CLUSTER_NETWORK_PREFIX}.{number}")
         for number, (name, role) in enumerate(names_and_roles, start=HEAD_LAST_OCTET)

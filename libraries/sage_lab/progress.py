@@ -15,8 +15,8 @@ def discard_progress(_: str) -> None:
 
 
 @contextlib.contextmanager
-def report_step(report: ProgressCallback, text: str) -> Iterator[None]:
-    """Time a ``with`` block. If it succeeds, pass ``text`` and the elapsed seconds to ``report``."""
+def report_step(report: ProgressCallback, step_description: str) -> Iterator[None]:
+    """Time a ``with`` block. If it succeeds, pass ``step_description`` and the elapsed seconds to ``report``."""
     started_at = time.monotonic()
     yield
-    report(f"{text} ({time.monotonic() - started_at:.1f} s)")
+    report(f"{step_description} ({time.monotonic() - started_at:.1f} s)")

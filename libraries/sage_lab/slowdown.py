@@ -34,42 +34,42 @@ print("slowdown", max(import_seconds / {BASELINE_RAY_IMPORT_SECONDS}, messages))
 """
 _SLOWDOWN_FILE_NAME = "slowdown"
 _LEGACY_SLOWDOWN_FILE_NAME = "pace"
-_BENCHMARK_TIMEOUT = 300.0
+_BENCHMARK_TIMEOUT_SECONDS = 300.0
 
 
 def measure_slowdown(
-    directory: Path, head: str, run_python: Callable[[str, float], Completed], cpu_contention: float = 1
+    lab_directory: Path, head_name: str, run_python: Callable[[str, float], Completed], cpu_contention: float = 1
 ) -> float:
     """Benchmark the head node, and return the factor by which to multiply the lab's timeouts.
 
     ``run_python(source, timeout)`` must run a Python program on the head. The measured factor is multiplied by
-    ``cpu_contention``, which accounts for nodes that share CPUs, and is saved in ``directory``.
+    ``cpu_contention``, which accounts for nodes that share CPUs, and is saved in ``lab_directory``.
 
     Raises NodeNotReadyError if the head cannot import Ray.
     """
-    factor = _measure_head_slowdown(head, run_python)
-    if factor > 1:  # the first import after a boot runs with cold disk and emulator caches
-        factor = min(factor, _measure_head_slowdown(head, run_python))
-    slowdown = round(max(1.0, cpu_contention * factor), 1)
-    (directory / _SLOWDOWN_FILE_NAME).write_text(f"{slowdown}\n", encoding="utf-8")
+    head_slowdown = _measure_head_slowdown(head_name, run_python)
+    if head_slowdown > 1:  # the first import after a boot runs with cold disk and emulator caches
+        head_slowdown = min(head_slowdown, _measure_head_slowdown(head_name, run_python))
+    slowdown = round(max(1.0, cpu_contention * head_slowdown), 1)
+    (lab_directory / _SLOWDOWN_FILE_NAME).write_text(f"{slowdown}\n", encoding="utf-8")
     return slowdown
 
 
-def _measure_head_slowdown(head: str, run_python: Callable[[str, float], Completed]) -> float:
-    result = run_python(BENCHMARK_SCRIPT, _BENCHMARK_TIMEOUT)
-    timing_lines = [line.split() for line in result.stdout.splitlines() if line.startswith("slowdown ")]
-    if result.returncode != 0 or not timing_lines:
+def _measure_head_slowdown(head_name: str, run_python: Callable[[str, float], Completed]) -> float:
+    result = run_python(BENCHMARK_SCRIPT, _BENCHMARK_TIMEOUT_SECONDS)
+    slowdown_lines = [line.split() for line in result.stdout.splitlines() if line.startswith("slowdown ")]
+    if result.returncode != 0 or not slowdown_lines:
         raise NodeNotReadyError(
             f"it cannot import Ray: {result.stderr.strip()[-500:]}",
-            where=head,
+            where=head_name,
             fix="check the node's Python environment",
         )
-    return float(timing_lines[-1][1])
+    return float(slowdown_lines[-1][1])
 
 
-def read_slowdown_factor(directory: Path) -> float:
+def read_slowdown_factor(lab_directory: Path) -> float:
     """Return the slowdown factor saved in a lab's directory, or 1 if the lab has not been built."""
     for name in (_SLOWDOWN_FILE_NAME, _LEGACY_SLOWDOWN_FILE_NAME):
         with contextlib.suppress(FileNotFoundError):
-            return float((directory / name).read_text(encoding="utf-8"))
+            return float((lab_directory / name).read_text(encoding="utf-8"))
     return 1.0

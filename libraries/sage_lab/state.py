@@ -96,7 +96,9 @@ def sweep(name: str | None = None, *, unfinished: bool = False) -> list[str]:
         # Machines that outlive the lab are cleaned up from the current network, where they are reachable. All other
         # machines are removed from within the host's namespaces.
         machines_outlive_lab = (read_lab_description(directory) or {}).get("lifetime") == "own"
-        if not machines_outlive_lab and len(Ledger(directory).entries()) > 1:  # the first entry is just the directory
+        if (
+            not machines_outlive_lab and len(Ledger(directory).read_entries()) > 1
+        ):  # the first entry is just the directory
             user_namespace.become_root(get_state_directory(), call_on_host)
         return (
             remove_lab_resources(directory)

@@ -85,27 +85,27 @@ class Topology:
         for key in content:
             if key not in known_keys:
                 raise TopologyError(f"unknown key {key!r}", where=where, fix=f"known keys: {', '.join(known_keys)}")
-        values: dict[str, Any] = dict(content)
-        workers = _parse_count(values.get("workers", cls.workers), "workers", where, minimum=0)
-        values["workers"] = workers
-        values["spares"] = _parse_spares(values.get("spares"), where)
-        if not RAY_VERSION_PATTERN.fullmatch(str(values.get("ray") or "0.0.0")):
+        field_values: dict[str, Any] = dict(content)
+        worker_count = _parse_count(field_values.get("workers", cls.workers), "workers", where, minimum=0)
+        field_values["workers"] = worker_count
+        field_values["spares"] = _parse_spares(field_values.get("spares"), where)
+        if not RAY_VERSION_PATTERN.fullmatch(str(field_values.get("ray") or "0.0.0")):
             raise TopologyError(
-                f"ray is {values['ray']!r}", where=f"{where}, ray", fix="give a full Ray version, such as 2.49.2"
+                f"ray is {field_values['ray']!r}", where=f"{where}, ray", fix="give a full Ray version, such as 2.49.2"
             )
         for key, minimum in (("processes", 64), ("cpu_shares", 2)):
-            if key in values:
-                values[key] = _parse_count(values[key], key, where, minimum=minimum)
+            if key in field_values:
+                field_values[key] = _parse_count(field_values[key], key, where, minimum=minimum)
         for key in ("memory", "disk", "shared_memory"):
-            if key in values:
-                values[key] = _parse_size(values[key], key, where)
-        if 1 + workers + len(values["spares"]) > MAX_NODES:
+            if key in field_values:
+                field_values[key] = _parse_size(field_values[key], key, where)
+        if 1 + worker_count + len(field_values["spares"]) > MAX_NODES:
             raise TopologyError(
-                f"{workers} workers and {len(values['spares'])} spares are too many",
+                f"{worker_count} workers and {len(field_values['spares'])} spares are too many",
                 where=where,
                 fix=f"a lab has at most {MAX_NODES} nodes",
             )
-        return cls(**values)
+        return cls(**field_values)
 
     def with_ray(self, release: str | None) -> Topology:
         """Return a copy of this topology that uses the given Ray release.

@@ -32,18 +32,18 @@ class VagrantProject:
         except FileNotFoundError:  # the working directory was removed
             return None
         # Path.is_file is avoided because it can raise PermissionError.
-        root = next(
+        project_root = next(
             (path for path in (start_directory, *start_directory.parents) if os.path.isfile(path / "Vagrantfile")),  # noqa: PTH113
             None,
         )
-        if root is None:
+        if project_root is None:
             return None
-        project = cls(root / os.environ.get("VAGRANT_DOTFILE_PATH", ".vagrant"))
-        machines = project.read_machine_ids()
+        project = cls(project_root / os.environ.get("VAGRANT_DOTFILE_PATH", ".vagrant"))
+        machine_ids = project.read_machine_ids()
         # Ignore the machines of unrelated Vagrantfiles.
         return (
             project
-            if machines and (project.settings_path.exists() or _is_lab_vagrantfile(root / "Vagrantfile"))
+            if machine_ids and (project.settings_path.exists() or _is_lab_vagrantfile(project_root / "Vagrantfile"))
             else None
         )
 

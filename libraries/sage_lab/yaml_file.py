@@ -20,7 +20,7 @@ def read_yaml(path: Path) -> tuple[yaml.MappingNode, dict[Any, Any]]:
     Raises OSError if the file cannot be read.
     """
     reader = YamlReader(
-        YamlFileError, VerbatimScalarConstructor, max_depth=20, max_nodes=20_000, location="{}, line {}"
+        YamlFileError, VerbatimScalarConstructor, max_depth=20, max_nodes=20_000, location_format="{}, line {}"
     )
     root, data = reader.read(path)
     if not isinstance(root, yaml.MappingNode):
@@ -36,7 +36,7 @@ class VerbatimScalarConstructor(SafeConstructor):
 
     def construct_object(self, node: yaml.Node, deep: bool = False) -> Any:  # noqa: ANN401 - any value of YAML
         value = super().construct_object(node, deep)
-        spelling_differs = (
+        conversion_changes_text = (
             isinstance(node, yaml.ScalarNode) and value is not None and format_yaml_scalar(value) != node.value
         )
-        return node.value if spelling_differs else value
+        return node.value if conversion_changes_text else value

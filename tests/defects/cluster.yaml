@@ -52,8 +52,8 @@
   subtle: true
 - name: a stopped worker stays wanted
   file: worker_manager.py
-  find: "        self._membership.mark_unwanted(node.name for node in nodes)\n        return self._steps.stop(nodes, force)"
-  put: "        return self._steps.stop(nodes, force)"
+  find: "        self._membership.mark_unwanted(node.name for node in nodes)\n        return self._worker_steps.stop(nodes, force)"
+  put: "        return self._worker_steps.stop(nodes, force)"
   harm: The supervisor starts what a person has just stopped.
   caught_by: recovery / A Worker That An Operator Stopped Is Not Restarted
 - name: every remote command works
@@ -109,8 +109,8 @@
   caught_by: command-line / No Worker Is Removed While The Head Is Unreachable
 - name: a restart of workers starts those too that it did not stop
   file: worker_manager.py
-  find: "self._start(get_ready_nodes(), False)"
-  put: "self._start(nodes, False)"
+  find: "self._start_and_mark_wanted(get_nodes_without_failure(), False)"
+  put: "self._start_and_mark_wanted(nodes, False)"
   harm: A worker that was left alone, since it would not start again, is reported as restarted.
   caught_by: upgrade / Worker With A Newer Ray Than The Head Is Not Restarted
   subtle: true
@@ -123,8 +123,8 @@
   subtle: true
 - name: a worker that was out of reach when it was stopped is started again
   file: worker_manager.py
-  find: "        self._membership.mark_unwanted(node.name for node in nodes)\n        return self._steps.stop(nodes, force)"
-  put: "        results = self._steps.stop(nodes, force)\n        self._membership.mark_unwanted(result.name for result in results if result.success)\n        return results"
+  find: "        self._membership.mark_unwanted(node.name for node in nodes)\n        return self._worker_steps.stop(nodes, force)"
+  put: "        results = self._worker_steps.stop(nodes, force)\n        self._membership.mark_unwanted(result.name for result in results if result.success)\n        return results"
   harm: A machine that an operator took out of service runs Ray again as soon as its cable is back.
   caught_by: scaling / Unreachable Worker Does Not Block Others From Joining
   subtle: true
@@ -144,10 +144,8 @@
   subtle: true
 - name: an added worker is not watched
   file: worker_manager.py
-  find: "in members)\n                        self._membership.mark_wanted([node.name])\n"
-  put: 'in members)
-
-    '
+  find: "in existing_worker_names)\n                        self._membership.mark_wanted([node.name])\n"
+  put: "in existing_worker_names)\n"
   harm: When it dies it stays dead, unlike all workers that were there before.
   caught_by: scaling / Worker Joins And Leaves While A Job Runs
   subtle: true
@@ -214,8 +212,8 @@
   subtle: true
 - name: a dead dashboard keeps the workers out
   file: steps/head.py
-  find: result.success, is_new)
-  put: result.success and not problem, is_new)
+  find: "result.success, is_newly_started"
+  put: "result.success and not dashboard_problem, is_newly_started"
   harm: The head runs, and the work of the whole cluster waits for a page that nobody looks at.
   caught_by: status / Dead Dashboard Does Not Prevent Workers From Starting
 - name: an added worker that does not join runs on

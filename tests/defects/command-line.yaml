@@ -41,8 +41,8 @@
   subtle: true
 - name: an interrupted operation says that no node was touched
   file: cli/progress.py
-  find: "            self._phases[node] = (phase, elapsed)\n            if self._live:\n"
-  put: "            if self._live:\n                self._phases[node] = (phase, elapsed)\n"
+  find: "            self._phase_and_time_by_node[node] = (phase, elapsed)\n            if self._live_display:\n"
+  put: "            if self._live_display:\n                self._phase_and_time_by_node[node] = (phase, elapsed)\n"
   harm: "A start from a script is interrupted by Ctrl-C or CI: 'no node was touched', while Ray starts on them and runs on."
   caught_by: command-line / Interrupted Operation Reports Its Progress
   subtle: true

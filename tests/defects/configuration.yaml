@@ -22,7 +22,7 @@
   subtle: true
 - name: writers do not wait for each other
   file: state/writing.py
-  find: "            stack.enter_context(lock.hold_exclusively(f\"write {target.name}\", timeout))"
+  find: "            stack.enter_context(lock.hold_exclusively(f\"write {resolved_path.name}\", timeout))"
   put: ""
   harm: Of two workers that are added at once, one is lost.
   caught_by: configuration / Parallel Config Changes Are All Saved
@@ -46,7 +46,7 @@
   caught_by: configuration / Commands Handle Unusual Configuration Files
 - name: what an editor saved during an update is overwritten
   file: config_manager.py
-  find: "write_text_atomically(target, new_document.text, expected_file_version=file_identity)"
+  find: "write_text_atomically(target, new_document.text, expected_file_version=file_version)"
   put: "write_text_atomically(target, new_document.text)"
   harm: "A worker joins while somebody saves the file in an editor: what was saved is gone, without a word."
   caught_by: configuration / Concurrent Edit In A Text Editor Is Not Lost
@@ -149,8 +149,8 @@
   subtle: true
 - name: an error in a later worker names the first one's line
   file: config/document.py
-  find: "        for index, item in enumerate(node.value):\n            yield (*path, index), item.start_mark.line + 1"
-  put: "        for index, item in enumerate(node.value):\n            yield (*path, index), node.start_mark.line + 1"
+  find: "        for index, item in enumerate(node.value):\n            yield (*key_path, index), item.start_mark.line + 1"
+  put: "        for index, item in enumerate(node.value):\n            yield (*key_path, index), node.start_mark.line + 1"
   harm: The line that is to be corrected is another worker's, in a list of hundreds.
   caught_by: configuration / Invalid Ports, Hosts And Options Are Refused With A Reason
   subtle: true

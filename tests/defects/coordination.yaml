@@ -32,15 +32,15 @@
   subtle: true
 - name: a node ignores its stop mark
   file: on_node/stop_mark.py
-  find: "any(stop_timestamp > version for stop_timestamp in list_stop_timestamps(spec))"
+  find: "any(stop_timestamp > request_timestamp for stop_timestamp in list_stop_timestamps(spec))"
   put: 'False'
   harm: a controller that slept through a stop starts the node again
   caught_by: team / Worker Stays Stopped If A Colleague Stops It During A Slow Start
   subtle: true
 - name: a pause is not shared
   file: coordination/lease.py
-  find: "self._cache.merge_remote_entries(cluster, merge_record_entries(self.records.values()))"
-  put: "self._cache.merge_remote_entries(cluster, {k: e for k, e in merge_record_entries(self.records.values()).items() if k != \"paused\"})"
+  find: "self._intent_cache.merge_remote_entries(head_host, merge_record_entries(self.records_by_witness.values()))"
+  put: "self._intent_cache.merge_remote_entries(head_host, {k: e for k, e in merge_record_entries(self.records_by_witness.values()).items() if k != \"paused\"})"
   harm: a supervisor repairs during a colleague's maintenance
   caught_by: team / Paused Supervisor Repairs Nothing Until It Is Resumed
   subtle: false
@@ -85,8 +85,8 @@
   subtle: false
 - name: ctrl-c counts as the end of an operation
   file: coordination/coordinator.py
-  find: 'except SageError:  # it was refused'
-  put: 'except BaseException:  # it was refused'
+  find: 'except SageError:  # the operation was refused'
+  put: 'except BaseException:  # the operation was refused'
   harm: nobody is told that an operation is half done
   caught_by: team / A Colleague Completes Interrupted Operations
   subtle: true

@@ -1,7 +1,7 @@
 # What is sent to the nodes, and when they switch to it.
 - name: a release is not tried
   file: on_node/deploy/deploy.py
-  find: "        install.check_imports(directory, manifest, environment, spec[\"timeout\"])\n        install.write_manifest"
+  find: "        install.check_imports(release_dir, manifest, environment, spec[\"timeout\"])\n        install.write_manifest"
   put: "        install.write_manifest"
   harm: A node switches to a project that cannot be imported there.
   caught_by: deployment / Node Keeps Its Old Release If Deployment Fails
@@ -62,8 +62,8 @@
   subtle: true
 - name: a project that hangs when it is imported holds the node for ever
   file: on_node/deploy/install.py
-  find: "result = run(argv, {**environment.environ, \"PYTHONPATH\": python_path}, timeout)"
-  put: "result = run(argv, {**environment.environ, \"PYTHONPATH\": python_path}, 1e6)"
+  find: "result = run(argv, {**environment.environ, \"PYTHONPATH\": pythonpath}, timeout)"
+  put: "result = run(argv, {**environment.environ, \"PYTHONPATH\": pythonpath}, 1e6)"
   harm: The deployment is given up, but all later ones find another one running on that node.
   caught_by: deployment / Deployment Times Out If The Project Hangs On Import
   subtle: true
@@ -137,8 +137,8 @@
   subtle: true
 - name: a deployment to one named worker goes to the head as well
   file: deployment_manager.py
-  find: "nodes,\n                work,"
-  put: "list(targets.values()),\n                work,"
+  find: "nodes,\n                deploy_to_node,"
+  put: "list(targets.values()),\n                deploy_to_node,"
   harm: Who tries a release on one worker first has it on the head too, where the next restart takes it.
   caught_by: deployment / Full Disk On One Node Does Not Block The Others
   subtle: true

@@ -13,8 +13,8 @@
   caught_by: scaling / Worker Without The Right Ray Version Is Refused
 - name: a worker without power can be removed while Ray counts on it
   file: steps/worker_steps.py
-  find: "isinstance(probe, SageError) and status.ray_state == \"ALIVE\":"
-  put: "isinstance(probe, SageError) and not is_configured:"
+  find: "isinstance(worker_probe, SageError) and status.ray_state == \"ALIVE\":"
+  put: "isinstance(worker_probe, SageError) and not is_configured:"
   harm: A worker that is only cut off runs on, unknown to everybody.
   caught_by: scaling / Powered-Off Worker Can Be Removed Once Ray Marks It Dead
   subtle: true
@@ -45,8 +45,8 @@
   caught_by: lifecycle / Conda Environment Is Activated Where Configured
 - name: the workers use the settings of the head
   file: nodes/spec.py
-  find: "ssh_address, config.worker_settings(worker), directory)"
-  put: "ssh_address, config.head, directory)"
+  find: "ssh_address, config.worker_settings(worker), temp_dir)"
+  put: "ssh_address, config.head, temp_dir)"
   harm: Large workers give Ray only what the small head has.
   caught_by: lifecycle / Status Agrees With Ray And With The Running Processes
   subtle: true
@@ -80,7 +80,7 @@
   subtle: true
 - name: cluster.start_concurrency is ignored
   file: steps/parallel.py
-  find: "limit or context.config.load().ssh.max_connections"
+  find: "max_parallel or context.config.load().ssh.max_connections"
   put: "context.config.load().ssh.max_connections"
   harm: On a busy machine or a slow file server all workers start at once, and some give up, as before the key was set.
   caught_by: scaling / Three Workers Join In One Operation
@@ -93,8 +93,8 @@
   caught_by: command-line / Configured Resources Are Passed To Ray
 - name: a rolling restart takes a worker down while another one is away
   file: steps/rolling_restart.py
-  find: "if name != node.name and name not in rows_by_name]"
-  put: "if name == node.name and name not in rows_by_name]"
+  find: "if name != node.name and name not in alive_nodes_by_name"
+  put: "if name == node.name and name not in alive_nodes_by_name"
   harm: With one of two workers dead, the restart takes the other one too, and all jobs stand still.
   caught_by: command-line / The Reconcile Command Drains A Node That Is Not In The Configuration
   subtle: true
@@ -107,14 +107,14 @@
   subtle: true
 - name: a configured worker whose raylet was killed is called a stranger
   file: nodes/status.py
-  find: "if row[\"node_name\"] not in addresses:"
+  find: "if row[\"node_name\"] not in address_by_node_name:"
   put: "if row[\"node_name\"]:"
   harm: "For the seconds until Ray notices, the status advises to add a worker that is configured, and reconcile drains it."
   caught_by: status / Status Distinguishes Crashed, Hung And Unreachable Nodes
   subtle: true
 - name: of several workers a wrong one is called cut off
   file: steps/worker_steps.py
-  find: "connection_errors.get(answer[\"node_id\"])"
+  find: "connection_errors.get(start_reply[\"node_id\"])"
   put: "next(iter(connection_errors.values()), \"\")"
   harm: One worker behind a firewall, and the start calls all of them failed.
   caught_by: field / New Firewall Rule Is Reported Without Stopping The Worker
@@ -141,8 +141,8 @@
   subtle: true
 - name: before a restart the versions of the workers are not compared
   file: steps/plan.py
-  find: "self._steps.build_join_request(fence=restart)"
-  put: "replace(self._steps.build_join_request(fence=restart), head_versions=None)"
+  find: "self._worker_steps.build_join_request(fence=restart)"
+  put: "replace(self._worker_steps.build_join_request(fence=restart), head_versions=None)"
   harm: A worker that was upgraded too early is stopped, and cannot join again.
   caught_by: upgrade / Worker With A Newer Ray Than The Head Is Not Restarted
   subtle: true
@@ -203,8 +203,8 @@
   subtle: true
 - name: a rolling restart only says that it drains
   file: steps/rolling_restart.py
-  find: "stop = partial(self._steps.drain_and_stop, head_address=address, node_id=row[\"node_id\"])"
-  put: "stop = partial(self._steps._nodes.stop, grace=self._context.config.load().cluster.stop_timeout)"
+  find: "self._worker_steps.drain_and_stop, head_address=head_address, node_id=ray_node_info[\"node_id\"]"
+  put: "self._worker_steps._nodes.stop, grace=self._context.config.load().cluster.stop_timeout"
   harm: Running tasks are lost in a rolling restart, unless they may be retried.
   caught_by: scaling / Rolling Restart Lets A Busy Worker Finish Its Work
   subtle: true

@@ -73,15 +73,15 @@
   subtle: true
 - name: a taken port of the dashboard is not noticed before the start
   file: on_node/preflight.py
-  find: "        if spec[\"dashboard\"]:\n            required_ports[\"head.dashboard_port\"] = spec[\"dashboard_port\"]\n"
+  find: "        if spec[\"dashboard\"]:\n            port_by_setting[\"head.dashboard_port\"] = spec[\"dashboard_port\"]\n"
   put: ""
   harm: The start fails late, with Ray's own words, which do not say who holds the port.
   caught_by: command-line / Dry Run Reports A Port In Use
   subtle: true
 - name: what setup_commands set is lost, except for the PATH
   file: on_node/environment.py
-  find: "environ = {**environ, \"PATH\": f\"{ray.parent}:{path}\"}"
-  put: "environ = {\"PATH\": f\"{ray.parent}:{path}\"}"
+  find: "environ = {**environ, \"PATH\": f\"{ray.parent}:{search_path}\"}"
+  put: "environ = {\"PATH\": f\"{ray.parent}:{search_path}\"}"
   harm: After `module load cuda` Ray starts without its libraries, and tasks on the GPU fail.
   caught_by: field / Cluster Starts Despite Noisy Or Slow Shell Login Scripts
   subtle: true
@@ -140,7 +140,7 @@
   caught_by: command-line / The Head Can Be Specified By Its IP Address
 - name: whether a worker reaches the head's raylet is not checked
   file: on_node/addresses.py
-  find: "    problem = ports.diagnose_raylet_connection(head_raylet, _find_source_address(spec)) if head_raylet else \"\"\n"
+  find: "    problem = ports.diagnose_raylet_connection(head_raylet, _find_source_address_to_head(spec)) if head_raylet else \"\"\n"
   put: '    problem = ""
 
     '
@@ -251,8 +251,8 @@
   caught_by: command-line / Workers That Share A Host And Directory Are Refused
 - name: "~ does not mean the home directory in ray_command and python_path"
   file: on_node/environment.py
-  find: "shutil.which(str(Path(program).expanduser()), path=path)"
-  put: "shutil.which(program, path=path)"
+  find: "shutil.which(str(Path(program).expanduser()), path=search_path)"
+  put: "shutil.which(program, path=search_path)"
   harm: A Ray in the home directory is not found where the configuration says that it is.
   caught_by: deployment / Deployment Uses Each Node's Own Settings
 - name: a start whose controller has died begins all the same
@@ -284,15 +284,15 @@
   caught_by: field / Worker With A Different Python Version Is Refused
 - name: a stop closes directories that a job's files only link to
   file: on_node/session_files.py
-  find: "if is_owned_by_user(path) and not path.is_symlink():"
-  put: "if is_owned_by_user(path):"
+  find: "if is_owned_by_current_user(path) and not path.is_symlink():"
+  put: "if is_owned_by_current_user(path):"
   harm: Shared data that a job had linked into its session is closed to all other users after a stop.
   caught_by: scaling / Worker Joins Despite Stale Session Files
   subtle: true
 - name: the free space is that of the system's disk
   file: on_node/conditions.py
-  find: "range(len(names), 0, -1)"
-  put: "range(1, len(names) + 1)"
+  find: "range(len(path_parts), 0, -1)"
+  put: "range(1, len(path_parts) + 1)"
   harm: The status shows plenty of room while the disk of Ray's directory is full.
   caught_by: field / Long User Name Is Shortened In The Temp Path
   subtle: true

@@ -73,8 +73,8 @@
   subtle: true
 - name: no command may take longer than ssh.command_timeout
   file: ssh/pool.py
-  find: "effective_timeout = self._settings().command_timeout if timeout is None else timeout"
-  put: "effective_timeout = min(timeout or float(\"inf\"), self._settings().command_timeout)"
+  find: "effective_timeout = self._get_settings().command_timeout if timeout is None else timeout"
+  put: "effective_timeout = min(timeout or float(\"inf\"), self._get_settings().command_timeout)"
   harm: A slow node does not start although cluster.start_timeout allows it; `logs --follow` ends after a minute.
   caught_by: lifecycle / Cluster Starts On Clean Nodes
   subtle: true
@@ -135,8 +135,8 @@
   subtle: true
 - name: hashed names in known_hosts are not read
   file: ssh/host_keys.py
-  find: "(line.names.startswith(\"|\") or set(line.names) & set(\"*?!\"))"
-  put: "set(line.names) & set(\"*?!\")"
+  find: "(line.host_field.startswith(\"|\") or set(line.host_field) & set(\"*?!\"))"
+  put: "set(line.host_field) & set(\"*?!\")"
   harm: On Debian and Ubuntu, which hash them, every node is an unknown host.
   caught_by: connection / Login Uses The User's SSH Config And Agent
   subtle: true
@@ -156,8 +156,8 @@
   subtle: true
 - name: of several nodes one gets the answer of another
   file: ssh/pool.py
-  find: "[(node, answers[index]) for index, node in enumerate(node_list)]"
-  put: "list(zip(node_list, answers.values()))"
+  find: "[(node, results_by_index[index]) for index, node in enumerate(node_list)]"
+  put: "list(zip(node_list, results_by_index.values()))"
   harm: Whichever node answers first is taken for the first in the file.
   caught_by: lifecycle / Status Agrees With Ray And With The Running Processes
   subtle: true
@@ -178,7 +178,7 @@
 - name: a jump host is reached at the node's port
   file: ssh/client_config.py
   find: "argv += [\"-p\", hop_match[\"port\"]] if hop_match[\"port\"] else []"
-  put: "argv += [\"-p\", tokens[\"p\"]] if hop_match[\"port\"] else []"
+  put: "argv += [\"-p\", percent_tokens[\"p\"]] if hop_match[\"port\"] else []"
   harm: Nodes behind a jump host with a port of its own cannot be reached, though ssh reaches them.
   caught_by: configuration / Configuration File Overrides The User's SSH Config
   subtle: true

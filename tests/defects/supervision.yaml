@@ -7,8 +7,8 @@
   caught_by: recovery / Failed Worker Is Repaired Automatically
 - name: a short cut ends in a restart
   file: supervision/health.py
-  find: "    return HealthVerdict(Health.LOST, f\"silent{error}\")"
-  put: "    return HealthVerdict(Health.LOST, f\"silent{error}\", RepairAction.FENCE)"
+  find: "    return HealthVerdict(Health.LOST, f\"silent{error_suffix}\")"
+  put: "    return HealthVerdict(Health.LOST, f\"silent{error_suffix}\", RepairAction.FENCE)"
   harm: Each hiccup of the network costs the work of its nodes.
   caught_by: recovery / Nothing Is Restarted After A Short Network Partition
   subtle: true
@@ -48,7 +48,7 @@
 - name: workers that were stopped come back with the head
   file: supervision/repair.py
   find: "HeadAndWorkersStarter(self.context, wanted_names,"
-  put: HeadAndWorkersStarter(self.context, self._workers.list_workers(),
+  put: HeadAndWorkersStarter(self.context, self._worker_manager.list_workers(),
   harm: A worker that an operator took out of service runs again after the head has been repaired.
   caught_by: recovery / A Worker That An Operator Stopped Is Not Restarted
   subtle: true
@@ -129,8 +129,8 @@
   subtle: true
 - name: a dead head waits until the repair of a worker has ended
   file: supervision/supervisor.py
-  find: "        if head and self._repairs:\n            self._repairer.interrupt()  # no worker can start without the head, whose own repair would wait for theirs\n        elif head:\n"
-  put: "        if head and not self._repairs:\n"
+  find: "        if failed_head_name and self._running_repairs:\n            self._repairer.interrupt()  # worker repairs cannot succeed without the head, and would delay its repair\n        elif failed_head_name:\n"
+  put: "        if failed_head_name and not self._running_repairs:\n"
   harm: The cluster is down until the start of a worker, which cannot succeed without the head, is over.
   caught_by: recovery / Cluster Recovers If The Head Dies During A Worker Repair
   subtle: true

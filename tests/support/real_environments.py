@@ -34,7 +34,7 @@ def build():
         pytest.skip("no micromamba, mamba or conda on the PATH to build real environments with")
     with use_default_umask():
         other_ray.RAY_CACHE_DIRECTORY.mkdir(parents=True, exist_ok=True)
-        with lock.hold_file_lock(HOME.with_name(f"{HOME.name}.lock"), deadline=BUILD_SECONDS):
+        with lock.hold_file_lock(HOME.with_name(f"{HOME.name}.lock"), timeout_seconds=BUILD_SECONDS):
             if not (HOME / "complete").exists():
                 shutil.rmtree(HOME, ignore_errors=True)
                 _install(installer)

@@ -58,7 +58,7 @@ def _failed(results: Path, outcome: Outcome, message: str, name: str = "Bad") ->
         log="log.html#s1-t1",
         outputs=(ApplicationOutput.from_text("job report.py", TRACEBACK, 150),),
     )
-    failures.write_evidence_page(node.parent, test.full_name, failed=test, report_path=results / REPORT_FILE_NAME)
+    failures.write_evidence_page(node.parent, test.full_name, failed_test=test, report_path=results / REPORT_FILE_NAME)
     return test
 
 

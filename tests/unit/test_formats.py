@@ -75,8 +75,8 @@ def test_the_journal(tmp_path, caplog):
 def test_a_deployment_on_a_node(tmp_path):
     assert store.FORMAT_VERSION == FORMAT_VERSION
     releases = store.ReleaseStore(str(tmp_path))
-    (releases.releases / "0001-a").mkdir(parents=True)
-    (releases.releases / "0001-a" / store.MANIFEST_FILE_NAME).write_text(json.dumps({"format_version": NEWER}))
+    (releases.releases_dir / "0001-a").mkdir(parents=True)
+    (releases.releases_dir / "0001-a" / store.MANIFEST_FILE_NAME).write_text(json.dumps({"format_version": NEWER}))
     with pytest.raises(store.DeployError, match="a newer release"), releases.hold_lock(0):
         pytest.fail("it may change the store")
 

@@ -23,7 +23,7 @@ def test_each_former_name_is_the_same_module(former, current):
 
 
 def test_names_that_left_their_module():
-    assert importlib.import_module("SageLibrary.recording.verdict").judged is blame.judged
+    assert importlib.import_module("SageLibrary.recording.verdict").judged is blame.classify_error
     assert importlib.import_module("SageLibrary.listeners.evidence").collect
 
 

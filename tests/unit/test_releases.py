@@ -21,7 +21,7 @@ from sage_lab.ledger import UNDO_HANDLERS, Ledger
 from sage_lab.providers.registry import Choice
 from sage_lab.state import is_lab_complete, read_lab_description
 from sage_results.recording import history
-from sage_results.recording.figures import measure
+from sage_results.recording.figures import measure_fault_timings
 from sage_results.recording.recording import build_recording
 from sage_results.recording.run import Run
 from sage_results.report import green
@@ -119,9 +119,9 @@ def test_its_lab_opens_whole(stored):
     assert (lab.provider, lab.topology) == ("container", Topology.of(2, ["new-worker"]))
     assert not is_lab_complete("stored"), "containers do not outlive a reboot"
     import_module("sage_lab.undoers")  # which registers them
-    assert {entry.kind for entry in Ledger(directory).entries()} <= set(UNDO_HANDLERS)
+    assert {entry.kind for entry in Ledger(directory).read_entries()} <= set(UNDO_HANDLERS)
     assert [(fault.kind, fault.targets) for fault in record.read_all(directory)] == [("sshd down", ("new-worker",))]
-    killed, _ = measure(
+    killed, _ = measure_fault_timings(
         build_recording(
             0, 1e12, journal=directory / "config.journal.jsonl", faults=directory / events.EVENT_LOG_FILE_NAME
         )

@@ -31,7 +31,7 @@ class NodeActivity:
     Times are on the local monotonic clock. A span that has not finished ends at infinity.
     """
 
-    spans: Mapping[str, Sequence[TimeSpan]]
+    busy_spans_by_node: Mapping[str, Sequence[TimeSpan]]
 
     @classmethod
     def from_events(cls, events: Mapping[str, Iterable[Event]]) -> Self:
@@ -46,14 +46,14 @@ class NodeActivity:
 
     @property
     def busy_nodes(self) -> list[str]:
-        return [node for node, spans in self.spans.items() if spans]
+        return [node for node, spans in self.busy_spans_by_node.items() if spans]
 
     def was_busy(self, nodes: Iterable[str], start_time: float, end_time: float) -> bool:
         """Return whether any of the nodes ran a task or an actor between ``start_time`` and ``end_time``."""
         return any(
             span_start <= end_time and span_end >= start_time
             for node in nodes
-            for span_start, span_end in self.spans.get(node, ())
+            for span_start, span_end in self.busy_spans_by_node.get(node, ())
         )
 
     def longest_active_seconds(self, end_time: float) -> float:
@@ -61,7 +61,10 @@ class NodeActivity:
 
         A node's active period lasts from its first activity to its last. Time after ``end_time`` is not counted.
         """
-        return max((min(spans[-1][1], end_time) - spans[0][0] for spans in self.spans.values() if spans), default=0.0)
+        return max(
+            (min(spans[-1][1], end_time) - spans[0][0] for spans in self.busy_spans_by_node.values() if spans),
+            default=0.0,
+        )
 
 
 class ActivityMonitor:
@@ -70,7 +73,7 @@ class ActivityMonitor:
     def __init__(self, lab: Lab, nodes: Sequence[str]) -> None:
         self._lab = lab
 
-        def start(node: str) -> Driver:
+        def start_sampler(node: str) -> Driver:
             return Driver(
                 lab,
                 lab.node(node).python,
@@ -82,7 +85,7 @@ class ActivityMonitor:
             )
 
         with ThreadPoolExecutor() as pool:
-            self._samplers = dict(zip(nodes, pool.map(start, nodes), strict=True))
+            self._samplers = dict(zip(nodes, pool.map(start_sampler, nodes), strict=True))
 
     def stop(self) -> dict[str, list[Event]]:
         """Stop sampling, and return the recorded events by node name.

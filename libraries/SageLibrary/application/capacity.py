@@ -18,13 +18,13 @@ NORMAL_LATENCY_MARGIN_SECONDS = 2.0
 
 A request counts as queued if its delay exceeds twice the service's longest stall plus this margin.
 """
-MIN_QUEUED_FRACTION_FOR_CONGESTION = 0.1
+MIN_QUEUED_REQUEST_FRACTION = 0.1
 
 
 def describe_overload(history: History, rate: float) -> str:
     """Return a message with advice if the request history shows an overloaded service, or else an empty string."""
     requests = sorted(history.requests, key=lambda request: request.sent_at)
-    failed_requests = [request for request in requests if request.end is not RequestOutcome.ANSWERED]
+    failed_requests = [request for request in requests if request.outcome is not RequestOutcome.ANSWERED]
     window_size = max(len(requests) // 3, 1)
     early_latency, late_latency = (
         median(request.ended_at - request.sent_at for request in window_requests)
@@ -32,7 +32,9 @@ def describe_overload(history: History, rate: float) -> str:
     )
     seconds_between_windows = requests[-window_size].sent_at - requests[0].sent_at
     if len(failed_requests) > MAX_FAILED_REQUEST_FRACTION * len(requests):
-        symptom = f"{len(failed_requests)} of {len(requests)} failed with {failed_requests[0].error or 'no answer'}"
+        symptom = (
+            f"{len(failed_requests)} of {len(requests)} failed with {failed_requests[0].error_type or 'no answer'}"
+        )
     elif late_latency - early_latency > MAX_LATENCY_GROWTH_PER_SECOND * seconds_between_windows:
         symptom = f"the latency grew from {early_latency:.1f} s to {late_latency:.1f} s"
     else:
@@ -57,18 +59,20 @@ def describe_congestion(evaluation: WorkloadEvaluation, rate: float) -> str:
     If the test sets a latency limit, late answers are real failures, and an empty string is returned.
     """
     requests, (stats,) = evaluation.history.requests, evaluation.workload_stats
-    latencies = [request.ended_at - request.sent_at for request in requests if request.end is RequestOutcome.ANSWERED]
+    latencies = [
+        request.ended_at - request.sent_at for request in requests if request.outcome is RequestOutcome.ANSWERED
+    ]
     max_normal_latency = min(latencies, default=0.0) + 2 * stats.stall + NORMAL_LATENCY_MARGIN_SECONDS
     queued_count = sum(latency > max_normal_latency for latency in latencies)
     timeout_count = sum(request.has_timed_out for request in requests)
     has_only_timing_violations = evaluation.violations and all(
         violation.is_timing_only for violation in evaluation.violations
     )
-    has_latency_limit = any(Promise.parse(text).max_latency is not None for text in evaluation.history.should)
+    has_latency_limit = any(Promise.parse(text).max_latency is not None for text in evaluation.history.promise_phrases)
     if (
         not has_only_timing_violations
         or has_latency_limit
-        or queued_count < MIN_QUEUED_FRACTION_FOR_CONGESTION * len(requests)
+        or queued_count < MIN_QUEUED_REQUEST_FRACTION * len(requests)
     ):
         return ""
     return append_advice(

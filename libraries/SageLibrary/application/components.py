@@ -35,33 +35,38 @@ Placement = Mapping[Component, Counter[str]]
 class PlacementHistory:
     """A timestamped record of which application components ran on which nodes."""
 
-    changes: Sequence[tuple[float, Placement]]
+    snapshots: Sequence[tuple[float, Placement]]
 
     @classmethod
     def from_events(
         cls,
         gcs_events: Sequence[Event],
-        samples: Mapping[str, Sequence[Event]],
+        process_events_by_node: Mapping[str, Sequence[Event]],
         node_names_by_address: Mapping[str, str],
     ) -> Self:
         """Build a history of which application components ran on which nodes.
 
         Actors and placement groups are read from ``gcs_events``. Tasks are recognised by the process titles in
-        ``samples``. ``node_names_by_address`` maps IP addresses to node names.
+        ``process_events_by_node``. ``node_names_by_address`` maps IP addresses to node names.
         """
         events = [("", event) for event in gcs_events if event.name == "placement"]
         actors = [actor for _, event in events for actor in event.details["actors"]]
-        pids = {(node_names_by_address.get(address), str(pid)) for _, address, pid in actors}
+        actor_processes = {(node_names_by_address.get(address), str(pid)) for _, address, pid in actors}
         # An actor's process title appears before the GCS lists the actor, and the actor may die in between.
         actor_classes = {strip_locals_prefix(name) for name, _, _ in actors}
         events += [
-            (node, event) for node, node_events in samples.items() for event in node_events if event.name == "titles"
+            (node, event)
+            for node, node_events in process_events_by_node.items()
+            for event in node_events
+            if event.name == "titles"
         ]
         instances_by_source: dict[str, list[tuple[Component, str]]] = {}
         changes = []
         for source, event in sorted(events, key=lambda pair: pair[1].at):
             if source:
-                titles = (title for pid, title in event.details["titles"].items() if (source, pid) not in pids)
+                titles = (
+                    title for pid, title in event.details["titles"].items() if (source, pid) not in actor_processes
+                )
                 task_titles = (
                     title
                     for title in titles
@@ -81,20 +86,20 @@ class PlacementHistory:
 
     @property
     def latest_placement(self) -> Placement:
-        return self.changes[-1][1] if self.changes else {}
+        return self.snapshots[-1][1] if self.snapshots else {}
 
     def get_peak_instance_counts(self) -> Counter[Component]:
         """Return the peak number of simultaneous instances of each component."""
         peak_instance_counts: Counter[Component] = Counter()
-        for _, placement in self.changes:
+        for _, placement in self.snapshots:
             peak_instance_counts |= Counter({component: nodes.total() for component, nodes in placement.items()})
         return peak_instance_counts
 
     def seconds_on_workers(self, end_time: float) -> dict[Component, float]:
         """Return, for each component, the number of seconds during which it had an instance on any worker."""
         seconds: dict[Component, float] = defaultdict(float)
-        intervals = pairwise([*(timestamp for timestamp, _ in self.changes), end_time])
-        for (interval_start, interval_end), (_, placement) in zip(intervals, self.changes, strict=True):
+        intervals = pairwise([*(timestamp for timestamp, _ in self.snapshots), end_time])
+        for (interval_start, interval_end), (_, placement) in zip(intervals, self.snapshots, strict=True):
             for component, nodes in placement.items():
                 if nodes.keys() - {HEAD_NODE_NAME}:
                     seconds[component] += max(interval_end - interval_start, 0.0)
@@ -104,8 +109,8 @@ class PlacementHistory:
         self, nodes: Collection[str], start_time: float, end_time: float
     ) -> set[Component]:
         """Return the components that ran on any of the given nodes between ``start_time`` and ``end_time``."""
-        initial_placements = [placement for timestamp, placement in self.changes if timestamp <= start_time][-1:]
-        later_placements = [placement for timestamp, placement in self.changes if start_time < timestamp <= end_time]
+        initial_placements = [placement for timestamp, placement in self.snapshots if timestamp <= start_time][-1:]
+        later_placements = [placement for timestamp, placement in self.snapshots if start_time < timestamp <= end_time]
         return {
             component
             for placement in (*initial_placements, *later_placements)

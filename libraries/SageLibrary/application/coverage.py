@@ -23,17 +23,17 @@ class FaultCoverage:
     """
 
     def __init__(self) -> None:
-        self.seconds: dict[Component, float] = {}
+        self.run_seconds_by_component: dict[Component, float] = {}
         """The number of seconds for which each component ran on worker nodes."""
-        self.hit: set[Component] = set()
-        self.attempts: Counter[Component] = Counter()
+        self.hit_components: set[Component] = set()
+        self.attempt_counts: Counter[Component] = Counter()
         self._peak_instance_counts: Counter[Component] = Counter()
         self._long_lived_components: set[Component] = set()
-        self._earlier_hits: Counter[Component] = Counter()
+        self._earlier_hit_counts: Counter[Component] = Counter()
 
     def record_components(self, instance_counts: Counter[Component], run_times: Mapping[Component, float]) -> None:
         self._peak_instance_counts |= instance_counts
-        self.seconds |= run_times
+        self.run_seconds_by_component |= run_times
         self._long_lived_components |= {
             component for component in run_times if run_times[component] >= MIN_TARGET_LIFETIME_SECONDS
         }
@@ -51,7 +51,7 @@ class FaultCoverage:
         Each run time is capped at ``max_seconds``. Components that had already run on a worker keep their recorded run
         times, because a fault distorts the measurement.
         """
-        moved_components = (self._peak_instance_counts.keys() - self.seconds.keys()) & run_times.keys()
+        moved_components = (self._peak_instance_counts.keys() - self.run_seconds_by_component.keys()) & run_times.keys()
         self.record_components(
             Counter(),
             {
@@ -68,26 +68,30 @@ class FaultCoverage:
         Components with fewer instances come first. The list includes at most one task function, which comes last.
         """
         targetable_components = [
-            component for component, seconds in self.seconds.items() if seconds >= MIN_TARGET_LIFETIME_SECONDS
+            component
+            for component, seconds in self.run_seconds_by_component.items()
+            if seconds >= MIN_TARGET_LIFETIME_SECONDS
         ]
         tasks = sorted(
             (component for component in targetable_components if component.kind == TASK_KIND),
-            key=lambda component: (self._earlier_hits[component], -self.seconds[component]),
+            key=lambda component: (self._earlier_hit_counts[component], -self.run_seconds_by_component[component]),
         )
         pending_components = [
             component
             for component in targetable_components
-            if component.kind != TASK_KIND and component not in self.hit
+            if component.kind != TASK_KIND and component not in self.hit_components
         ]
         # A task may have been hit by chance, so still make one attempt on a task that no scenario has hit yet.
-        if self.hit.intersection(tasks):
-            untested_tasks = [component for component in tasks if not self._earlier_hits[component]]
+        if self.hit_components.intersection(tasks):
+            untested_tasks = [component for component in tasks if not self._earlier_hit_counts[component]]
             tasks = (
                 []
-                if any(component in self.hit or self.attempts[component] for component in untested_tasks)
+                if any(
+                    component in self.hit_components or self.attempt_counts[component] for component in untested_tasks
+                )
                 else untested_tasks
             )
-        tasks = sorted(tasks, key=self.attempts.__getitem__)[:1]
+        tasks = sorted(tasks, key=self.attempt_counts.__getitem__)[:1]
         return (
             sorted(pending_components, key=lambda component: (self._peak_instance_counts[component], component)) + tasks
         )
@@ -101,11 +105,11 @@ class FaultCoverage:
             (
                 component
                 for component in self.remaining_targets
-                if self.attempts[component] < MAX_FAULT_ATTEMPTS_PER_COMPONENT
+                if self.attempt_counts[component] < MAX_FAULT_ATTEMPTS_PER_COMPONENT
             ),
             None,
         )
-        self.attempts.update([target] if target else [])
+        self.attempt_counts.update([target] if target else [])
         return target
 
     @contextmanager
@@ -115,14 +119,14 @@ class FaultCoverage:
         If the scenario fails, a coverage summary is appended to the error message. Raises InconclusiveError if a
         required component was never hit.
         """
-        self._earlier_hits.update(self.hit)
-        self.hit, self.attempts = set(), Counter()
+        self._earlier_hit_counts.update(self.hit_components)
+        self.hit_components, self.attempt_counts = set(), Counter()
         try:
             yield
             head_only_deployments = [
                 component
                 for component in self._peak_instance_counts
-                if component.kind == DEPLOYMENT_KIND and component not in self.seconds
+                if component.kind == DEPLOYMENT_KIND and component not in self.run_seconds_by_component
             ]
             if head_only_deployments:
                 advice = "give its replicas a num_cpus above 0, and the head no CPU"
@@ -146,14 +150,15 @@ class FaultCoverage:
             if component.kind != TASK_KIND or component in self._long_lived_components
         }
         lines = {
-            HIT_COMPONENTS_PREFIX: format_short_list(self.hit),
+            HIT_COMPONENTS_PREFIX: format_short_list(self.hit_components),
             MISSED_COMPONENTS_PREFIX: format_short_list(
-                f"{component}{self._format_miss_reason(component)}" for component in reported_components - self.hit
+                f"{component}{self._format_miss_reason(component)}"
+                for component in reported_components - self.hit_components
             ),
         }
         return "".join(f"\n{label}{text}" for label, text in lines.items() if text)
 
     def _format_miss_reason(self, component: Component) -> str:
-        if component not in self.seconds:
+        if component not in self.run_seconds_by_component:
             return " (on the head)"
-        return " (too short-lived)" if self.seconds[component] < MIN_TARGET_LIFETIME_SECONDS else ""
+        return " (too short-lived)" if self.run_seconds_by_component[component] < MIN_TARGET_LIFETIME_SECONDS else ""

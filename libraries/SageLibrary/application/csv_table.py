@@ -27,17 +27,18 @@ def read_csv_rows(path: Path) -> dict[int, dict[str, str]]:
         rows = {number: cells for number, cells in enumerate(reader, start=1) if any(map(str.strip, cells))}
     except csv.Error as error:
         raise ValueError(f"{path}, line {reader.line_num}: {error}; check the quotes") from error
-    names = [name.strip() for name in rows.pop(min(rows, default=0), [])]
+    column_names = [name.strip() for name in rows.pop(min(rows, default=0), [])]
     if not rows:
         raise ValueError(f"{path} has no data; write the column names in the first row, and values below them")
-    if duplicate_names := [name for name in names if name and names.count(name) > 1]:
+    if duplicate_names := [name for name in column_names if name and column_names.count(name) > 1]:
         raise ValueError(f"{path} has two columns '{duplicate_names[0]}'; rename one")
     for number, cells in rows.items():
-        if any(cells[len(names) :]):
+        if any(cells[len(column_names) :]):
             raise ValueError(f"{path}, row {number}: more cells than columns; quote a value that has '{delimiter}'")
-        cells.extend([""] * (len(names) - len(cells)))
+        cells.extend([""] * (len(column_names) - len(cells)))
     return {
-        number: {name: cell for name, cell in zip(names, cells, strict=False) if name} for number, cells in rows.items()
+        number: {name: cell for name, cell in zip(column_names, cells, strict=False) if name}
+        for number, cells in rows.items()
     }
 
 

@@ -31,15 +31,15 @@ class Dependency:
     program: str
     command: str
     port: int
-    url: str = "http://{host}:{port}"
-    prepare: str = "true"
+    url_template: str = "http://{host}:{port}"
+    prepare_command: str = "true"
     """A shell command that runs before every start of the server."""
     readiness_command: str = "true"
     """A shell command that succeeds once the server accepts requests.
 
     Checking the port is not enough, because a database opens its port before it has recovered its data.
     """
-    client: str = "sh -e"
+    client_command: str = "sh -e"
     """A shell command that reads the content of ``init_file`` from standard input and executes it."""
     init_file: Path | None = None
 
@@ -50,7 +50,7 @@ class Dependency:
 
     def build_env_vars(self, host: str) -> dict[str, str]:
         """Return the environment variables that tell an application this server's host, port and URL."""
-        prefix, url = self.name.upper().replace("-", "_"), self.url.format(host=host, port=self.port)
+        prefix, url = self.name.upper().replace("-", "_"), self.url_template.format(host=host, port=self.port)
         return {f"{prefix}_HOST": host, f"{prefix}_PORT": str(self.port), f"{prefix}_URL": url}
 
 
@@ -61,7 +61,7 @@ POSTGRESQL = Dependency(
     5432,
     "postgresql://postgres@{host}:{port}/postgres",
     # Remove the lock files, because after a reboot the pid that they contain may belong to another process.
-    prepare="""
+    prepare_command="""
         if [ ! -d data ]; then
             initdb -D data -U postgres -A trust -E UTF8 --no-locale
             printf 'host all all %s/32 trust\\n' $CLIENTS >data/pg_hba.conf
@@ -71,7 +71,7 @@ POSTGRESQL = Dependency(
         rm -f data/postmaster.pid .s.PGSQL.*
     """,
     readiness_command='pg_isready -h "$HOST" -p "$PORT" -U postgres',
-    client='psql -h "$HOST" -p "$PORT" -U postgres -q -v ON_ERROR_STOP=1',
+    client_command='psql -h "$HOST" -p "$PORT" -U postgres -q -v ON_ERROR_STOP=1',
 )
 REDIS = Dependency(
     "redis",
@@ -80,7 +80,7 @@ REDIS = Dependency(
     6379,
     "redis://{host}:{port}/0",
     readiness_command='redis-cli -h "$HOST" -p "$PORT" ping | grep -E "PONG|NOAUTH"',
-    client='redis-cli -h "$HOST" -p "$PORT" --pipe',
+    client_command='redis-cli -h "$HOST" -p "$PORT" --pipe',
 )
 BUILT_IN_DEPENDENCIES = {dependency.name: dependency for dependency in (POSTGRESQL, REDIS)}
 

@@ -62,14 +62,14 @@ class DependencyServer:
             raise ApplicationError(append_advice(f"{self} did not start: {problem}", advice))
         if dependency.init_file:
             result = self._run_shell(
-                dependency.client, stdin=dependency.init_file.read_text(encoding="utf-8-sig") + "\n"
+                dependency.client_command, stdin=dependency.init_file.read_text(encoding="utf-8-sig") + "\n"
             )
             if result.returncode:
                 raise ApplicationError(
                     f"{self} rejected {dependency.init_file}: {(result.stderr or result.stdout).strip()}"
                 )
 
-    def restore(self) -> None:
+    def restart_if_stopped(self) -> None:
         """Restart the server if a fault has stopped it, keeping its data.
 
         Raises AssertionError if the server fails to start.
@@ -105,22 +105,24 @@ class DependencyServer:
 
     def _try_start(self) -> str:
         """Start the server and wait until it is ready. Return an error message, or an empty string on success."""
-        result = self._run_shell(f"{self.dependency.prepare}\n{START_SCRIPT}", self.dependency.command)
+        result = self._run_shell(f"{self.dependency.prepare_command}\n{START_SCRIPT}", self.dependency.command)
         if result.returncode:
             return result.stderr.strip() or f"its preparation ended with status {result.returncode}"
         readiness_command = f"{IS_PORT_LISTENING_SCRIPT} && {self.dependency.readiness_command} >/dev/null"
         script = f"if [ -e exited ]; then echo exited; elif {readiness_command}; then echo ready; fi"
-        seconds = scale_seconds(self._timeout)
+        timeout_seconds = scale_seconds(self._timeout)
         result = poll(
             lambda: self._run_shell(script),
-            Deadline(seconds),
+            Deadline(timeout_seconds),
             lambda check_result: bool(check_result.stdout),
             interval_seconds=scale_seconds(POLL_SECONDS),
         )
         state = result.stdout.strip()
         if state == "ready":
             return ""
-        problem = "its command failed" if state else f"port {self.dependency.port} was not ready within {seconds:g} s"
+        problem = (
+            "its command failed" if state else f"port {self.dependency.port} was not ready within {timeout_seconds:g} s"
+        )
         return f"{problem}\n{self._run_shell('tail -n 10 server.log').stdout}".strip()
 
     def _kill(self) -> None:

@@ -70,7 +70,7 @@ def create_archive(source: Path, config: ConfigManager | None = None) -> archive
 
 def log_omitted_files(source_archive: archive.Archive) -> None:
     """Log the files that are not uploaded. A dotenv file gets a warning, because many applications fail without it."""
-    for line in source_archive.left_out:
+    for line in source_archive.omission_summary:
         if ".env" in line:
             logger.warn(f"not sent to the nodes: {line}; pass the variables that the application needs in environment=")
         else:

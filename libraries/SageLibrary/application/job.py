@@ -31,15 +31,15 @@ _PYTHON_COMMAND_PATTERN = re.compile(r"python[\d.]*")
 class Job:
     """A user's Ray job and its expected result.
 
-    The shell ``command`` should exit with ``status`` and print the text ``expect``. ``results`` holds glob patterns for
-    the files that the job writes.
+    The shell ``command`` should exit with ``expected_status`` and print the text ``expected_text``.
+    ``result_file_patterns`` holds glob patterns for the files that the job writes.
     """
 
     command: str
     sources: ApplicationSources
-    expect: str = ""
-    results: tuple[str, ...] = ()
-    status: int = 0
+    expected_text: str = ""
+    result_file_patterns: tuple[str, ...] = ()
+    expected_status: int = 0
 
     @classmethod
     def from_arguments(
@@ -95,7 +95,7 @@ class Job:
 
     def describe_problem(self, result: ProgramResult, conditions: RunConditions = RunConditions.SLOW_FAILOVER) -> str:
         """Return a message that says how a run differed from the expected result, or an empty string if it did not."""
-        if problem := problem_of(result, "", self.status, conditions):
+        if problem := problem_of(result, "", self.expected_status, conditions):
             return problem
         if unmatched_patterns := [pattern for pattern, files in result.results.items() if not files]:
             advice = "tasks and actors write to their own nodes: let them write to $SHARED_DIR, and use it in results="
@@ -105,8 +105,8 @@ class Job:
             for matched_files in result.results.values()
             for data in matched_files.values()
         )
-        has_expected_text = any(contains_text(text, self.expect) for text in (result.errors, *files))
-        return "" if has_expected_text else problem_of(result, self.expect, self.status, conditions)
+        has_expected_text = any(contains_text(text, self.expected_text) for text in (result.errors, *files))
+        return "" if has_expected_text else problem_of(result, self.expected_text, self.expected_status, conditions)
 
 
 def problem_of(

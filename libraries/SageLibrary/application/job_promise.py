@@ -31,7 +31,7 @@ class JobPromise:
     """
 
     phrase: str
-    within: timedelta | None = None
+    time_limit: timedelta | None = None
 
     @classmethod
     def parse(cls, text: str) -> Self:
@@ -83,11 +83,11 @@ def extract_driver_output(result: ProgramResult, baseline_lines: Collection[str]
     return lines
 
 
-def describe_output_difference(baseline: ProgramResult, result: ProgramResult, *, ignores_order: bool = False) -> str:
+def describe_output_difference(baseline: ProgramResult, result: ProgramResult, *, ignore_order: bool = False) -> str:
     """Describe how a job's output differs from that of the fault-free run. Return an empty string if they match."""
     baseline_lines = extract_driver_output(baseline)
     baseline_content, actual_content = (
-        ResultContent(lines, "lines", not ignores_order)
+        ResultContent(lines, "lines", not ignore_order)
         for lines in (baseline_lines, extract_driver_output(result, set(baseline_lines)))
     )
     difference = baseline_content.describe_difference(actual_content)

@@ -31,16 +31,16 @@ LOST_STATE_ADVICE = "a restarted actor begins with an empty state: restore it fr
 class JobRun:
     """The data collected from one run of a job.
 
-    ``results`` maps each result file pattern to the content of the matching files. ``end`` is the monotonic time at
-    which the run ended.
+    ``result_content_by_pattern`` maps each result file pattern to the content of the matching files. ``end_time`` is
+    the monotonic time at which the run ended.
     """
 
     program_result: ProgramResult
     activity: NodeActivity
     placement_history: PlacementHistory
     outcome_counts: OutcomeCounts
-    results: Mapping[str, ResultContent]
-    end: float
+    result_content_by_pattern: Mapping[str, ResultContent]
+    end_time: float
 
 
 @dataclass(frozen=True)
@@ -51,17 +51,17 @@ class JobRunChecker:
     """
 
     job: Job
-    should: Sequence[JobPromise]
+    promises: Sequence[JobPromise]
     baseline: JobRun
     get_control_run: Callable[[], JobRun]
 
     @property
     def requires_baseline_comparison(self) -> bool:
-        return bool(self.job.results) or JobPromise(SAME_OUTPUT_PHRASE) in self.should
+        return bool(self.job.result_file_patterns) or JobPromise(SAME_OUTPUT_PHRASE) in self.promises
 
     @property
     def has_result_check(self) -> bool:
-        return self.requires_baseline_comparison or bool(self.job.expect)
+        return self.requires_baseline_comparison or bool(self.job.expected_text)
 
     def check_run(self, run: JobRun, timeout: float, conditions: RunConditions = RunConditions.FAULT) -> None:
         """Check that a run of the job survived the injected faults.
@@ -72,7 +72,7 @@ class JobRunChecker:
         result, problem = run.program_result, self.job.describe_problem(run.program_result, conditions)
         if result.status is None:
             raise AssertionError(f"{timeout:.0f} s after the fault {problem}")
-        if result.status != self.job.status:
+        if result.status != self.job.expected_status:
             raise WrongResultError(f"after {result.seconds:.0f} s {problem}")
         lost_work = self._find_lost_work(run)
         restarted_actors = run.outcome_counts.restarted_actors - self.baseline.outcome_counts.restarted_actors
@@ -88,7 +88,9 @@ class JobRunChecker:
         if differences and self._did_fault_change_results(run):
             advice = [LOST_STATE_ADVICE] if restarted_actors else []
             raise WrongResultError(append_advice(f"after {result.seconds:.0f} s {'; '.join(differences)}", *advice))
-        for max_seconds in (scale_seconds(promise.within) for promise in self.should if promise.within is not None):
+        for max_seconds in (
+            scale_seconds(promise.time_limit) for promise in self.promises if promise.time_limit is not None
+        ):
             if result.seconds > max_seconds:
                 raise AssertionError(f"the job took {result.seconds:.1f} s, should be {max_seconds:g} s at most")
         self._raise_if_inconclusive(run)
@@ -102,19 +104,23 @@ class JobRunChecker:
             else f"ended with status {result.status} (no result was compared)"
         )
         slowdown = result.seconds / max(self.baseline.program_result.seconds, 0.1)
-        files = "".join(
-            f"; '{name}' has the same {len(content.items)} {content.unit}" for name, content in run.results.items()
+        result_file_notes = "".join(
+            f"; '{name}' has the same {len(content.items)} {content.unit}"
+            for name, content in run.result_content_by_pattern.items()
         )
         loss_notes = run.outcome_counts.describe_losses(self.baseline.outcome_counts)
-        return f"{outcome} in {result.seconds:.1f} s, {slowdown:.1f} times as long as without faults{files}{loss_notes}"
+        return (
+            f"{outcome} in {result.seconds:.1f} s, "
+            f"{slowdown:.1f} times as long as without faults{result_file_notes}{loss_notes}"
+        )
 
     def _raise_if_inconclusive(self, run: JobRun) -> None:
         """Raise InconclusiveError if there is too little information to tell whether the job lost work or state."""
-        if JobPromise(SAME_OUTPUT_PHRASE) in self.should and not extract_driver_output(run.program_result):
+        if JobPromise(SAME_OUTPUT_PHRASE) in self.promises and not extract_driver_output(run.program_result):
             raise InconclusiveError(f"'{SAME_OUTPUT_PHRASE}' has nothing to compare: the job printed nothing")
         if self.has_result_check:
             return
-        if self.baseline.outcome_counts.is_complete and not run.outcome_counts.is_complete:
+        if self.baseline.outcome_counts.has_gcs_counts and not run.outcome_counts.has_gcs_counts:
             raise InconclusiveError(
                 append_advice(
                     f"{UNREADABLE_FAILURE_RECORD_MESSAGE}, and no result was compared", EXPECTED_RESULT_ADVICE
@@ -137,7 +143,7 @@ class JobRunChecker:
         """
         baseline_counts = self.baseline.outcome_counts
         lost_work = run.outcome_counts.find_lost_work(baseline_counts)
-        if lost_work and (baseline_counts.lost_trials or baseline_counts.lost_blocks or baseline_counts.failed):
+        if lost_work and (baseline_counts.lost_trials or baseline_counts.lost_blocks or baseline_counts.failed_tasks):
             control_counts = self.get_control_run().outcome_counts
             if baseline_variation := control_counts.find_lost_work(baseline_counts) or baseline_counts.find_lost_work(
                 control_counts
@@ -149,18 +155,22 @@ class JobRunChecker:
                 raise InconclusiveError(append_advice(problem, "fix the failures that it has without faults first"))
         return lost_work
 
-    def _compare_with_baseline(self, run: JobRun, *, ignores_order: bool = False) -> list[str]:
+    def _compare_with_baseline(self, run: JobRun, *, ignore_order: bool = False) -> list[str]:
         differences = [
             f"'{pattern}' differs from the run without faults: {difference}"
-            for pattern, content in run.results.items()
-            if (difference := self.baseline.results[pattern].describe_difference(content, ignores_order=ignores_order))
+            for pattern, content in run.result_content_by_pattern.items()
+            if (
+                difference := self.baseline.result_content_by_pattern[pattern].describe_difference(
+                    content, ignore_order=ignore_order
+                )
+            )
         ]
-        if JobPromise(SAME_OUTPUT_PHRASE) in self.should:
+        if JobPromise(SAME_OUTPUT_PHRASE) in self.promises:
             differences += filter(
                 None,
                 [
                     describe_output_difference(
-                        self.baseline.program_result, run.program_result, ignores_order=ignores_order
+                        self.baseline.program_result, run.program_result, ignore_order=ignore_order
                     )
                 ],
             )
@@ -180,16 +190,19 @@ class JobRunChecker:
             )
         if self.job.describe_problem(run.program_result) or not self._compare_with_baseline(control_run):
             return True
-        for pattern, content in self.baseline.results.items():
-            control_run_content, fault_run_content = control_run.results[pattern], run.results[pattern]
+        for pattern, content in self.baseline.result_content_by_pattern.items():
+            control_run_content, fault_run_content = (
+                control_run.result_content_by_pattern[pattern],
+                run.result_content_by_pattern[pattern],
+            )
             has_different_size = len(content.items) == len(control_run_content.items) != len(fault_run_content.items)
             if has_different_size or (
                 content.describe_difference(fault_run_content) and not content.describe_difference(control_run_content)
             ):
                 return True
-        if baseline_differences := self._compare_with_baseline(control_run, ignores_order=True):
+        if baseline_differences := self._compare_with_baseline(control_run, ignore_order=True):
             first_difference = baseline_differences[0].replace(" differs from the run without faults", "")
             raise InconclusiveError(
                 append_advice(f"two runs without faults differ in {first_difference}", NONDETERMINISM_ADVICE)
             )
-        return bool(self._compare_with_baseline(run, ignores_order=True))
+        return bool(self._compare_with_baseline(run, ignore_order=True))

@@ -28,9 +28,9 @@ class OutcomeCounts:
 
     lost_trials: int
     lost_blocks: int
-    is_complete: bool
+    has_gcs_counts: bool
     finished_tasks: Counter[str]
-    failed: Counter[str]
+    failed_tasks: Counter[str]
     dead_actors: Counter[str]
     restarted_actors: Counter[str]
 
@@ -47,8 +47,8 @@ class OutcomeCounts:
             Counter({strip_locals_prefix(name): count for name, count in counts.get(key, {}).items()})
             for key in ("finished", "failed", "dead", "restarted")
         )
-        is_complete = any(event.name == "tally" for event in gcs_events)
-        return cls(len(lost_trials), len(_SKIPPED_BLOCK_PATTERN.findall(output)), is_complete, *counters)
+        has_gcs_counts = any(event.name == "tally" for event in gcs_events)
+        return cls(len(lost_trials), len(_SKIPPED_BLOCK_PATTERN.findall(output)), has_gcs_counts, *counters)
 
     def find_lost_work(self, baseline: OutcomeCounts) -> dict[str, str]:
         """Return the work that was lost in this run but not in ``baseline``.
@@ -63,7 +63,9 @@ class OutcomeCounts:
             advice_by_loss[_format_count(lost_blocks, "Ray Data block")] = (
                 "Ray Data skipped failed blocks: set max_errored_blocks to 0"
             )
-        for name, count in ((self.failed - baseline.failed) & (baseline.finished_tasks - self.finished_tasks)).items():
+        for name, count in (
+            (self.failed_tasks - baseline.failed_tasks) & (baseline.finished_tasks - self.finished_tasks)
+        ).items():
             is_actor_method = name.rpartition(".")[0] in {*self.dead_actors, *self.restarted_actors}
             advice_by_loss[f"{_format_count(count, 'call')} of {name}"] = (
                 LOST_ACTOR_ADVICE if is_actor_method else LOST_TASK_ADVICE
@@ -75,7 +77,7 @@ class OutcomeCounts:
 
         The application never saw these actors die, so its error handling was not tested.
         """
-        return set(self.dead_actors - baseline.dead_actors) - {name.rpartition(".")[0] for name in self.failed}
+        return set(self.dead_actors - baseline.dead_actors) - {name.rpartition(".")[0] for name in self.failed_tasks}
 
     def describe_losses(self, baseline: OutcomeCounts) -> str:
         """Return notes about lost work and about dead or restarted actors, to append to a success message."""
@@ -85,7 +87,7 @@ class OutcomeCounts:
             "Ray restarted actor": format_short_list(self.restarted_actors - baseline.restarted_actors),
         }
         losses = "".join(f"; {label} {names}" for label, names in names_by_label.items() if names)
-        return losses if self.is_complete else f"{losses}; {UNREADABLE_FAILURE_RECORD_MESSAGE}"
+        return losses if self.has_gcs_counts else f"{losses}; {UNREADABLE_FAILURE_RECORD_MESSAGE}"
 
 
 def _format_count(count: int, noun: str) -> str:

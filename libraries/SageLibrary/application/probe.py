@@ -53,20 +53,20 @@ class Response:
             raise LookupError(path) from error
         return value
 
-    def has_expected_content(self, expect: str, field: str) -> bool:
-        """Return whether the response body contains the text ``expect``.
+    def has_expected_content(self, expected_text: str, json_field: str) -> bool:
+        """Return whether the response body contains the text ``expected_text``.
 
-        If ``field`` is given, that JSON field must equal ``expect`` instead.
+        If ``json_field`` is given, that JSON field must equal ``expected_text`` instead.
         """
-        if not field or not expect:
-            return contains_text(self.text, expect) or any(
-                contains_text(text, expect) for text in _iter_strings(_try_parse_json(self.text))
+        if not json_field or not expected_text:
+            return contains_text(self.text, expected_text) or any(
+                contains_text(text, expected_text) for text in _iter_strings(_try_parse_json(self.text))
             )
         try:
-            value, expected = self.get_json_field(field), _try_parse_json(expect)
+            value, expected = self.get_json_field(json_field), _try_parse_json(expected_text)
         except LookupError:
             return False
-        return value == expect or (value == expected and isinstance(value, bool) == isinstance(expected, bool))
+        return value == expected_text or (value == expected and isinstance(value, bool) == isinstance(expected, bool))
 
 
 @dataclass(frozen=True)
@@ -80,10 +80,10 @@ class Probe:
     call: HttpCall
     body: str = ""
     headers: Mapping[str, str] = dataclasses.field(default_factory=dict, repr=False)
-    status: int = 200
-    expect: str = ""
-    field: str = ""
-    expect_after_upgrade: str = ""
+    expected_status: int = 200
+    expected_text: str = ""
+    json_field: str = ""
+    expected_text_after_upgrade: str = ""
     read_back_call: HttpCall | None = None
     unique_value: str = ""
 
@@ -108,16 +108,18 @@ class Probe:
 
     def describe_response_problem(self, response: Response, *, is_upgraded: bool = False) -> str:
         """Return a message that says what is wrong with a response, or an empty string if it is correct."""
-        if response.status != self.status:
+        if response.status != self.expected_status:
             return (
                 f"'{self.call}' with {response.status_or_error} {response.body_end_excerpt}, "
-                f"should be status {self.status}"
+                f"should be status {self.expected_status}"
             )
-        expected_text = self.expect_after_upgrade if is_upgraded else self.expect
-        if response.has_expected_content(expected_text, self.field):
+        expected_text = self.expected_text_after_upgrade if is_upgraded else self.expected_text
+        if response.has_expected_content(expected_text, self.json_field):
             return ""
         note = (
-            f" in the field {self.field}" if self.field else explain_partial_number_match(response.text, expected_text)
+            f" in the field {self.json_field}"
+            if self.json_field
+            else explain_partial_number_match(response.text, expected_text)
         )
         return f"'{self.call}' with the body {response.body_start_excerpt}, should have '{expected_text}'{note}"
 

@@ -31,14 +31,14 @@ NOT_FOUND_STATUSES = (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
 class SentWrite:
     """A write request that was sent to a service, together with the response."""
 
-    request: str
+    request_label: str
     template: RequestTemplate
     probe: Probe
     response: Response
 
     @property
     def is_acknowledged(self) -> bool:
-        return self.response.status == self.probe.status
+        return self.response.status == self.probe.expected_status
 
 
 class WriteVerifier:
@@ -54,7 +54,7 @@ class WriteVerifier:
 
         Raises ApplicationError if a written value cannot be read back.
         """
-        self._occurrences = {
+        self._match_counts_by_template = {
             template: _count_occurrences_before_and_after_write(template, endpoint) for template in templates
         }
 
@@ -67,12 +67,14 @@ class WriteVerifier:
         pending_writes = list(writes)
 
         def is_pending(write: SentWrite) -> bool:
-            stored_copy_count = events[write.request].details["copies"]
+            stored_copy_count = events[write.request_label].details["copies"]
             return stored_copy_count is None or (write.is_acknowledged and not stored_copy_count)
 
         def read_back_pending_writes() -> list[SentWrite]:
             events.update(self._read_back_writes(pending_writes, endpoint))
-            pending_writes[:] = [write for write in pending_writes if write.request in events and is_pending(write)]
+            pending_writes[:] = [
+                write for write in pending_writes if write.request_label in events and is_pending(write)
+            ]
             return pending_writes
 
         if read_back_pending_writes():
@@ -86,17 +88,17 @@ class WriteVerifier:
     def _read_back_writes(self, writes: Sequence[SentWrite], endpoint: Endpoint) -> dict[str, Event]:
         events: dict[str, Event] = {}
         # Group the writes by read request, so that a request that lists all records is sent only once.
-        groups: dict[object, list[tuple[Probe, SentWrite]]] = defaultdict(list)
+        writes_by_read_request: dict[object, list[tuple[Probe, SentWrite]]] = defaultdict(list)
         for write in writes:
             if read_request := _build_read_request(write.probe, write.response):
-                groups[read_request.call, *read_request.headers.items()].append((read_request, write))
+                writes_by_read_request[read_request.call, *read_request.headers.items()].append((read_request, write))
             elif write.is_acknowledged:
-                events[write.request] = self._make_read_back_event(
+                events[write.request_label] = self._make_read_back_event(
                     write, Response(0, "", "its response lacks the field to read by")
                 )
         progress_deadline, failed_response = Deadline(scale_seconds(READ_BACK_TIMEOUT_SECONDS)), None
 
-        def read(group: list[tuple[Probe, SentWrite]]) -> None:
+        def read_back_group(group: list[tuple[Probe, SentWrite]]) -> None:
             nonlocal progress_deadline, failed_response
             # If the service hangs, reuse the failed response instead of waiting for a timeout on every write.
             response = (
@@ -106,14 +108,14 @@ class WriteVerifier:
                 progress_deadline, failed_response = Deadline(scale_seconds(READ_BACK_TIMEOUT_SECONDS)), None
             else:
                 failed_response = response
-            events.update({write.request: self._make_read_back_event(write, response) for _, write in group})
+            events.update({write.request_label: self._make_read_back_event(write, response) for _, write in group})
 
         with ThreadPoolExecutor(READER_THREAD_COUNT) as pool:
-            list(pool.map(read, groups.values()))
+            list(pool.map(read_back_group, writes_by_read_request.values()))
         return events
 
     def _make_read_back_event(self, write: SentWrite, response: Response) -> Event:
-        count_if_absent, count_if_stored = self._occurrences[write.template]
+        count_if_absent, count_if_stored = self._match_counts_by_template[write.template]
         copies = max(
             0,
             math.ceil(
@@ -121,7 +123,11 @@ class WriteVerifier:
                 / (count_if_stored - count_if_absent)
             ),
         )
-        details: dict[str, object] = {"request": write.request, "unique": write.probe.unique_value, "copies": copies}
+        details: dict[str, object] = {
+            "request": write.request_label,
+            "unique": write.probe.unique_value,
+            "copies": copies,
+        }
         if not _is_conclusive(response):
             details |= {"copies": None, "error": f"{response.status_or_error} {response.body_end_excerpt}".strip()}
         return Event(time.monotonic(), READ_BACK_EVENT, "", details)

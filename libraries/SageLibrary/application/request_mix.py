@@ -23,7 +23,7 @@ class RequestMix:
     The set holds either a single request or all requests from a CSV file.
     """
 
-    def __init__(self, arguments: Mapping[str, object], application: Path) -> None:
+    def __init__(self, arguments: Mapping[str, object], application_path: Path) -> None:
         """Build the request mix from the arguments of the `Serve Application` keyword.
 
         Files are looked up in the application's directory first. Raises ValueError for invalid arguments.
@@ -34,19 +34,19 @@ class RequestMix:
             raise ValueError(
                 f"rate is {self.rate:g}; give more than 0 and at most {MAX_REQUESTS_PER_SECOND:g} requests a second"
             )
-        directory = application if application.is_dir() else application.parent
+        directory = application_path if application_path.is_dir() else application_path.parent
         defaults = {name: settings[name] for name in REQUEST_SETTING_NAMES if name in settings}
         if "requests" in settings:
             path = locate_path(settings["requests"], "requests file", directory)
             self.name, self.templates = path.name, _read_templates(path, defaults)
         else:
             self.templates = [RequestTemplate(defaults, {}, directory)]
-            self.name = str(self.templates[0].pattern.call)
-        self._credits = [0.0] * len(self.templates)
+            self.name = str(self.templates[0].unfilled_probe.call)
+        self._round_robin_credits = [0.0] * len(self.templates)
 
     @property
     def templates_with_read_back(self) -> list[RequestTemplate]:
-        return [template for template in self.templates if template.pattern.read_back_call]
+        return [template for template in self.templates if template.unfilled_probe.read_back_call]
 
     @property
     def cannot_detect_duplicates(self) -> bool:
@@ -55,7 +55,7 @@ class RequestMix:
         This is true if all writes are read back using a value that the service returned, such as a record ID. Reading
         by ID returns one record even if a duplicate exists.
         """
-        read_back_paths = [call.path for template in self.templates if (call := template.pattern.read_back_call)]
+        read_back_paths = [call.path for template in self.templates if (call := template.unfilled_probe.read_back_call)]
         return bool(read_back_paths) and all(
             any(name.startswith(RESPONSE_PREFIX) for name in find_placeholder_names(path)) for path in read_back_paths
         )
@@ -70,9 +70,11 @@ class RequestMix:
 
         Unlike random selection, this keeps the proportions accurate even during a short fault.
         """
-        self._credits = [credit + entry.weight for credit, entry in zip(self._credits, self.templates, strict=True)]
-        index = self._credits.index(max(self._credits))
-        self._credits[index] -= sum(template.weight for template in self.templates)
+        self._round_robin_credits = [
+            credit + entry.weight for credit, entry in zip(self._round_robin_credits, self.templates, strict=True)
+        ]
+        index = self._round_robin_credits.index(max(self._round_robin_credits))
+        self._round_robin_credits[index] -= sum(template.weight for template in self.templates)
         return self.templates[index]
 
     def iter_probes(self, probes_per_template: int = 1) -> Iterator[Probe]:

@@ -48,14 +48,14 @@ A 15-digit value is valid both as text and as a number, and converts to floating
 
 
 class RequestTemplate:
-    """An HTTP request with ``{{name}}`` placeholders. The attribute ``pattern`` holds the unfilled request."""
+    """An HTTP request with ``{{name}}`` placeholders. The attribute ``unfilled_probe`` holds the unfilled request."""
 
     def __init__(self, defaults: Mapping[str, str], row: Mapping[str, str], directory: Path) -> None:
         """Build a template from one row of a requests file, using ``defaults`` for missing settings.
 
         Files are looked up in ``directory`` first. Raises ValueError for an invalid setting.
         """
-        cells = {
+        settings = {
             **dict.fromkeys(REQUEST_SETTING_NAMES, ""),
             "ask": "/",
             "status": "200",
@@ -63,30 +63,32 @@ class RequestTemplate:
             **defaults,
             **row,
         }
-        if not re.fullmatch(r"[1-5]\d\d", cells["status"]):
-            raise ValueError(f"'{cells['status']}' is not an HTTP status; write a number such as 200")
-        weight_match = re.fullmatch(r"(\d+(?:\.\d+)?) ?%?", cells["weight"].replace(",", "."))
+        if not re.fullmatch(r"[1-5]\d\d", settings["status"]):
+            raise ValueError(f"'{settings['status']}' is not an HTTP status; write a number such as 200")
+        weight_match = re.fullmatch(r"(\d+(?:\.\d+)?) ?%?", settings["weight"].replace(",", "."))
         if not weight_match or not float(weight_match[1]):
-            raise ValueError(f"the weight is '{cells['weight']}'; write a number above 0")
-        if cells["field"] and not cells["expect"]:
-            raise ValueError(f"field={cells['field']} has nothing to be compared with; add expect=")
+            raise ValueError(f"the weight is '{settings['weight']}'; write a number above 0")
+        if settings["field"] and not settings["expect"]:
+            raise ValueError(f"field={settings['field']} has nothing to be compared with; add expect=")
         self.weight = float(weight_match[1])
-        body, headers = _load_body_and_headers(cells, directory)
-        self.pattern = Probe(
-            HttpCall.parse(cells["ask"]),
+        body, headers = _load_body_and_headers(settings, directory)
+        self.unfilled_probe = Probe(
+            HttpCall.parse(settings["ask"]),
             body,
             headers | parse_headers(defaults.get("headers", "")) | parse_headers(row.get("headers", "")),
-            int(cells["status"]),
-            cells["expect"],
-            cells["field"],
-            cells["expect_upgraded"] or cells["expect"],
-            HttpCall.parse(cells["read_back"]) if cells["read_back"] else None,
+            int(settings["status"]),
+            settings["expect"],
+            settings["field"],
+            settings["expect_upgraded"] or settings["expect"],
+            HttpCall.parse(settings["read_back"]) if settings["read_back"] else None,
         )
-        data = (
-            list(read_csv_rows(locate_path(cells["data"], "data file", directory)).values()) if cells["data"] else [{}]
+        data_rows = (
+            list(read_csv_rows(locate_path(settings["data"], "data file", directory)).values())
+            if settings["data"]
+            else [{}]
         )
-        self._check_placeholders(list(data[0]))
-        self._data = cycle(data)
+        self._check_placeholders(list(data_rows[0]))
+        self._data_rows = cycle(data_rows)
         self._secrets: dict[str, str] = {}
 
     def load_secrets(self) -> None:
@@ -94,46 +96,52 @@ class RequestTemplate:
 
         This is a separate step because a dry run does not need them. Raises ValueError if a variable is unset.
         """
-        self._secrets = load_header_secrets(self.pattern.headers)
+        self._secrets = load_header_secrets(self.unfilled_probe.headers)
 
     def next_probe(self) -> Probe:
         """Build a request, filling its placeholders with the next data row and a newly generated unique value."""
-        pattern, unique_value = self.pattern, str(MIN_UNIQUE_VALUE + secrets.randbelow(9 * MIN_UNIQUE_VALUE))
-        values = {**next(self._data), UNIQUE_PLACEHOLDER: unique_value}
-        is_form = pattern.headers.get("Content-Type", "").startswith(FORM_CONTENT_TYPE)
+        unfilled_probe, unique_value = (
+            self.unfilled_probe,
+            str(MIN_UNIQUE_VALUE + secrets.randbelow(9 * MIN_UNIQUE_VALUE)),
+        )
+        values = {**next(self._data_rows), UNIQUE_PLACEHOLDER: unique_value}
+        is_form = unfilled_probe.headers.get("Content-Type", "").startswith(FORM_CONTENT_TYPE)
         return replace(
-            pattern,
-            call=fill_path_placeholders(pattern.call, values),
-            body=(fill_url_placeholders if is_form else fill_body_placeholders)(pattern.body, values),
+            unfilled_probe,
+            call=fill_path_placeholders(unfilled_probe.call, values),
+            body=(fill_url_placeholders if is_form else fill_body_placeholders)(unfilled_probe.body, values),
             headers={
                 name: fill_placeholders(text, values | self._secrets, _join_lines)
-                for name, text in pattern.headers.items()
+                for name, text in unfilled_probe.headers.items()
             },
-            expect=fill_placeholders(pattern.expect, values),
-            expect_after_upgrade=fill_placeholders(pattern.expect_after_upgrade, values),
-            read_back_call=pattern.read_back_call and fill_path_placeholders(pattern.read_back_call, values),
+            expected_text=fill_placeholders(unfilled_probe.expected_text, values),
+            expected_text_after_upgrade=fill_placeholders(unfilled_probe.expected_text_after_upgrade, values),
+            read_back_call=unfilled_probe.read_back_call
+            and fill_path_placeholders(unfilled_probe.read_back_call, values),
             unique_value=unique_value,
         )
 
     def _check_placeholders(self, columns: list[str]) -> None:
-        pattern, known_names = self.pattern, [UNIQUE_PLACEHOLDER, *columns]
+        unfilled_probe, known_names = self.unfilled_probe, [UNIQUE_PLACEHOLDER, *columns]
         if UNIQUE_PLACEHOLDER in columns:
             raise ValueError(
                 f"the data has a column '{UNIQUE_PLACEHOLDER}', which is the name of a built-in value; rename it"
             )
-        names = find_placeholder_names(pattern.call.path)
-        names += [name for name in find_placeholder_names(*pattern.headers.values()) if not name.startswith(ENV_PREFIX)]
+        names = find_placeholder_names(unfilled_probe.call.path)
+        names += [
+            name for name in find_placeholder_names(*unfilled_probe.headers.values()) if not name.startswith(ENV_PREFIX)
+        ]
         # Without a data file, braces in a body may be literal text for the application, such as a prompt template.
-        texts = (pattern.body, pattern.expect, pattern.expect_after_upgrade)
+        texts = (unfilled_probe.body, unfilled_probe.expected_text, unfilled_probe.expected_text_after_upgrade)
         names += [name for name in find_placeholder_names(*texts) if columns or name.startswith(ENV_PREFIX)]
-        if pattern.read_back_call:
+        if unfilled_probe.read_back_call:
             names += [
                 name
-                for name in find_placeholder_names(pattern.read_back_call.path)
+                for name in find_placeholder_names(unfilled_probe.read_back_call.path)
                 if not name.startswith(RESPONSE_PREFIX)
             ]
             if UNIQUE_PLACEHOLDER not in find_placeholder_names(
-                pattern.call.path, pattern.body, *pattern.headers.values()
+                unfilled_probe.call.path, unfilled_probe.body, *unfilled_probe.headers.values()
             ):
                 raise ValueError("read_back= cannot tell the writes apart; put {{unique}} in their body or path")
         for name in names:
@@ -154,16 +162,16 @@ def _join_lines(value: str) -> str:
     return " ".join(value.splitlines())
 
 
-def _load_body_and_headers(cells: Mapping[str, str], directory: Path) -> tuple[str, dict[str, str]]:
+def _load_body_and_headers(settings: Mapping[str, str], directory: Path) -> tuple[str, dict[str, str]]:
     """Return the request body and its headers.
 
     If the body comes from a file, the Content-Type header is guessed from the file name.
     """
-    if not cells["body_file"]:
-        return cells["body"], {}
-    if cells["body"]:
+    if not settings["body_file"]:
+        return settings["body"], {}
+    if settings["body"]:
         raise ValueError("a request has both body= and body_file=; remove one")
-    path = locate_path(cells["body_file"], "body file", directory)
+    path = locate_path(settings["body_file"], "body file", directory)
     try:
         body = path.read_bytes().decode("utf-8-sig", errors="surrogateescape")  # keeps binary files intact
     except OSError as error:

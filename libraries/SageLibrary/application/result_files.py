@@ -20,7 +20,7 @@ from dataclasses import dataclass
 from typing import Self
 
 MAX_EXCERPT_LENGTH = 80
-BINARY_FILE_COUNT_LABEL = "files (compared byte by byte)"
+BINARY_COMPARISON_UNIT = "files (compared byte by byte)"
 _NUMBER_PATTERN = re.compile(r"[-+]?[\d.]+(e[-+]?\d+)?")
 _DIGEST_PATTERN = re.compile(rb"sha256 [0-9a-f]{64}")
 """Matches the checksum that replaces the content of a file that was too large to fetch."""
@@ -46,9 +46,13 @@ class ResultContent:
         If the pattern contains a wildcard, later comparisons ignore the order of the rows. This is because parallel
         writers divide the rows among files differently in each run.
         """
-        names = [name for name, data in files.items() if data.startswith(b"PAR1")]
+        parquet_file_names = [name for name, data in files.items() if data.startswith(b"PAR1")]
         parquet_rows_by_name = dict(
-            zip(names, read_parquet([files[name] for name in names]) if names else (), strict=True)
+            zip(
+                parquet_file_names,
+                read_parquet([files[name] for name in parquet_file_names]) if parquet_file_names else (),
+                strict=True,
+            )
         )
         items, units, headers = [], set(), set()
         for name, data in files.items():
@@ -59,7 +63,7 @@ class ResultContent:
             units.add(unit)
         return cls(items, " or ".join(sorted(units)), not glob.has_magic(pattern))
 
-    def describe_difference(self, other: ResultContent, *, ignores_order: bool = False) -> str:
+    def describe_difference(self, other: ResultContent, *, ignore_order: bool = False) -> str:
         """Describe how ``other`` differs from this content. Return an empty string if they match."""
         expected_counts, actual_counts = Counter(self.items), Counter(other.items)
         differences = [
@@ -70,7 +74,7 @@ class ResultContent:
             }.items()
             if items
         ]
-        is_reordered = self.is_ordered and not ignores_order and self.items != other.items
+        is_reordered = self.is_ordered and not ignore_order and self.items != other.items
         return " and ".join(differences) or f"the same {self.unit} in another order" * is_reordered
 
 
@@ -84,7 +88,7 @@ def _parse_file(name: str, data: bytes) -> tuple[list[str], str, str | None]:
         if "\0" not in text and not _DIGEST_PATTERN.fullmatch(data):
             return _parse_text(name.removesuffix(".gz"), text)
     digest = data.decode() if _DIGEST_PATTERN.fullmatch(data) else f"sha256 {hashlib.sha256(data).hexdigest()}"
-    return [digest], BINARY_FILE_COUNT_LABEL, None
+    return [digest], BINARY_COMPARISON_UNIT, None
 
 
 def _parse_text(name: str, text: str) -> tuple[list[str], str, str | None]:

@@ -23,22 +23,24 @@ class Script:
         self._tree = ast.Module([], [])
         with suppress(OSError, SyntaxError, ValueError, RecursionError), warnings.catch_warnings(action="ignore"):
             self._tree = ast.parse(path.read_bytes())
-        self._nodes = list(ast.walk(self._tree))
-        self._aliases: dict[str, str] = {}
-        for node in self._nodes:
+        self._ast_nodes = list(ast.walk(self._tree))
+        self._import_paths_by_alias: dict[str, str] = {}
+        for node in self._ast_nodes:
             if isinstance(node, ast.Import | ast.ImportFrom):
                 prefix = (
                     "." * node.level + f"{node.module}." * bool(node.module) if isinstance(node, ast.ImportFrom) else ""
                 )
                 for alias in node.names:
-                    self._aliases[prefix if alias.name == "*" else alias.asname or alias.name] = prefix + alias.name
+                    self._import_paths_by_alias[prefix if alias.name == "*" else alias.asname or alias.name] = (
+                        prefix + alias.name
+                    )
 
     @property
     def imports(self) -> set[str]:
         """The dotted names of everything that the script imports, and of the Ray functions that the script calls."""
         return {
-            *self._aliases.values(),
-            *(name for name in self._find_called_function_names(self._nodes) if name.startswith("ray.")),
+            *self._import_paths_by_alias.values(),
+            *(name for name in self._find_called_function_names(self._ast_nodes) if name.startswith("ray.")),
         }
 
     @property
@@ -49,15 +51,17 @@ class Script:
         """
         output_paths = {
             str(getattr(node.args[0], "value", ""))
-            for node in self._nodes
+            for node in self._ast_nodes
             if isinstance(node, ast.Call) and node.args and _creates_path(node)
         }
-        texts = {node.value for node in self._nodes if isinstance(node, ast.Constant) and isinstance(node.value, str)}
-        return {text for text in texts if not {text, text.partition("/")[0]} & output_paths}
+        string_literals = {
+            node.value for node in self._ast_nodes if isinstance(node, ast.Constant) and isinstance(node.value, str)
+        }
+        return {text for text in string_literals if not {text, text.partition("/")[0]} & output_paths}
 
     @property
     def calls_serve_run(self) -> bool:
-        return bool(self._find_called_function_names(self._nodes) & SERVE_RUN_FUNCTIONS)
+        return bool(self._find_called_function_names(self._ast_nodes) & SERVE_RUN_FUNCTIONS)
 
     @property
     def connects_to_ray_on_import(self) -> bool:
@@ -79,10 +83,10 @@ class Script:
     @property
     def runtime_env_packages(self) -> list[str]:
         """The package requirements that are written as literals in the script's ``runtime_env`` arguments."""
-        if not any(isinstance(node, ast.keyword) and node.arg == "runtime_env" for node in self._nodes):
+        if not any(isinstance(node, ast.keyword) and node.arg == "runtime_env" for node in self._ast_nodes):
             return []
-        entries = [(node.arg, node.value) for node in self._nodes if isinstance(node, ast.keyword)]
-        for node in (candidate for candidate in self._nodes if isinstance(candidate, ast.Dict)):
+        entries = [(node.arg, node.value) for node in self._ast_nodes if isinstance(node, ast.keyword)]
+        for node in (candidate for candidate in self._ast_nodes if isinstance(candidate, ast.Dict)):
             entries += zip((getattr(key, "value", None) for key in node.keys), node.values, strict=True)
         packages = []
         for value in (value for key, value in entries if key in PACKAGE_INSTALLER_KEYS):
@@ -93,7 +97,8 @@ class Script:
     def _find_called_function_names(self, nodes: Iterable[ast.AST | None]) -> set[str]:
         names = (ast.unparse(node.func).partition(".") for node in nodes if isinstance(node, ast.Call))
         return {
-            self._aliases.get(root_name, root_name) + dot + attribute_path for root_name, dot, attribute_path in names
+            self._import_paths_by_alias.get(root_name, root_name) + dot + attribute_path
+            for root_name, dot, attribute_path in names
         }
 
 

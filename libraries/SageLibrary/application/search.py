@@ -16,9 +16,9 @@ CONFIRMATION_RERUNS = 2
 MAX_RUNS_WITHOUT_VERDICT = 8
 """The number of consecutive runs without a verdict that indicates a broken setup and stops the search."""
 SIMPLIFICATIONS: tuple[Callable[[ScenarioRow], ScenarioRow], ...] = (
-    lambda row: replace(row, upgrade=""),
+    lambda row: replace(row, upgrade_version=""),
     lambda row: replace(row, trigger=NO_DELAY),
-    lambda row: replace(row, lasting=timedelta(seconds=row.lasting.total_seconds() // 2)),
+    lambda row: replace(row, fault_duration=timedelta(seconds=row.fault_duration.total_seconds() // 2)),
 )
 
 
@@ -43,17 +43,17 @@ class ScenarioAttempt:
 
     def __str__(self) -> str:
         row = self.row
-        upgrade_suffix = ", during the upgrade" if row.upgrade else ""
+        upgrade_suffix = ", during the upgrade" if row.upgrade_version else ""
         reason = "" if self.has_verdict else f" ({next(iter(str(self.error).splitlines()), '')})"
-        timing = f"at {row.trigger} for {row.lasting.total_seconds():g} s{upgrade_suffix}"
+        timing = f"at {row.trigger} for {row.fault_duration.total_seconds():g} s{upgrade_suffix}"
         return f"{row.faults} on {row.target} {timing}: {self.outcome}{reason}"
 
 
 class ScenarioSearch:
     """Runs fault scenarios until a deadline, and records the result of each attempt."""
 
-    def __init__(self, run: Callable[[ScenarioRow], ScenarioAttempt], deadline: Deadline) -> None:
-        self._run, self._deadline = run, deadline
+    def __init__(self, run_scenario: Callable[[ScenarioRow], ScenarioAttempt], deadline: Deadline) -> None:
+        self._run_scenario, self._deadline = run_scenario, deadline
         self.attempts: list[ScenarioAttempt] = []
 
     @property
@@ -74,7 +74,7 @@ class ScenarioSearch:
                 break
         return None
 
-    def shrink(self, failure: ScenarioAttempt) -> ScenarioAttempt:
+    def minimize_failure(self, failure: ScenarioAttempt) -> ScenarioAttempt:
         """Simplify a failing fault scenario, and return the simplest version that fails reproducibly.
 
         Simplification stops at the deadline, but the reruns that confirm a failure may continue past it. If no version
@@ -108,5 +108,5 @@ class ScenarioSearch:
         return [combination for combination in combinations if combination not in tested_combinations]
 
     def _run_attempt(self, row: ScenarioRow) -> ScenarioAttempt:
-        self.attempts.append(self._run(row))
+        self.attempts.append(self._run_scenario(row))
         return self.attempts[-1]

@@ -28,13 +28,13 @@ FaultTargetPair = tuple[str, str]
 class SearchSpace:
     """The targets and start times from which a fault search can choose.
 
-    ``seconds`` is the length of the time window in which a fault may start.
+    ``start_window_seconds`` is the length of the time window in which a fault may start.
     """
 
     workers: Sequence[str]
     dependencies: Sequence[str]
     uses_storage: bool
-    seconds: float
+    start_window_seconds: float
 
     def list_fault_target_pairs(self, faults: Sequence[str] = ()) -> list[FaultTargetPair]:
         """Return all applicable ``(fault, target)`` pairs. If ``faults`` is empty, the default faults are used."""
@@ -76,7 +76,7 @@ def is_instantaneous(fault: str) -> bool:
 
 
 def generate_random_scenarios(
-    rng: random.Random, combinations: Sequence[FaultTargetPair], seconds: float, base_row: ScenarioRow
+    rng: random.Random, combinations: Sequence[FaultTargetPair], start_window_seconds: float, base_row: ScenarioRow
 ) -> Iterator[ScenarioRow]:
     """Yield an endless sequence of random fault scenarios.
 
@@ -86,19 +86,19 @@ def generate_random_scenarios(
     faults_by_target = {
         target: [fault for fault, fault_target in combinations if fault_target == target] for _, target in combinations
     }
-    faults = {
+    fault_cycles_by_target = {
         target: cycle(rng.sample(target_faults, len(target_faults)))
         for target, target_faults in faults_by_target.items()
     }
-    for target in cycle(rng.sample(list(faults), len(faults))):
-        fault = next(faults[target])
+    for target in cycle(rng.sample(list(fault_cycles_by_target), len(fault_cycles_by_target))):
+        fault = next(fault_cycles_by_target[target])
         yield replace(
             base_row,
             faults=Faults(fault),
             target=Target(target),
-            lasting=timedelta(
+            fault_duration=timedelta(
                 seconds=0 if is_instantaneous(fault) else rng.randint(MIN_FAULT_SECONDS, MAX_FAULT_SECONDS)
             ),
-            trigger=Moment.from_delay(round(rng.uniform(0, seconds), 1)),
-            upgrade=rng.choice(("", base_row.upgrade)),
+            trigger=Moment.from_delay(round(rng.uniform(0, start_window_seconds), 1)),
+            upgrade_version=rng.choice(("", base_row.upgrade_version)),
         )

@@ -11,15 +11,17 @@ from SageLibrary.work.history import History, RequestOutcome
 from SageLibrary.work.judge import WorkloadEvaluation
 
 
-def summarize_service_test(mix: RequestMix, evaluations: Sequence[WorkloadEvaluation]) -> str:
+def summarize_service_test(request_mix: RequestMix, evaluations: Sequence[WorkloadEvaluation]) -> str:
     """Return a one-line summary of the requests, writes and upgrade in a service test.
 
     ``evaluations`` holds one result for each fault injection.
     """
     all_stats = [stats for evaluation in evaluations for stats in evaluation.workload_stats]
-    template_probes = [template.pattern for template in mix.templates]
-    statuses = " or ".join(sorted({str(pattern.status) for pattern in template_probes}))
-    outcome = "answered correctly" if any(pattern.expect for pattern in template_probes) else f"got status {statuses}"
+    template_probes = [template.unfilled_probe for template in request_mix.templates]
+    statuses = " or ".join(sorted({str(probe.expected_status) for probe in template_probes}))
+    outcome = (
+        "answered correctly" if any(probe.expected_text for probe in template_probes) else f"got status {statuses}"
+    )
     counts = " and ".join(f"{stats.answered} of {stats.asked}" for stats in all_stats)
     parts = [f"{counts} requests {outcome}, longest gap {max(stats.stall for stats in all_stats):.1f} s"]
     last_history = evaluations[-1].history
@@ -29,14 +31,14 @@ def summarize_service_test(mix: RequestMix, evaluations: Sequence[WorkloadEvalua
         parts.append(writes.summarize_writes(all_writes))
     if math.isfinite(last_history.upgrade_end_time):
         parts.append(f"upgraded in {last_history.upgrade_end_time - last_history.upgrade_start_time:.1f} s")
-        if all(pattern.expect == pattern.expect_after_upgrade for pattern in template_probes):
+        if all(probe.expected_text == probe.expected_text_after_upgrade for probe in template_probes):
             parts.append("no request tells the versions apart")
     return "; ".join(parts)
 
 
 def _format_latency_percentiles(history: History) -> str:
     latencies = sorted(
-        request.ended_at - request.sent_at for request in history.requests if request.end is RequestOutcome.ANSWERED
+        request.ended_at - request.sent_at for request in history.requests if request.outcome is RequestOutcome.ANSWERED
     )
     return ", ".join(
         f"p{percentile} {latencies[math.ceil(len(latencies) * percentile / 100) - 1] * 1000:.0f} ms"

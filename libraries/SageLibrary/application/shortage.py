@@ -41,12 +41,16 @@ def describe_persistent_resource_shortage(events: Sequence[Event], *, is_service
         )
 
     stalled_samples = list(takewhile(is_stalled, reversed(demand_events)))
-    limit = (
+    timeout_seconds = (
         INFEASIBLE_DEMAND_TIMEOUT_SECONDS
         if is_infeasible and (is_service or not latest_demand["running"])
         else BLOCKED_DEMAND_TIMEOUT_SECONDS
     )
-    return problem if stalled_samples and stalled_samples[0].at - stalled_samples[-1].at >= scale_seconds(limit) else ""
+    return (
+        problem
+        if stalled_samples and stalled_samples[0].at - stalled_samples[-1].at >= scale_seconds(timeout_seconds)
+        else ""
+    )
 
 
 def describe_resource_shortage(demand: Mapping[str, Any]) -> str:
@@ -58,17 +62,19 @@ def describe_resource_shortage(demand: Mapping[str, Any]) -> str:
 
 
 def _describe_infeasible_demand(demand: Mapping[str, Any]) -> str:
-    nodes = demand["total"]
+    node_resources = demand["total"]
     for shape in _list_pending_shapes(demand):
-        if _fits_on_any_node(shape, nodes):
+        if _fits_on_any_node(shape, node_resources):
             continue
         if HEAD_RESOURCE in shape and "CPU" in shape:
             advice = f"give the head CPUs: head.num_cpus={math.ceil(shape['CPU'])}"
             return append_advice(f"it needs {_format_resources(shape)} on the head, which has less", advice)
         unsatisfiable_resources = {
-            name: amount for name, amount in shape.items() if not _fits_on_any_node({name: amount}, nodes)
+            name: amount for name, amount in shape.items() if not _fits_on_any_node({name: amount}, node_resources)
         } or shape
-        max_node_resources = {name: max(node.get(name, 0) for node in nodes) for name in unsatisfiable_resources}
+        max_node_resources = {
+            name: max(node.get(name, 0) for node in node_resources) for name in unsatisfiable_resources
+        }
         problem = (
             f"it needs {_format_resources(unsatisfiable_resources)} on one node, "
             f"but the largest has {_format_resources(max_node_resources)}"
@@ -77,16 +83,16 @@ def _describe_infeasible_demand(demand: Mapping[str, Any]) -> str:
             demand, [*demand["actors"], *max(demand["groups"], key=len, default=[])]
         )
         return append_advice(problem, _format_worker_resource_advice({**unsatisfiable_resources, **needed_per_worker}))
-    if demand["spread"] > sum("CPU" in node for node in nodes):
+    if demand["spread"] > sum("CPU" in node for node in node_resources):
         count = demand["spread"]
         return append_advice(f"a placement group needs {count} nodes", f"use more workers: workers={count}")
     for bundles in demand["groups"]:
         if unsatisfiable_resources := {
             name: amount
             for name, amount in _sum_resources(bundles).items()
-            if amount > _sum_resources(nodes).get(name, 0)
+            if amount > _sum_resources(node_resources).get(name, 0)
         }:
-            cluster_total = {name: _sum_resources(nodes).get(name, 0) for name in unsatisfiable_resources}
+            cluster_total = {name: _sum_resources(node_resources).get(name, 0) for name in unsatisfiable_resources}
             problem = (
                 f"a placement group needs {_format_resources(unsatisfiable_resources)}, "
                 f"but the cluster has {_format_resources(cluster_total)}"

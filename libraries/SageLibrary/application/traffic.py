@@ -25,13 +25,13 @@ class TrafficGenerator:
     """
 
     def __init__(self, mix: RequestMix, endpoint: Endpoint, write_verifier: WriteVerifier) -> None:
-        self._request_mix, self._endpoint, self._read_back = mix, endpoint, write_verifier
+        self._request_mix, self._endpoint, self._write_verifier = mix, endpoint, write_verifier
         self._events: list[Event] = []
         self._writes: list[SentWrite] = []
         self._stop_requested = threading.Event()
         self._record_event("begun", is_service=True)
-        self._sender = threading.Thread(target=self._send_until_stopped, name="traffic", daemon=True)
-        self._sender.start()
+        self._sender_thread = threading.Thread(target=self._send_until_stopped, name="traffic", daemon=True)
+        self._sender_thread.start()
 
     def stop(self) -> list[Event]:
         """Stop sending requests, and return all recorded events.
@@ -39,9 +39,9 @@ class TrafficGenerator:
         Before returning, wait for the pending responses and read back the values that were written.
         """
         self._stop_requested.set()
-        self._sender.join()
+        self._sender_thread.join()
         self._record_event("over")
-        return self._events + self._read_back.verify(self._writes, self._endpoint)
+        return self._events + self._write_verifier.verify(self._writes, self._endpoint)
 
     def _send_until_stopped(self) -> None:
         start_time, interval = time.monotonic(), scale_seconds(1 / self._request_mix.rate)
@@ -49,13 +49,15 @@ class TrafficGenerator:
             for number in count(1):
                 template = self._request_mix.next_template()
                 probe = template.next_probe()
-                request = f"request {number}" + (
+                request_label = f"request {number}" + (
                     f" ({probe.call})" if str(probe.call) != self._request_mix.name else ""
                 )
                 # Stalls are measured per key, so that a health check cannot hide a hanging write.
-                key = str(template.pattern.call) if len(self._request_mix.templates) > 1 else ""
-                self._record_event("asked", request=request, key=key, expects=probe.expect or None, again=True)
-                pool.submit(self._send, request, template, probe)
+                key = str(template.unfilled_probe.call) if len(self._request_mix.templates) > 1 else ""
+                self._record_event(
+                    "asked", request=request_label, key=key, expects=probe.expected_text or None, again=True
+                )
+                pool.submit(self._send, request_label, template, probe)
                 if self._stop_requested.wait(max(0.0, start_time + number * interval - time.monotonic())):
                     break
 
@@ -63,7 +65,7 @@ class TrafficGenerator:
         response = probe.send(self._endpoint)
         if probe.read_back_call:
             self._writes.append(SentWrite(request_label, template, probe, response))
-        if response.status != probe.status:
+        if response.status != probe.expected_status:
             is_serve_error = response.status in SERVE_ERROR_STATUSES
             self._record_event(
                 "failed",
@@ -74,20 +76,22 @@ class TrafficGenerator:
             )
             return
 
-        def describe_answer(expect: str) -> str:
+        def describe_answer(expected_text: str) -> str:
             return (
-                expect
-                if response.has_expected_content(expect, probe.field)
+                expected_text
+                if response.has_expected_content(expected_text, probe.json_field)
                 else f"the body {response.body_start_excerpt}"
             )
 
-        expect_after_upgrade = probe.expect_after_upgrade
+        expect_after_upgrade = probe.expected_text_after_upgrade
         upgrade_details = (
             {"upgraded": (expect_after_upgrade, describe_answer(expect_after_upgrade))}
-            if expect_after_upgrade != probe.expect
+            if expect_after_upgrade != probe.expected_text
             else {}
         )
-        self._record_event("answered", request=request_label, answer=describe_answer(probe.expect), **upgrade_details)
+        self._record_event(
+            "answered", request=request_label, answer=describe_answer(probe.expected_text), **upgrade_details
+        )
 
     def _record_event(self, event: str, **details: object) -> None:
         self._events.append(Event(time.monotonic(), event, "", {"work": self._request_mix.name, **details}))

@@ -55,7 +55,7 @@ def unpin_ray_version(requirements: Requirements) -> Requirements:
     return Requirements(tuple(map(str, parsed_requirements)), (), requirements.options)
 
 
-def drop_sage_cluster_lab_requirement(requirements: Requirements) -> Requirements:
+def drop_test_tool_requirement(requirements: Requirements) -> Requirements:
     """Return the requirements with this test tool's own package removed.
 
     A project needs the tool to run its test suites, but the nodes do not need it.
@@ -81,7 +81,7 @@ def get_extra_serve_constraints(requirements: Requirements, release: str) -> lis
     return list(get_ray_serve_constraints(release)) if uses_serve and release else []
 
 
-def find_sage_cluster_lab_only_dependencies() -> set[str]:
+def find_tool_only_dependencies() -> set[str]:
     """Return the names of the packages that this test tool depends on but Ray does not.
 
     setuptools counts as one of them, because it may come with the tool's virtual environment.

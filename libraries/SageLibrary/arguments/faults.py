@@ -58,19 +58,20 @@ class Faults(str):
 
 
 def group_options_by_fault(
-    faults: Sequence[str], options: Mapping[str, object], arguments: Sequence[str] = ()
+    faults: Sequence[str], options: Mapping[str, object], other_argument_names: Sequence[str] = ()
 ) -> dict[str, dict[str, object]]:
     """Return the options that each fault accepts, keyed by fault name. One option can apply to several faults.
 
     Raises ValueError if an option has an invalid value or an unknown name. For an unknown name, the error suggests a
-    similar name from the faults' options or from ``arguments``, the names of the Robot keyword's other arguments.
+    similar name from the faults' options or from ``other_argument_names``, the names of the Robot keyword's other
+    arguments.
     """
     kinds = {name: kind_of(name) for name in faults if name not in NON_FAULT_NAMES}
     option_names = {name: [option.name for option in kind.options] for name, kind in kinds.items()}
     valid_names = list(dict.fromkeys(option for fault_options in option_names.values() for option in fault_options))
     for name in options:
         if name not in valid_names:
-            hint = format_suggestion(name, [*valid_names, *arguments], keep_separators=True)
+            hint = format_suggestion(name, [*valid_names, *other_argument_names], keep_separators=True)
             raise ValueError(
                 f"unknown argument '{name}'{hint} Options of '{AND.join(faults)}': {', '.join(valid_names) or 'none'}"
             )

@@ -48,7 +48,7 @@ class Comparison:
     """
 
     operator_name: str
-    number: float
+    threshold: float
 
     @classmethod
     def parse(cls, text: str) -> Self:
@@ -62,7 +62,7 @@ class Comparison:
         return cls(match[1] or "exactly", float(match[2]))
 
     def is_satisfied_by(self, value: float) -> bool:
-        return bool(COMPARISON_OPERATORS[self.operator_name](value, self.number))
+        return bool(COMPARISON_OPERATORS[self.operator_name](value, self.threshold))
 
     def __str__(self) -> str:
-        return f"{self.operator_name} {self.number:g}"
+        return f"{self.operator_name} {self.threshold:g}"

@@ -21,10 +21,10 @@ class Moment:
     """
 
     text: str = "0 s"
-    seconds: float = 0.0
-    progress: str = ""
+    delay_seconds: float = 0.0
+    progress_message: str = ""
     """The progress message that triggers the fault when an operation prints it, such as ``worker-2: starting``."""
-    log: str = ""
+    log_text: str = ""
 
     @classmethod
     def parse(cls, text: str) -> Self:
@@ -37,10 +37,10 @@ class Moment:
             _CURLY_QUOTED_TEXT_PATTERN.sub(r"'\1'", text.strip()),
             re.IGNORECASE,
         ):
-            return cls(f"{LOG_TRIGGER_PREFIX} '{match[2]}'", log=match[2])
+            return cls(f"{LOG_TRIGGER_PREFIX} '{match[2]}'", log_text=match[2])
         if match := re.fullmatch(r"(\S+) +is +(\w+)", text.strip(), re.IGNORECASE):
             node, phase = NodeName.parse(match[1]), match[2].lower()
-            return cls(f"{node} is {phase}", progress=f"{node}: {phase}")
+            return cls(f"{node} is {phase}", progress_message=f"{node}: {phase}")
         try:
             return cls.from_delay(parse_timedelta(text).total_seconds())
         except ValueError:

@@ -22,14 +22,14 @@ class ScenarioRow:
 
     faults: Faults
     target: Target
-    lasting: timedelta
-    during: str
+    fault_duration: timedelta
+    concurrent_operation: str
     trigger: Moment
     options: Mapping[str, object]
-    check: str = ""
+    check_after_recovery: str = ""
     """A shell command that must succeed after the cluster has recovered from the fault."""
     check_during_fault: str = ""
-    upgrade: str = ""
+    upgrade_version: str = ""
     """The version of the service to deploy while the fault is being tested."""
 
     def format_cells(self, *extra_cells: object) -> list[str]:
@@ -38,14 +38,14 @@ class ScenarioRow:
         For example: ``["power cut", "worker-1", "5 s", *extra_cells, "when=2 s"]``. Use ``extra_cells`` for the
         workload and the conditions that it must meet.
         """
-        trigger = self.trigger if self.during or self.trigger != Moment() else ""
+        trigger = self.trigger if self.concurrent_operation or self.trigger != Moment() else ""
         named_arguments: dict[str, object] = {
-            "during": self.during,
+            "during": self.concurrent_operation,
             "when": trigger,
-            "upgrade": self.upgrade,
-            "check": self.check,
+            "upgrade": self.upgrade_version,
+            "check": self.check_after_recovery,
         }
         named_arguments |= {"check_during": self.check_during_fault, **self.options}
-        cells = [self.faults, self.target, f"{self.lasting.total_seconds():g} s", *extra_cells]
+        cells = [self.faults, self.target, f"{self.fault_duration.total_seconds():g} s", *extra_cells]
         cells += [f"{name}={value}" for name, value in named_arguments.items() if str(value)]
         return [escape_robot_cell(str(cell)) for cell in cells]

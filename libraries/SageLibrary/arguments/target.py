@@ -186,10 +186,10 @@ def _parse_single_target(text: str) -> str:
     raise ValueError(f"unknown target '{text}'{hint} Targets are: {valid_targets}, or a node's name")
 
 
-def _find_matching_nodes(phrase: str, lab: Sequence[Machine]) -> list[str]:
-    cluster_nodes = [node for node in lab if node.role != "spare"]
+def _find_matching_nodes(phrase: str, machines: Sequence[Machine]) -> list[str]:
+    cluster_nodes = [node for node in machines if node.role != "spare"]
     if dependencies := Target(phrase).dependencies:
-        spares = [node for node in lab if node.role == "spare" and node.health().state == "running"]
+        spares = [node for node in machines if node.role == "spare" and node.health().state == "running"]
         return [
             _find_node_with_named_item(
                 spares, dependencies[0], f"dependency '{dependencies[0]}'", _list_dependencies

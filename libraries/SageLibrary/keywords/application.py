@@ -29,7 +29,7 @@ from SageLibrary.waiting import wait_until
 EVERY_NODE = Target("every node")
 SPARE_NODE = NodeName(SPARE)
 DEPENDENCY_START_TIMEOUT = timedelta(minutes=1)
-LOG_TIMEOUT = timedelta(seconds=10)
+LOG_SEARCH_TIMEOUT = timedelta(seconds=10)
 METRIC_TIMEOUT = timedelta(seconds=30)
 
 
@@ -119,7 +119,9 @@ class ApplicationKeywords(Component):
 
     @keyword
     @with_argument_check(_check_text_is_not_empty)
-    def log_should_contain(self, text: str, *, target: Target = EVERY_NODE, within: timedelta = LOG_TIMEOUT) -> None:
+    def log_should_contain(
+        self, text: str, *, target: Target = EVERY_NODE, within: timedelta = LOG_SEARCH_TIMEOUT
+    ) -> None:
         """Waits until ``text`` appears in a log. Fails after ``within``.
 
         The logs are the job's output, Ray's own logs, and the logs of tasks, actors and replicas. Searches the

@@ -56,7 +56,7 @@ class BackgroundKeywords(Component):
         def read_output() -> str:
             # Poll before reading the output, so that the operation's last message is not missed.
             suffix = "" if operation.process.poll() is None else end_marker
-            result_text = operation.answer.read_text(encoding="utf-8", errors="replace")
+            result_text = operation.result_path.read_text(encoding="utf-8", errors="replace")
             return f"{operation.read_progress_output()}{result_text}".strip() + suffix
 
         last_output = wait_until(

@@ -476,13 +476,13 @@ class ConfigFileKeywords(Component):
 
 
 @contextmanager
-def _expect_config_error(failure_message: str, *parts: str) -> Iterator[None]:
-    """Expect the block to raise a ConfigError that contains all ``parts``."""
+def _expect_config_error(failure_message: str, *expected_texts: str) -> Iterator[None]:
+    """Expect the block to raise a ConfigError that contains all ``expected_texts``."""
     try:
         yield
     except ConfigError as error:
         logger.info(str(error))
-        if missing_parts := [part for part in parts if part not in str(error)]:
+        if missing_parts := [part for part in expected_texts if part not in str(error)]:
             raise AssertionError(
                 f"the error was '{error}', should contain '{format_for_message(missing_parts)}'"
             ) from error

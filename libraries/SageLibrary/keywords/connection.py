@@ -136,16 +136,16 @@ class ConnectionKeywords(Component):
         | Slow Command Should Time Out | worker-1 | 2 s |
         """
         unique_sleep_seconds = f"3600.{time.monotonic_ns() % 1_000_000}"
-        seconds = deadline.total_seconds()
+        timeout_seconds = deadline.total_seconds()
         start_time = time.monotonic()
         with (
             self._open_ssh_pool({}) as pool,
             _expect_ssh_error("a command of an hour", SshProblem.COMMAND_TOO_SLOW, node),
         ):
-            pool.run(Target(node), ["sh", "-c", f"{command} sleep {unique_sleep_seconds}"], timeout=seconds)
+            pool.run(Target(node), ["sh", "-c", f"{command} sleep {unique_sleep_seconds}"], timeout=timeout_seconds)
         elapsed = time.monotonic() - start_time
-        if elapsed > seconds + scale_seconds(3):
-            raise AssertionError(f"the deadline of {seconds:g} s took {elapsed:.1f} s")
+        if elapsed > timeout_seconds + scale_seconds(3):
+            raise AssertionError(f"the deadline of {timeout_seconds:g} s took {elapsed:.1f} s")
         leftover_processes = self.context.lab.run(
             node, ["sh", "-c", f"ps -eo args= | grep -Fx 'sleep {unique_sleep_seconds}' || true"]
         ).stdout
@@ -208,9 +208,11 @@ class ConnectionKeywords(Component):
             )
             elapsed = time.monotonic() - start_time
         failures = [f"{target}: {result}" for target, result in results if isinstance(result, SageError)]
-        limit = scale_seconds(within)
-        if failures or elapsed > limit:
-            raise AssertionError(f"{count} commands took {elapsed:.1f} s, should be {limit:g} s; failed: {failures}")
+        limit_seconds = scale_seconds(within)
+        if failures or elapsed > limit_seconds:
+            raise AssertionError(
+                f"{count} commands took {elapsed:.1f} s, should be {limit_seconds:g} s; failed: {failures}"
+            )
         logger.info(f"{count} one-second commands took {elapsed:.1f} s")
 
     @keyword
@@ -353,7 +355,7 @@ class ConnectionKeywords(Component):
             keys.append(self._copy_key_with_untrusted_certificate(directory))
             agent_socket = Path(home) / "agent"
             environ = {**os.environ, "HOME": home, "SSH_AUTH_SOCK": str(agent_socket)}
-            process = subprocess.Popen(["ssh-agent", "-D", "-a", agent_socket], stdout=subprocess.DEVNULL)
+            agent_process = subprocess.Popen(["ssh-agent", "-D", "-a", agent_socket], stdout=subprocess.DEVNULL)
             try:
                 wait_for_value("the socket of the SSH agent", agent_socket.exists, True, DEFAULT_TIMEOUT)
                 subprocess.run(["ssh-add", "-q", *keys], env=environ, check=True)
@@ -367,8 +369,8 @@ class ConnectionKeywords(Component):
                     argv, env=environ, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
                 )
             finally:
-                process.terminate()
-                process.wait()
+                agent_process.terminate()
+                agent_process.wait()
         if result.returncode:
             raise AssertionError(f"the login did not work, should work as with ssh:\n{result.stdout}{result.stderr}")
 
@@ -428,8 +430,10 @@ class SshLoginKeywords(Component):
         """
         library: Any = BuiltIn().get_library_instance("SSHLibrary")
         settings = paramiko.SSHConfig.from_path(str(self.context.lab.ssh_config_path)).lookup(node)
-        seconds = f"{LOGIN_TIMEOUT_SECONDS * self.context.lab.slowdown:g} s"
-        library.open_connection(settings["hostname"], alias=node, port=int(settings.get("port", 22)), timeout=seconds)
+        timeout_text = f"{LOGIN_TIMEOUT_SECONDS * self.context.lab.slowdown:g} s"
+        library.open_connection(
+            settings["hostname"], alias=node, port=int(settings.get("port", 22)), timeout=timeout_text
+        )
         client: paramiko.SSHClient = library.current.client
         client.load_host_keys(settings["userknownhostsfile"].strip('"'))
         client.set_missing_host_key_policy(paramiko.RejectPolicy())

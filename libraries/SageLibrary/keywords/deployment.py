@@ -34,7 +34,7 @@ class DeploymentKeywords(Component):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self._project = Path()
+        self._project_path = Path()
 
     @keyword
     def fetch_wheels(self, *requirements: str) -> None:
@@ -121,7 +121,7 @@ class DeploymentKeywords(Component):
 
         | Write Project File | src/greeting/words.py | GREETING = "Goodbye" |
         """
-        file = self._project / path
+        file = self._project_path / path
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(text + "\n", encoding="utf-8")
 
@@ -133,7 +133,7 @@ class DeploymentKeywords(Component):
 
         | Put Random Files Into The Project | 30 |
         """
-        directory = self._project / "src" / self._project.name / "random"
+        directory = self._project_path / "src" / self._project_path.name / "random"
         directory.mkdir()
         for number in range(count):
             (directory / f"{number:03}.bin").write_bytes(os.urandom(BYTES_PER_MEGABYTE))
@@ -287,7 +287,7 @@ class DeploymentKeywords(Component):
             self._run_as_cluster_user(node, f"PYTHONPATH={CURRENT_RELEASE_LINK}/site {python} -c 'import {module}'")
 
     def _select_project(self, project: Path) -> None:
-        self._project = project
+        self._project_path = project
         self.context.cluster.config.set("deploy.project", str(project))
 
     def _find_wheel(self, name: str) -> Path:

@@ -197,4 +197,4 @@ class ExpectationKeywords(Component):
         return str(dashboard_info["url"])
 
     def _get_last_operation_observations(self) -> tuple[Observation, ...]:
-        return self.context.timeline.recording(time.monotonic() - self.last_result().elapsed - 1).observations
+        return self.context.timeline.get_recording(time.monotonic() - self.last_result().elapsed - 1).observations

@@ -96,7 +96,7 @@ class ExplorationKeywords(Component):
         return next(filter(None, reasons), "")
 
     def _minimize_schedule_and_fail(
-        self, schedule: Schedule, should: tuple[Promise, ...], original_violations: str
+        self, schedule: Schedule, promises: tuple[Promise, ...], original_violations: str
     ) -> None:
         """Reduce a failing fault schedule to the smallest one that still fails.
 
@@ -106,39 +106,39 @@ class ExplorationKeywords(Component):
 
         def causes_violations(candidate: Schedule) -> bool:
             violations_by_schedule[candidate] = next(
-                filter(None, (self._run_schedule(candidate, should) for _ in range(RUNS_PER_SCHEDULE))), ""
+                filter(None, (self._run_schedule(candidate, promises) for _ in range(RUNS_PER_SCHEDULE))), ""
             )
             return bool(violations_by_schedule[candidate])
 
         minimal_schedule = shrink_schedule(schedule, causes_violations)
-        failure_count = sum(bool(self._run_schedule(minimal_schedule, should)) for _ in range(RUNS_PER_SCHEDULE))
+        failure_count = sum(bool(self._run_schedule(minimal_schedule, promises)) for _ in range(RUNS_PER_SCHEDULE))
         raise AssertionError(
             f"{violations_by_schedule[minimal_schedule]}\n{failure_count} of {RUNS_PER_SCHEDULE} reruns failed with "
             "these steps:\n"
-            f"{minimal_schedule.to_robot_steps(list(map(str, should)))}"
+            f"{minimal_schedule.to_robot_steps(list(map(str, promises)))}"
         )
 
-    def _run_schedule(self, schedule: Schedule, should: tuple[Promise, ...]) -> str:
+    def _run_schedule(self, schedule: Schedule, promises: tuple[Promise, ...]) -> str:
         """Run the workloads and inject the faults that ``schedule`` lists. Return a description of any failed checks.
 
-        ``should`` holds the conditions to check. The result is empty if they all held.
+        ``promises`` holds the conditions to check. The result is empty if they all held.
         """
         workload = Workload.parse(", ".join(schedule.work))
-        judgement = WorkloadRunner(self.context).run_under_faults(
-            workload, should, lambda: self._inject_planned_faults(schedule)
+        evaluation = WorkloadRunner(self.context).run_under_faults(
+            workload, promises, lambda: self._inject_planned_faults(schedule)
         )
-        return judgement.format_violations()
+        return evaluation.format_violations()
 
-    def _run_without_faults(self, schedule: Schedule, should: tuple[Promise, ...]) -> str:
+    def _run_without_faults(self, schedule: Schedule, promises: tuple[Promise, ...]) -> str:
         """Rerun the workloads in ``schedule`` without faults. Return a description of any failed checks.
 
         The cluster is restarted first to clear the effects of earlier faults.
         """
         restart_result = self.context.cluster.restart_cluster()
         if not restart_result.success:
-            steps = schedule.to_robot_steps(list(map(str, should)))
+            steps = schedule.to_robot_steps(list(map(str, promises)))
             raise AssertionError(f"the cluster could not be restarted:\n{restart_result.message}\nafter:\n{steps}")
-        return self._run_schedule(replace(schedule, faults=()), should)
+        return self._run_schedule(replace(schedule, faults=()), promises)
 
     def _inject_planned_faults(self, schedule: Schedule) -> None:
         """Inject each fault at its planned time. Remove all faults when the last one is due to end."""

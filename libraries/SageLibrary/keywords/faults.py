@@ -19,7 +19,7 @@ from SageLibrary.arguments.target import Target
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.dependencies import restore_dependencies
 from SageLibrary.steps.faults import (
-    Options,
+    FaultOptions,
     inject_and_heal,
     inject_on_nodes,
     notify_observers_and_inject,
@@ -289,8 +289,8 @@ class FaultKeywords(Component):
         duration: timedelta,
         detection_timeout: timedelta,
         recovery_timeout: timedelta,
-        options: Options,
-        reason: str = "",
+        options: FaultOptions,
+        expected_alarm_reason: str = "",
     ) -> list[str]:
         """Inject a fault, wait until it is detected, remove it, and wait until the cluster recovers.
 
@@ -306,7 +306,7 @@ class FaultKeywords(Component):
             self.context.timeline.record_fault_time_limits(
                 fault.id, scale_seconds(detection_timeout), scale_seconds(recovery_timeout)
             )
-            first_alarm_at = self._wait_for_first_alarm(fault, start_time, detection_timeout, reason)
+            first_alarm_at = self._wait_for_first_alarm(fault, start_time, detection_timeout, expected_alarm_reason)
             sleep_for_fault_duration([fault], duration)
         finally:
             fault.heal()
@@ -337,21 +337,21 @@ class FaultKeywords(Component):
             )
 
     def _inject_fault_without_supervisor(
-        self, kind: FaultKind, target: Target, duration: timedelta, recovery_timeout: timedelta, options: Options
+        self, kind: FaultKind, target: Target, duration: timedelta, recovery_timeout: timedelta, options: FaultOptions
     ) -> list[str]:
         """Inject and remove a fault, then wait until all nodes are running. Return the nodes whose raylet changed."""
         ensure_cluster_running(self.context)  # damage from an earlier fault must not count against this one
-        raylets = {node.name: node.node_id for node in self.context.cluster.status_cluster().nodes}
-        programs = {name: self._list_process_names(name) for name in raylets}
+        node_ids_before = {node.name: node.node_id for node in self.context.cluster.status_cluster().nodes}
+        process_names_before = {name: self._list_process_names(name) for name in node_ids_before}
         fault = notify_observers_and_inject(self.context, kind, target, duration, options)
 
         def poll_node_states() -> dict[str, str]:
             states_by_node = {}
             for node in self.context.cluster.status_cluster().nodes:
                 is_running = node.state is NodeState.RUNNING
-                is_complete = not is_running or programs[node.name] <= self._list_process_names(node.name)
+                is_complete = not is_running or process_names_before[node.name] <= self._list_process_names(node.name)
                 states_by_node[node.name] = (node.state if is_complete else NodeState.INCOMPLETE).value
-                self.context.timeline.record(node.name, states_by_node[node.name])
+                self.context.timeline.record_node_state(node.name, states_by_node[node.name])
             return states_by_node
 
         try:
@@ -367,7 +367,9 @@ class FaultKeywords(Component):
             "running everywhere",
         )
         return [
-            node.name for node in self.context.cluster.status_cluster().nodes if node.node_id != raylets.get(node.name)
+            node.name
+            for node in self.context.cluster.status_cluster().nodes
+            if node.node_id != node_ids_before.get(node.name)
         ]
 
     def _list_process_names(self, node: str) -> set[str]:
@@ -379,7 +381,7 @@ class FaultKeywords(Component):
         return {name for name in names if not name.startswith(("ray::IDLE", "sage-probe"))}
 
     def _wait_for_first_alarm(
-        self, fault: Fault, start_time: float, detection_timeout: timedelta, reason: str
+        self, fault: Fault, start_time: float, detection_timeout: timedelta, expected_reason: str
     ) -> float:
         def read_alarms() -> list[tuple[float, str, str]]:
             state_events = self.events("observed", since=start_time)
@@ -391,15 +393,17 @@ class FaultKeywords(Component):
             ]
 
         def has_expected_reason(seen_alarms: list[tuple[float, str, str]]) -> bool:
-            return any(reason in alarm_text for _, _, alarm_text in seen_alarms)
+            return any(expected_reason in alarm_text for _, _, alarm_text in seen_alarms)
 
-        limit = scale_seconds(detection_timeout)
+        limit_seconds = scale_seconds(detection_timeout)
         timeout = detection_timeout + timedelta(seconds=1)
-        expected_alarms_text = f"at least one{f' with {reason!r}' if reason else ''}"
+        expected_alarms_text = f"at least one{f' with {expected_reason!r}' if expected_reason else ''}"
         seen_alarms = wait_until(
             f"the alarms over '{fault.kind.value}'", read_alarms, has_expected_reason, timeout, expected_alarms_text
         )
-        first_alarm_at = next(alarm_time for alarm_time, _, alarm_text in seen_alarms if reason in alarm_text)
-        if first_alarm_at - start_time > limit:
-            raise AssertionError(f"it was detected after {first_alarm_at - start_time:.2f} s, should be {limit:g} s")
+        first_alarm_at = next(alarm_time for alarm_time, _, alarm_text in seen_alarms if expected_reason in alarm_text)
+        if first_alarm_at - start_time > limit_seconds:
+            raise AssertionError(
+                f"it was detected after {first_alarm_at - start_time:.2f} s, should be {limit_seconds:g} s"
+            )
         return first_alarm_at

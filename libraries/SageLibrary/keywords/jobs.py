@@ -21,7 +21,7 @@ DRIVER_START_TIMEOUT_SECONDS = 60.0
 JOB_TIMEOUT = timedelta(seconds=JOB_TIMEOUT_SECONDS)
 
 
-class JobKeywords(Component):
+class DriverScriptKeywords(Component):
     """Driver scripts."""
 
     def __init__(self, context: Context) -> None:
@@ -39,11 +39,11 @@ class JobKeywords(Component):
             addresses_by_name.get(host, host)
             for host in json.loads(self.run_driver_script("nodes_alive.py").splitlines()[-1])
         ]
-        addresses = sorted(self.context.lab.node(node).cluster_address for node in nodes)
-        if sorted(live_addresses) != addresses:
+        expected_addresses = sorted(self.context.lab.node(node).cluster_address for node in nodes)
+        if sorted(live_addresses) != expected_addresses:
             raise AssertionError(
                 f"the live Ray nodes were {format_for_message(sorted(live_addresses))}, "
-                f"should be {format_for_message(addresses)}"
+                f"should be {format_for_message(expected_addresses)}"
             )
 
     @keyword
@@ -136,11 +136,11 @@ class JobKeywords(Component):
         argv = [file.name, get_gcs_address(context), *arguments]
         return Driver(context.lab, get_driver_python_path(context), [file], argv, environ)
 
-    def _make_driver_error(self, script: str, driver_result: ProgramResult, seconds: float) -> AssertionError:
+    def _make_driver_error(self, script: str, driver_result: ProgramResult, timeout_seconds: float) -> AssertionError:
         if driver_result.status is None:
             address = get_gcs_address(self.context)
             return AssertionError(
-                f"{script} made no progress with Ray at {address} within {scale_seconds(seconds):g} s"
+                f"{script} made no progress with Ray at {address} within {scale_seconds(timeout_seconds):g} s"
             )
         return AssertionError(
             f"{script} ended with status {driver_result.status}: "

@@ -24,16 +24,16 @@ DEFAULT_WORKER_COUNT = 2
 LOCK_WAIT_TIMEOUT = timedelta(minutes=1)
 """How long the teardown waits for a running operation."""
 
-_SHELL_LOOP_OVER_PYTHON_EXECUTABLES = (
+_FOR_EACH_PYTHON_AND_RAY = (
     "set -e; for file in /usr/bin/python3 /usr/local/bin/python3 /usr/local/bin/ray; do [ -f $file ] || continue"
 )
-DISABLE_PYTHON_SCRIPT = f"{_SHELL_LOOP_OVER_PYTHON_EXECUTABLES}; chgrp sage $file; chmod g= $file; done"
+DISABLE_PYTHON_SCRIPT = f"{_FOR_EACH_PYTHON_AND_RAY}; chgrp sage $file; chmod g= $file; done"
 """A shell script that stops the cluster's user from running Python and Ray.
 
 Root keeps its access, because the lab runs Python as root to inject faults.
 """
 RESTORE_PYTHON_SCRIPT = (
-    f"{_SHELL_LOOP_OVER_PYTHON_EXECUTABLES}; chgrp root $file; chmod g=rx $file; done; rm -rf ~sage/.sage/environments"
+    f"{_FOR_EACH_PYTHON_AND_RAY}; chgrp root $file; chmod g=rx $file; done; rm -rf ~sage/.sage/environments"
 )
 
 
@@ -212,7 +212,7 @@ class LabKeywords(Component):
 
     def _keep_lab_for_inspection(self) -> None:
         lab = self.context.lab
-        states = self.context.timeline.states()
+        states = self.context.timeline.get_latest_states()
         nodes = keep_lab.find_suspect_nodes(self.context.failures, [node.name for node in lab.nodes], states)
         try:
             self.context.stop_supervisor()

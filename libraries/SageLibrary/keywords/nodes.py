@@ -21,7 +21,7 @@ from SageLibrary.waiting import assert_value_stays, format_for_message, wait_unt
 DEFAULT_TIMEOUT = timedelta(seconds=30)
 RAY_START_TIMEOUT_SECONDS = 60.0
 MANUAL_START_MEASUREMENT_NAME = "plain ray start"
-RAY_PROCESS_NAMES = ("raylet", "gcs_server")
+RAY_SERVER_PROCESS_NAMES = ("raylet", "gcs_server")
 
 
 class NodeKeywords(Component):
@@ -63,7 +63,7 @@ class NodeKeywords(Component):
         | Node Should Run Only These Ray Processes | head | gcs_server | raylet |
         """
         running_programs = sorted(
-            name for _, name in cluster_processes(self.context.lab, node) if name in RAY_PROCESS_NAMES
+            name for _, name in cluster_processes(self.context.lab, node) if name in RAY_SERVER_PROCESS_NAMES
         )
         if running_programs != sorted(programs):
             raise AssertionError(
@@ -111,7 +111,7 @@ class NodeKeywords(Component):
         # On a busy machine, Ray's client server listens only some seconds after the start.
         wait_until(
             "the head's ports",
-            self._list_head_ports,
+            self._list_head_listening_ports,
             expected_ports.issubset,
             DEFAULT_TIMEOUT,
             f"with {format_for_message(expected_ports)}",
@@ -139,7 +139,7 @@ class NodeKeywords(Component):
                         f"{resource} of Ray on {node} was {match and match[1]}, should be {expected_amount}"
                     )
 
-    def _list_head_ports(self) -> list[str]:
+    def _list_head_listening_ports(self) -> list[str]:
         return sorted({line.split()[3].rpartition(":")[2] for line in self.shell_on("head", "ss -Hltn").splitlines()})
 
     @keyword

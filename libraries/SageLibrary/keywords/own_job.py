@@ -77,7 +77,7 @@ class OwnJobKeywords(Component):
         submitted_job = SubmittedJob(self.context, job, timeout)
         self._jobs.append(submitted_job)
         self.context.cleanups.add(self._jobs.pop)
-        return submitted_job.baseline.output
+        return submitted_job.baseline_result.output
 
     @keyword(tags=make_fault_tags())
     @with_argument_check(check_fault_arguments)

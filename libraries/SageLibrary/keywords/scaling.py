@@ -77,12 +77,14 @@ class ScalingKeywords(Component):
         """
         require_at_least_one_node(workers)
         begin_event = self.events("begin")[-1]
-        seconds = scale_seconds(within)
-        deadline = Deadline(seconds)
+        timeout_seconds = scale_seconds(within)
+        deadline = Deadline(timeout_seconds)
         down_workers_per_poll: list[set[str]] = []
         while self.context.operations.current():
             if not deadline.remaining_seconds():
-                raise AssertionError(f"'{begin_event['operation']}' was still running, should end within {seconds:g} s")
+                raise AssertionError(
+                    f"'{begin_event['operation']}' was still running, should end within {timeout_seconds:g} s"
+                )
             try:
                 down_workers = set(workers) - query_alive_nodes(self.context.lab, self.context.cluster.config)
             except QUERY_ERRORS as error:

@@ -71,10 +71,17 @@ class SoakKeywords(Component):
                         (time.monotonic() - start_time, sample_resource_usage(self.context.lab, processes, log_dir))
                     )
                     rows.append(
-                        (f"{elapsed:.0f} s", str(fault), str(fault.after), outcome, f"{samples[-1][0] - elapsed:.1f} s")
+                        (
+                            f"{elapsed:.0f} s",
+                            str(fault),
+                            str(fault.next_operation),
+                            outcome,
+                            f"{samples[-1][0] - elapsed:.1f} s",
+                        )
                     )
                     logger.console(
-                        f"  {elapsed:5.0f} s  {fault}; {fault.after}: {outcome}, {samples[-1][0] - elapsed:.1f} s"
+                        f"  {elapsed:5.0f} s  {fault}; {fault.next_operation}: {outcome}, "
+                        f"{samples[-1][0] - elapsed:.1f} s"
                     )
             finally:
                 headers = ("at", "fault", "then", "which", "all was well after")
@@ -94,15 +101,17 @@ class SoakKeywords(Component):
         Return "succeeded" or "failed", according to the result of the operation.
         """
         try:
-            with inject_on_nodes(self.context, fault.kind, fault.targets, timedelta(seconds=fault.lasting), {}):
-                time.sleep(fault.lasting)
+            with inject_on_nodes(
+                self.context, fault.kind, fault.targets, timedelta(seconds=fault.duration_seconds), {}
+            ):
+                time.sleep(fault.duration_seconds)
         except FaultNotEffectiveError as error:
             logger.warn(f"{fault} had no effect: {error}")
         except LabError as error:
             raise InfraError(f"{fault}: {error}") from error
-        outcome = manager.run_operation(fault.after)
+        outcome = manager.run_operation(fault.next_operation)
         if not outcome.success:
-            logger.info(f"{fault.after} after {fault}: {outcome.error}")
+            logger.info(f"{fault.next_operation} after {fault}: {outcome.error}")
         wait_for_value(
             "what did not run, by its state and the supervisor's view", self._find_unhealthy_nodes, {}, RECOVERY_TIMEOUT
         )

@@ -99,7 +99,7 @@ class StressKeywords(Component):
                 current_round = ConcurrentRound.choose_random(callers, model, rng, lock_wait_seconds)
                 call_results = run_round(self.context.cluster, self.context.lab.config_path, current_round)
                 rows += [
-                    (number, f"{lock_wait_seconds:g} s", call.caller, str(call.operation), call.outcome_text)
+                    (number, f"{lock_wait_seconds:g} s", call.caller_kind, str(call.operation), call.outcome_text)
                     for call in call_results
                 ]
                 problems = current_round.apply_results_to_model(
@@ -147,7 +147,7 @@ class StressKeywords(Component):
         finally:
             logger.info(render_table(("", "what happened"), rows), html=True)
             for controller in controllers:
-                logger.info(f"the journal of {controller.node}:\n{controller.read_journal()}")
+                logger.info(f"the journal of {controller.node_name}:\n{controller.read_journal()}")
                 controller.stop_cluster_and_uninstall()
 
     def _create_cluster_adapter(self) -> RealCluster:

@@ -31,7 +31,7 @@ class SupervisorKeywords(Component):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self._count_start_time = time.monotonic()
+        self._event_count_start_time = time.monotonic()
 
     @keyword
     def get_supervisor_pid(self) -> int:
@@ -106,7 +106,7 @@ class SupervisorKeywords(Component):
 
         | Start Counting Repairs |
         """
-        self._count_start_time = time.monotonic()
+        self._event_count_start_time = time.monotonic()
 
     @keyword
     def nothing_should_have_been_repaired(self) -> None:
@@ -122,7 +122,7 @@ class SupervisorKeywords(Component):
 
         | Repair Count Should Be At Most | 2 |
         """
-        decisions = self.events("decided", since=self._count_start_time)
+        decisions = self.events("decided", since=self._event_count_start_time)
         repairs = [f"{event['node']}: {event['action']}: {event['reason']}" for event in decisions]
         logger.info(f"repairs: {repairs}")
         if len(repairs) > count:
@@ -142,7 +142,9 @@ class SupervisorKeywords(Component):
         self.context.skip_unless_supervised()
 
         def read_event_details() -> list[str]:
-            events = [entry for entry in self.events(event, since=self._count_start_time) if entry.get("node") == node]
+            events = [
+                entry for entry in self.events(event, since=self._event_count_start_time) if entry.get("node") == node
+            ]
             return [entry.get("error") or entry.get("reason") or event for entry in events]
 
         def contains_expected_text(event_details: list[str]) -> bool:

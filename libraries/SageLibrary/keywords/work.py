@@ -29,7 +29,7 @@ class WorkloadKeywords(Component):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self._work = WorkloadRunner(context)
+        self._workload_runner = WorkloadRunner(context)
 
     @keyword(tags=make_fault_tags())
     @with_argument_check(check_fault_arguments)
@@ -60,10 +60,10 @@ class WorkloadKeywords(Component):
         """
         row = ScenarioRow(Faults.parse(kind), target, lasting, during, when, options)
         skip_unless_faults_supported(self.context, row.faults)
-        judgement = self._work.run_under_faults(
-            workload, should, lambda: self._work.inject_row_faults(row, workload, *should)
+        evaluation = self._workload_runner.run_under_faults(
+            workload, should, lambda: self._workload_runner.inject_row_faults(row, workload, *should)
         )
-        self._work.raise_unless_passed(judgement)
+        self._workload_runner.raise_unless_passed(evaluation)
 
     @keyword
     def start_workload(self, workload: Workload) -> None:
@@ -75,7 +75,7 @@ class WorkloadKeywords(Component):
 
         | Start Workload | tasks, objects |
         """
-        self._work.start_workload(workload)
+        self._workload_runner.start_workload(workload)
 
     @keyword
     def workload_should_keep_its_promises(self, *should: Promise) -> None:
@@ -89,7 +89,7 @@ class WorkloadKeywords(Component):
 
         | Workload Should Keep Its Promises | lose nothing | stall at most 10 s |
         """
-        self._work.stop_and_check_promises(should)
+        self._workload_runner.stop_and_check_promises(should)
 
     @keyword
     def stop_workload(self) -> None:
@@ -99,4 +99,4 @@ class WorkloadKeywords(Component):
 
         | Stop Workload |
         """
-        self._work.stop_without_checking()
+        self._workload_runner.stop_without_checking()

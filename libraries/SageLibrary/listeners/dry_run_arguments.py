@@ -15,7 +15,7 @@ NAMED_ARGUMENT_PATTERN = re.compile(r"([\w -]+?)([=\uff1d])")
 MIN_MISSPELLING_SIMILARITY = 0.75
 
 
-def check_step_arguments(data: running.Keyword, keyword: running.LibraryKeyword, step_result: result.Keyword) -> None:
+def check_step_arguments(step: running.Keyword, keyword: running.LibraryKeyword, step_result: result.Keyword) -> None:
     """Validate a keyword's arguments during a dry run, and mark the step as failed if they are invalid.
 
     If the step has already failed, its message may be replaced with a clearer one. Only the keywords of SageLibrary and
@@ -24,13 +24,13 @@ def check_step_arguments(data: running.Keyword, keyword: running.LibraryKeyword,
     check_keyword = getattr(keyword.owner.instance, "check_keyword", None) if keyword.owner else None
     if check_keyword is None:
         return
-    problem = _describe_repeated_argument(data, keyword) or _describe_misspelt_argument(
-        data, keyword, has_failed=step_result.failed
+    problem = _describe_repeated_argument(step, keyword) or _describe_misspelt_argument(
+        step, keyword, has_failed=step_result.failed
     )
     if not problem and not step_result.failed:
         try:
             args, named_args = keyword.args.resolve(
-                data.args, data.named_args, BuiltIn()._variables, _get_argument_converters(keyword.owner)
+                step.args, step.named_args, BuiltIn()._variables, _get_argument_converters(keyword.owner)
             )
         except (DataError, ValueError):  # an argument uses a variable that is set only in a real run
             return
@@ -52,13 +52,13 @@ def _get_argument_converters(library: running.TestLibrary) -> Any:  # noqa: ANN4
     return library.converters
 
 
-def _describe_repeated_argument(data: running.Keyword, keyword: running.LibraryKeyword) -> str:
+def _describe_repeated_argument(step: running.Keyword, keyword: running.LibraryKeyword) -> str:
     """Return an error message if a named argument is given twice, or an empty string otherwise.
 
     Robot itself would silently use the last value.
     """
     spec = keyword.args
-    names = [match[1] for cell in data.args if (match := re.match(r"(\w+)=", str(cell)))]
+    names = [match[1] for cell in step.args if (match := re.match(r"(\w+)=", str(cell)))]
     for name in names:
         if names.count(name) > 1 and (spec.var_named or name in spec.named):
             advice = "list several requests in a file, and name it in requests=" if name == "ask" else "remove one"
@@ -66,14 +66,14 @@ def _describe_repeated_argument(data: running.Keyword, keyword: running.LibraryK
     return ""
 
 
-def _describe_misspelt_argument(data: running.Keyword, keyword: running.LibraryKeyword, *, has_failed: bool) -> str:
+def _describe_misspelt_argument(step: running.Keyword, keyword: running.LibraryKeyword, *, has_failed: bool) -> str:
     """Return an error message if a ``name=value`` argument has a misspelt name, or an empty string otherwise.
 
     Robot itself would treat the whole text as a positional argument.
     """
     spec = keyword.args
     names = [*spec.positional_or_named, *spec.named_only]
-    for position, cell in enumerate(data.args):
+    for position, cell in enumerate(step.args):
         match = NAMED_ARGUMENT_PATTERN.match(str(cell))
         is_free_text = position < spec.minargs or (spec.var_positional and not has_failed)
         if match and match[2] != "=" and match[1] in names and position >= spec.minargs:

@@ -33,13 +33,13 @@ _COMMENT_SECTIONS = ("comment", "备注")
 _DOCUMENTATION_PATTERN = re.compile(r"\s*\[?(?:Documentation|说明|用例集说明|用例说明)\]?(?:\s\s|\t|$)", re.IGNORECASE)
 
 
-def describe_suspicious_character(source: Path | None, line: int | None) -> str:
+def describe_suspicious_character(source: Path | None, line_number: int | None) -> str:
     """Check a Robot step for a character that only looks like ASCII, such as a full-width equals sign.
 
     Such a character may be why Robot rejected the step. Return a message about it, or an empty string if there is none.
     """
     try:
-        lines = source.read_text(encoding="utf-8-sig").splitlines()[line - 1 :] if source and line else []
+        lines = source.read_text(encoding="utf-8-sig").splitlines()[line_number - 1 :] if source and line_number else []
     except (OSError, UnicodeDecodeError):
         return ""
     for offset, text in enumerate(lines):
@@ -101,9 +101,9 @@ def _find_encoding_error(file_bytes: bytes) -> tuple[int, str] | None:
     try:
         file_bytes.decode("utf-8")
     except UnicodeDecodeError as error:
-        line = file_bytes.count(b"\n", 0, error.start) + 1
+        line_number = file_bytes.count(b"\n", 0, error.start) + 1
         return (
-            line,
+            line_number,
             f'the byte 0x{file_bytes[error.start]:02x} is not UTF-8 (GBK, or "ANSI" on Windows); save it as UTF-8',
         )
     return None
@@ -111,7 +111,7 @@ def _find_encoding_error(file_bytes: bytes) -> tuple[int, str] | None:
 
 def _find_invalid_characters(lines: list[str]) -> Iterator[tuple[int, str]]:
     in_code_section, is_documentation = False, False
-    for number, line in enumerate(lines, 1):
+    for line_number, line in enumerate(lines, 1):
         if section := _SECTION_HEADER_PATTERN.match(line):
             in_code_section = not section[1].lower().startswith(_COMMENT_SECTIONS)
         if not line.lstrip().startswith("..."):
@@ -123,7 +123,7 @@ def _find_invalid_characters(lines: list[str]) -> Iterator[tuple[int, str]]:
             and not is_documentation
             and (match := _INVALID_CHARACTER_PATTERN.search(_COMMENT_PATTERN.sub("", line)))
         ):
-            yield number, f"the line {_describe_character(match)}"
+            yield line_number, f"the line {_describe_character(match)}"
 
 
 def _describe_character(match: re.Match[str]) -> str:

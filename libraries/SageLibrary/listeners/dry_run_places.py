@@ -30,16 +30,16 @@ class ErrorLocationListener:
     ROBOT_LISTENER_API_VERSION = 3
 
     def __init__(self) -> None:
-        self._setup_errors: list[list[str]] = []
+        self._setup_errors_per_suite: list[list[str]] = []
         self._errors: list[str] = []
 
     def start_suite(self, _: running.TestSuite, __: result.TestSuite) -> None:
         """Start collecting the errors of this suite's setup."""
-        self._setup_errors.append([])
-        self._errors = self._setup_errors[-1]
+        self._setup_errors_per_suite.append([])
+        self._errors = self._setup_errors_per_suite[-1]
 
     def end_suite(self, _: running.TestSuite, __: result.TestSuite) -> None:
-        self._setup_errors.pop()
+        self._setup_errors_per_suite.pop()
 
     def start_test(self, _: running.TestCase, __: result.TestCase) -> None:
         self._errors = []
@@ -73,7 +73,7 @@ class ErrorLocationListener:
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:
         if not result.failed:
             return
-        setup_errors = [setup_error for suite_errors in self._setup_errors for setup_error in suite_errors]
+        setup_errors = [setup_error for suite_errors in self._setup_errors_per_suite for setup_error in suite_errors]
         if not BuiltIn().dry_run_active:
             result.message = "\n".join([result.message, *setup_errors, *self._errors])
         elif setup_errors or self._errors:
@@ -82,9 +82,9 @@ class ErrorLocationListener:
             result.message = _add_location(data, result.message)
 
 
-def _add_location(data: running.Keyword | running.TestCase, message: str) -> str:
-    location = format_location(data.source, data.lineno)
-    cause = describe_suspicious_character(data.source, data.lineno)
+def _add_location(step_or_test: running.Keyword | running.TestCase, message: str) -> str:
+    location = format_location(step_or_test.source, step_or_test.lineno)
+    cause = describe_suspicious_character(step_or_test.source, step_or_test.lineno)
     return f"{location}: {message}\n{location}: {cause}" if cause else f"{location}: {message}"
 
 
@@ -92,7 +92,7 @@ def _has_failed_child(result: result.Keyword) -> bool:
     return any(getattr(part, "failed", False) for part in result.body)
 
 
-def format_location(source: Path | None, line: int | None) -> str:
+def format_location(source: Path | None, line_number: int | None) -> str:
     """Format ``file:line``, with a relative path if the file is under the working directory."""
     if source is None:
         return "unknown place"
@@ -100,4 +100,4 @@ def format_location(source: Path | None, line: int | None) -> str:
         path = source.resolve().relative_to(Path.cwd())
     except ValueError:
         path = source
-    return f"{path}:{line}"
+    return f"{path}:{line_number}"

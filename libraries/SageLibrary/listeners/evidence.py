@@ -73,8 +73,10 @@ class EvidenceListener:
         # Evidence from an earlier run in the same directory would be mistaken for this run's.
         shutil.rmtree(self._results_directory / get_evidence_path(result.full_name), ignore_errors=True)
         lab = self._context.lab if self._started_with_lab and self._context.has_lab else None
-        files = EventLogPaths.of(lab.config_path, lab.directory) if lab else None
-        test = self._record_test(data.name, result, files, "" if data.template else _describe_failed_step(data, result))
+        event_logs = EventLogPaths.for_lab(lab.config_path, lab.directory) if lab else None
+        test = self._record_test(
+            data.name, result, event_logs, "" if data.template else _describe_failed_step(data, result)
+        )
         if not lab:
             return
         timeline_html = render_timeline(test.recording, f"States of the nodes in {data.name}")
@@ -129,17 +131,17 @@ class EvidenceListener:
                 run.about[APPLICATION_METADATA_KEY] = suite.metadata[APPLICATION_METADATA_KEY]
 
     def _record_test(
-        self, name: str, test: result.TestCase, files: EventLogPaths | None, step: str = ""
+        self, name: str, test: result.TestCase, event_logs: EventLogPaths | None, failed_step: str = ""
     ) -> RecordedTest:
-        log = Path(str(BuiltIn().get_variable_value("${LOG FILE}", "NONE"))).name
+        log_file_name = Path(str(BuiltIn().get_variable_value("${LOG FILE}", "NONE"))).name
         return self._recorder.end_test(
-            *(name, test.parent.full_name, test.status, test.message, files),
+            *(name, test.parent.full_name, test.status, test.message, event_logs),
             failed_setup_time=self._get_failed_setup_start_time(test),
             source=os.path.relpath(test.source) if test.source else "robot",
             line=test.lineno or 0,
-            step=step,
+            step=failed_step,
             tags=tuple(test.tags),
-            log="" if log == "NONE" else f"{log}#{test.id}",
+            log="" if log_file_name == "NONE" else f"{log_file_name}#{test.id}",
         )
 
     def _get_failed_setup_start_time(self, test: result.TestCase) -> float | None:
@@ -166,7 +168,7 @@ class EvidenceListener:
             directory,
             result.full_name,
             messages,
-            failed=test,
+            failed_test=test,
             test_start_time=_monotonic_to_datetime(start_time),
             report_path=run_report_path,
         )
@@ -174,14 +176,14 @@ class EvidenceListener:
 
     def close(self) -> None:
         """Write the run's report page when the run ends."""
-        report_path = self._recorder.close(self._results_directory) if self._results_directory else None
+        report_path = self._recorder.write_report(self._results_directory) if self._results_directory else None
         if report_path:
             logger.console(f"Run:     {report_path}")
 
 
-def _describe_failed_step(data: running.TestCase, result: result.TestCase) -> str:
+def _describe_failed_step(test: running.TestCase, result: result.TestCase) -> str:
     """Describe the test's first failed top-level step, with its file and line."""
-    for step, outcome in zip(data.body, result.body, strict=False):
+    for step, outcome in zip(test.body, result.body, strict=False):
         if outcome.failed and isinstance(step, running.Keyword) and step.source:
             return format_row_label(os.path.relpath(step.source), step.lineno, (step.name, *map(str, step.args)))
     return ""

@@ -62,5 +62,5 @@ class ProgressFileListener:
         with suppress(FileNotFoundError):  # the lab was removed, which the test itself reports
             write_json_atomically(
                 self._context.lab.directory / PROGRESS_FILE_NAME,
-                {**self._progress, "states": self._context.timeline.states()},
+                {**self._progress, "states": self._context.timeline.get_latest_states()},
             )

@@ -14,7 +14,7 @@ from SageLibrary.observers.operation_check import (
     find_node_mismatches,
     find_status_mismatches,
 )
-from SageLibrary.observers.process_table import Snapshot
+from SageLibrary.observers.process_table import RayStateByNode
 
 if TYPE_CHECKING:
     from SageLibrary.context import Context
@@ -29,11 +29,11 @@ class OperationVerifier:
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._snapshot: Snapshot | None = None
-        self._snapshot_time = self._start_time = 0.0
+        self._snapshot: RayStateByNode | None = None
+        self._snapshot_time = self._operation_start_time = 0.0
         self._nodes_meant_to_run: frozenset[str] = frozenset()
-        self._result: OperationResult | None = None
-        self._status: ClusterStatus | None = None
+        self._last_seen_result: OperationResult | None = None
+        self._last_seen_status: ClusterStatus | None = None
         self._problems: list[str] = []
 
     def record_state_before_operation(self) -> None:
@@ -41,7 +41,7 @@ class OperationVerifier:
         if self._snapshot is None:
             self._take_snapshot()
         self._nodes_meant_to_run = Membership(self._context.cluster.config.path).read_wanted_nodes()
-        self._start_time = time.monotonic()
+        self._operation_start_time = time.monotonic()
 
     def verify_after_keyword(self, *, injects_fault: bool = False, may_change_nodes: bool) -> None:
         """Compare the last keyword's operation result or cluster status, if any, with the state of the nodes.
@@ -54,12 +54,12 @@ class OperationVerifier:
         """
         result, status = self._context.last_result, self._context.last_status
         try:
-            if result is not None and result is not self._result:
+            if result is not None and result is not self._last_seen_result:
                 self._verify_operation(result, injects_fault)
-            if status is not None and status is not self._status and not may_change_nodes:
+            if status is not None and status is not self._last_seen_status and not may_change_nodes:
                 self._verify_status(status)
         finally:
-            self._result, self._status, self._start_time = result, status, 0.0
+            self._last_seen_result, self._last_seen_status, self._operation_start_time = result, status, 0.0
             if may_change_nodes:
                 self._snapshot = None
 
@@ -72,7 +72,7 @@ class OperationVerifier:
         problems, self._problems = self._problems, []
         return problems
 
-    def _take_snapshot(self) -> Snapshot:
+    def _take_snapshot(self) -> RayStateByNode:
         self._snapshot_time = time.monotonic()
         self._snapshot = self._context.snapshot_ray_processes()
         return self._snapshot
@@ -81,9 +81,12 @@ class OperationVerifier:
         if self._context.uses_external_commands:  # the result itself comes from the nodes
             self._take_snapshot()
             return
-        seconds, snapshot_before = time.monotonic() - self._start_time, self._snapshot if self._start_time else None
+        elapsed_seconds, snapshot_before = (
+            time.monotonic() - self._operation_start_time,
+            self._snapshot if self._operation_start_time else None,
+        )
         problems: list[str] = []
-        if self._start_time and hasattr(self._context.cluster, "operations"):
+        if self._operation_start_time and hasattr(self._context.cluster, "operations"):
             events = [
                 entry
                 for entry in read_last_events(self._context.operations, MAX_JOURNAL_EVENTS)
@@ -92,7 +95,7 @@ class OperationVerifier:
             if any(event["event"] in REPAIR_AND_SIMULATED_FAILURE_EVENTS for event in events):
                 snapshot_before = None
             problems += find_journal_mismatches(
-                result, [entry for entry in events if entry["monotonic"] >= self._start_time], seconds
+                result, [entry for entry in events if entry["monotonic"] >= self._operation_start_time], elapsed_seconds
             )
             problems += find_local_state_mismatches(result, self._context.cluster.config, self._nodes_meant_to_run)
         if not injects_fault:

@@ -36,7 +36,7 @@ class PauseListener:
         if self._context.has_lab:
             lab = self._context.lab
             nodes = keep_lab.find_suspect_nodes(
-                [result.message], [node.name for node in lab.nodes], self._context.timeline.states()
+                [result.message], [node.name for node in lab.nodes], self._context.timeline.get_latest_states()
             )
             login_commands = f"\n{keep_lab.format_login_commands(lab.name, nodes)}"
         with self._suspend_supervisor():

@@ -55,32 +55,32 @@ class RunRecorder:
         suite: str,
         status: str,
         message: str,
-        files: EventLogPaths | None,
+        event_logs: EventLogPaths | None,
         *,
         failed_setup_time: float | None = None,
-        **location: Unpack[OptionalTestFields],
+        **optional_fields: Unpack[OptionalTestFields],
     ) -> RecordedTest:
         """Stop recording the current test, and return its record. The record is also added to ``self.run``.
 
-        ``status`` is the Robot status, such as "PASS". ``files`` holds the paths of the lab's event logs, or is None if
-        the test used no lab. If a suite setup failed, pass its monotonic start time as ``failed_setup_time``.
+        ``status`` is the Robot status, such as "PASS". ``event_logs`` holds the paths of the lab's event logs, or is
+        None if the test used no lab. If a suite setup failed, pass its monotonic start time as ``failed_setup_time``.
 
         Raises RuntimeError if no test was started.
         """
         if self.run is None:
             raise RuntimeError(f"'{name}' ended without a start; call start_test first")
         start_time = self._timeline.test_start_time
-        recording = self._timeline.recording(
-            start_time, files.journal if files else None, files.faults if files else None
+        recording = self._timeline.get_recording(
+            start_time, event_logs.journal if event_logs else None, event_logs.faults if event_logs else None
         )
         outputs = self._timeline.get_outputs_since(failed_setup_time or start_time) if status == "FAIL" else ()
         self._timeline.end_test()
         test = RecordedTest.from_recording(name, suite, determine_test_outcome(status, message), message, recording)
-        test = replace(test, outputs=outputs, **location)
+        test = replace(test, outputs=outputs, **optional_fields)
         self.run.tests.append(test)
         return test
 
-    def close(self, directory: Path) -> Path | None:
+    def write_report(self, directory: Path) -> Path | None:
         """Write run.html and its data files into ``directory``.
 
         Return the path of run.html, or None if no test was recorded.
@@ -88,5 +88,5 @@ class RunRecorder:
         if self.run is None or not self.run.tests:
             return None
         self.run.add_ray_detection_times(self._timeline.ray)
-        self.run.measures = self._timeline.measures
+        self.run.measures = self._timeline.durations_by_name
         return save_run_and_write_report(self.run, directory)

@@ -23,17 +23,17 @@ class TimeoutScalingListener:
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._suites: list[running.TestSuite] = []
-        self._tests_are_scaled = False
-        self._original_arguments: list[Any] = []
+        self._running_suites: list[running.TestSuite] = []
+        self._are_test_timeouts_scaled = False
+        self._unscaled_retry_arguments: list[Any] = []
 
     def start_suite(self, data: running.TestSuite, _: result.TestSuite) -> None:
         """Push the suite onto the stack of running suites, so that the timeouts of its tests can be scaled later."""
-        self._suites.append(data)
+        self._running_suites.append(data)
 
     def end_suite(self, _: running.TestSuite, __: result.TestSuite) -> None:
         """Pop the suite from the stack of running suites."""
-        self._suites.pop()
+        self._running_suites.pop()
 
     def start_user_keyword(self, _: running.Keyword, keyword: running.UserKeyword, __: result.Keyword) -> None:
         """Multiply a user keyword's timeout by the lab's slowdown factor."""
@@ -46,7 +46,7 @@ class TimeoutScalingListener:
         """
         if keyword.full_name != RETRY_KEYWORD:
             return
-        self._original_arguments.append(data.args)
+        self._unscaled_retry_arguments.append(data.args)
         if data.args and scale_seconds(1) != 1 and not str(data.args[0]).startswith("@"):
             data.args = (
                 _scale_timeout_by_slowdown(str(BuiltIn().replace_variables(str(data.args[0])))),
@@ -60,10 +60,10 @@ class TimeoutScalingListener:
         slowdown factor.
         """
         if keyword.full_name == RETRY_KEYWORD:  # the same step may run again
-            data.args = self._original_arguments.pop()
-        if self._context.has_lab and not self._tests_are_scaled:
-            self._tests_are_scaled = True
-            for test in self._suites[0].all_tests:
+            data.args = self._unscaled_retry_arguments.pop()
+        if self._context.has_lab and not self._are_test_timeouts_scaled:
+            self._are_test_timeouts_scaled = True
+            for test in self._running_suites[0].all_tests:
                 test.timeout = _scale_timeout_by_slowdown(test.timeout)
 
 

@@ -48,23 +48,23 @@ class VerdictListener:
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._residue = context.residue
-        self._operations = OperationVerifier(context)
+        self._residue_check = context.residue
+        self._operation_verifier = OperationVerifier(context)
         self._began_with_lab = False
-        self._start_time = 0.0
+        self._test_start_time = 0.0
         self._cleanup_count = 0
 
     def start_library_keyword(self, _: running.Keyword, keyword: running.LibraryKeyword, __: result.Keyword) -> None:
         """Take a snapshot of the nodes before a cluster operation, unless the previous snapshot is still valid."""
         if OPERATION_TAG in keyword.tags and self._context.has_lab:
-            self._operations.record_state_before_operation()
+            self._operation_verifier.record_state_before_operation()
 
     def end_library_keyword(self, _: running.Keyword, keyword: running.LibraryKeyword, __: result.Keyword) -> None:
         """If the keyword ran a cluster operation, check that its result matches the actual state of the nodes."""
         if not self._context.has_lab:
             return
         injects_fault = INJECTS_FAULT_TAG in keyword.tags
-        self._operations.verify_after_keyword(
+        self._operation_verifier.verify_after_keyword(
             injects_fault=injects_fault,
             may_change_nodes=injects_fault or not (OPERATION_TAG in keyword.tags or "Should" in keyword.name),
         )
@@ -74,11 +74,11 @@ class VerdictListener:
         self._context.last_result = None  # an earlier test's result proves nothing in this test
         self._began_with_lab = self._context.has_lab
         if self._began_with_lab:
-            self._residue.take_initial_snapshot(self._context.lab, data.parent.full_name)
-        self._start_time = time.monotonic()
-        if self._cleanup_count != self._context.cleanups.count:  # a cleanup may have restarted nodes
-            self._cleanup_count = self._context.cleanups.count
-            self._operations.discard_snapshot()
+            self._residue_check.take_initial_snapshot(self._context.lab, data.parent.full_name)
+        self._test_start_time = time.monotonic()
+        if self._cleanup_count != self._context.cleanups.executed_count:  # a cleanup may have restarted nodes
+            self._cleanup_count = self._context.cleanups.executed_count
+            self._operation_verifier.discard_snapshot()
 
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:
         """Fail the test if it leaked resources or an operation reported a wrong result.
@@ -92,7 +92,7 @@ class VerdictListener:
         if self._began_with_lab and self._context.has_lab:
             self._reclassify_timeout(result)
             self._check_for_leaks(self._context.lab, result)
-            if problems := self._operations.pop_problems():
+            if problems := self._operation_verifier.pop_problems():
                 _mark_test_failed(result, AssertionError("\n".join(problems)))
         outcome = determine_test_outcome(result.status, result.message)
         if outcome in {Outcome.INFRA, Outcome.INCONCLUSIVE}:
@@ -105,11 +105,13 @@ class VerdictListener:
         """
         if result.failed and ROBOT_TIMEOUT_PATTERN.fullmatch(result.message):
             error = AssertionError(result.message)
-            result.message = _format_robot_message(reclassify_if_lab_failed(error, self._context, self._start_time))
+            result.message = _format_robot_message(
+                reclassify_if_lab_failed(error, self._context, self._test_start_time)
+            )
 
     def _check_for_leaks(self, lab: Lab, result: result.TestCase) -> None:
         try:
-            leaks = self._residue.heal_and_find_leaks(lab)
+            leaks = self._residue_check.heal_and_find_leaks(lab)
         except LabError as error:
             problem: AssertionError = InfraError(f"the nodes could not be inspected after the test: {error}")
         else:
@@ -124,10 +126,10 @@ class VerdictListener:
         _mark_test_failed(result, problem)
 
 
-def _label_failed_rows(data: running.TestCase, result: result.TestCase) -> None:
+def _label_failed_rows(test: running.TestCase, result: result.TestCase) -> None:
     """Prefix each failure message of a templated test with the label of its row."""
     rows = []
-    for row, outcome in zip(data.body, result.body, strict=False):
+    for row, outcome in zip(test.body, result.body, strict=False):
         if outcome.failed and row.source and row.source.suffix == ".robot":
             cells = row.args or (row.name,) if isinstance(row, running.Keyword) else ()
             rows.append((format_row_label(os.path.relpath(row.source), row.lineno, cells), outcome.message))

@@ -70,7 +70,7 @@ class ManagerDefinition(BaseModel):
         expected.
         """
         try:
-            description = cls.model_validate(read_yaml(path)[1])
+            definition = cls.model_validate(read_yaml(path)[1])
         except OSError as error:
             raise ManagersError(f"the managers {path} cannot be read: {error.strerror}") from error
         except YamlFileError as error:
@@ -79,13 +79,13 @@ class ManagerDefinition(BaseModel):
             problems = "; ".join(f"{'.'.join(map(str, item['loc']))}: {item['msg']}" for item in error.errors())
             raise ManagersError(f"{path}: {problems}; docs/other-managers.md says what it needs") from error
         if missing_operations := [
-            operation_name for operation_name in REQUIRED_OPERATIONS if operation_name not in description.commands
+            operation_name for operation_name in REQUIRED_OPERATIONS if operation_name not in definition.commands
         ]:
             raise ManagersError(f"{path}: commands has no {' and no '.join(missing_operations)}")
-        description.commands.setdefault(
-            "restart", "\n".join([description.commands["stop"], description.commands["start"]])
+        definition.commands.setdefault(
+            "restart", "\n".join([definition.commands["stop"], definition.commands["start"]])
         )
-        return description
+        return definition
 
 
 class CommandBasedManager:
@@ -97,12 +97,12 @@ class CommandBasedManager:
 
     def __init__(self, path: Path, config: ConfigManager, report: ProgressCallback) -> None:
         self.config = config
-        self._path = path
-        self._description = ManagerDefinition.read(path)
-        self._observer = ClusterManager(config, report=report)
-        self.status_cluster, self.close = self._observer.status_cluster, self._observer.close
-        self._directory = config.path.parent / "managers"
-        head, workers = self._observer.head, self._observer.workers
+        self._definition_path = path
+        self._definition = ManagerDefinition.read(path)
+        self._builtin_manager = ClusterManager(config, report=report)
+        self.status_cluster, self.close = self._builtin_manager.status_cluster, self._builtin_manager.close
+        self._working_directory = config.path.parent / "managers"
+        head, workers = self._builtin_manager.head, self._builtin_manager.workers
         self.head = SimpleNamespace(
             start=lambda: self._run_operation("start head", [self._head_host], NodeState.RUNNING),
             stop=lambda: self._run_operation("stop head", [self._head_host], NodeState.STOPPED),
@@ -131,12 +131,12 @@ class CommandBasedManager:
 
         This uses `sage_cluster` instead of the configured stop command. It works no matter which tool started Ray.
         """
-        return self._observer.stop_cluster()
+        return self._builtin_manager.stop_cluster()
 
     def restart_cluster(self, *, rolling: bool = False) -> OperationResult:
         """Run the restart command. A rolling restart is not supported, and requesting one skips the test."""
         if rolling:
-            raise SkipExecution(f"the managers {self._path.stem} have no command for a rolling restart")
+            raise SkipExecution(f"the managers {self._definition_path.stem} have no command for a rolling restart")
         return self._run_operation("restart", [self._head_host, *self._list_worker_hosts()], NodeState.RUNNING)
 
     def scale_cluster(self, action: Literal["add", "remove"], address: str) -> OperationResult:
@@ -161,7 +161,7 @@ class CommandBasedManager:
 
     def ignores_config_key(self, key: str) -> bool:
         """Return whether this cluster manager ignores the given configuration key."""
-        return key in self._description.ignores
+        return key in self._definition.ignores
 
     @property
     def _head_host(self) -> str:
@@ -178,57 +178,57 @@ class CommandBasedManager:
         )
 
     def _run_operation(
-        self, operation_name: OperationName, names: Sequence[str], expected_state: NodeState
+        self, operation_name: OperationName, node_names: Sequence[str], expected_state: NodeState
     ) -> OperationResult:
         self._skip_unless_defined(operation_name)
-        states_before = self._query_states(names)
+        states_before = self._query_states(node_names)
         start_time = time.monotonic()
-        error = self._run_command(operation_name, names)
+        error = self._run_command(operation_name, node_names)
         states_after: dict[str, tuple[NodeState, str]] = {}
 
         def has_pending_nodes() -> bool:
-            states_after.update(self._query_states(names))
+            states_after.update(self._query_states(node_names))
             return any(state is not expected_state for state, _ in states_after.values())
 
         wait_while(
             has_pending_nodes,
-            Deadline(0 if error else scale_seconds(self._description.settle_timeout)),
+            Deadline(0 if error else scale_seconds(self._definition.settle_timeout)),
             interval_seconds=POLL_SECONDS,
         )
-        seconds = time.monotonic() - start_time
+        elapsed_seconds = time.monotonic() - start_time
         nodes = (
             NodeResult(
                 name=name,
                 success=state is expected_state,
                 phase=str(state),
-                elapsed=seconds,
+                elapsed=elapsed_seconds,
                 error="" if state is expected_state else f"{name} is {state}",
                 details={"already_running": state is NodeState.RUNNING and states_before[name] == (state, node_id)},
             )
             for name, (state, node_id) in states_after.items()
         )
-        return OperationResult(operation_name, tuple(nodes), seconds, error)
+        return OperationResult(operation_name, tuple(nodes), elapsed_seconds, error)
 
     def _skip_unless_defined(self, operation_name: OperationName) -> None:
-        if operation_name not in self._description.commands:
-            raise SkipExecution(f"the managers {self._path.stem} have no command for '{operation_name}'")
+        if operation_name not in self._definition.commands:
+            raise SkipExecution(f"the managers {self._definition_path.stem} have no command for '{operation_name}'")
 
-    def _query_states(self, names: Sequence[str]) -> dict[str, tuple[NodeState, str]]:
+    def _query_states(self, node_names: Sequence[str]) -> dict[str, tuple[NodeState, str]]:
         """Return the state and Ray node ID of each named node. A node that is not configured counts as stopped."""
-        states = {node.name: (node.state, node.node_id) for node in self._observer.status_cluster().nodes}
-        return {name: states.get(name, (NodeState.STOPPED, "")) for name in names}
+        states = {node.name: (node.state, node.node_id) for node in self._builtin_manager.status_cluster().nodes}
+        return {name: states.get(name, (NodeState.STOPPED, "")) for name in node_names}
 
-    def _run_command(self, operation_name: OperationName, names: Sequence[str]) -> str:
+    def _run_command(self, operation_name: OperationName, node_names: Sequence[str]) -> str:
         """Run the shell command for an operation such as "start" or "stop".
 
         Return an empty string on success. On failure, return an error message that ends with the last lines of output.
         """
-        command = self._prepare_command(operation_name, names)
-        output = self._directory / "output.txt"
-        with output.open("wb") as file:
+        command = self._prepare_command(operation_name, node_names)
+        output_path = self._working_directory / "output.txt"
+        with output_path.open("wb") as file:
             process = subprocess.Popen(
                 ["bash", "-euo", "pipefail", "-c", command],
-                cwd=self._directory,
+                cwd=self._working_directory,
                 env={**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"},
                 stdin=subprocess.DEVNULL,
                 stdout=file,
@@ -236,7 +236,7 @@ class CommandBasedManager:
                 process_group=0,
             )
             try:
-                outcome = f"ended with status {process.wait(scale_seconds(self._description.timeout))}"
+                outcome = f"ended with status {process.wait(scale_seconds(self._definition.timeout))}"
             except subprocess.TimeoutExpired as error:
                 outcome = f"did not end within {error.timeout:g} s"
             finally:  # also if the test is aborted first
@@ -245,35 +245,41 @@ class CommandBasedManager:
                     process.wait()
         if process.returncode == 0:
             return ""
-        lines = output.read_text(encoding="utf-8", errors="replace").splitlines()
+        lines = output_path.read_text(encoding="utf-8", errors="replace").splitlines()
         return "\n".join(
             [f"the command for '{operation_name}' {outcome}; its last output:", *lines[-MAX_OUTPUT_LINES:]]
         )
 
-    def _prepare_command(self, operation_name: OperationName, names: Sequence[str]) -> str:
+    def _prepare_command(self, operation_name: OperationName, node_names: Sequence[str]) -> str:
         """Write the input files for an operation's shell command, and return the command.
 
         Both the files and the command are rendered from templates, using the current configuration.
         """
         remaining_workers = [
-            host for host, _ in self.config.get_workers_ssh_hosts() if operation_name != "remove" or host not in names
+            host
+            for host, _ in self.config.get_workers_ssh_hosts()
+            if operation_name != "remove" or host not in node_names
         ]
-        values = {
+        template_variables = {
             **self.config.load().model_dump(),
             "config": self.config.path,
             "workers": remaining_workers,
-            "nodes": names,
+            "nodes": node_names,
         }
-        self._directory.mkdir(exist_ok=True)
+        self._working_directory.mkdir(exist_ok=True)
         try:
-            for name, text in self._description.files.items():
-                (self._directory / name).parent.mkdir(parents=True, exist_ok=True)
-                (self._directory / name).write_text(
-                    JINJA_ENV_FOR_FILES.from_string(text).render(values), encoding="utf-8"
+            for name, text in self._definition.files.items():
+                (self._working_directory / name).parent.mkdir(parents=True, exist_ok=True)
+                (self._working_directory / name).write_text(
+                    JINJA_ENV_FOR_FILES.from_string(text).render(template_variables), encoding="utf-8"
                 )
-            return JINJA_ENV_FOR_COMMANDS.from_string(self._description.commands[operation_name]).render(values)
+            return JINJA_ENV_FOR_COMMANDS.from_string(self._definition.commands[operation_name]).render(
+                template_variables
+            )
         except TemplateError as error:
-            raise ManagersError(f"{self._path}: {error}; docs/other-managers.md says what can be filled in") from error
+            raise ManagersError(
+                f"{self._definition_path}: {error}; docs/other-managers.md says what can be filled in"
+            ) from error
 
 
 def _format_option(value: object, name: str) -> str:

@@ -56,30 +56,32 @@ def get_selected_manager() -> str:
     return str(robot_value or os.environ.get("SAGE_MANAGERS") or DEFAULT_MANAGER_MODULE)
 
 
-def create_config_manager(path: Path) -> ConfigManager:
+def create_config_manager(config_path: Path) -> ConfigManager:
     """Create the ConfigManager of the implementation under test.
 
     Raises ManagersError if the implementation lacks a required class or method.
     """
     if get_selected_manager().endswith(YAML_SUFFIXES):
-        return ConfigManager(path)
-    manager: ConfigManager = _import_manager_class("ConfigManager")(path)
+        return ConfigManager(config_path)
+    manager: ConfigManager = _import_manager_class("ConfigManager")(config_path)
     _require_methods(manager, "ConfigManager", REQUIRED_CONFIG_METHODS)
     return manager
 
 
-def create_cluster_manager(path: Path, report: ProgressCallback) -> ClusterManager:
+def create_cluster_manager(config_path: Path, report: ProgressCallback) -> ClusterManager:
     """Create the ClusterManager of the implementation under test.
 
     During an operation, ``report`` is called with a node's name and its new state. Raises ManagersError if the
     implementation lacks a required class or method.
     """
     if get_selected_manager().endswith(YAML_SUFFIXES):
-        return cast(ClusterManager, CommandBasedManager(Path(get_selected_manager()), ConfigManager(path), report))
-    manager: ClusterManager = _import_manager_class("ClusterManager")(create_config_manager(path), report=report)
+        return cast(
+            ClusterManager, CommandBasedManager(Path(get_selected_manager()), ConfigManager(config_path), report)
+        )
+    manager: ClusterManager = _import_manager_class("ClusterManager")(create_config_manager(config_path), report=report)
     _require_methods(manager, "ClusterManager", (*REQUIRED_CLUSTER_METHODS, *REQUIRED_SUBMANAGER_METHODS))
-    for part, method_names in REQUIRED_SUBMANAGER_METHODS.items():
-        _require_methods(getattr(manager, part), f"ClusterManager.{part}", method_names)
+    for submanager_name, method_names in REQUIRED_SUBMANAGER_METHODS.items():
+        _require_methods(getattr(manager, submanager_name), f"ClusterManager.{submanager_name}", method_names)
     return manager
 
 

@@ -48,13 +48,13 @@ class EventLogPaths:
     faults: Path
 
     @classmethod
-    def of(cls, config_path: Path, lab_directory: Path) -> EventLogPaths:
+    def for_lab(cls, config_path: Path, lab_directory: Path) -> EventLogPaths:
         """Return the journal and fault log paths for the given cluster configuration file and lab directory."""
         return cls(Journal(config_path).path, lab_directory / fault_events.EVENT_LOG_FILE_NAME)
 
 
 def collect(
-    lab: Lab, directory: Path, start_time: float, names: Collection[str] = tuple(COMMAND_BY_EVIDENCE_FILE)
+    lab: Lab, directory: Path, start_time: float, file_names: Collection[str] = tuple(COMMAND_BY_EVIDENCE_FILE)
 ) -> None:
     """Write the state of every node into ``directory``. For an unreachable node, write the error instead.
 
@@ -63,7 +63,7 @@ def collect(
 
     def collect_from_node(node: str) -> None:
         (directory / node).mkdir(parents=True, exist_ok=True)
-        for name in names:
+        for name in file_names:
             try:
                 script = COMMAND_BY_EVIDENCE_FILE[name].replace("{seconds}", f"{time.monotonic() - start_time + 1:.0f}")
                 result = lab.run(node, ["sh", "-c", script], timeout=EVIDENCE_COMMAND_TIMEOUT_SECONDS)
@@ -78,8 +78,8 @@ def collect(
 
 def copy_event_logs(lab: Lab, directory: Path) -> None:
     """Copy the most recent part of the operation journal and of the fault event log into ``directory``."""
-    files = EventLogPaths.of(lab.config_path, lab.directory)
-    _copy_file_tails({"journal.jsonl": files.journal, "faults.jsonl": files.faults}, directory)
+    event_logs = EventLogPaths.for_lab(lab.config_path, lab.directory)
+    _copy_file_tails({"journal.jsonl": event_logs.journal, "faults.jsonl": event_logs.faults}, directory)
 
 
 def copy_configuration_and_log(lab: Lab, directory: Path) -> None:
@@ -88,7 +88,7 @@ def copy_configuration_and_log(lab: Lab, directory: Path) -> None:
     _copy_file_tails({"configuration.yaml": lab.config_path, "supervisor.log": log}, directory)
 
 
-def _copy_file_tails(files: Mapping[str, Path], directory: Path) -> None:
-    for name, path in files.items():
+def _copy_file_tails(sources_by_name: Mapping[str, Path], directory: Path) -> None:
+    for name, path in sources_by_name.items():
         if path.exists():
             (directory / name).write_bytes(path.read_bytes()[-MAX_FILE_BYTES:])

@@ -23,19 +23,19 @@ class StallMonitor(threading.Thread):
     def __init__(self, get_starved_seconds: Callable[[], float] = float) -> None:
         super().__init__(name="pulse", daemon=True)
         self._stop_requested = threading.Event()
-        self._longest_stall = self._stalled_seconds = 0.0
-        self._starved_seconds = get_starved_seconds
+        self._longest_stall_seconds = self._stalled_seconds = 0.0
+        self._get_starved_seconds = get_starved_seconds
         self._last_wakeup = time.monotonic()
         self._samples = deque([(self._last_wakeup, get_starved_seconds(), 0.0)], maxlen=MAX_SAMPLES)
 
     def run(self) -> None:
         while not self._stop_requested.wait(WAKEUP_INTERVAL_SECONDS):
             now = time.monotonic()
-            delay, self._last_wakeup = now - self._last_wakeup - WAKEUP_INTERVAL_SECONDS, now
-            self._longest_stall = max(self._longest_stall, delay)
-            self._stalled_seconds += delay if delay > STALL_THRESHOLD_SECONDS else 0.0
+            seconds_late, self._last_wakeup = now - self._last_wakeup - WAKEUP_INTERVAL_SECONDS, now
+            self._longest_stall_seconds = max(self._longest_stall_seconds, seconds_late)
+            self._stalled_seconds += seconds_late if seconds_late > STALL_THRESHOLD_SECONDS else 0.0
             if now - self._samples[-1][0] >= SAMPLE_INTERVAL_SECONDS:
-                self._samples.append((now, self._starved_seconds(), self._stalled_seconds))
+                self._samples.append((now, self._get_starved_seconds(), self._stalled_seconds))
 
     def stop(self) -> None:
         self._stop_requested.set()
@@ -43,11 +43,11 @@ class StallMonitor(threading.Thread):
 
     def reset_longest_stall(self) -> None:
         """Start a new measurement by resetting the longest recorded stall to zero."""
-        self._longest_stall = 0.0
+        self._longest_stall_seconds = 0.0
 
     def get_longest_stall_seconds(self) -> float:
         """Return the duration in seconds of the longest stall since `reset_longest_stall` was called."""
-        return self._longest_stall
+        return self._longest_stall_seconds
 
     def subtract_stall_and_starvation_time(self, start_time: float, seconds: float) -> float:
         """Return the length of an interval in seconds, minus the time lost to host stalls and CPU starvation.
@@ -74,4 +74,4 @@ class StallMonitor(threading.Thread):
             - initial_stalled_seconds
             + (seconds_since_wakeup if seconds_since_wakeup > STALL_THRESHOLD_SECONDS else 0.0)
         )
-        return max(self._starved_seconds() - initial_starved_seconds, stall_seconds)
+        return max(self._get_starved_seconds() - initial_starved_seconds, stall_seconds)

@@ -38,12 +38,12 @@ class LogOffsets:
     The output of the most recent job is stored here too, because Ray does not write it to a log.
     """
 
-    sizes: dict[str, Mapping[str, int]] = field(default_factory=dict)
+    log_sizes_by_node: dict[str, Mapping[str, int]] = field(default_factory=dict)
     job_output: str = ""
 
     def save_log_sizes(self, node: Machine, ray_directory: str) -> None:
         """Save the current sizes of the node's logs, so that `search_new_lines` searches only newer lines."""
-        self.sizes[node.name] = self._run_search_script(node, ray_directory, "")["sizes"]
+        self.log_sizes_by_node[node.name] = self._run_search_script(node, ray_directory, "")["sizes"]
 
     def search_new_lines(self, node: Machine, ray_directory: str, text: str) -> str:
         """Search a node's logs for ``text``, skipping the lines that were written before `save_log_sizes` was called.
@@ -57,5 +57,5 @@ class LogOffsets:
         return redact(str(self._run_search_script(node, ray_directory, text)["found"] or ""))
 
     def _run_search_script(self, node: Machine, ray_directory: str, text: str) -> Any:  # noqa: ANN401 - parsed JSON
-        request = {"directory": ray_directory, "text": text, "offsets": self.sizes.get(node.name, {})}
+        request = {"directory": ray_directory, "text": text, "offsets": self.log_sizes_by_node.get(node.name, {})}
         return json.loads(node.run([node.python, "-c", SEARCH_SCRIPT], user="sage", stdin=json.dumps(request)).stdout)

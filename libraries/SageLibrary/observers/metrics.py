@@ -25,8 +25,8 @@ def scrape_metrics(node: Machine, ray_directory: str, token: str = "") -> list[S
     """
     port = read_raylet_option(node, "metrics-export-port")
     if not port.isdigit() or not int(port):  # the agent chose a port and wrote it to a file
-        file = f"{ray_directory}/session_latest/metrics_export_port_{read_raylet_option(node, 'node_id')}"
-        port = node.run(["cat", file]).stdout.strip()
+        port_file = f"{ray_directory}/session_latest/metrics_export_port_{read_raylet_option(node, 'node_id')}"
+        port = node.run(["cat", port_file]).stdout.strip()
     if not port.isdigit():
         return []
     connection = http.client.HTTPConnection(
@@ -58,9 +58,9 @@ def sum_metric(metric: Metric, samples: Iterable[Sample]) -> float | str:
     ]:
         return sum(matching_values)
     if samples_with_name:
-        values = {
+        existing_labels = {
             f'{name}="{candidate.labels.get(name, "")}"' for candidate in samples_with_name for name in metric.labels
         }
-        return f"absent with these labels; it has {', '.join(sorted(values)[:8])}"
+        return f"absent with these labels; it has {', '.join(sorted(existing_labels)[:8])}"
     similar_names = difflib.get_close_matches(metric.name, {sample.name for sample in samples}, n=1)
     return f"absent; the nearest name is {similar_names[0]}" if similar_names else "absent"

@@ -15,7 +15,7 @@ from sage_cluster import ClusterStatus, ConfigManager, NodeResult, NodeState, Op
 from sage_cluster.coordination.membership import Membership
 from sage_cluster.state.paths import StatePaths
 from sage_cluster.state.writing import get_lock_path
-from SageLibrary.observers.process_table import NodeRayState, Snapshot
+from SageLibrary.observers.process_table import NodeRayState, RayStateByNode
 from SageLibrary.waiting import POLL_SECONDS
 
 EXPECTED_HEAD_POSITION_BY_OPERATION = {"start cluster": 0, "stop cluster": -1}
@@ -45,7 +45,7 @@ PROCESS_CHECK_BY_NODE_STATE: Mapping[NodeState, Callable[[NodeRayState], bool]] 
 
 
 def find_node_mismatches(
-    result: OperationResult, snapshot_before: Snapshot | None, snapshot_after: Snapshot
+    result: OperationResult, snapshot_before: RayStateByNode | None, snapshot_after: RayStateByNode
 ) -> Iterator[str]:
     """Yield a message for each mismatch between an operation's result and the actual state of the nodes.
 
@@ -127,11 +127,11 @@ def _find_mismatches_on_node(
 
 
 def find_journal_mismatches(
-    result: OperationResult, events: Sequence[Mapping[str, Any]], seconds: float
+    result: OperationResult, events: Sequence[Mapping[str, Any]], elapsed_seconds: float
 ) -> Iterator[str]:
     """Yield a message for each mismatch between an operation's result and its journal events.
 
-    ``seconds`` is the time that has passed since the operation began.
+    ``elapsed_seconds`` is the time that has passed since the operation began.
     """
     operation_events = [event for event in events if event.get("operation") == result.operation]
     if result.dry_run and not operation_events:  # the operation was read-only
@@ -147,11 +147,13 @@ def find_journal_mismatches(
     if result_event["error"] == result.error and result_event["success"] != result.success:
         yield f"its success in the journal was {result_event['success']}, should be {result.success}"
     max_node_seconds = max([node.elapsed for node in result.nodes], default=0.0)
-    if not max_node_seconds - TIMING_TOLERANCE_SECONDS <= result.elapsed <= seconds + TIMING_TOLERANCE_SECONDS:
-        yield f"it reported {result.elapsed:.1f} s, should be between {max_node_seconds:.1f} and {seconds:.1f} s"
+    if not max_node_seconds - TIMING_TOLERANCE_SECONDS <= result.elapsed <= elapsed_seconds + TIMING_TOLERANCE_SECONDS:
+        yield (
+            f"it reported {result.elapsed:.1f} s, should be between {max_node_seconds:.1f} and {elapsed_seconds:.1f} s"
+        )
 
 
-def find_status_mismatches(status: ClusterStatus, snapshot: Snapshot) -> Iterator[str]:
+def find_status_mismatches(status: ClusterStatus, snapshot: RayStateByNode) -> Iterator[str]:
     """Yield a message for each mismatch between the reported cluster status and the processes on the nodes."""
     for node in status.nodes:
         if node.name not in snapshot:
@@ -214,8 +216,11 @@ def _iter_local_state_mismatches(
             f"the supervisors were the processes {supervisor_pids}, "
             f"should be {min_supervisors if min_supervisors == max_supervisors else 'one at most'}"
         )
-    if attached_pids := [pid for pid in supervisor_pids if not _is_session_leader(pid)]:
-        yield f"the supervisors that end with the terminal they were started from were {attached_pids}, should be none"
+    if terminal_bound_pids := [pid for pid in supervisor_pids if not _is_session_leader(pid)]:
+        yield (
+            f"the supervisors that end with the terminal they were started from were {terminal_bound_pids}, "
+            "should be none"
+        )
     if leftovers := find_leftover_files(config.path):
         yield f"the files left beside the configuration were {leftovers}, should be none"
 

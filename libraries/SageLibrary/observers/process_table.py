@@ -53,8 +53,8 @@ class NodeRayState:
     @classmethod
     def parse(cls, text: str) -> NodeRayState:
         """Parse the output of `LIST_RAY_STATE_SCRIPT`."""
-        processes, _, directories = text.partition("\n\n")
-        lines = processes.splitlines()
+        process_listing, _, file_listing = text.partition("\n\n")
+        lines = process_listing.splitlines()
         programs = [(PurePath(line.split(maxsplit=1)[0]).name, line) for line in lines if line.strip()]
         return cls(
             raylets=tuple(
@@ -63,18 +63,18 @@ class NodeRayState:
                 if name == "raylet"
             ),
             gcs_server_count=sum(name == "gcs_server" for name, _ in programs),
-            sessions=frozenset(_SESSION_NAME_PATTERN.findall(processes)),
-            directories=frozenset(PurePath(line).name for line in directories.splitlines() if "/" in line),
-            is_writable_by_others=directories.startswith("open\n"),
-            files=frozenset(re.findall(r"^file (.+)$", directories, re.MULTILINE)),
+            sessions=frozenset(_SESSION_NAME_PATTERN.findall(process_listing)),
+            directories=frozenset(PurePath(line).name for line in file_listing.splitlines() if "/" in line),
+            is_writable_by_others=file_listing.startswith("open\n"),
+            files=frozenset(re.findall(r"^file (.+)$", file_listing, re.MULTILINE)),
         )
 
 
-Snapshot = Mapping[str, NodeRayState | None]
+RayStateByNode = Mapping[str, NodeRayState | None]
 """Ray's state by node name; None for a node that is off or frozen."""
 
 
-def snapshot_nodes(lab: Lab, temp_dirs: Mapping[str, str]) -> Snapshot:
+def snapshot_nodes(lab: Lab, temp_dirs: Mapping[str, str]) -> RayStateByNode:
     """Inspect Ray's processes and files on all nodes in parallel.
 
     ``temp_dirs`` maps each node name to Ray's temp directory on that node.

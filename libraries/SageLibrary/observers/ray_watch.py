@@ -37,24 +37,26 @@ QUERY_ERRORS = (OSError, http.client.HTTPException, ValueError, KeyError, TypeEr
 
 
 def query_nodes(
-    address: str, port: int, token: str = "", seconds: float = QUERY_TIMEOUT_SECONDS
+    address: str, port: int, token: str = "", timeout_seconds: float = QUERY_TIMEOUT_SECONDS
 ) -> list[dict[str, Any]]:
     """Fetch the list of nodes from Ray's dashboard. Each entry includes ``node_ip`` and ``state``.
 
     ``token`` is the cluster's authentication token, if any. Raises one of the errors in `QUERY_ERRORS` on failure.
     """
-    with socket.create_connection((address, port), seconds) as connection:
+    with socket.create_connection((address, port), timeout_seconds) as connection:
         return _fetch_nodes_from_dashboard(connection, f"{address}:{port}", token)
 
 
-def query_dashboard(lab: Lab, config: ConfigManager, seconds: float = QUERY_TIMEOUT_SECONDS) -> list[dict[str, Any]]:
+def query_dashboard(
+    lab: Lab, config: ConfigManager, timeout_seconds: float = QUERY_TIMEOUT_SECONDS
+) -> list[dict[str, Any]]:
     """Fetch the list of nodes from Ray's dashboard, using the configured address and token.
 
     Unlike `query_nodes`, this connects over the lab's management network and not over the cluster's network.
     """
-    path = config.get("cluster.auth_token_path")
-    token = read_token(Path(path).expanduser()) if path else ""
-    with connect_to_dashboard(lab, config, seconds) as connection:
+    token_path = config.get("cluster.auth_token_path")
+    token = read_token(Path(token_path).expanduser()) if token_path else ""
+    with connect_to_dashboard(lab, config, timeout_seconds) as connection:
         return _fetch_nodes_from_dashboard(connection, LOOPBACK_ADDRESS, token)
 
 
@@ -70,7 +72,7 @@ def _fetch_nodes_from_dashboard(connection: socket.socket, host: str, token: str
     return rows
 
 
-def _fetch_nodes_from_gcs(address: str, port: int, seconds: float) -> list[dict[str, Any]]:
+def _fetch_nodes_from_gcs(address: str, port: int, timeout_seconds: float) -> list[dict[str, Any]]:
     """Fetch the list of nodes directly from the GCS, in the same format as `query_nodes`.
 
     Ray's gRPC stubs are used, so that this check shares no code with the cluster managers under test.
@@ -79,7 +81,9 @@ def _fetch_nodes_from_gcs(address: str, port: int, seconds: float) -> list[dict[
     messages, stubs = (import_module(f"ray.core.generated.gcs_service_{name}") for name in ("pb2", "pb2_grpc"))
     with grpc.insecure_channel(f"{address}:{port}", options=[("grpc.enable_http_proxy", 0)]) as channel:
         try:
-            reply = stubs.NodeInfoGcsServiceStub(channel).GetAllNodeInfo(messages.GetAllNodeInfoRequest(), seconds)
+            reply = stubs.NodeInfoGcsServiceStub(channel).GetAllNodeInfo(
+                messages.GetAllNodeInfoRequest(), timeout_seconds
+            )
         except grpc.RpcError as error:
             raise ConnectionError(f"the GCS at {address}:{port} does not answer: {error.details()}") from error
     return [
@@ -87,7 +91,9 @@ def _fetch_nodes_from_gcs(address: str, port: int, seconds: float) -> list[dict[
     ]
 
 
-def query_alive_nodes(lab: Lab, config: ConfigManager, seconds: float = QUERY_TIMEOUT_SECONDS) -> frozenset[str]:
+def query_alive_nodes(
+    lab: Lab, config: ConfigManager, timeout_seconds: float = QUERY_TIMEOUT_SECONDS
+) -> frozenset[str]:
     """Return the names of the nodes that Ray reports as ALIVE.
 
     The dashboard is queried over the lab's management network. If the dashboard is disabled, the GCS is queried
@@ -95,11 +101,13 @@ def query_alive_nodes(lab: Lab, config: ConfigManager, seconds: float = QUERY_TI
     """
     head = lab.node("head")
     if config.get("head.dashboard") is False:
-        rows = _fetch_nodes_from_gcs(head.cluster_address, int(config.get("head.head_port")), seconds)
+        node_records = _fetch_nodes_from_gcs(head.cluster_address, int(config.get("head.head_port")), timeout_seconds)
     else:
-        rows = query_dashboard(lab, config, seconds)
-    names = {node.cluster_address: node.name for node in lab.nodes}
-    return frozenset(names.get(str(row["node_ip"]), str(row["node_ip"])) for row in rows if row["state"] == ALIVE)
+        node_records = query_dashboard(lab, config, timeout_seconds)
+    names_by_address = {node.cluster_address: node.name for node in lab.nodes}
+    return frozenset(
+        names_by_address.get(str(row["node_ip"]), str(row["node_ip"])) for row in node_records if row["state"] == ALIVE
+    )
 
 
 class RayNodeMonitor(threading.Thread):
@@ -108,20 +116,20 @@ class RayNodeMonitor(threading.Thread):
     def __init__(
         self,
         query: Callable[[], list[dict[str, Any]]],
-        names: dict[str, str],
+        names_by_address: dict[str, str],
         report: Callable[[RayObservation], None],
     ) -> None:
         """Initialise the polling thread.
 
-        ``query`` returns the list of nodes in the format of `query_dashboard`. ``names`` maps IP addresses to node
-        names.
+        ``query`` returns the list of nodes in the format of `query_dashboard`. ``names_by_address`` maps IP addresses
+        to node names.
         """
         super().__init__(name="ray-watch", daemon=True)
-        self._query = query
-        self._names = names
-        self._report = report
-        self._states: dict[str, str] = {}
-        self._last_query_time = time.monotonic()
+        self._query_nodes = query
+        self._names_by_address = names_by_address
+        self._report_observation = report
+        self._states_by_node_id: dict[str, str] = {}
+        self._last_response_time = time.monotonic()
         self._stop_requested = threading.Event()
 
     def stop(self) -> None:
@@ -138,9 +146,9 @@ class RayNodeMonitor(threading.Thread):
         """
         for row in node_records:
             node_id, state = str(row["node_id"]), str(row["state"])
-            if self._states.get(node_id) == state:
+            if self._states_by_node_id.get(node_id) == state:
                 continue
-            self._states[node_id] = state
+            self._states_by_node_id[node_id] = state
             changed_at = response_time
             if state == DEAD and row.get("end_time_ms"):
                 # Ray's timestamp is more precise than polling, but it comes from the head's clock. To guard against
@@ -150,14 +158,16 @@ class RayNodeMonitor(threading.Thread):
                     response_time,
                 )
             address = str(row["node_ip"])
-            self._report(RayObservation(self._names.get(address, address), node_id, state, changed_at))
+            self._report_observation(
+                RayObservation(self._names_by_address.get(address, address), node_id, state, changed_at)
+            )
 
     def run(self) -> None:
         while not self._stop_requested.wait(scale_seconds(POLL_SECONDS)):
             try:
-                rows = self._query()
+                node_records = self._query_nodes()
                 response_time = time.monotonic()
-                self.report_state_changes(rows, self._last_query_time, response_time, time.time())
+                self.report_state_changes(node_records, self._last_response_time, response_time, time.time())
             except QUERY_ERRORS:
                 continue  # nothing is lost: the next response says when each node died
-            self._last_query_time = response_time
+            self._last_response_time = response_time

@@ -14,7 +14,7 @@ class ResidueCheck:
     """Takes a snapshot of all nodes before a suite's first test and after each test."""
 
     def __init__(self) -> None:
-        self._snapshot_key = ("", "")
+        self._snapshot_lab_and_suite = ("", "")
         self._last_snapshot: Residue | LabError | None = None
         self.allows_files = False
         """Whether to ignore new files. Set while a user's application keeps packages, logs and data on the nodes."""
@@ -24,9 +24,9 @@ class ResidueCheck:
 
         If the snapshot fails, the error is raised later, by `heal_and_find_leaks`.
         """
-        if self._snapshot_key == (lab.name, suite) and not isinstance(self._last_snapshot, LabError):
+        if self._snapshot_lab_and_suite == (lab.name, suite) and not isinstance(self._last_snapshot, LabError):
             return
-        self._snapshot_key = lab.name, suite
+        self._snapshot_lab_and_suite = lab.name, suite
         try:
             self._last_snapshot = snapshot(lab)
         except LabError as error:

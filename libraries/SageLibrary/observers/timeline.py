@@ -27,13 +27,13 @@ class Timeline:
 
     def __init__(self) -> None:
         self._observations: list[Observation] = []
-        self._marks: list[TimelineMarker] = []
+        self._markers: list[TimelineMarker] = []
         self.ray: list[RayObservation] = []
         """The node states that Ray reported during the whole run."""
-        self.measures: dict[str, list[float]] = {}
+        self.durations_by_name: dict[str, list[float]] = {}
         """The durations measured during the whole run, in seconds, by name."""
-        self._limits: dict[str, tuple[float, FaultTimeLimits]] = {}
-        self._work: list[WorkloadStatistics] = []
+        self._time_limits_by_fault_id: dict[str, tuple[float, FaultTimeLimits]] = {}
+        self._workload_statistics: list[WorkloadStatistics] = []
         self._outputs: list[ApplicationOutput] = []
         self._in_test = False
         self.test_start_time = time.monotonic()
@@ -48,7 +48,7 @@ class Timeline:
         The node states reported by Ray are kept, because Ray may detect a fault only after the suite has ended.
         """
         self._observations.clear()
-        self._marks.clear()
+        self._markers.clear()
         if not self._in_test:
             self.test_start_time = time.monotonic()
 
@@ -63,21 +63,21 @@ class Timeline:
         self._in_test = False
         self._outputs = [output for output in self._outputs if output.at < self.test_start_time]
 
-    def record(self, node: str, state: str) -> None:
+    def record_node_state(self, node: str, state: str) -> None:
         now = time.monotonic()
         self._observations.append(Observation(node, state, now))
         if state in PLANNED_STOP_STATES:
             self.ray.append(RayObservation(node, "", STOPPED, now))
 
-    def states(self) -> dict[str, str]:
+    def get_latest_states(self) -> dict[str, str]:
         """Return the latest state of each node, in the order in which the nodes were first observed."""
         return {observation.node: observation.state for observation in self._observations}
 
-    def record_duration(self, what: str, seconds: float) -> None:
-        self.measures.setdefault(what, []).append(seconds)
+    def record_duration(self, name: str, seconds: float) -> None:
+        self.durations_by_name.setdefault(name, []).append(seconds)
 
     def record_workload_statistics(self, statistics: WorkloadStatistics) -> None:
-        self._work.append(statistics)
+        self._workload_statistics.append(statistics)
 
     def record_output(self, name: str, text: str) -> None:
         """Store the last lines of an application's output for the failure report.
@@ -87,52 +87,66 @@ class Timeline:
         """
         self._outputs.append(ApplicationOutput.from_text(name, text, time.monotonic()))
 
-    def get_outputs_since(self, begin: float) -> tuple[ApplicationOutput, ...]:
-        """Return the outputs recorded since the monotonic time ``begin``, oldest first."""
-        return tuple(output for output in self._outputs if output.at >= begin)
+    def get_outputs_since(self, start_time: float) -> tuple[ApplicationOutput, ...]:
+        """Return the outputs recorded since the monotonic time ``start_time``, oldest first."""
+        return tuple(output for output in self._outputs if output.at >= start_time)
 
-    def record_fault_time_limits(self, fault: str, noticed: float | None, repaired: float) -> None:
+    def record_fault_time_limits(
+        self, fault_id: str, max_detection_seconds: float | None, max_repair_seconds: float
+    ) -> None:
         """Record how quickly a fault is expected to be detected and repaired.
 
-        ``noticed`` is the limit for detection, in seconds from the start of the fault. It is None if there is no
-        supervisor. ``repaired`` is the limit for the repair, in seconds from the end of the fault.
+        ``max_detection_seconds`` is the limit for detection, in seconds from the start of the fault. It is None if
+        there is no supervisor. ``max_repair_seconds`` is the limit for the repair, in seconds from the end of the
+        fault.
         """
-        self._limits[fault] = time.monotonic(), FaultTimeLimits(noticed, repaired)
+        self._time_limits_by_fault_id[fault_id] = (
+            time.monotonic(),
+            FaultTimeLimits(max_detection_seconds, max_repair_seconds),
+        )
 
-    def record_table_row_failure(self, begin: float) -> None:
+    def record_table_row_failure(self, start_time: float) -> None:
         """Record that one row of a table-driven test has failed.
 
-        ``begin`` is the monotonic time at which the row started. The ``failed`` flag is set on every
+        ``start_time`` is the monotonic time at which the row started. The ``failed`` flag is set on every
         `ApplicationOutput` and `FaultTimeLimits` object recorded since then.
         """
         for index, output in enumerate(self._outputs):
-            if output.at >= begin:
+            if output.at >= start_time:
                 self._outputs[index] = replace(output, failed=True)
-        for fault, (recorded_at, limits) in self._limits.items():
-            if recorded_at >= begin:
-                self._limits[fault] = recorded_at, replace(limits, failed=True)
+        for fault_id, (recorded_at, limits) in self._time_limits_by_fault_id.items():
+            if recorded_at >= start_time:
+                self._time_limits_by_fault_id[fault_id] = recorded_at, replace(limits, failed=True)
 
     def add_marker(self, text: str) -> None:
         """Record an event that concerns all nodes, such as the start of a test."""
-        self._marks.append(TimelineMarker(text, time.monotonic()))
+        self._markers.append(TimelineMarker(text, time.monotonic()))
 
-    def recording(
-        self, begin: float | None = None, journal: Path | None = None, faults: Path | None = None
+    def get_recording(
+        self, start_time: float | None = None, journal_path: Path | None = None, fault_log_path: Path | None = None
     ) -> Recording:
-        """Return everything that was recorded since the monotonic time ``begin``.
+        """Return everything that was recorded since the monotonic time ``start_time``.
 
-        By default, the recording starts at the first observation. If ``journal`` and ``faults`` are given, the
-        operations, the supervisor's node states and the faults are read from those files and included.
+        By default, the recording starts at the first observation. If ``journal_path`` and ``fault_log_path`` are given,
+        the operations, the supervisor's node states and the faults are read from those files and included.
         """
         now = time.monotonic()
-        limits = {fault: fault_limits for fault, (_, fault_limits) in self._limits.items()}
-        if begin is None:
-            begin = min(
-                [observation.at for observation in self._observations] + [marker.at for marker in self._marks],
+        limits = {fault: fault_limits for fault, (_, fault_limits) in self._time_limits_by_fault_id.items()}
+        if start_time is None:
+            start_time = min(
+                [observation.at for observation in self._observations] + [marker.at for marker in self._markers],
                 default=now,
             )
         return build_recording(
-            begin, now, self._observations, self._marks, journal, faults, limits, self.ray, self._work
+            start_time,
+            now,
+            self._observations,
+            self._markers,
+            journal_path,
+            fault_log_path,
+            limits,
+            self.ray,
+            self._workload_statistics,
         )
 
     def render_html_chart(self) -> str:
@@ -140,4 +154,4 @@ class Timeline:
 
         Return an empty string if no node was observed.
         """
-        return render_timeline(replace(self.recording(), ray=(), work=()))
+        return render_timeline(replace(self.get_recording(), ray=(), work=()))

@@ -28,15 +28,15 @@ class BackgroundOperation:
 
     command: str
     process: subprocess.Popen[bytes]
-    answer: Path
-    progress: Path
+    result_path: Path
+    progress_path: Path
 
     def read_progress_output(self) -> str:
-        return self.progress.read_text(encoding="utf-8", errors="replace")
+        return self.progress_path.read_text(encoding="utf-8", errors="replace")
 
-    def result(self) -> OperationResult:
+    def read_result(self) -> OperationResult:
         """Return the operation's result. If the operation was rejected, the result contains only an error message."""
-        result_json = self.answer.read_text(encoding="utf-8")
+        result_json = self.result_path.read_text(encoding="utf-8")
         return parse_operation_result(
             result_json, self.command, self.read_progress_output() or f"it ended with status {self.process.poll()}"
         )
@@ -92,7 +92,7 @@ class BackgroundOperations:
         operation = self.get_last_operation()
         operation.wait(timeout)
         logger.info(operation.read_progress_output())
-        return store_result(self._context, operation.result())
+        return store_result(self._context, operation.read_result())
 
     def kill_all(self) -> None:
         """Kill all operations that are still running."""

@@ -22,15 +22,15 @@ CLI_ENV_VARS = {"SAGE_CONFIG": NONEXISTENT_CONFIG_PATH, "VISUAL": "true", "EDITO
 """The environment variables for `sage-cluster` commands. The editor is set to a program that does nothing."""
 
 
-def run_cli_command(context: Context, command: str, config: Path | None = None) -> Result:
+def run_cli_command(context: Context, command: str, config_path: Path | None = None) -> Result:
     """Run a `sage-cluster` command in this process, and return its result.
 
-    ``config`` defaults to the lab's configuration file. Raises AssertionError if the command crashes.
+    ``config_path`` defaults to the lab's configuration file. Raises AssertionError if the command crashes.
     """
     # Use a symlink, to check that it selects the same cluster as the configuration file itself.
     config_symlink = context.get_results_directory() / "link-to-config.yaml"
     config_symlink.unlink(missing_ok=True)
-    config_symlink.symlink_to((config or context.lab.config_path).absolute())
+    config_symlink.symlink_to((config_path or context.lab.config_path).absolute())
     result = CliRunner(env=CLI_ENV_VARS).invoke(main, ["--config", str(config_symlink), *shlex.split(command)])
     logger.info(f"sage-cluster {command}\nstatus {result.exit_code}\n{result.output}")
     if result.exception and not isinstance(result.exception, SystemExit):
@@ -38,39 +38,43 @@ def run_cli_command(context: Context, command: str, config: Path | None = None) 
     return result
 
 
-def check_command_result(context: Context, config: Path, status: int, command: str, *parts: str) -> None:
+def check_command_result(
+    context: Context, config_path: Path, expected_status: int, command: str, *expected_texts: str
+) -> None:
     """Run a `sage-cluster` command, and check its exit status and output.
 
-    Raises AssertionError unless the command exits with ``status`` and every string in ``parts`` appears in its output
-    or warnings.
+    Raises AssertionError unless the command exits with ``expected_status`` and every string in ``expected_texts``
+    appears in its output or warnings.
     """
     with warnings.catch_warnings(record=True) as caught_warnings:
         warnings.simplefilter("always")
-        result = run_cli_command(context, command, config)
-    if result.exit_code != status:
-        raise AssertionError(f"the status of '{command}' was {result.exit_code}, should be {status}:\n{result.output}")
+        result = run_cli_command(context, command, config_path)
+    if result.exit_code != expected_status:
+        raise AssertionError(
+            f"the status of '{command}' was {result.exit_code}, should be {expected_status}:\n{result.output}"
+        )
     output = "\n".join([result.output, *(str(warning.message) for warning in caught_warnings)])
-    missing_parts = [part for part in parts if part not in output]
+    missing_parts = [part for part in expected_texts if part not in output]
     if missing_parts or "Traceback" in output:
         raise AssertionError(f"'{command}' printed '{output}', should contain {missing_parts} and no traceback")
     # An operation's result goes to standard output even if it failed.
     stderr_may_be_empty = (
-        not status or "FAILED" in result.stdout or COMMANDS_WITH_ERRORS_ON_STDOUT & {*shlex.split(command)}
+        not expected_status or "FAILED" in result.stdout or COMMANDS_WITH_ERRORS_ON_STDOUT & {*shlex.split(command)}
     )
     if not stderr_may_be_empty and not result.stderr.strip():
         raise AssertionError(f"'{command}' printed its error on standard output, should be on standard error")
 
 
-def parse_operation_result(output: str, command: str, error: str) -> OperationResult:
+def parse_operation_result(output: str, command: str, fallback_error: str) -> OperationResult:
     """Parse the output of `sage-cluster --json` into an operation result.
 
     If the operation was rejected, the result contains only an error message. If there is no valid output, for example
-    because the command was killed, ``error`` is used as the message.
+    because the command was killed, ``fallback_error`` is used as the message.
     """
     try:
         result = json.loads(output)
     except ValueError:
-        return OperationResult(command, error=error)
+        return OperationResult(command, error=fallback_error)
     if "nodes" not in result:
         return OperationResult(command, error=result["error"])
     nodes = tuple(NodeResult(**node) for node in result["nodes"])

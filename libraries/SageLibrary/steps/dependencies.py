@@ -72,7 +72,7 @@ def restore_dependencies(context: Context) -> None:
     """
     for server in context.dependencies.values():
         if not any(server.node.name in fault.targets for fault in active(context.lab)):
-            server.restore()
+            server.restart_if_stopped()
 
 
 def make_traffic_detector(servers: Sequence[DependencyServer]) -> Callable[[], bool]:

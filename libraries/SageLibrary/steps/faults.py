@@ -18,7 +18,7 @@ from SageLibrary.context import Context
 from SageLibrary.steps.dependencies import get_targeted_dependencies, restore_dependencies
 from SageLibrary.waiting import scale_seconds
 
-Options = Mapping[str, object]
+FaultOptions = Mapping[str, object]
 LOCK_WAIT_SECONDS = 60.0
 """How long an operation waits for the cluster lock, which the supervisor holds during a repair."""
 
@@ -39,7 +39,7 @@ def skip_unless_faults_supported(context: Context, faults: Faults) -> None:
 
 
 def notify_observers_and_inject(
-    context: Context, kind: FaultKind, target: Target, duration: timedelta, options: Options | None = None
+    context: Context, kind: FaultKind, target: Target, duration: timedelta, options: FaultOptions | None = None
 ) -> Fault:
     """Notify the registered fault observers, and then inject a fault into the target's nodes.
 
@@ -68,7 +68,7 @@ def inject_and_heal(
     faults: Faults,
     target: Target,
     duration: timedelta,
-    options: Options,
+    options: FaultOptions,
     run_during_fault: Callable[[], object] = lambda: None,
 ) -> list[recording.Fault]:
     """Inject faults in parallel, wait for ``duration``, and heal them. Return a record of each fault.
@@ -84,7 +84,7 @@ def inject_and_heal(
         sleep_until_elapsed(start_time, duration)
         return []
     skip_unless_faults_supported(context, faults)
-    fault_options = group_options_by_fault(faults.names, options)
+    options_by_fault = group_options_by_fault(faults.names, options)
     planned_injections = [
         (name, fault_target.nodes(context.lab.nodes), fault_target)
         for name, fault_target in faults.pair_with_targets(target)
@@ -94,23 +94,23 @@ def inject_and_heal(
     injected_faults: list[Fault] = []
 
     def inject_fault(name: str, nodes: list[str], fault_target: Target) -> None:
-        values = _get_dependency_fault_options(context, name, fault_target) | fault_options[name]
-        injected_faults.append(inject_on_nodes(context, FaultKind(name), nodes, duration, values))
+        option_values = _get_dependency_fault_options(context, name, fault_target) | options_by_fault[name]
+        injected_faults.append(inject_on_nodes(context, FaultKind(name), nodes, duration, option_values))
 
     with ThreadPoolExecutor() as pool:
         restart_futures = [
             pool.submit(_run_rolling_restart, context, nodes)
             for name, nodes, _ in planned_injections
-            if name not in fault_options
+            if name not in options_by_fault
         ]
         try:
             # Faults on the same node are injected in turn, because each must verify its own effect.
-            target_nodes = [node for name, nodes, _ in planned_injections if name in fault_options for node in nodes]
+            target_nodes = [node for name, nodes, _ in planned_injections if name in options_by_fault for node in nodes]
             with ThreadPoolExecutor(None if len(target_nodes) == len(set(target_nodes)) else 1) as injection_pool:
                 for future in [
                     injection_pool.submit(inject_fault, name, nodes, fault_target)
                     for name, nodes, fault_target in planned_injections
-                    if name in fault_options
+                    if name in options_by_fault
                 ]:
                     future.result()
             run_during_fault()
@@ -138,7 +138,7 @@ def inject_and_heal(
 
 
 def inject_on_nodes(
-    context: Context, kind: FaultKind, nodes: Sequence[str], duration: timedelta, options: Options
+    context: Context, kind: FaultKind, nodes: Sequence[str], duration: timedelta, options: FaultOptions
 ) -> Fault:
     """Inject a fault into the given nodes immediately.
 
@@ -149,9 +149,11 @@ def inject_on_nodes(
         "gcs port": context.cluster.config.get("head.head_port"),
         "temp dir": context.ray_directory(nodes[0]),
     }
-    values = {option.name: cluster_defaults[option.of_cluster] for option in kind_of(kind).options if option.of_cluster}
-    values |= group_options_by_fault([kind.value], options)[kind.value]
-    return inject(context.lab, kind, *nodes, duration=duration.total_seconds() or None, **values)
+    option_values = {
+        option.name: cluster_defaults[option.of_cluster] for option in kind_of(kind).options if option.of_cluster
+    }
+    option_values |= group_options_by_fault([kind.value], options)[kind.value]
+    return inject(context.lab, kind, *nodes, duration=duration.total_seconds() or None, **option_values)
 
 
 def _get_dependency_fault_options(context: Context, fault: str, target: Target) -> dict[str, object]:

@@ -22,7 +22,7 @@ def query_status(context: Context) -> ClusterStatus:
     """
     context.last_status = status = context.cluster.status_cluster()
     for node in status.nodes:
-        context.timeline.record(node.name, node.state.value)
+        context.timeline.record_node_state(node.name, node.state.value)
     if misreported_nodes := {node.name for node in status.nodes} & {*status.unknown_nodes}:
         raise AssertionError(
             f"the unknown nodes were {format_for_message(sorted(misreported_nodes))}, should be none that is configured"

@@ -67,11 +67,11 @@ class _FaultInjection:
     """Specifies where and when to inject faults during one run of a job, and records what was injected.
 
     ``find_target`` returns the target once the job is running work on it, and None before that. The faults are injected
-    ``delay`` seconds after the target is found.
+    ``delay_seconds`` seconds after the target is found.
     """
 
     find_target: Callable[[RunningJob], Target | None]
-    delay: float
+    delay_seconds: float
     was_delayed: bool = False
     faults: list[recording.Fault] = field(default_factory=list)
     failed_check_message: str = ""
@@ -85,7 +85,7 @@ def _took_effect_too_late(fault: recording.Fault, run: JobRun) -> bool:
     if fault.kind not in GRADUAL_FAULTS or fault.effective is None:
         return False
     start_time = fault.effective - scale_seconds(PRE_FAULT_ACTIVITY_WINDOW_SECONDS)
-    return not run.activity.was_busy(run.activity.spans, start_time, math.inf)
+    return not run.activity.was_busy(run.activity.busy_spans_by_node, start_time, math.inf)
 
 
 class SubmittedJob:
@@ -97,20 +97,20 @@ class SubmittedJob:
         Raises ApplicationError if the job fails, or InconclusiveError if the lab is too small.
         """
         self._context, self._job, self._runner = context, job, JobRunner(context, job)
-        self._hints: list[str] = []
+        self._resource_shortage_hints: list[str] = []
         self._baseline_run = run = self._runner.run(partial(self._await_job_exit, scale_seconds(timeout)), 0.0)
-        self.baseline = run.program_result
+        self.baseline_result = run.program_result
         if problem := job.describe_problem(run.program_result, RunConditions.NO_FAULT):
             message = f"the job '{job.command}' fails without any fault: {problem}"
             if run.program_result.status is None:  # the job timed out, possibly because it was starved
                 advice = f"if it needs more than {scale_seconds(timeout):g} s, raise timeout="
-                raise AssertionError(append_advice("\n".join([message, *self._hints]), advice))
+                raise AssertionError(append_advice("\n".join([message, *self._resource_shortage_hints]), advice))
             raise ApplicationError(message)
-        self._timeout = 3 * run.program_result.seconds + scale_seconds(PATIENCE_SECONDS)
-        self._control_run = cache(partial(self._runner.run, lambda _: None, self._timeout))
+        self._timeout_seconds = 3 * run.program_result.seconds + scale_seconds(PATIENCE_SECONDS)
+        self._get_control_run = cache(partial(self._runner.run, lambda _: None, self._timeout_seconds))
         self._coverage = FaultCoverage()
         self._coverage.record_components(
-            run.placement_history.get_peak_instance_counts(), run.placement_history.seconds_on_workers(run.end)
+            run.placement_history.get_peak_instance_counts(), run.placement_history.seconds_on_workers(run.end_time)
         )
         context.applications.append(self)
         context.cleanups.add(context.applications.pop)
@@ -121,10 +121,12 @@ class SubmittedJob:
         A fault can target the busiest worker or any actor on a worker. It can start at any time within the job's normal
         duration.
         """
-        actors = sorted(component.name for component in self._coverage.seconds if component.kind == ACTOR_KIND)
+        actors = sorted(
+            component.name for component in self._coverage.run_seconds_by_component if component.kind == ACTOR_KIND
+        )
         targets = [BUSIEST_WORKER, *(Target.parse(f"{NODE_OF_ACTOR} {name}") for name in actors)]
-        uses_storage = self._runner.stage.has_written_shared_files
-        return SearchSpace(targets, list(self._context.dependencies), uses_storage, self.baseline.seconds)
+        uses_storage = self._runner.staged_application.has_written_shared_files
+        return SearchSpace(targets, list(self._context.dependencies), uses_storage, self.baseline_result.seconds)
 
     def check_survival(self, row: ScenarioRow, should: Sequence[JobPromise]) -> str:
         """Run the job under the faults that ``row`` specifies, and return a summary of the result.
@@ -137,14 +139,14 @@ class SubmittedJob:
             problem = f"'{self._job.command}' was not seen to run any task or actor on the cluster"
             advice = "it has to join the cluster by ray.init(), and keep it busy for some seconds"
             raise InconclusiveError(append_advice(problem, advice))
-        checker = JobRunChecker(self._job, should, self._baseline_run, self._control_run)
+        checker = JobRunChecker(self._job, should, self._baseline_run, self._get_control_run)
         if row.faults == NO_FAULT:
             return checker.summarize_run(
                 self._run_job_and_check_outcome(row, checker, _FaultInjection(lambda _: row.target, 0.0))
             )
         if row.target != EACH_COMPONENT:
             return checker.summarize_run(self._run_with_fault_on_target(row, checker))
-        if not self._baseline_run.outcome_counts.is_complete:
+        if not self._baseline_run.outcome_counts.has_gcs_counts:
             raise InfraError(
                 append_advice(
                     UNREADABLE_FAILURE_RECORD_MESSAGE,
@@ -172,32 +174,34 @@ class SubmittedJob:
         environ = {**head_environ, **self._job.sources.environment}
         return str(environ.get(KEEPALIVE_ENV_VAR, DEFAULT_KEEPALIVE_MS))
 
-    def _await_job_exit(self, seconds: float, job: RunningJob) -> None:
-        deadline = Deadline(seconds)
+    def _await_job_exit(self, timeout_seconds: float, job: RunningJob) -> None:
+        deadline = Deadline(timeout_seconds)
         while (
             not deadline.has_expired()
             and job.driver.poll_progress(
                 min(deadline.remaining_seconds(), scale_seconds(RESOURCE_CHECK_INTERVAL_SECONDS))
             ).is_running
         ):
-            events = job.gcs.read_events()
+            events = job.gcs_monitor.read_events()
             if resource_shortage := describe_persistent_resource_shortage(events):
                 raise InconclusiveError(f"the job '{self._job.command}' does not fit this lab: {resource_shortage}")
             resource_demands = [event.details for event in events if event.name == "demand"]
-            self._hints = list(filter(None, map(describe_resource_shortage, resource_demands[-1:])))
+            self._resource_shortage_hints = list(filter(None, map(describe_resource_shortage, resource_demands[-1:])))
 
     def _run_with_fault_on_target(self, row: ScenarioRow, checker: JobRunChecker) -> JobRun:
         # A baseline with cold caches can be so slow that a later run ends within a third of its time.
-        for delay in (self._baseline_run.activity.longest_active_seconds(self._baseline_run.end) / 3, 0.0):
+        for delay_seconds in (self._baseline_run.activity.longest_active_seconds(self._baseline_run.end_time) / 3, 0.0):
             servers = get_targeted_dependencies(self._context, row.target)
             injection = _FaultInjection(
                 partial(self._get_target_if_busy, row, make_traffic_detector(servers) if servers else lambda: True),
-                delay,
+                delay_seconds,
             )
             run = self._run_job_and_check_outcome(row, checker, injection)
             if self._were_targets_busy_at_injection(injection, run) or not injection.was_delayed:
                 break
-            logger.info(f"the job's work ended while the fault waited {delay:.1f} s; the next run does not wait")
+            logger.info(
+                f"the job's work ended while the fault waited {delay_seconds:.1f} s; the next run does not wait"
+            )
         self._check_targets_were_busy(row, injection, run)
         if (
             unnoticed_dead_actors := run.outcome_counts.find_unnoticed_actor_deaths(self._baseline_run.outcome_counts)
@@ -226,44 +230,46 @@ class SubmittedJob:
             return Target(worker) if worker else None
 
         injection = _FaultInjection(
-            find_target, coverage.seconds[component] * FAULT_DELAY_FRACTION_BY_ATTEMPT[coverage.attempts[component] - 1]
+            find_target,
+            coverage.run_seconds_by_component[component]
+            * FAULT_DELAY_FRACTION_BY_ATTEMPT[coverage.attempt_counts[component] - 1],
         )
         run = self._run_job_and_check_outcome(row, checker, injection)
-        seconds = run.placement_history.seconds_on_workers(run.end)
+        seconds_by_component = run.placement_history.seconds_on_workers(run.end_time)
         if not injection.faults:
-            coverage.record_job_finished_before_fault(component, seconds)
+            coverage.record_job_finished_before_fault(component, seconds_by_component)
             return []
-        coverage.record_components_moved_to_workers(seconds, self.baseline.seconds)
+        coverage.record_components_moved_to_workers(seconds_by_component, self.baseline_result.seconds)
         return [run]
 
     def _run_job_and_check_outcome(
         self, row: ScenarioRow, checker: JobRunChecker, injection: _FaultInjection
     ) -> JobRun:
-        limit = max(
-            (scale_seconds(promise.within) for promise in checker.should if promise.within is not None),
-            default=self._timeout,
+        timeout_seconds = max(
+            (scale_seconds(promise.time_limit) for promise in checker.promises if promise.time_limit is not None),
+            default=self._timeout_seconds,
         )
-        run = self._runner.run(partial(self._inject_faults_when_target_busy, row, injection), limit)
+        run = self._runner.run(partial(self._inject_faults_when_target_busy, row, injection), timeout_seconds)
         if self._context.is_supervised:
             await_healthy(self._context)
-        previously_hit_components = set(self._coverage.hit)
+        previously_hit_components = set(self._coverage.hit_components)
         for fault in injection.faults:
             if not _took_effect_too_late(fault, run):
-                self._coverage.hit |= run.placement_history.find_components_on_nodes_during(
+                self._coverage.hit_components |= run.placement_history.find_components_on_nodes_during(
                     fault.targets, fault.injected - scale_seconds(PRE_FAULT_ACTIVITY_WINDOW_SECONDS), fault.injected
                 )
         if not injection.faults and (problem := self._job.describe_problem(run.program_result, RunConditions.NO_FAULT)):
             raise ApplicationError(
                 append_advice(f"this run failed before any fault was injected: {problem}", REPEATABILITY_ADVICE)
             )
-        checker.check_run(run, limit, self._get_run_conditions(row))
+        checker.check_run(run, timeout_seconds, self._get_run_conditions(row))
         if injection.faults or row.faults == NO_FAULT:
             if problem := injection.failed_check_message or run_check_command(
-                row.check, get_dependency_environ(self._context), AFTER_RECOVERY_LABEL
+                row.check_after_recovery, get_dependency_environ(self._context), AFTER_RECOVERY_LABEL
             ):
                 raise WrongResultError(problem)
-            self._runner.stage.check_shared_directory_was_used(row.faults)
-        self._coverage.hit -= {
+            self._runner.staged_application.check_shared_directory_was_used(row.faults)
+        self._coverage.hit_components -= {
             Component(ACTOR_KIND, name)
             for name in run.outcome_counts.find_unnoticed_actor_deaths(self._baseline_run.outcome_counts)
         } - previously_hit_components
@@ -281,26 +287,33 @@ class SubmittedJob:
         The injection is postponed until ``row.trigger`` if that is set, or by ``injection.delay`` seconds otherwise.
         """
 
-        def check() -> None:
+        def run_check_during_fault() -> None:
             injection.failed_check_message = run_check_command(
                 row.check_during_fault, get_dependency_environ(self._context), DURING_FAULT_LABEL
             )
 
-        if injection.delay and not row.during and row.trigger == Moment() and self._await_busy_target(job, injection):
+        if (
+            injection.delay_seconds
+            and not row.concurrent_operation
+            and row.trigger == Moment()
+            and self._await_busy_target(job, injection)
+        ):
             injection.was_delayed = True
             poll(
                 partial(job.driver.read_file, "status"),
-                Deadline(injection.delay),
+                Deadline(injection.delay_seconds),
                 interval_seconds=scale_seconds(2 * POLL_SECONDS),
             )
             injection.find_target(job)  # discards the dependency traffic that occurred during the delay
         with TriggerWaiter(self._context).wait_for_trigger(
-            row.during, row.trigger, extra_seconds=self.baseline.seconds
+            row.concurrent_operation, row.trigger, extra_timeout_seconds=self.baseline_result.seconds
         ):
             if target := self._await_busy_target(job, injection):
                 suffix = "" if row.faults == NO_FAULT else f", with the fault on {target}"
                 logger.info(f"{STEP_MESSAGE_PREFIX}running the job{suffix}")
-                injection.faults += inject_and_heal(self._context, row.faults, target, row.lasting, row.options, check)
+                injection.faults += inject_and_heal(
+                    self._context, row.faults, target, row.fault_duration, row.options, run_check_during_fault
+                )
 
     def _await_busy_target(self, job: RunningJob, injection: _FaultInjection) -> Target | None:
         """Wait until the job is running work on a fault target, and return that target.
@@ -309,7 +322,7 @@ class SubmittedJob:
         """
         target = poll(
             lambda: injection.find_target(job) or bool(job.driver.read_file("status")),
-            Deadline(self._timeout),
+            Deadline(self._timeout_seconds),
             interval_seconds=scale_seconds(POLL_SECONDS),
         )
         return target if isinstance(target, Target) else None

@@ -52,7 +52,7 @@ class RunningJob:
 
     context: Context
     driver: Driver
-    gcs: GcsMonitor
+    gcs_monitor: GcsMonitor
     preexisting_pids_by_node: dict[str, set[str]]
 
     def read_process_titles(self, node: str) -> dict[str, str]:
@@ -68,7 +68,7 @@ class RunningJob:
         """
         if kind != TASK_KIND:
             return PlacementHistory.from_events(
-                self.gcs.read_events(), {}, get_node_names_by_address(self.context)
+                self.gcs_monitor.read_events(), {}, get_node_names_by_address(self.context)
             ).latest_placement
         workers = [node for node in self.preexisting_pids_by_node if node != HEAD_NODE_NAME]
         with ThreadPoolExecutor() as pool:
@@ -82,13 +82,13 @@ class JobRunner:
 
     def __init__(self, context: Context, job: Job) -> None:
         self._context, self._job = context, job
-        job_definition_text = " ".join([job.command, *job.results, *job.sources.environment.values()])
-        self.stage = StagedApplication(
+        job_definition_text = " ".join([job.command, *job.result_file_patterns, *job.sources.environment.values()])
+        self.staged_application = StagedApplication(
             context, job.sources, needs_shared_directory=SHARED_DIR_VARIABLE in job_definition_text
         )
 
-    def run(self, on_started: Callable[[RunningJob], object], seconds: float) -> JobRun:
-        """Start the job, call ``on_started``, and then wait up to ``seconds`` for the job to end.
+    def run(self, on_started: Callable[[RunningJob], object], timeout_seconds: float) -> JobRun:
+        """Start the job, call ``on_started``, and then wait up to ``timeout_seconds`` for the job to end.
 
         The job's output is saved even if the run is interrupted.
         """
@@ -98,10 +98,10 @@ class JobRunner:
         logger.info(f"{STEP_MESSAGE_PREFIX}running the job")
         activity_monitor, gcs_monitor = ActivityMonitor(context.lab, list(unrelated_pids)), start_gcs_monitor(context)
         try:
-            driver = self.stage.start_command_on_head(self._job.command)
+            driver = self.staged_application.start_command_on_head(self._job.command)
             try:
                 on_started(RunningJob(context, driver, gcs_monitor, unrelated_pids))
-                deadline = Deadline(seconds)
+                deadline = Deadline(timeout_seconds)
                 while (
                     not deadline.has_expired()
                     and driver.poll_progress(min(deadline.remaining_seconds(), STDERR_POLL_SECONDS)).is_running
@@ -124,7 +124,9 @@ class JobRunner:
         )
 
     def _collect_results(self, driver: Driver) -> ProgramResult:
-        patterns = {pattern: self.stage.expand_variables(pattern) for pattern in self._job.results}
+        patterns = {
+            pattern: self.staged_application.expand_variables(pattern) for pattern in self._job.result_file_patterns
+        }
         result = driver.stop_and_wait(0, list(patterns.values()))
         result = replace(
             result, results={name: result.results[expanded_pattern] for name, expanded_pattern in patterns.items()}
@@ -132,18 +134,18 @@ class JobRunner:
         self._save_results(result)
         return result
 
-    def _read_parquet(self, files: Sequence[bytes]) -> list[list[str] | None]:
+    def _read_parquet(self, file_contents: Sequence[bytes]) -> list[list[str] | None]:
         argv = [
             get_driver_python_path(self._context),
             "-c",
             (NODE_SCRIPTS_DIRECTORY / "parquet_rows.py").read_text("utf-8"),
             SITE_PACKAGES_DIRECTORY,
         ]
-        content = json.dumps([base64.b64encode(file).decode() for file in files])
+        encoded_files = json.dumps([base64.b64encode(file).decode() for file in file_contents])
         process = self._context.lab.run(
-            "head", argv, user="sage", timeout=scale_seconds(PARQUET_READ_TIMEOUT_SECONDS), stdin=content
+            "head", argv, user="sage", timeout=scale_seconds(PARQUET_READ_TIMEOUT_SECONDS), stdin=encoded_files
         )
-        return [None for _ in files] if process.returncode else list(json.loads(process.stdout))
+        return [None for _ in file_contents] if process.returncode else list(json.loads(process.stdout))
 
     def _save_results(self, result: ProgramResult) -> None:
         """Save the output and the result files of a run, and link them in the log."""
@@ -163,5 +165,7 @@ class JobRunner:
 
     def _to_relative_result_path(self, name: str) -> Path:
         """Convert a result file's path on the node to a relative path that stays inside the run's directory."""
-        parts = PurePosixPath(name.removeprefix(self.stage.expand_variables(f"${SHARED_DIR_VARIABLE}"))).parts
+        parts = PurePosixPath(
+            name.removeprefix(self.staged_application.expand_variables(f"${SHARED_DIR_VARIABLE}"))
+        ).parts
         return Path(*(part for part in parts if part not in {"/", ".."}))

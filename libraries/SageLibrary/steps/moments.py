@@ -32,30 +32,30 @@ class TriggerWaiter:
         self._operations = BackgroundOperations(context)
 
     @contextmanager
-    def wait_for_trigger(self, operation: str, trigger: Moment, extra_seconds: float = 0.0) -> Iterator[float]:
+    def wait_for_trigger(self, operation: str, trigger: Moment, extra_timeout_seconds: float = 0.0) -> Iterator[float]:
         """Wait for ``trigger``, and then run the ``with`` block. Yield the number of seconds waited.
 
         ``operation`` is an optional ``sage-cluster`` command. It is started in the background before the wait, and
         awaited after the block. Raises InconclusiveError if the trigger does not occur in time.
         """
-        line_count = self._count_matching_log_lines(trigger.log)
-        limit = scale_seconds(TRIGGER_TIMEOUT_SECONDS) + extra_seconds
-        start_time, deadline = time.monotonic(), Deadline(limit)
+        line_count = self._count_matching_log_lines(trigger.log_text)
+        timeout_seconds = scale_seconds(TRIGGER_TIMEOUT_SECONDS) + extra_timeout_seconds
+        start_time, deadline = time.monotonic(), Deadline(timeout_seconds)
 
         def has_trigger_occurred() -> bool:
             nonlocal line_count
-            if trigger.progress:
-                return trigger.progress in self._operations.read_progress_output()
-            if trigger.log:  # compare with the last poll, since an operation may remove old logs
-                previous_count, line_count = line_count, self._count_matching_log_lines(trigger.log)
+            if trigger.progress_message:
+                return trigger.progress_message in self._operations.read_progress_output()
+            if trigger.log_text:  # compare with the last poll, since an operation may remove old logs
+                previous_count, line_count = line_count, self._count_matching_log_lines(trigger.log_text)
                 return line_count > previous_count
-            return time.monotonic() - start_time >= trigger.seconds
+            return time.monotonic() - start_time >= trigger.delay_seconds
 
         if operation:
             self._operations.start(*shlex.split(operation))
         try:
             if not poll(has_trigger_occurred, deadline, interval_seconds=POLL_SECONDS):
-                raise InconclusiveError(f"'{trigger}' did not come within {limit:.0f} s")
+                raise InconclusiveError(f"'{trigger}' did not come within {timeout_seconds:.0f} s")
             yield time.monotonic() - start_time
             if operation:
                 self._operations.await_last_result(OPERATION_TIMEOUT)

@@ -18,9 +18,9 @@ from sage_results.recording.verdict import ApplicationError, InconclusiveError
 from SageLibrary.application.versions import (
     LAB_RAY_VERSION_ENV_VAR,
     RAY_REQUIREMENT,
-    drop_sage_cluster_lab_requirement,
+    drop_test_tool_requirement,
     find_newest_ray_release,
-    find_sage_cluster_lab_only_dependencies,
+    find_tool_only_dependencies,
     get_allowed_ray_versions,
     get_extra_serve_constraints,
     unpin_ray_version,
@@ -70,15 +70,15 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
     )
     try:
         platforms = list(deployment.platforms())
-        parsed_requirements, release = read_requirements(all_requirements), platforms[0].ray
-        adapted_requirements = _adapt_to_ray_release(drop_sage_cluster_lab_requirement(parsed_requirements), release)
+        parsed_requirements, ray_release = read_requirements(all_requirements), platforms[0].ray
+        adapted_requirements = _adapt_to_ray_release(drop_test_tool_requirement(parsed_requirements), ray_release)
         entries = (
             all_requirements
             if adapted_requirements == parsed_requirements
             else [_write_requirements_file(context, adapted_requirements)]
         )
         _resolve_and_download_wheels(
-            context, [*entries, *get_extra_serve_constraints(parsed_requirements, release)], platforms
+            context, [*entries, *get_extra_serve_constraints(parsed_requirements, ray_release)], platforms
         )
         _deploy_packages_and_restart_cluster(context)
     except BaseException:
@@ -134,7 +134,7 @@ def _resolve_and_download_wheels(context: Context, specifiers: list[str], platfo
     """
     installed_packages = {name for platform in platforms for name, _ in platform.installed}
     for requirements, replaceable_packages in (
-        (specifiers, installed_packages & find_sage_cluster_lab_only_dependencies()),
+        (specifiers, installed_packages & find_tool_only_dependencies()),
         ([*specifiers, RAY_REQUIREMENT], installed_packages),
     ):
         context.configure_for_suite(
@@ -156,7 +156,7 @@ def _resolve_and_download_wheels(context: Context, specifiers: list[str], platfo
     raise make_requirements_error(problem, platforms[0].python)
 
 
-def make_requirements_error(problem: str, python: str) -> ApplicationError:
+def make_requirements_error(problem: str, python_version: str) -> ApplicationError:
     """Convert the package resolver's error message to an ApplicationError that suggests a fix.
 
     If two requirements conflict, the first line names them. uv's own message does so only after a long explanation.
@@ -165,7 +165,7 @@ def make_requirements_error(problem: str, python: str) -> ApplicationError:
         problem = f"{conflict[1]} conflicts with {conflict[2]}\n{problem}"
         advice = "relax one of these two requirements"
     else:
-        advice = f"name packages that have wheels for Python {python} in requirements="
+        advice = f"name packages that have wheels for Python {python_version} in requirements="
     message = f"the application's requirements cannot be installed: {problem}"
     return ApplicationError(
         append_advice(message, advice, *[f"choose another Ray with {LAB_RAY_VERSION_ENV_VAR}"] * ("ray==" in problem))

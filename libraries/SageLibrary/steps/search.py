@@ -21,7 +21,7 @@ from SageLibrary.application.search_space import FaultTargetPair, SupportsFaultS
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import NoSuchNodeError
-from SageLibrary.blame import judged, reclassify_if_lab_failed
+from SageLibrary.blame import classify_error, reclassify_if_lab_failed
 from SageLibrary.context import Context
 from SageLibrary.steps.faults import skip_unless_faults_supported
 
@@ -40,9 +40,14 @@ class FaultSearch:
     """
 
     def __init__(
-        self, context: Context, application: SupportsFaultSearch, template_row: ScenarioRow, should: Sequence[object]
+        self, context: Context, application: SupportsFaultSearch, template_row: ScenarioRow, promises: Sequence[object]
     ) -> None:
-        self._context, self._application, self._template_row, self._should = context, application, template_row, should
+        self._context, self._application, self._template_row, self._promises = (
+            context,
+            application,
+            template_row,
+            promises,
+        )
 
     def run(self, time_limit: timedelta, seed: int, faults: Sequence[str]) -> str:
         """Run the search, and return a report if the application survived every fault.
@@ -51,35 +56,41 @@ class FaultSearch:
         """
         search = ScenarioSearch(self._run_attempt, Deadline(time_limit.total_seconds()))
         search_space = self._application.get_search_space()
-        combinations = search_space.list_fault_target_pairs(faults)
-        if not (supported_pairs := [combination for combination in combinations if self._is_supported(combination[0])]):
+        fault_target_pairs = search_space.list_fault_target_pairs(faults)
+        if not (
+            supported_pairs := [
+                combination for combination in fault_target_pairs if self._is_fault_supported(combination[0])
+            ]
+        ):
             raise InconclusiveError("none of these faults applies to this application on this lab; choose others")
-        if self._template_row.check or self._template_row.upgrade:  # do not blame a fault if these fail anyway
-            self._application.check_survival(replace(self._template_row, check_during_fault=""), self._should)
+        if (
+            self._template_row.check_after_recovery or self._template_row.upgrade_version
+        ):  # do not blame a fault if these fail anyway
+            self._application.check_survival(replace(self._template_row, check_during_fault=""), self._promises)
         rng, failure = random.Random(seed), None  # noqa: S311 - repeatable, not secret
         try:
             if failure := search.find_failure(
-                generate_random_scenarios(rng, supported_pairs, search_space.seconds, self._template_row)
+                generate_random_scenarios(rng, supported_pairs, search_space.start_window_seconds, self._template_row)
             ):
                 logger.info("shrinking and replaying the failure", also_console=True)
-                failure = search.shrink(failure)
+                failure = search.minimize_failure(failure)
         finally:  # also after Ctrl-C
-            cells = failure.row.format_cells(*self._should) if failure else []
-            record = {"seed": seed, "attempts": list(map(str, search.attempts)), "found": cells}
+            failing_row_cells = failure.row.format_cells(*self._promises) if failure else []
+            record = {"seed": seed, "attempts": list(map(str, search.attempts)), "found": failing_row_cells}
             (self._context.get_results_directory() / SEARCH_RESULT_FILE_NAME).write_text(
                 json.dumps(record, indent=2), encoding="utf-8"
             )
-        coverage_summary = _describe_coverage(search, combinations, seed)
+        coverage_summary = _describe_coverage(search, fault_target_pairs, seed)
         if failure:
             raise WrongResultError(
                 f"{failure.error}\n{SEARCH_SUMMARY_PREFIX}{search.describe_failure_rate(failure.row)}: "
-                f"{'    '.join(cells)}{coverage_summary}"
+                f"{'    '.join(failing_row_cells)}{coverage_summary}"
             )
         if search.recent_attempts_lack_verdict:
             raise InconclusiveError(f"the search got no verdict: {search.attempts[-1].error}{coverage_summary}")
         return f"no failure found, which does not show that there is none{coverage_summary}"
 
-    def _is_supported(self, fault: str) -> bool:
+    def _is_fault_supported(self, fault: str) -> bool:
         try:
             skip_unless_faults_supported(self._context, Faults(fault))
         except SkipExecution:
@@ -89,22 +100,23 @@ class FaultSearch:
     def _run_attempt(self, row: ScenarioRow) -> ScenarioAttempt:
         start_time, attempt = time.monotonic(), ScenarioAttempt(row, None)
         try:
-            self._application.check_survival(row, self._should)
+            self._application.check_survival(row, self._promises)
         except (NoSuchNodeError, ApplicationError) as error:  # both are raised before the fault is injected
             attempt = ScenarioAttempt(row, InconclusiveError(str(error)))
         except (AssertionError, LabError) as error:
-            attempt = ScenarioAttempt(row, reclassify_if_lab_failed(judged(error), self._context, start_time))
+            attempt = ScenarioAttempt(row, reclassify_if_lab_failed(classify_error(error), self._context, start_time))
         heal_all(self._context.lab)
         logger.info(str(attempt), also_console=True)
         return attempt
 
 
-def _describe_coverage(search: ScenarioSearch, combinations: Sequence[FaultTargetPair], seed: int) -> str:
-    untested_pairs = search.list_untested_combinations(combinations)
+def _describe_coverage(search: ScenarioSearch, fault_target_pairs: Sequence[FaultTargetPair], seed: int) -> str:
+    untested_pairs = search.list_untested_combinations(fault_target_pairs)
     run_count = len(search.attempts)
     lines = [
-        f"{run_count} run{'s' * (run_count != 1)} with seed {seed} tested {len(combinations) - len(untested_pairs)} of "
-        f"{len(combinations)} pairs of fault and target, each only at sampled moments and durations"
+        f"{run_count} run{'s' * (run_count != 1)} with seed {seed} tested "
+        f"{len(fault_target_pairs) - len(untested_pairs)} of "
+        f"{len(fault_target_pairs)} pairs of fault and target, each only at sampled moments and durations"
     ]
     for target in dict.fromkeys(target for _, target in untested_pairs):
         lines.append(

@@ -75,7 +75,7 @@ REPLICA_TIMEOUT_SECONDS = 120.0
 SHUTDOWN_TIMEOUT_SECONDS = 45.0
 FIRST_RESPONSE_TIMEOUT_SECONDS = 10.0
 RECONNECT_TIMEOUT_SECONDS = 60.0
-VERIFICATION_REQUEST_REPEAT_COUNT = 6
+VERIFICATION_ROUNDS = 6
 """How many times each request is sent after a recovery or an upgrade, so that it reaches several replicas."""
 TRAFFIC_AFTER_RECOVERY_SECONDS = 2.0
 """How long requests continue after the service has recovered."""
@@ -104,17 +104,19 @@ class ServedApplication:
     def __init__(self, context: Context, service: Service, request_mix: RequestMix, timeout: timedelta) -> None:
         """Deploy the service, and wait for its first correct response. Raises ApplicationError if it fails."""
         self._context, self._service, self._request_mix = context, service, request_mix
-        self._timeout = scale_seconds(timeout)
+        self._deploy_timeout_seconds = scale_seconds(timeout)
         needs_shared_directory = SHARED_DIR_VARIABLE in " ".join(service.sources.environment.values())
-        self._stage = StagedApplication(context, service.sources, needs_shared_directory=needs_shared_directory)
+        self._staged_application = StagedApplication(
+            context, service.sources, needs_shared_directory=needs_shared_directory
+        )
         self._driver: Driver | None = None
-        self._progress = ProgramProgress(is_running=False, output="", errors="")
-        self._has_failed = self._is_upgraded = False
+        self._driver_progress = ProgramProgress(is_running=False, output="", errors="")
+        self._last_scenario_failed = self._is_upgraded = False
         self._multi_node_deployments: set[str] = set()
         """The deployments that began with replicas on several nodes."""
         context.cleanups.add(self.shut_down)
         self._deploy()
-        self._read_back = WriteVerifier(request_mix.templates_with_read_back, self._choose_endpoint())
+        self._write_verifier = WriteVerifier(request_mix.templates_with_read_back, self._choose_endpoint())
         context.applications.append(self)
         context.cleanups.add(context.applications.pop)
 
@@ -131,7 +133,7 @@ class ServedApplication:
         return SearchSpace(
             targets,
             list(self._context.dependencies),
-            self._stage.has_written_shared_files,
+            self._staged_application.has_written_shared_files,
             MAX_RANDOM_FAULT_DELAY_SECONDS,
         )
 
@@ -155,7 +157,7 @@ class ServedApplication:
             raise InconclusiveError(append_advice(problem, "read back a list, or a search for {{unique}}"))
         skip_unless_faults_supported(self._context, row.faults)
         get_targeted_dependencies(self._context, row.target)  # raises ValueError for an unknown dependency
-        upgrade = self._prepare_upgrade(row.upgrade) if row.upgrade else None
+        upgrade = self._prepare_upgrade(row.upgrade_version) if row.upgrade_version else None
         self._redeploy_if_needed()
         if row.faults == NO_FAULT:
             row = replace(row, target=Target("every node"))
@@ -179,7 +181,7 @@ class ServedApplication:
                     break
                 if worker := find_worker_with_most_instances(placement, component, coverage.remaining_targets):
                     hit_components = find_components_on_nodes(placement, [worker])
-                    coverage.hit |= hit_components
+                    coverage.hit_components |= hit_components
                     advice = [LOST_ACTOR_ADVICE for candidate in hit_components if candidate.kind == ACTOR_KIND]
                     evaluations.append(
                         self._run_fault_scenario(replace(row, target=Target(worker)), should, upgrade, advice)
@@ -195,7 +197,7 @@ class ServedApplication:
     def _prepare_upgrade(self, version: str) -> Upgrade:
         config = self._context.cluster.config
         old_requirements = config.get(REQUIREMENTS_KEY)
-        upgrade = Upgrade(self._context, self._service.load_next_version(version), self._stage)
+        upgrade = Upgrade(self._context, self._service.load_next_version(version), self._staged_application)
         if config.get(REQUIREMENTS_KEY) != old_requirements:  # the cluster was restarted
             self.shut_down()
         return upgrade
@@ -224,14 +226,14 @@ class ServedApplication:
         ensure_cluster_ready(self._context)
         if (
             self._is_upgraded
-            or not self._await_replicas(0.0 if self._has_failed else scale_seconds(REPLICA_TIMEOUT_SECONDS))
+            or not self._await_replicas(0.0 if self._last_scenario_failed else scale_seconds(REPLICA_TIMEOUT_SECONDS))
             or (
-                self._has_failed
-                and self._await_correct_responses(self._choose_endpoint(), rounds=VERIFICATION_REQUEST_REPEAT_COUNT)
+                self._last_scenario_failed
+                and self._await_correct_responses(self._choose_endpoint(), rounds=VERIFICATION_ROUNDS)
             )
         ):
             self._deploy()
-        self._has_failed = False
+        self._last_scenario_failed = False
 
     @cached_property
     def _baseline_history(self) -> history.History:
@@ -243,7 +245,7 @@ class ServedApplication:
             )
         )
         while True:
-            traffic_generator = TrafficGenerator(self._request_mix, self._choose_endpoint(), self._read_back)
+            traffic_generator = TrafficGenerator(self._request_mix, self._choose_endpoint(), self._write_verifier)
             try:
                 time.sleep(scale_seconds(max(BASELINE_SECONDS, MIN_BASELINE_REQUESTS / self._request_mix.rate)))
             finally:
@@ -251,17 +253,17 @@ class ServedApplication:
             if not describe_overload(baseline, self._request_mix.rate) or deadline.has_expired():
                 return baseline
 
-    def _check_baseline(self, should: Sequence[Promise]) -> None:
+    def _check_baseline(self, promises: Sequence[Promise]) -> None:
         if overload_message := describe_overload(self._baseline_history, self._request_mix.rate):
             del self._baseline_history  # the machine may be less busy at the next row
             raise InconclusiveError(overload_message)
-        judgement = evaluate_history(self._baseline_history)
+        evaluation = evaluate_history(self._baseline_history)
         for violation in (
-            *judgement.violations,
+            *evaluation.violations,
             *(
                 promise_violation
-                for promise in should
-                for promise_violation in promise.find_violations(self._baseline_history, judgement.workload_stats)
+                for promise in promises
+                for promise_violation in promise.find_violations(self._baseline_history, evaluation.workload_stats)
             ),
         ):
             advice = "ask only for what holds without faults: change expect=, rate= or the promises"
@@ -270,16 +272,16 @@ class ServedApplication:
     def _query_actor_placement(self) -> Placement:
         if self._latest_ray_serve_status.uses_autoscaling:  # the service may have scaled to zero
             self._await_correct_responses(self._choose_endpoint())
-        gcs = start_gcs_monitor(self._context, include_existing_jobs=True)
+        gcs_monitor = start_gcs_monitor(self._context, include_existing_jobs=True)
         try:
             return PlacementHistory.from_events(
-                gcs.wait_for_events(), {}, get_node_names_by_address(self._context)
+                gcs_monitor.wait_for_events(), {}, get_node_names_by_address(self._context)
             ).latest_placement
         finally:
-            gcs.stop()
+            gcs_monitor.stop()
 
     def _run_fault_scenario(
-        self, row: ScenarioRow, should: Sequence[Promise], upgrade: Upgrade | None, advice: Sequence[str] = ()
+        self, row: ScenarioRow, promises: Sequence[Promise], upgrade: Upgrade | None, advice: Sequence[str] = ()
     ) -> WorkloadEvaluation:
         context = self._context
         self._await_replicas(0.0)  # refreshes the Serve status
@@ -288,11 +290,11 @@ class ServedApplication:
         targets_a_dependency = bool(get_targeted_dependencies(context, row.target))
         advice = [*self._latest_ray_serve_status.suggest_settings(self._count_max_replicas_per_node(targets)), *advice]
         endpoint = self._choose_endpoint(targets)
-        variables = {**get_dependency_environ(context), "SERVICE_URL": f"http://{endpoint[0]}:{endpoint[1]}"}
+        check_environ = {**get_dependency_environ(context), "SERVICE_URL": f"http://{endpoint[0]}:{endpoint[1]}"}
         logger.info(f"{STEP_MESSAGE_PREFIX}sending requests" + (f", with the fault on {row.target}" if targets else ""))
         replica_timeouts = [
             scale_seconds(promise.max_replica_recovery_time)
-            for promise in should
+            for promise in promises
             if promise.max_replica_recovery_time is not None
         ]
         workload_runner = WorkloadRunner(context)
@@ -309,26 +311,28 @@ class ServedApplication:
                 workload_runner.record_event(upgrade.start_rollout(self._driver))
             workload_runner.inject_row_faults(
                 row,
-                *should,
+                *promises,
                 run_during_fault=lambda: record_problem(
-                    run_check_command(row.check_during_fault, variables, DURING_FAULT_LABEL)
+                    run_check_command(row.check_during_fault, check_environ, DURING_FAULT_LABEL)
                 ),
             )
 
         def await_recovery() -> None:
             if upgrade and self._driver:
-                workload_runner.record_event(end_event := upgrade.await_rollout(self._driver, self._timeout))
+                workload_runner.record_event(
+                    end_event := upgrade.await_rollout(self._driver, self._deploy_timeout_seconds)
+                )
                 if end_event.name != history.UPGRADE_ENDED_EVENT:
-                    self._progress = self._driver.poll_progress()
+                    self._driver_progress = self._driver.poll_progress()
                     return
             workload_runner.record_event(
                 self._await_replica_recovery(max([scale_seconds(REPLICA_TIMEOUT_SECONDS), *replica_timeouts]))
             )
-            if self._progress.is_running:
+            if self._driver_progress.is_running:
                 # Serve's status shows neither a dead connection to a database nor a wrong answer to a rare request.
-                seconds = RECONNECT_TIMEOUT_SECONDS if targets_a_dependency else FIRST_RESPONSE_TIMEOUT_SECONDS
+                timeout_seconds = RECONNECT_TIMEOUT_SECONDS if targets_a_dependency else FIRST_RESPONSE_TIMEOUT_SECONDS
                 if (targets_a_dependency or upgrade) and (
-                    problem := self._await_correct_responses(endpoint, seconds, VERIFICATION_REQUEST_REPEAT_COUNT)
+                    problem := self._await_correct_responses(endpoint, timeout_seconds, VERIFICATION_ROUNDS)
                 ):
                     record_problem(
                         append_advice(
@@ -341,40 +345,40 @@ class ServedApplication:
                 Event(time.monotonic(), "driver ended", "head", {"said": self._describe_status()})
             )
 
-        self._has_failed = True
+        self._last_scenario_failed = True
         try:
-            judgement = workload_runner.run_under_faults(
-                lambda: TrafficGenerator(self._request_mix, endpoint, self._read_back),
-                should,
+            evaluation = workload_runner.run_under_faults(
+                lambda: TrafficGenerator(self._request_mix, endpoint, self._write_verifier),
+                promises,
                 inject_faults,
                 await_recovery,
                 on_requests_finished=lambda: record_problem(
-                    run_check_command(row.check, variables, AFTER_RECOVERY_LABEL)
+                    run_check_command(row.check_after_recovery, check_environ, AFTER_RECOVERY_LABEL)
                 ),
             )
         finally:
             self._record_output_in_timeline()
-        (stats,) = judgement.workload_stats
-        self._has_failed = bool(judgement.violations)
+        (stats,) = evaluation.workload_stats
+        self._last_scenario_failed = bool(evaluation.violations)
         # If there is advice, the fault hit a single point of failure. That also explains any backlog of requests.
         if (
             targets
             and not advice
             and not targets_a_dependency
-            and (congestion_message := describe_congestion(judgement, self._request_mix.rate))
+            and (congestion_message := describe_congestion(evaluation, self._request_mix.rate))
         ):
             raise InconclusiveError(congestion_message)
         advice = advice or [LOST_REQUESTS_ADVICE] * bool(stats.lost and targets and not targets_a_dependency)
         adjusted_stall_seconds = context.stall_monitor.subtract_stall_and_starvation_time(stats.stalled, stats.stall)
-        if judgement.violations and any(
+        if evaluation.violations and any(
             promise.max_stall is not None and adjusted_stall_seconds > scale_seconds(promise.max_stall)
-            for promise in should
+            for promise in promises
         ):
             # The stall is too long even without the time lost to a busy machine.
-            raise WrongResultError(append_advice(judgement.format_violations(), *advice))
-        workload_runner.raise_unless_passed(judgement, *advice)
-        self._stage.check_shared_directory_was_used(row.faults)
-        return judgement
+            raise WrongResultError(append_advice(evaluation.format_violations(), *advice))
+        workload_runner.raise_unless_passed(evaluation, *advice)
+        self._staged_application.check_shared_directory_was_used(row.faults)
+        return evaluation
 
     def _deploy(self) -> None:
         self.shut_down()
@@ -382,23 +386,26 @@ class ServedApplication:
         self._is_upgraded = False
         logger.info(f"{STEP_MESSAGE_PREFIX}deploying the service")
         config = json.dumps(
-            self._service.build_serve_config(self._stage.archive_uri, self._stage.environment), default=str
+            self._service.build_serve_config(
+                self._staged_application.archive_uri, self._staged_application.environment
+            ),
+            default=str,
         )
-        self._driver = self._stage.start_command_on_head(
+        self._driver = self._staged_application.start_command_on_head(
             f"python -m {SERVE_DRIVER_PATH.stem} {self._service.program}",
             [SERVE_DRIVER_PATH],
             {"SAGE_SERVE_CONFIG": config},
         )
-        self._progress = ProgramProgress(is_running=True, output="", errors="")
-        gcs = start_gcs_monitor(self._context, include_existing_jobs=True)
+        self._driver_progress = ProgramProgress(is_running=True, output="", errors="")
+        gcs_monitor = start_gcs_monitor(self._context, include_existing_jobs=True)
         try:
-            if not self._await_replicas(self._timeout, gcs):
+            if not self._await_replicas(self._deploy_timeout_seconds, gcs_monitor):
                 is_still_starting = (
-                    self._progress.is_running
+                    self._driver_progress.is_running
                     and not self._latest_ray_serve_status.has_failed
                     and not self._latest_ray_serve_status.messages
                 )
-                timeout_phrase = f" within {self._timeout:g} s" if is_still_starting else ""
+                timeout_phrase = f" within {self._deploy_timeout_seconds:g} s" if is_still_starting else ""
                 raise (AssertionError if is_still_starting else ApplicationError)(
                     f"the application {self._service.name} did not start{timeout_phrase}, without any fault: "
                     + self._describe_status(RunConditions.NO_FAULT)
@@ -409,14 +416,14 @@ class ServedApplication:
                     append_advice(message, "check the request in ask= and body=, and its answer in expect=")
                 )
         finally:
-            gcs.stop()
+            gcs_monitor.stop()
             self._record_output_in_timeline()
         self._multi_node_deployments = {
             name for name, nodes in self._count_replicas_by_deployment().items() if len(nodes) > 1
         }
 
     def _await_correct_responses(
-        self, endpoint: Endpoint, seconds: float = FIRST_RESPONSE_TIMEOUT_SECONDS, rounds: int = 1
+        self, endpoint: Endpoint, timeout_seconds: float = FIRST_RESPONSE_TIMEOUT_SECONDS, rounds: int = 1
     ) -> str:
         """Wait until the service answers every request correctly ``rounds`` times in a row.
 
@@ -431,57 +438,61 @@ class ServedApplication:
             return next(filter(None, problems), "")
 
         return wait_while(
-            find_problem, Deadline(scale_seconds(seconds)), interval_seconds=scale_seconds(POLL_SECONDS / 4)
+            find_problem, Deadline(scale_seconds(timeout_seconds)), interval_seconds=scale_seconds(POLL_SECONDS / 4)
         )
 
-    def _await_replicas(self, seconds: float, gcs: GcsMonitor | None = None) -> bool:
-        """Wait until all replicas are running. Return whether that happened within ``seconds``.
+    def _await_replicas(self, timeout_seconds: float, gcs_monitor: GcsMonitor | None = None) -> bool:
+        """Wait until all replicas are running. Return whether that happened within ``timeout_seconds``.
 
         Serve is slow to notice a lost replica, so the processes on the nodes are checked in addition to Serve's status.
         """
-        deadline = Deadline(seconds)
+        deadline = Deadline(timeout_seconds)
         while self._driver:
             num_replica_processes = sum(
                 len(list_replica_deployment_names(node)) for node in list_cluster_nodes(self._context)
             )
-            self._progress = self._driver.poll_progress()
+            self._driver_progress = self._driver.poll_progress()
             status = self._latest_ray_serve_status
             if (
-                self._progress.is_running
+                self._driver_progress.is_running
                 and status.is_fully_running
                 and num_replica_processes >= status.running_replica_count
             ):
                 return True
-            if not self._progress.is_running or status.has_failed or deadline.has_expired():
+            if not self._driver_progress.is_running or status.has_failed or deadline.has_expired():
                 break
-            if gcs and (resource_shortage := describe_persistent_resource_shortage(gcs.read_events(), is_service=True)):
+            if gcs_monitor and (
+                resource_shortage := describe_persistent_resource_shortage(gcs_monitor.read_events(), is_service=True)
+            ):
                 raise InconclusiveError(
                     f"the application {self._service.name} does not fit this lab: {resource_shortage}"
                 )
-            self._driver.poll_progress(scale_seconds(2 * POLL_SECONDS), len(self._progress.output))
+            self._driver.poll_progress(scale_seconds(2 * POLL_SECONDS), len(self._driver_progress.output))
         return False
 
-    def _await_replica_recovery(self, seconds: float) -> Event:
-        if not self._await_replicas(seconds):
+    def _await_replica_recovery(self, timeout_seconds: float) -> Event:
+        if not self._await_replicas(timeout_seconds):
             return Event(time.monotonic(), history.REPLICAS_MISSING_EVENT, "", {})
-        changed_at = parse_node_events(self._context.lab, "head", self._progress.output)[-1].at
+        changed_at = parse_node_events(self._context.lab, "head", self._driver_progress.output)[-1].at
         return Event(changed_at, history.REPLICAS_RESTORED_EVENT, "", {})
 
     @property
     def _latest_ray_serve_status(self) -> ServeStatus:
-        events = parse_events(self._progress.output).events
+        events = parse_events(self._driver_progress.output).events
         return ServeStatus(events[-1].details["status"] if events else {})
 
     def _choose_endpoint(self, targets: Sequence[str] = ()) -> Endpoint:
-        events = parse_events(self._progress.output).events
+        events = parse_events(self._driver_progress.output).events
         return self._find_unaffected_proxy(targets), int(
             (events and events[-1].details.get("port")) or self._service.port
         )
 
     def _describe_status(self, conditions: RunConditions = RunConditions.FAULT) -> str:
         """Describe the service's status, with the last lines of its error messages and any advice."""
-        reason = redact(self._latest_ray_serve_status.messages if self._progress.is_running else self._progress.errors)
-        status = str(self._latest_ray_serve_status) if self._progress.is_running else "Serve has ended"
+        reason = redact(
+            self._latest_ray_serve_status.messages if self._driver_progress.is_running else self._driver_progress.errors
+        )
+        status = str(self._latest_ray_serve_status) if self._driver_progress.is_running else "Serve has ended"
         return append_advice(
             "\n".join([status, *reason.strip().splitlines()[-MAX_MESSAGE_LINES:]]),
             *get_error_advice(reason, conditions),
@@ -520,5 +531,5 @@ class ServedApplication:
         )
 
     def _record_output_in_timeline(self) -> None:
-        output = strip_successful_requests(redact(self._progress.errors))
+        output = strip_successful_requests(redact(self._driver_progress.errors))
         self._context.timeline.record_output(f"service {self._service.name}", output)

@@ -93,10 +93,10 @@ class StagedApplication:
         """
         self._context = context
         directory_name = f"sage-application-{secrets.token_hex(4)}"
-        self._directory = f"/var/tmp/{directory_name}"
+        self._staging_directory = f"/var/tmp/{directory_name}"
         self._shared_directory = f"{os.environ.get(CUSTOM_SHARED_DIR_VARIABLE) or SHARED_DIRECTORY}/{directory_name}"
         archive = create_archive(sources.path, context.cluster.config)
-        self._archive = f"{self._directory}/{archive.name}"
+        self._archive_path = f"{self._staging_directory}/{archive.name}"
         log_omitted_files(archive)
         context.allow_disk_growth()
         context.cleanups.add(self._remove_from_nodes)
@@ -107,10 +107,10 @@ class StagedApplication:
                 f"mount one at the same path on all of them, and set {CUSTOM_SHARED_DIR_VARIABLE} to that path"
             )
         shared_dir_environ = {SHARED_DIR_VARIABLE: self._shared_directory} if self.has_shared_directory else {}
-        self._addresses = get_dependency_environ(context)
+        self._dependency_environ = get_dependency_environ(context)
         self.environment = {
             **shared_dir_environ,
-            **self._addresses,
+            **self._dependency_environ,
             **{name: self.expand_variables(value) for name, value in sources.environment.items()},
         }
         if sources.python_path:
@@ -125,21 +125,21 @@ class StagedApplication:
                     UNPACK_ARCHIVE_SCRIPT,
                     node.python,
                     (NODE_SCRIPTS_DIRECTORY / "launcher.py").read_text("utf-8"),
-                    self._archive,
+                    self._archive_path,
                 ],
             )
 
     @property
     def archive_uri(self) -> str:
         """The URI of the application's archive, for use as ``working_dir`` in a Ray runtime environment."""
-        return f"file://{self._archive}"
+        return f"file://{self._archive_path}"
 
     def expand_variables(self, text: str) -> str:
         """Expand $SHARED_DIR and the dependency address variables, such as $REDIS_URL, in ``text``.
 
         Other variables are left unchanged.
         """
-        for name, value in {SHARED_DIR_VARIABLE: self._shared_directory, **self._addresses}.items():
+        for name, value in {SHARED_DIR_VARIABLE: self._shared_directory, **self._dependency_environ}.items():
             text = text.replace(f"${{{name}}}", value).replace(f"${name}", value)
         return text
 
@@ -169,17 +169,17 @@ class StagedApplication:
         tasks and actors do not inherit them.
         """
         context = self._context
-        context.application_logs = logs = LogOffsets()
+        context.application_logs = log_offsets = LogOffsets()
         with ThreadPoolExecutor() as pool:
             list(
                 pool.map(
-                    lambda node: logs.save_log_sizes(node, context.ray_directory(node.name)),
+                    lambda node: log_offsets.save_log_sizes(node, context.ray_directory(node.name)),
                     list_cluster_nodes(context),
                 )
             )
         request = {
             "command": command,
-            "archive": self._archive,
+            "archive": self._archive_path,
             "environment": self.environment,
             "ray_directory": context.ray_directory("head"),
             "shared": self._shared_directory if self.has_shared_directory else "",
@@ -197,16 +197,16 @@ class StagedApplication:
 
     def _copy_to_node(self, archive: Archive, node: Machine) -> None:
         _run_copy_script(
-            node, [RECEIVE_FILE_SCRIPT, self._directory, archive.name], base64.b64encode(archive.data).decode()
+            node, [RECEIVE_FILE_SCRIPT, self._staging_directory, archive.name], base64.b64encode(archive.data).decode()
         )
 
     def _remove_from_nodes(self) -> None:
         for node in self._context.lab.nodes:
             with suppress(NodeStateError):
-                node.run(["rm", "-rf", "--", self._directory, self._shared_directory], user="sage")
+                node.run(["rm", "-rf", "--", self._staging_directory, self._shared_directory], user="sage")
 
 
-def _run_copy_script(node: Machine, script: Sequence[str], stdin: str = "") -> None:
-    result = node.run(["sh", "-c", *script], user="sage", timeout=COPY_TIMEOUT_SECONDS, stdin=stdin)
+def _run_copy_script(node: Machine, script_and_args: Sequence[str], stdin: str = "") -> None:
+    result = node.run(["sh", "-c", *script_and_args], user="sage", timeout=COPY_TIMEOUT_SECONDS, stdin=stdin)
     if result.returncode:
         raise InfraError(f"the application's files cannot be copied to {node.name}: {result.stderr.strip()}")

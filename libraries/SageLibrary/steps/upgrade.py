@@ -24,37 +24,37 @@ class Upgrade:
     Creating this object copies the new version to the nodes. The cluster is restarted if new packages are installed.
     """
 
-    def __init__(self, context: Context, version: Service, running_application: StagedApplication) -> None:
-        self._context, self._name = context, version.name
-        staged_version = StagedApplication(context, version.sources, needs_shared_directory=False)
+    def __init__(self, context: Context, new_version: Service, running_application: StagedApplication) -> None:
+        self._context, self._version_name = context, new_version.name
+        staged_version = StagedApplication(context, new_version.sources, needs_shared_directory=False)
         # The running version's variables win, so that both versions have the same shared directory.
-        self._config = version.build_serve_config(
+        self._serve_config = new_version.build_serve_config(
             staged_version.archive_uri, staged_version.environment | running_application.environment
         )
 
     def start_rollout(self, driver: Driver) -> Event:
         """Start Serve's rolling update, and return an event that records when it began."""
-        start_event = Event(time.monotonic(), history.UPGRADE_BEGAN_EVENT, "", {"version": self._name})
-        driver.write_file("upgrade.json", json.dumps(self._config, default=str))
+        start_event = Event(time.monotonic(), history.UPGRADE_BEGAN_EVENT, "", {"version": self._version_name})
+        driver.write_file("upgrade.json", json.dumps(self._serve_config, default=str))
         return start_event
 
-    def await_rollout(self, driver: Driver, seconds: float) -> Event:
+    def await_rollout(self, driver: Driver, timeout_seconds: float) -> Event:
         """Wait for the rollout, and return an event for its success or failure. Raises AssertionError on timeout."""
         driver.await_output(
-            lambda progress: any(map(_is_upgrade_finished, parse_events(progress.output).events)), seconds
+            lambda progress: any(map(_is_upgrade_finished, parse_events(progress.output).events)), timeout_seconds
         )
         events = parse_node_events(self._context.lab, "head", driver.poll_progress().output)
         last_event = next(filter(_is_upgrade_finished, events), events[-1])
         status = ServeStatus(last_event.details["status"])
         if not _is_upgrade_finished(last_event):
             raise AssertionError(
-                f"the upgrade to {self._name} did not finish within {seconds:g} s: {status}; "
+                f"the upgrade to {self._version_name} did not finish within {timeout_seconds:g} s: {status}; "
                 "give the cluster room for the new replicas, or raise timeout="
             )
         if "refusal" not in last_event.details and not status.has_failed:
             return Event(last_event.at, history.UPGRADE_ENDED_EVENT, "", {})
-        reason = redact(last_event.details.get("refusal") or status.messages).splitlines()[-MAX_MESSAGE_LINES:]
-        message = "\n".join([f"the upgrade to {self._name} failed:", *reason])
+        reason_lines = redact(last_event.details.get("refusal") or status.messages).splitlines()[-MAX_MESSAGE_LINES:]
+        message = "\n".join([f"the upgrade to {self._version_name} failed:", *reason_lines])
         return Event(last_event.at, history.CHECK_FAILED_EVENT, "", {"message": message})
 
 

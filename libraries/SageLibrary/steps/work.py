@@ -68,14 +68,17 @@ class WorkloadRunner:
         """Start a workload. Raises AssertionError if another workload is already running."""
         self.start_request_source(lambda: self._launch_workload(workload))
 
-    def start_request_source(self, start: Callable[[], RequestSource]) -> None:
-        """Start a workload by calling ``start``. Raises AssertionError if another workload is already running."""
+    def start_request_source(self, start_source: Callable[[], RequestSource]) -> None:
+        """Start a workload by calling ``start_source``.
+
+        Raises AssertionError if another workload is already running.
+        """
         if self._request_source is not None:
             raise AssertionError(
                 "another workload is already running; "
                 "end it with 'Workload Should Keep Its Promises' or 'Stop Workload'"
             )
-        self._request_source = start()
+        self._request_source = start_source()
         self._start_time = time.monotonic()
         self._extra_events = []
         self._context.fault_observers.append(self._await_task_or_actor_on)
@@ -102,13 +105,13 @@ class WorkloadRunner:
 
     def _launch_workload(self, workload: Workload) -> RequestSource:
         context = self._context
-        python, address, environ = (
+        python, gcs_address, environ = (
             get_driver_python_path(context),
             get_gcs_address(context),
             get_driver_environ(context),
         )
         wheels = [wheel for program in workload.programs for wheel in self._fetch_wheels(program)]
-        return RunningWorkloads(context.lab, workload.programs, python, address, environ, wheels)
+        return RunningWorkloads(context.lab, workload.programs, python, gcs_address, environ, wheels)
 
     def record_event(self, event: Event) -> None:
         """Add an event to the history of the running workload."""
@@ -129,7 +132,7 @@ class WorkloadRunner:
     def run_under_faults(
         self,
         workload: Workload | Callable[[], RequestSource],
-        should: Sequence[Promise],
+        promises: Sequence[Promise],
         inject_faults: Callable[[], None],
         await_recovery: Callable[[], None] = lambda: None,
         on_requests_finished: Callable[[], None] = lambda: None,
@@ -156,31 +159,39 @@ class WorkloadRunner:
             self._extra_events += self._stop_request_source()
             on_requests_finished()
         finally:
-            judgement = self.stop_and_evaluate(should) if self._request_source else self._evaluate_history(should)
+            evaluation = self.stop_and_evaluate(promises) if self._request_source else self._evaluate_history(promises)
             if not is_supervised:
                 self._context.cluster.start_cluster()
-        return judgement
+        return evaluation
 
     def inject_row_faults(
-        self, row: ScenarioRow, *cells: object, run_during_fault: Callable[[], object] = lambda: None
+        self, row: ScenarioRow, *extra_cells: object, run_during_fault: Callable[[], object] = lambda: None
     ) -> None:
         """Inject and heal the faults of one row of a table-driven test, starting at the time that the row specifies.
 
         A copy of the row, with the actual target and start time, is saved in the workload's history so that the run
-        can be reproduced. ``cells`` are extra Robot arguments for that copy, such as the workload's name.
+        can be reproduced. ``extra_cells`` are extra Robot arguments for that copy, such as the workload's name.
         """
-        with self._trigger_waiter.wait_for_trigger(row.during, row.trigger) as elapsed:
+        with self._trigger_waiter.wait_for_trigger(row.concurrent_operation, row.trigger) as elapsed_seconds:
             target = row.target.resolved(self._context.lab.nodes)
-            trigger = Moment.from_delay(elapsed) if row.during or row.trigger != Moment() else row.trigger
+            trigger = (
+                Moment.from_delay(elapsed_seconds)
+                if row.concurrent_operation or row.trigger != Moment()
+                else row.trigger
+            )
             self.record_event(
                 history.make_replay_event(
-                    time.monotonic(), replace(row, target=target, trigger=trigger).format_cells(*cells)
+                    time.monotonic(), replace(row, target=target, trigger=trigger).format_cells(*extra_cells)
                 )
             )
             if row.faults != NO_FAULT:
                 self._await_dependency_traffic(row)
-            records = inject_and_heal(self._context, row.faults, target, row.lasting, row.options, run_during_fault)
-        self._extra_events += [history.fault_to_event(fault) for fault in records if fault.kind == ROLLING_RESTART]
+            injected_faults = inject_and_heal(
+                self._context, row.faults, target, row.fault_duration, row.options, run_during_fault
+            )
+        self._extra_events += [
+            history.fault_to_event(fault) for fault in injected_faults if fault.kind == ROLLING_RESTART
+        ]
 
     def _await_dependency_traffic(self, row: ScenarioRow) -> None:
         for _, target in row.faults.pair_with_targets(row.target):
@@ -200,14 +211,14 @@ class WorkloadRunner:
 
         The test is skipped if the file lists no package for the current Python version.
         """
-        requirements = program.with_suffix(".txt")
-        if not requirements.exists():
+        requirements_path = program.with_suffix(".txt")
+        if not requirements_path.exists():
             return []
         directory = self._context.get_results_directory().absolute() / "wheels-of-work" / program.stem
-        lines = requirements.read_text(encoding="utf-8").splitlines()
+        lines = requirements_path.read_text(encoding="utf-8").splitlines()
         wheels = download_wheels(directory, "--no-deps", *(line for line in lines if line and not line.startswith("#")))
         if not wheels:
-            raise SkipExecution(f"{requirements.name} names no package for this Python")
+            raise SkipExecution(f"{requirements_path.name} names no package for this Python")
         return wheels
 
     def stop_and_check_promises(self, promises: Sequence[Promise]) -> None:
@@ -216,46 +227,46 @@ class WorkloadRunner:
         Raises AssertionError if a check fails. Raises InfraError instead if a time limit was exceeded because the lab
         was starved of CPU.
         """
-        judgement = self.stop_and_evaluate(promises)
+        evaluation = self.stop_and_evaluate(promises)
         try:
-            self.raise_unless_passed(judgement)
+            self.raise_unless_passed(evaluation)
         except AssertionError as error:
             classified_error = reclassify_if_lab_failed(error, self._context, self._start_time)
             raise classified_error from None
 
-    def raise_unless_passed(self, judgement: WorkloadEvaluation, *advice: str) -> None:
+    def raise_unless_passed(self, evaluation: WorkloadEvaluation, *advice: str) -> None:
         """Raise an error unless the workload passed its checks.
 
         The error is an InfraError if the only failures are late answers caused by CPU starvation on this machine.
         """
         try:
-            judgement.raise_unless_passed(*advice)
+            evaluation.raise_unless_passed(*advice)
         except AssertionError as error:
             classified_error = reclassify_if_starvation_caused_stalls(
-                error, judgement.violations, self._context.stall_monitor
+                error, evaluation.violations, self._context.stall_monitor
             )
             raise classified_error from None
 
-    def stop_and_evaluate(self, should: Sequence[Promise]) -> WorkloadEvaluation:
+    def stop_and_evaluate(self, promises: Sequence[Promise]) -> WorkloadEvaluation:
         """Stop the workload, save its request history, and return the result of checking that history.
 
         Raises AssertionError if no workload is running.
         """
         self._extra_events += self._stop_request_source()
-        return self._evaluate_history(should)
+        return self._evaluate_history(promises)
 
-    def _evaluate_history(self, should: Sequence[Promise]) -> WorkloadEvaluation:
+    def _evaluate_history(self, promises: Sequence[Promise]) -> WorkloadEvaluation:
         events = [Event(self._context.timeline.test_start_time, history.TEST_BEGAN_EVENT, "", {})]
-        faults = self._context.timeline.recording(
-            self._start_time, faults=self._context.lab.directory / EVENT_LOG_FILE_NAME
+        faults = self._context.timeline.get_recording(
+            self._start_time, fault_log_path=self._context.lab.directory / EVENT_LOG_FILE_NAME
         ).faults
         events += [history.fault_to_event(fault) for fault in faults if not fault.ineffective]
         directory = self._context.get_results_directory() / "work"
         path = directory / f"{len(list(directory.glob('*.jsonl'))) + 1:03d}.jsonl"
-        history.write(path, [*events, *self._extra_events, history.make_promises_event(self._start_time, should)])
-        judgement = evaluate_history(history.read(path))
-        for stats in judgement.workload_stats:
+        history.write(path, [*events, *self._extra_events, history.make_promises_event(self._start_time, promises)])
+        evaluation = evaluate_history(history.read(path))
+        for stats in evaluation.workload_stats:
             self._context.timeline.record_workload_statistics(stats)
         logger.info(render_links("every request", {path.name: f"work/{path.name}"}), html=True)
-        logger.info(render_workload_table(judgement.workload_stats, self._context.timeline.test_start_time), html=True)
-        return judgement
+        logger.info(render_workload_table(evaluation.workload_stats, self._context.timeline.test_start_time), html=True)
+        return evaluation

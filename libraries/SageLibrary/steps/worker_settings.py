@@ -32,8 +32,8 @@ def _apply_settings(context: Context, worker: str, settings: Mapping[str, object
     hosts = [host for host, _ in context.cluster.config.get_workers_ssh_hosts()]
     if worker not in hosts:  # the test has removed the worker
         return
-    entry = f"ssh.workers.{hosts.index(worker)}"
-    context.configure_for_suite({f"{entry}.{key}": value for key, value in settings.items()})
+    worker_key = f"ssh.workers.{hosts.index(worker)}"
+    context.configure_for_suite({f"{worker_key}.{key}": value for key, value in settings.items()})
     if context.cluster.status_cluster().head_running:
         result = context.cluster.workers.restart_workers(names=[worker], wait=scale_seconds(LOCK_WAIT_SECONDS))
         if not result.success:

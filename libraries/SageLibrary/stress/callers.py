@@ -34,7 +34,7 @@ LABEL_AND_ARGS_BY_ACTION = {
 class ConcurrentCallResult:
     """The result of one operation run by a thread or a process. ``output`` holds the error text if it failed."""
 
-    caller: str
+    caller_kind: str
     pid: int
     operation: Operation
     success: bool
@@ -53,29 +53,35 @@ class ConcurrentCallResult:
 class ConcurrentRound:
     """A set of operations to run concurrently, each in its own thread or process.
 
-    Each operation waits up to ``wait`` seconds for the cluster lock.
+    Each operation waits up to ``lock_wait_seconds`` seconds for the cluster lock.
     """
 
-    threads: tuple[Operation, ...]
-    processes: tuple[Operation, ...]
-    wait: float
+    thread_operations: tuple[Operation, ...]
+    process_operations: tuple[Operation, ...]
+    lock_wait_seconds: float
 
     @classmethod
-    def choose_random(cls, caller_count: int, model: ClusterModel, rng: random.Random, wait: float) -> ConcurrentRound:
+    def choose_random(
+        cls, caller_count: int, model: ClusterModel, rng: random.Random, lock_wait_seconds: float
+    ) -> ConcurrentRound:
         """Create a round of ``caller_count`` random operations, split between threads and processes.
 
         The threads share one PID, so each gets a different kind of operation. This lets their entries be told apart in
         the cluster's operation journal.
         """
-        kinds = rng.sample(
+        thread_actions = rng.sample(
             list(LABEL_AND_ARGS_BY_ACTION), k=min((caller_count + 1) // 2, len(LABEL_AND_ARGS_BY_ACTION))
         )
-        threads = tuple(_make_random_operation(kind, model, rng) for kind in kinds)
-        subprocess_actions = rng.choices(list(LABEL_AND_ARGS_BY_ACTION), k=caller_count - len(threads))
-        return cls(threads, tuple(_make_random_operation(kind, model, rng) for kind in subprocess_actions), wait)
+        thread_operations = tuple(_make_random_operation(kind, model, rng) for kind in thread_actions)
+        subprocess_actions = rng.choices(list(LABEL_AND_ARGS_BY_ACTION), k=caller_count - len(thread_operations))
+        return cls(
+            thread_operations,
+            tuple(_make_random_operation(kind, model, rng) for kind in subprocess_actions),
+            lock_wait_seconds,
+        )
 
     def apply_results_to_model(
-        self, model: ClusterModel, results: Sequence[ConcurrentCallResult], operations: OperationRunner
+        self, model: ClusterModel, results: Sequence[ConcurrentCallResult], operation_runner: OperationRunner
     ) -> list[str]:
         """Apply the successful operations to the cluster model, in the order in which they finished.
 
@@ -86,7 +92,7 @@ class ConcurrentRound:
         successful_operations = {
             result.pid_and_operation_name: result.operation for result in results if result.success
         }
-        for event in read_last_events(operations, MAX_JOURNAL_EVENTS):
+        for event in read_last_events(operation_runner, MAX_JOURNAL_EVENTS):
             if event["event"] == "end" and (
                 operation := successful_operations.pop((event["pid"], event["operation"]), None)
             ):
@@ -107,10 +113,12 @@ class ConcurrentRound:
                 other_result.pid_and_operation_name for other_result in results if other_result is not result
             )
         )
-        if result.success or (not self.wait and any(message in result.output for message in busy_messages)):
+        if result.success or (
+            not self.lock_wait_seconds and any(message in result.output for message in busy_messages)
+        ):
             return ""
-        prefix = "named none of the others: " if not self.wait and "busy with '" in result.output else ""
-        return f"{result.caller}, {result.operation}: {prefix}{result.output}"
+        prefix = "named none of the others: " if not self.lock_wait_seconds and "busy with '" in result.output else ""
+        return f"{result.caller_kind}, {result.operation}: {prefix}{result.output}"
 
 
 def run_round(
@@ -120,29 +128,42 @@ def run_round(
 
     The results from threads come before the results from processes.
     """
-    with ThreadPoolExecutor(max_workers=len(concurrent_round.threads) + len(concurrent_round.processes)) as pool:
-        processes = pool.map(
-            lambda operation: _run_operation_via_cli(config_path, operation, concurrent_round.wait),
-            concurrent_round.processes,
+    with ThreadPoolExecutor(
+        max_workers=len(concurrent_round.thread_operations) + len(concurrent_round.process_operations)
+    ) as pool:
+        process_results = pool.map(
+            lambda operation: _run_operation_via_cli(config_path, operation, concurrent_round.lock_wait_seconds),
+            concurrent_round.process_operations,
         )
         return [
             *pool.map(
-                lambda operation: _run_operation_via_api(cluster, operation, concurrent_round.wait),
-                concurrent_round.threads,
+                lambda operation: _run_operation_via_api(cluster, operation, concurrent_round.lock_wait_seconds),
+                concurrent_round.thread_operations,
             ),
-            *processes,
+            *process_results,
         ]
 
 
-def _run_operation_via_api(cluster: ClusterManager, operation: Operation, wait: float) -> ConcurrentCallResult:
-    outcome = run_cluster_operation(cluster, operation, wait)
+def _run_operation_via_api(
+    cluster: ClusterManager, operation: Operation, lock_wait_seconds: float
+) -> ConcurrentCallResult:
+    outcome = run_cluster_operation(cluster, operation, lock_wait_seconds)
     return ConcurrentCallResult("thread", os.getpid(), operation, outcome.success, outcome.error)
 
 
-def _run_operation_via_cli(config_path: Path, operation: Operation, wait: float) -> ConcurrentCallResult:
+def _run_operation_via_cli(config_path: Path, operation: Operation, lock_wait_seconds: float) -> ConcurrentCallResult:
     argv = [*LABEL_AND_ARGS_BY_ACTION[operation.action][1], *filter(None, (operation.worker,))]
     process = subprocess.Popen(
-        [sys.executable, "-m", "sage_cluster.cli", "--config", str(config_path), "--json", f"--wait={wait}", *argv],
+        [
+            sys.executable,
+            "-m",
+            "sage_cluster.cli",
+            "--config",
+            str(config_path),
+            "--json",
+            f"--wait={lock_wait_seconds}",
+            *argv,
+        ],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
@@ -160,4 +181,4 @@ def _run_operation_via_cli(config_path: Path, operation: Operation, wait: float)
 def _make_random_operation(action: Action, model: ClusterModel, rng: random.Random) -> Operation:
     if action is Action.START_ALL:
         return Operation(action)
-    return Operation(action, rng.choice(model.pool if action is Action.ADD else model.configured_workers))
+    return Operation(action, rng.choice(model.candidate_workers if action is Action.ADD else model.configured_workers))

@@ -22,14 +22,14 @@ class ModelMismatchError(AssertionError):
 
 
 def run_random_operations(
-    cluster: RealCluster, model: ClusterModel, count: int, seed: int, report: ReportCallback
+    cluster: RealCluster, model: ClusterModel, operation_count: int, seed: int, report_operation: ReportCallback
 ) -> None:
-    """Run ``count`` random operations on the cluster, chosen reproducibly from ``seed``.
+    """Run ``operation_count`` random operations on the cluster, chosen reproducibly from ``seed``.
 
     Raises ModelMismatchError as soon as the cluster differs from ``model``.
     """
     rng = random.Random(seed)  # noqa: S311 - must be reproducible, not secret
-    for number in range(1, count + 1):
+    for number in range(1, operation_count + 1):
         operation = rng.choice(model.list_candidate_operations())
         start_time = time.monotonic()
         should_succeed = model.apply(operation, start_time)
@@ -41,7 +41,7 @@ def run_random_operations(
                 f"{outcome.error}"
             )
         problems += cluster.find_differences_after_settling(model)
-        report(number, operation, outcome, time.monotonic() - start_time, problems)
+        report_operation(number, operation, outcome, time.monotonic() - start_time, problems)
         if problems:
             raise ModelMismatchError(f"after operation {number}, {operation}:\n" + "\n".join(problems))
 

@@ -40,28 +40,28 @@ WORKER_ACTIONS = (
 class Operation:
     action: Action
     worker: str = ""
-    value: int = 0
+    refresh_interval: int = 0
 
     def __str__(self) -> str:
-        return " ".join(filter(None, (self.action.value, self.worker, str(self.value or ""))))
+        return " ".join(filter(None, (self.action.value, self.worker, str(self.refresh_interval or ""))))
 
 
 @dataclass
 class ClusterModel:
     """The expected state of a cluster. Initially, no node is running.
 
-    ``pool`` lists all nodes that can become workers. ``configured_workers`` lists the workers in the configuration
-    file, in order. A worker is added to ``failed`` when its raylet is killed, and stays there until it is started,
-    stopped or removed. ``detection_deadlines`` maps each killed worker to the time by which Ray must report it dead.
-    The deadlines use the same clock as the ``now`` argument of `apply`.
+    ``candidate_workers`` lists all nodes that can become workers. ``configured_workers`` lists the workers in the
+    configuration file, in order. A worker is added to ``killed_workers`` when its raylet is killed, and stays there
+    until it is started, stopped or removed. ``detection_deadlines`` maps each killed worker to the time by which Ray
+    must report it dead. The deadlines use the same clock as the ``now`` argument of `apply`.
     """
 
-    pool: tuple[str, ...]
+    candidate_workers: tuple[str, ...]
     configured_workers: list[str]
-    interval: int
-    head: bool = False
+    refresh_interval: int
+    is_head_running: bool = False
     running_workers: set[str] = field(default_factory=set)
-    failed: set[str] = field(default_factory=set)
+    killed_workers: set[str] = field(default_factory=set)
     detection_deadlines: dict[str, float] = field(default_factory=dict)
 
     def list_candidate_operations(self) -> list[Operation]:
@@ -69,16 +69,18 @@ class ClusterModel:
 
         Most of them affect a single worker. Operations that are invalid in the current state are included too.
         """
-        frequent_operations = [Operation(Action.STATUS)] * len(self.pool) + [Operation(Action.START_ALL)]
-        if not self.head:  # favour a start, since little can happen to a stopped cluster
-            frequent_operations += [Operation(Action.START_ALL)] * 2 * len(self.pool)
+        frequent_operations = [Operation(Action.STATUS)] * len(self.candidate_workers) + [Operation(Action.START_ALL)]
+        if not self.is_head_running:  # favour a start, since little can happen to a stopped cluster
+            frequent_operations += [Operation(Action.START_ALL)] * 2 * len(self.candidate_workers)
         rare_operations = [Operation(Action.STOP_ALL), Operation(Action.RESTART_ALL)]
-        config_operations = [Operation(Action.CONFIGURE, value=value) for value in MONITOR_REFRESH_INTERVAL_CHOICES]
+        config_operations = [
+            Operation(Action.CONFIGURE, refresh_interval=value) for value in MONITOR_REFRESH_INTERVAL_CHOICES
+        ]
         return (
             frequent_operations
             + rare_operations
             + config_operations
-            + [Operation(action, worker) for action in WORKER_ACTIONS for worker in self.pool]
+            + [Operation(action, worker) for action in WORKER_ACTIONS for worker in self.candidate_workers]
         )
 
     def apply(self, operation: Operation, now: float) -> bool:
@@ -96,7 +98,7 @@ class ClusterModel:
         }
         match operation.action:
             case Action.CONFIGURE:
-                self.interval = operation.value
+                self.refresh_interval = operation.refresh_interval
             case Action.START_ALL:
                 self._start_all()
             case Action.STOP_ALL:
@@ -113,14 +115,14 @@ class ClusterModel:
         return True
 
     def _start_all(self) -> None:
-        self.head = True
+        self.is_head_running = True
         self.running_workers |= set(self.configured_workers)
-        self.failed -= self.running_workers
+        self.killed_workers -= self.running_workers
 
     def _stop_all(self) -> None:
-        self.head = False
+        self.is_head_running = False
         self.running_workers.clear()
-        self.failed.clear()
+        self.killed_workers.clear()
         self.detection_deadlines.clear()
 
     def _add_to_config(self, worker: str) -> bool:
@@ -133,15 +135,15 @@ class ClusterModel:
         if worker not in self.running_workers:
             return False
         self.running_workers.remove(worker)
-        self.failed.add(worker)
+        self.killed_workers.add(worker)
         self.detection_deadlines[worker] = now + DEATH_DETECTION_SECONDS
         return True
 
     def _add_worker(self, worker: str) -> bool:
-        if not self.head:
+        if not self.is_head_running:
             return False
         self.running_workers.add(worker)
-        self.failed.discard(worker)
+        self.killed_workers.discard(worker)
         if worker not in self.configured_workers:
             self.configured_workers.append(worker)
         return True
@@ -159,5 +161,5 @@ class ClusterModel:
         if worker not in self.configured_workers:
             return False
         self.running_workers.discard(worker)
-        self.failed.discard(worker)
+        self.killed_workers.discard(worker)
         return True

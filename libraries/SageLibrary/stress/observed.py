@@ -21,39 +21,39 @@ RAY_SERVER_PROGRAMS = ("gcs_server", "raylet")
 class ClusterSnapshot:
     """A snapshot of the actual state of a cluster.
 
-    ``configured_workers`` and ``interval`` come from the configuration file. ``states`` comes from the cluster status.
-    ``alive_nodes`` holds the nodes that Ray lists as ALIVE, and is empty if Ray is down. ``processes`` counts the
-    cluster's processes on each node by program name.
+    ``configured_workers`` and ``refresh_interval`` come from the configuration file. ``state_by_node`` comes from the
+    cluster status. ``alive_nodes`` holds the nodes that Ray lists as ALIVE, and is empty if Ray is down.
+    ``process_counts_by_node`` counts the cluster's processes on each node by program name.
     """
 
     configured_workers: tuple[str, ...]
-    interval: int
-    states: Mapping[str, NodeState]
+    refresh_interval: int
+    state_by_node: Mapping[str, NodeState]
     unknown_nodes: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     alive_nodes: frozenset[str] = frozenset()
-    processes: Mapping[str, Counter[str]] = field(default_factory=dict)
+    process_counts_by_node: Mapping[str, Counter[str]] = field(default_factory=dict)
 
 
 def take_cluster_snapshot(
-    lab: Lab, cluster: ClusterManager, pool: Sequence[str], alive_nodes: frozenset[str]
+    lab: Lab, cluster: ClusterManager, candidate_workers: Sequence[str], alive_nodes: frozenset[str]
 ) -> ClusterSnapshot:
     """Take a snapshot of the cluster's configuration, status and processes.
 
     ``alive_nodes`` holds the nodes that Ray lists as ALIVE. Raises SageError, LabError or OSError on failure.
     """
     status = cluster.status_cluster()
-    nodes = [HEAD, *pool]
-    with ThreadPoolExecutor(max_workers=len(nodes)) as threads:
-        process_tables = list(threads.map(lambda node: cluster_processes(lab, node), nodes))
+    nodes = [HEAD, *candidate_workers]
+    with ThreadPoolExecutor(max_workers=len(nodes)) as executor:
+        process_tables = list(executor.map(lambda node: cluster_processes(lab, node), nodes))
     return ClusterSnapshot(
         configured_workers=tuple(host for host, _ in cluster.config.get_workers_ssh_hosts()),
-        interval=int(cluster.config.get(REFRESH_INTERVAL_KEY)),
-        states={node.name: node.state for node in status.nodes},
+        refresh_interval=int(cluster.config.get(REFRESH_INTERVAL_KEY)),
+        state_by_node={node.name: node.state for node in status.nodes},
         unknown_nodes=status.unknown_nodes,
         warnings=status.warnings,
         alive_nodes=alive_nodes,
-        processes={
+        process_counts_by_node={
             node: Counter(program for _, program in table) for node, table in zip(nodes, process_tables, strict=True)
         },
     )
@@ -75,52 +75,54 @@ def find_differences(model: ClusterModel, snapshot: ClusterSnapshot, now: float)
 def _find_config_differences(model: ClusterModel, snapshot: ClusterSnapshot) -> Iterator[str]:
     if list(snapshot.configured_workers) != model.configured_workers:
         yield f"the configured workers were {list(snapshot.configured_workers)}, should be {model.configured_workers}"
-    if snapshot.interval != model.interval:
-        yield f"{REFRESH_INTERVAL_KEY} was {snapshot.interval}, should be {model.interval}"
+    if snapshot.refresh_interval != model.refresh_interval:
+        yield f"{REFRESH_INTERVAL_KEY} was {snapshot.refresh_interval}, should be {model.refresh_interval}"
 
 
 def _find_status_differences(model: ClusterModel, snapshot: ClusterSnapshot, now: float) -> Iterator[str]:
     yield from (f"the status warns: {warning}" for warning in snapshot.warnings)
     for node in (HEAD, *model.configured_workers):
-        expected = _get_expected_states(model, node)
-        state = snapshot.states.get(node)
-        if state not in expected:
-            yield f"the status called {node} {state}, should be {' or '.join(expected)}"
+        expected_states = _get_expected_states(model, node)
+        state = snapshot.state_by_node.get(node)
+        if state not in expected_states:
+            yield f"the status called {node} {state}, should be {' or '.join(expected_states)}"
     unknown_nodes = set(snapshot.unknown_nodes) - _find_recently_killed_workers(model, now)
     if unknown_nodes:
         yield f"the status named unknown nodes {sorted(unknown_nodes)}, should name none"
 
 
 def _get_expected_states(model: ClusterModel, node: str) -> tuple[NodeState, ...]:
-    if node in model.failed:  # the node's other processes may outlive its killed raylet
+    if node in model.killed_workers:  # the node's other processes may outlive its killed raylet
         return (NodeState.INCOMPLETE, NodeState.STOPPED)
     return (NodeState.RUNNING if _should_be_running(model, node) else NodeState.STOPPED,)
 
 
 def _find_liveness_differences(model: ClusterModel, snapshot: ClusterSnapshot, now: float) -> Iterator[str]:
-    expected = {HEAD, *model.running_workers} if model.head else set()
-    if missing_nodes := expected - snapshot.alive_nodes:
+    expected_alive_nodes = {HEAD, *model.running_workers} if model.is_head_running else set()
+    if missing_nodes := expected_alive_nodes - snapshot.alive_nodes:
         yield f"Ray did not call {sorted(missing_nodes)} ALIVE, should do so"
-    if unexpected_nodes := snapshot.alive_nodes - expected - _find_recently_killed_workers(model, now):
+    if unexpected_nodes := snapshot.alive_nodes - expected_alive_nodes - _find_recently_killed_workers(model, now):
         yield f"Ray called {sorted(unexpected_nodes)} ALIVE, should not do so"
 
 
 def _find_process_differences(model: ClusterModel, snapshot: ClusterSnapshot) -> Iterator[str]:
-    for node, programs in snapshot.processes.items():
-        servers = {program: programs[program] for program in RAY_SERVER_PROGRAMS if programs[program]}
-        expected = (
+    for node, count_by_program in snapshot.process_counts_by_node.items():
+        server_counts = {
+            program: count_by_program[program] for program in RAY_SERVER_PROGRAMS if count_by_program[program]
+        }
+        expected_counts = (
             dict.fromkeys(RAY_SERVER_PROGRAMS if node == HEAD else RAY_SERVER_PROGRAMS[1:], 1)
             if _should_be_running(model, node)
             else {}
         )
-        if servers != expected:
-            yield f"Ray's servers on {node} were {servers}, should be {expected}"
-        if not expected and node not in model.failed and programs:
-            yield f"the processes left on {node} were {dict(programs)}, should be none"
+        if server_counts != expected_counts:
+            yield f"Ray's servers on {node} were {server_counts}, should be {expected_counts}"
+        if not expected_counts and node not in model.killed_workers and count_by_program:
+            yield f"the processes left on {node} were {dict(count_by_program)}, should be none"
 
 
 def _should_be_running(model: ClusterModel, node: str) -> bool:
-    return model.head if node == HEAD else node in model.running_workers
+    return model.is_head_running if node == HEAD else node in model.running_workers
 
 
 def _find_recently_killed_workers(model: ClusterModel, now: float) -> set[str]:

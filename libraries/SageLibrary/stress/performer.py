@@ -25,25 +25,27 @@ class OperationOutcome:
     error: str = ""
 
 
-def run_cluster_operation(cluster: ClusterManager, operation: Operation, wait: float = 0.0) -> OperationOutcome:
-    """Run an operation, waiting up to ``wait`` seconds for the cluster lock.
+def run_cluster_operation(
+    cluster: ClusterManager, operation: Operation, lock_wait_seconds: float = 0.0
+) -> OperationOutcome:
+    """Run an operation, waiting up to ``lock_wait_seconds`` seconds for the cluster lock.
 
     If the manager rejects the operation, a failed outcome is returned and no exception is raised.
     """
     config, workers, worker = cluster.config, cluster.workers, operation.worker
     call_by_action: dict[Action, Callable[[], object]] = {
-        Action.START_ALL: lambda: cluster.start_cluster(wait=wait),
-        Action.STOP_ALL: lambda: cluster.stop_cluster(wait=wait),
-        Action.RESTART_ALL: lambda: cluster.restart_cluster(wait=wait),
+        Action.START_ALL: lambda: cluster.start_cluster(wait=lock_wait_seconds),
+        Action.STOP_ALL: lambda: cluster.stop_cluster(wait=lock_wait_seconds),
+        Action.RESTART_ALL: lambda: cluster.restart_cluster(wait=lock_wait_seconds),
         Action.STATUS: cluster.status_cluster,
-        Action.CONFIGURE: lambda: config.set(REFRESH_INTERVAL_KEY, operation.value),
+        Action.CONFIGURE: lambda: config.set(REFRESH_INTERVAL_KEY, operation.refresh_interval),
         Action.ADD_TO_CONFIG: lambda: config.add_worker_ssh_host(worker, 22),
         Action.KILL: lambda: workers.simulate_failure(worker),
-        Action.ADD: lambda: cluster.scale_cluster("add", worker, wait=wait),
-        Action.REMOVE: lambda: cluster.scale_cluster("remove", worker, wait=wait),
-        Action.START: lambda: workers.start_workers(names=[worker], wait=wait),
-        Action.STOP: lambda: workers.stop_workers(names=[worker], wait=wait),
-        Action.RESTART: lambda: workers.restart_workers(names=[worker], wait=wait),
+        Action.ADD: lambda: cluster.scale_cluster("add", worker, wait=lock_wait_seconds),
+        Action.REMOVE: lambda: cluster.scale_cluster("remove", worker, wait=lock_wait_seconds),
+        Action.START: lambda: workers.start_workers(names=[worker], wait=lock_wait_seconds),
+        Action.STOP: lambda: workers.stop_workers(names=[worker], wait=lock_wait_seconds),
+        Action.RESTART: lambda: workers.restart_workers(names=[worker], wait=lock_wait_seconds),
     }
     try:
         result = call_by_action[operation.action]()
@@ -79,9 +81,9 @@ class RealCluster:
 
     def _find_differences(self, model: ClusterModel, now: float) -> list[str]:
         try:
-            alive_nodes = self._get_alive_nodes() if model.head else frozenset()
+            alive_nodes = self._get_alive_nodes() if model.is_head_running else frozenset()
             return find_differences(
-                model, take_cluster_snapshot(self._lab, self._cluster, model.pool, alive_nodes), now
+                model, take_cluster_snapshot(self._lab, self._cluster, model.candidate_workers, alive_nodes), now
             )
         except (SageError, LabError, OSError, ValueError, KeyError) as error:
             return [f"the cluster could not be looked at: {type(error).__name__}: {error}"]

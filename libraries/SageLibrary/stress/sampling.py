@@ -35,11 +35,11 @@ class GrowthLimit:
     The limit is an absolute amount or a fraction of the initial value, whichever is larger.
     """
 
-    amount: float
+    absolute_increase: float
     fraction_of_initial: float = 0.0
 
     def compute_allowed_increase(self, initial_value: float) -> float:
-        return max(self.amount, self.fraction_of_initial * initial_value)
+        return max(self.absolute_increase, self.fraction_of_initial * initial_value)
 
 
 PROCESS_GROWTH_LIMITS = {
@@ -71,11 +71,11 @@ It must run as the cluster's user, because ``log_dir`` may start with ``~``.
 """
 
 
-def get_growth_limits(processes: Iterable[str]) -> dict[str, GrowthLimit]:
+def get_growth_limits(process_names: Iterable[str]) -> dict[str, GrowthLimit]:
     """Return the growth limit of each metric, for the nodes and for the named local processes."""
     return {
         f"{metric} of the {name}": growth_limit
-        for name in processes
+        for name in process_names
         for metric, growth_limit in PROCESS_GROWTH_LIMITS.items()
     } | NODE_GROWTH_LIMITS
 
@@ -95,20 +95,20 @@ def sample_resource_usage(lab: Lab, processes: Mapping[str, psutil.Process], log
         metrics |= {
             f"{metric} of the {name}": float(value) for metric, value in zip(PROCESS_GROWTH_LIMITS, values, strict=True)
         }
-    names = [node.name for node in lab.nodes]
-    with ThreadPoolExecutor(max_workers=len(names)) as threads:
-        values_per_node = list(threads.map(lambda name: _sample_node(lab, name, log_dir), names))
+    node_names = [node.name for node in lab.nodes]
+    with ThreadPoolExecutor(max_workers=len(node_names)) as executor:
+        values_per_node = list(executor.map(lambda name: _sample_node(lab, name, log_dir), node_names))
     return metrics | dict(zip(NODE_GROWTH_LIMITS, map(sum, zip(*values_per_node, strict=True)), strict=True))
 
 
 def _sample_process(process: psutil.Process) -> tuple[float, ...]:
     with process.oneshot():
-        connections, memory = len(process.net_connections()), process.memory_info().rss / MIB
-        return process.num_threads(), process.num_fds(), connections, memory
+        connection_count, memory_mib = len(process.net_connections()), process.memory_info().rss / MIB
+        return process.num_threads(), process.num_fds(), connection_count, memory_mib
 
 
 def _sample_node(lab: Lab, node: str, log_dir: str) -> list[float]:
-    counts = lab.run(node, ["sh", "-c", PROCESS_AND_FILE_COUNT_SCRIPT], timeout=SAMPLING_TIMEOUT_SECONDS)
+    count_result = lab.run(node, ["sh", "-c", PROCESS_AND_FILE_COUNT_SCRIPT], timeout=SAMPLING_TIMEOUT_SECONDS)
     quoted_log_dir = shlex.quote(log_dir).replace("'~/", "~/'", 1)  # lets the shell expand the tilde
     session_count_result = lab.run(
         node,
@@ -117,7 +117,7 @@ def _sample_node(lab: Lab, node: str, log_dir: str) -> list[float]:
         timeout=SAMPLING_TIMEOUT_SECONDS,
     )
     return [
-        *map(float, counts.stdout.split()),
+        *map(float, count_result.stdout.split()),
         max(0.0, float(session_count_result.stdout) - MAX_SESSIONS_WITH_SAVED_LOGS),
     ]
 

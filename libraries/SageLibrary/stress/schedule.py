@@ -34,30 +34,30 @@ class RandomFault:
 
     kind: FaultKind
     targets: tuple[str, ...]
-    lasting: float
-    after: Operation
+    duration_seconds: float
+    next_operation: Operation
 
     def __str__(self) -> str:
-        return f"{self.kind.value} on {', '.join(self.targets)} for {self.lasting:.0f} s"
+        return f"{self.kind.value} on {', '.join(self.targets)} for {self.duration_seconds:.0f} s"
 
 
-def choose_random_fault(rng: random.Random, workers: Sequence[str], spare: str) -> RandomFault:
+def choose_random_fault(rng: random.Random, workers: Sequence[str], spare_node: str) -> RandomFault:
     """Choose a random fault. It targets the head 10% of the time, and one or two workers otherwise."""
     targets = ["head"]
-    faults = HEAD_FAULT_DURATION_RANGES
+    duration_ranges = HEAD_FAULT_DURATION_RANGES
     if rng.random() > 0.1:  # noqa: PLR2004 - as the docstring says
         targets = rng.sample(list(workers), k=rng.choice((1, 1, 1, 2)))
-        faults = WORKER_FAULT_DURATION_RANGES
-    kind = rng.choice(list(faults))
+        duration_ranges = WORKER_FAULT_DURATION_RANGES
+    kind = rng.choice(list(duration_ranges))
     next_operation = rng.choice(
         (
             Operation(Action.STATUS),
             Operation(Action.START_ALL),
             Operation(Action.RESTART, rng.choice(list(workers))),
-            Operation(Action.ADD, spare),
+            Operation(Action.ADD, spare_node),
         )
     )
-    return RandomFault(kind, tuple(targets), rng.uniform(*faults[kind]), next_operation)
+    return RandomFault(kind, tuple(targets), rng.uniform(*duration_ranges[kind]), next_operation)
 
 
 @dataclass(frozen=True)
@@ -87,13 +87,13 @@ class Schedule:
         """The seconds from the start of the schedule to the end of its last fault, when all faults are healed."""
         return max((fault.after + fault.lasting for fault in self.faults), default=0.0)
 
-    def to_robot_steps(self, should: Sequence[str]) -> str:
+    def to_robot_steps(self, promise_phrases: Sequence[str]) -> str:
         """Return Robot Framework source text that reproduces the schedule.
 
         A single fault becomes a row for the `Work Should Survive` template. Several faults become a sequence of keyword
         calls.
         """
-        workloads, promises = ", ".join(self.work), ROBOT_CELL_SEPARATOR.join(should)
+        workloads, promises = ", ".join(self.work), ROBOT_CELL_SEPARATOR.join(promise_phrases)
         if len(self.faults) == 1:
             (fault,) = self.faults
             return ROBOT_CELL_SEPARATOR.join(
@@ -113,7 +113,7 @@ class Schedule:
 
 def generate_random_schedule(rng: random.Random, workers: Sequence[str]) -> Schedule:
     """Generate a random schedule with one or two workloads and one or two worker faults."""
-    work = rng.sample(WORKLOAD_NAMES, k=rng.randint(1, MAX_WORKLOADS))
+    workloads = rng.sample(WORKLOAD_NAMES, k=rng.randint(1, MAX_WORKLOADS))
     faults = []
     for number in range(rng.randint(1, MAX_FAULTS)):
         kind = rng.choice(list(WORKER_FAULT_DURATION_RANGES))
@@ -123,7 +123,7 @@ def generate_random_schedule(rng: random.Random, workers: Sequence[str]) -> Sche
                 kind.value, rng.choice(list(workers)), delay, round(rng.uniform(*WORKER_FAULT_DURATION_RANGES[kind]))
             )
         )
-    return Schedule(tuple(work), tuple(faults))
+    return Schedule(tuple(workloads), tuple(faults))
 
 
 def generate_simpler_schedules(schedule: Schedule) -> Iterator[Schedule]:
@@ -136,12 +136,12 @@ def generate_simpler_schedules(schedule: Schedule) -> Iterator[Schedule]:
     for index in range(len(schedule.work)) if len(schedule.work) > 1 else ():
         yield replace(schedule, work=(*schedule.work[:index], *schedule.work[index + 1 :]))
     for number, fault in enumerate(schedule.faults):
-        changes = []
+        reduced_faults = []
         if fault.lasting > MIN_FAULT_SECONDS:
-            changes.append(replace(fault, lasting=max(MIN_FAULT_SECONDS, fault.lasting // 2)))
+            reduced_faults.append(replace(fault, lasting=max(MIN_FAULT_SECONDS, fault.lasting // 2)))
         if fault.after:
-            changes.append(replace(fault, after=0.0))
-        for reduced_fault in changes:
+            reduced_faults.append(replace(fault, after=0.0))
+        for reduced_fault in reduced_faults:
             yield replace(schedule, faults=(*schedule.faults[:number], reduced_fault, *schedule.faults[number + 1 :]))
 
 

@@ -34,13 +34,14 @@ class SharedClusterModel:
     """The expected state of a cluster that is managed from two machines, called controllers.
 
     ``stopped_nodes`` holds the nodes that were stopped and must stay stopped. Any command other than a stop clears it.
-    ``jobs`` maps each controller's node name to the command of the job that the controller has configured.
+    ``job_command_by_controller`` maps each controller's node name to the command of the job that the controller has
+    configured.
     """
 
     stopped_nodes: set[str] = field(default_factory=set)
     head: str = HEAD_CANDIDATE_NODES[0]
-    members: set[str] = field(default_factory=lambda: set(WORKER_NODES))
-    jobs: dict[str, str] = field(default_factory=dict)
+    workers: set[str] = field(default_factory=lambda: set(WORKER_NODES))
+    job_command_by_controller: dict[str, str] = field(default_factory=dict)
 
     def record_command_start(self, command: str) -> None:
         if "stop" not in command:
@@ -72,17 +73,17 @@ class MultiControllerRun:
         controller, other_controller = self._rng.sample(list(self._controllers), 2)
         if not self._find_nodes_with_process("gcs_server"):
             self._run_operation(controller, "start")
-        steps: list[Callable[[ControllerNode, ControllerNode], str]] = [self._take_over_from_failed_controller] * 3
-        steps += [self._stop_during_repair] * 2 + [self._stop_during_partition, self._replace_unreachable_head]
-        steps += [self._add_or_remove_worker, self._edit_job_config] * 2
-        return f"{self._rng.choice(steps)(controller, other_controller)}; {self._reconnect_and_verify_nodes()}"
+        scenarios: list[Callable[[ControllerNode, ControllerNode], str]] = [self._take_over_from_failed_controller] * 3
+        scenarios += [self._stop_during_repair] * 2 + [self._stop_during_partition, self._replace_unreachable_head]
+        scenarios += [self._add_or_remove_worker, self._edit_job_config] * 2
+        return f"{self._rng.choice(scenarios)(controller, other_controller)}; {self._reconnect_and_verify_nodes()}"
 
     def check_final_start_and_stop(self) -> None:
         """Check that a single ``start`` brings the whole cluster up, and that a single ``stop`` shuts it down.
 
         Raises AssertionError otherwise.
         """
-        for command, expected_workers in (("start", self._model.members), ("stop", set())):
+        for command, expected_workers in (("start", self._model.workers), ("stop", set())):
             outcome = self._run_operation(self._controllers[0], command)
             if (
                 not self._controllers[0].read_last_result().get("success")
@@ -98,10 +99,10 @@ class MultiControllerRun:
         self._run_operation(controller, "start")
         worker = self._rng.choice(WORKER_NODES)
         summary = self._run_expecting_success(
-            controller, f"scale {'remove' if worker in self._model.members else 'add'} {worker}"
+            controller, f"scale {'remove' if worker in self._model.workers else 'add'} {worker}"
         )
-        self._model.members ^= {worker}
-        if worker in self._model.members:
+        self._model.workers ^= {worker}
+        if worker in self._model.workers:
             self._lab.run(worker, ["sh", "-c", "kill -KILL $(ps -C raylet -o pid=)"])
             self._await_expected_workers_and_jobs()
         return f"{summary}; {self._run_with_stale_config(other_controller)}"
@@ -111,14 +112,18 @@ class MultiControllerRun:
 
         This tests an operation that starts with an outdated configuration file.
         """
-        if self._model.jobs.pop(controller.node, "") and self._rng.choice([True, False]):
-            controller.run_config_command("unset", f"work.jobs.{controller.node}")
+        if self._model.job_command_by_controller.pop(controller.node_name, "") and self._rng.choice([True, False]):
+            controller.run_config_command("unset", f"work.jobs.{controller.node_name}")
         else:
-            self._model.jobs[controller.node] = f"{JOB_COMMAND_PREFIX}{self._rng.randrange(10**4)}"
-            controller.run_config_command("set", f"work.jobs.{controller.node}", self._model.jobs[controller.node])
+            self._model.job_command_by_controller[controller.node_name] = (
+                f"{JOB_COMMAND_PREFIX}{self._rng.randrange(10**4)}"
+            )
+            controller.run_config_command(
+                "set", f"work.jobs.{controller.node_name}", self._model.job_command_by_controller[controller.node_name]
+            )
         summary = self._run_expecting_success(controller, "reconcile")
         return (
-            f"jobs of {', '.join(self._model.jobs) or 'nobody'}; "
+            f"jobs of {', '.join(self._model.job_command_by_controller) or 'nobody'}; "
             f"{summary}; {self._run_with_stale_config(other_controller)}"
         )
 
@@ -137,7 +142,7 @@ class MultiControllerRun:
                 line for line in sleep_commands if line.startswith(JOB_COMMAND_PREFIX)
             )
 
-        expected = sorted(self._model.members), sorted(self._model.jobs.values())
+        expected = sorted(self._model.workers), sorted(self._model.job_command_by_controller.values())
         wait_until(
             "the workers and jobs",
             read_workers_and_jobs,
@@ -159,7 +164,7 @@ class MultiControllerRun:
         )
         self._start_operation(controller, command)
         wait_until(
-            f"{controller.node} at work",
+            f"{controller.node_name} at work",
             lambda: (
                 bool(LEASE_HOLDER_OUTPUT_PATTERN.search(controller.read_progress_output()))
                 or not controller.is_operation_running()
@@ -170,15 +175,15 @@ class MultiControllerRun:
         )
         delay = self._rng.uniform(0, scale_seconds(MAX_FAULT_DELAY_SECONDS))
         time.sleep(delay)  # randomises the time of the fault; there is no condition to wait for
-        failures = {
+        injector_by_failure = {
             "killed": controller.kill_operation,
             "cut off": controller.machine.unplug,
             "without power": controller.power_cycle,
         }
-        failure = self._rng.choice(sorted(failures))
-        failures[failure]()
+        failure = self._rng.choice(sorted(injector_by_failure))
+        injector_by_failure[failure]()
         second_outcome = self._run_operation(other_controller, self._rng.choice(["stop", "stop", "start"]))
-        return f"{controller.node}: {command}, {failure} after {delay:.1f} s; {second_outcome}"
+        return f"{controller.node_name}: {command}, {failure} after {delay:.1f} s; {second_outcome}"
 
     def _stop_during_repair(self, controller: ControllerNode, other_controller: ControllerNode) -> str:
         self._run_operation(controller, "start")
@@ -188,7 +193,7 @@ class MultiControllerRun:
         time.sleep(delay)  # randomises how far the repair gets
         if is_disconnected := self._rng.choice([True, False]):
             controller.machine.unplug()
-        disconnect_note = f", {controller.node} cut off" if is_disconnected else ""
+        disconnect_note = f", {controller.node_name} cut off" if is_disconnected else ""
         return (
             f"Ray killed on {target_node}; after {delay:.1f} s{disconnect_note}; "
             f"{self._run_operation(other_controller, 'stop')}"
@@ -200,7 +205,7 @@ class MultiControllerRun:
         node = self._rng.choice([self._model.head, *WORKER_NODES])
         controller.machine.unplug()
         self._lab.node(node).unplug()
-        return f"{controller.node} and {node} cut off; {self._run_operation(other_controller, 'stop')}"
+        return f"{controller.node_name} and {node} cut off; {self._run_operation(other_controller, 'stop')}"
 
     def _replace_unreachable_head(self, controller: ControllerNode, other_controller: ControllerNode) -> str:
         self._run_operation(controller, "start")
@@ -230,16 +235,16 @@ class MultiControllerRun:
             self._wait_until_idle(controller)
         result = controller.read_last_result()
         if not result.get("nodes"):
-            raise AssertionError(f"'{command}' on {controller.node} reached no node, should reach some: {result}")
+            raise AssertionError(f"'{command}' on {controller.node_name} reached no node, should reach some: {result}")
         self._model.record_command_success(
             command, [node["name"] for node in result.get("nodes", ()) if node["success"]]
         )
         self._model.head = controller.configured_head
-        return f"{controller.node}: {command} {'succeeded' if result.get('success') else 'failed'}"
+        return f"{controller.node_name}: {command} {'succeeded' if result.get('success') else 'failed'}"
 
     def _wait_until_idle(self, controller: ControllerNode) -> None:
         wait_until(
-            f"{controller.node} busy",
+            f"{controller.node_name} busy",
             controller.is_operation_running,
             lambda is_still_busy: not is_still_busy,
             OPERATION_TIMEOUT,
@@ -276,8 +281,8 @@ class MultiControllerRun:
 
     def _find_nodes_with_process(self, programs: str) -> set[str]:
         """Return the cluster nodes that are running any of the comma-separated ``programs``."""
-        states = {
+        process_states_by_node = {
             name: self._lab.run(name, ["ps", "-C", programs, "-o", "state="]).stdout
             for name in (*HEAD_CANDIDATE_NODES, *WORKER_NODES)
         }
-        return {name for name, output in states.items() if set(output.split()) - {"Z"}}
+        return {name for name, output in process_states_by_node.items() if set(output.split()) - {"Z"}}

@@ -19,11 +19,14 @@ MAX_LISTED_REQUESTS = 8
 
 @dataclass(frozen=True)
 class Stall:
-    """A wait of more than ``limit`` seconds for an answer. The wait began at ``start_time`` on the monotonic clock."""
+    """A wait of more than ``limit_seconds`` seconds for an answer.
+
+    The wait began at ``start_time`` on the monotonic clock.
+    """
 
     start_time: float
     seconds: float
-    limit: float
+    limit_seconds: float
 
 
 @dataclass(frozen=True)
@@ -44,9 +47,11 @@ Check = Callable[[History], Iterator[Violation]]
 
 def find_early_exits(history: History) -> Iterator[Violation]:
     """Check that no workload ended before it was told to stop."""
-    for work in history.start_times:
-        if work not in history.end_times:
-            yield Violation(f"{work} ended before its order: {history.output.strip() or 'its driver wrote nothing'}")
+    for workload_name in history.start_times:
+        if workload_name not in history.end_times:
+            yield Violation(
+                f"{workload_name} ended before its order: {history.driver_output.strip() or 'its driver wrote nothing'}"
+            )
 
 
 def find_wrong_answers(history: History) -> Iterator[Violation]:
@@ -60,7 +65,7 @@ def find_wrong_answers(history: History) -> Iterator[Violation]:
             expected_actual_pairs.append((request.upgraded_answer_pair[0], request.upgraded_answer_pair[1]))
             if request.sent_at > history.upgrade_end_time:
                 expected_actual_pairs, upgrade_note = expected_actual_pairs[1:], " after the upgrade"
-        if request.end is RequestOutcome.ANSWERED and all(
+        if request.outcome is RequestOutcome.ANSWERED and all(
             expected is not None and answer != expected for expected, answer in expected_actual_pairs
         ):
             correct_answers = " or ".join(f"'{expected}'" for expected, _ in expected_actual_pairs)
@@ -88,7 +93,7 @@ def is_answered_by_counter_actor(request: Request) -> bool:
     """Return whether a request was answered by an `executions.Counter` actor."""
     answer = request.answer
     has_incarnation_id = isinstance(answer, dict) and isinstance(answer.get("incarnation"), str)
-    return request.end is RequestOutcome.ANSWERED and has_incarnation_id and isinstance(answer.get("count"), int)
+    return request.outcome is RequestOutcome.ANSWERED and has_incarnation_id and isinstance(answer.get("count"), int)
 
 
 def find_lost_increments(history: History) -> Iterator[Violation]:
@@ -96,35 +101,38 @@ def find_lost_increments(history: History) -> Iterator[Violation]:
 
     A repeated count means that an increment was lost.
     """
-    requests_by_value: dict[tuple[str, int], Request] = {}
+    request_by_answer: dict[tuple[str, int], Request] = {}
     for request in history.requests:
         if is_answered_by_counter_actor(request):
-            value = request.answer["incarnation"], request.answer["count"]
-            if value in requests_by_value:
+            incarnation_and_count = request.answer["incarnation"], request.answer["count"]
+            if incarnation_and_count in request_by_answer:
                 message = (
-                    f"{request.key} answered {request.answer['count']} to "
-                    f"{requests_by_value[value].id} and to {request.id}, should count on"
+                    f"{request.recipient} answered {request.answer['count']} to "
+                    f"{request_by_answer[incarnation_and_count].id} and to {request.id}, should count on"
                 )
-                yield Violation(message, (requests_by_value[value], request))
-            requests_by_value[value] = request
+                yield Violation(message, (request_by_answer[incarnation_and_count], request))
+            request_by_answer[incarnation_and_count] = request
 
 
 def find_duplicate_actors(history: History) -> Iterator[Violation]:
     """Check that no actor ran in two processes at the same time."""
     lifetimes_by_actor = defaultdict(list)
     for lifetime in history.actor_lifetimes:
-        lifetimes_by_actor[lifetime.key].append(lifetime)
+        lifetimes_by_actor[lifetime.actor_name].append(lifetime)
     for key, lifetimes in lifetimes_by_actor.items():
-        for earlier_actor, later_actor in pairwise(sorted(lifetimes, key=lambda lifetime: lifetime.first_heartbeat_at)):
-            if (overlap_seconds := earlier_actor.last_heartbeat_at - later_actor.first_heartbeat_at) > 0:
+        for earlier_lifetime, later_lifetime in pairwise(
+            sorted(lifetimes, key=lambda lifetime: lifetime.first_heartbeat_at)
+        ):
+            if (overlap_seconds := earlier_lifetime.last_heartbeat_at - later_lifetime.first_heartbeat_at) > 0:
                 affected_requests = (
                     request
                     for request in history.requests
-                    if request.key == key
-                    and later_actor.first_heartbeat_at <= request.ended_at <= earlier_actor.last_heartbeat_at + 1
+                    if request.recipient == key
+                    and later_lifetime.first_heartbeat_at <= request.ended_at <= earlier_lifetime.last_heartbeat_at + 1
                 )
                 yield Violation(
-                    f"{key} lived twice for {overlap_seconds:.1f} s, on {earlier_actor.node} and on {later_actor.node}",
+                    f"{key} lived twice for {overlap_seconds:.1f} s, "
+                    f"on {earlier_lifetime.node} and on {later_lifetime.node}",
                     tuple(affected_requests),
                 )
 
@@ -145,9 +153,10 @@ def find_cpu_overcommits(history: History) -> Iterator[Violation]:
                 if (active_execution.ended_at or 0) > execution.started_at
             ] + [(execution, request)]
             used_cpus = sum(active_execution.cpus for active_execution, _ in active_executions)
-            if used_cpus > history.cpus.get(node, used_cpus) + 1e-6:
+            if used_cpus > history.cpus_by_node.get(node, used_cpus) + 1e-6:
                 yield Violation(
-                    f"{node} ran work for {used_cpus:g} CPUs at a time, should be {history.cpus[node]:g} at most",
+                    f"{node} ran work for {used_cpus:g} CPUs at a time, "
+                    f"should be {history.cpus_by_node[node]:g} at most",
                     tuple(active_request for _, active_request in active_executions),
                 )
 
@@ -155,7 +164,7 @@ def find_cpu_overcommits(history: History) -> Iterator[Violation]:
 def find_missing_replicas(history: History) -> Iterator[Violation]:
     """Check that a service got all of its replicas back."""
     if history.replicas_restored_at == math.inf:
-        yield Violation(f"the replicas did not return in time: {history.output}", is_timing_only=True)
+        yield Violation(f"the replicas did not return in time: {history.driver_output}", is_timing_only=True)
 
 
 INVARIANT_CHECKS: tuple[Check, ...] = (
@@ -176,19 +185,26 @@ def format_violation(violation: Violation, history: History) -> str:
         return violation.message
     start_time = min(request.sent_at for request in violation.requests)
     end_time = max(request.ended_at for request in violation.requests)
-    lines = [
+    timed_lines = [
         (fault.injected, f"{fault.kind} on {', '.join(fault.targets)}")
         for fault in history.faults
         if fault.injected <= end_time and (fault.healed is None or fault.healed >= start_time)
     ]
     for request in violation.requests[:MAX_LISTED_REQUESTS]:
-        lines.append((request.sent_at, f"{request.id} asked{f' of {request.key}' if request.key else ''}"))
-        lines += [
+        timed_lines.append(
+            (request.sent_at, f"{request.id} asked{f' of {request.recipient}' if request.recipient else ''}")
+        )
+        timed_lines += [
             (execution.started_at, f"{request.id} executed on {execution.node}") for execution in request.executions
         ]
-        lines.append((request.ended_at, f"{request.id} {request.end}{f' by {request.error}' if request.error else ''}"))
+        timed_lines.append(
+            (
+                request.ended_at,
+                f"{request.id} {request.outcome}{f' by {request.error_type}' if request.error_type else ''}",
+            )
+        )
     omitted_count = len(violation.requests) - MAX_LISTED_REQUESTS
-    timeline = [f"  {timestamp - history.reference_time:7.2f} s  {line}" for timestamp, line in sorted(lines)]
+    timeline = [f"  {timestamp - history.reference_time:7.2f} s  {line}" for timestamp, line in sorted(timed_lines)]
     return "\n".join(
         [violation.message, *timeline, *([f"  and {omitted_count} requests more"] if omitted_count > 0 else [])]
     )

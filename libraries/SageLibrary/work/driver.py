@@ -84,13 +84,15 @@ class Driver:
         if problem := self._send_request(arguments, START_TIMEOUT_SECONDS)["problem"]:
             raise ApplicationError(f"the workload did not start: {problem}")
 
-    def poll_progress(self, seconds: float = 0.0, known_output_length: int | None = None) -> ProgramProgress:
-        """Wait up to ``seconds`` for the program to exit, and return its state and output.
+    def poll_progress(self, timeout_seconds: float = 0.0, known_output_length: int | None = None) -> ProgramProgress:
+        """Wait up to ``timeout_seconds`` for the program to exit, and return its state and output.
 
         If ``known_output_length`` is given, return as soon as the output is longer than that many characters.
         """
         return ProgramProgress(
-            **self._send_request({"watch": seconds, "seen": known_output_length}, seconds + TIMEOUT_MARGIN_SECONDS)
+            **self._send_request(
+                {"watch": timeout_seconds, "seen": known_output_length}, timeout_seconds + TIMEOUT_MARGIN_SECONDS
+            )
         )
 
     def read_file(self, name: str) -> str:
@@ -106,22 +108,24 @@ class Driver:
         if (process := self._lab.run(self._node, argv, user="sage", stdin=text)).returncode:
             raise InfraError(f"{name} cannot be written on {self._node}: {process.stderr.strip()}")
 
-    def await_output(self, is_expected: Callable[[ProgramProgress], bool], seconds: float) -> bool:
+    def await_output(self, is_expected: Callable[[ProgramProgress], bool], timeout_seconds: float) -> bool:
         """Wait until the program's output satisfies ``is_expected``.
 
         Return False if the program exits or the timeout expires first.
         """
-        deadline, progress = Deadline(seconds), self.poll_progress()
+        deadline, progress = Deadline(timeout_seconds), self.poll_progress()
         while not is_expected(progress) and progress.is_running and not deadline.has_expired():
             progress = self.poll_progress(min(deadline.remaining_seconds(), STDERR_POLL_SECONDS), len(progress.output))
         return is_expected(progress)
 
-    def stop_and_wait(self, seconds: float, results: Sequence[str] = ()) -> ProgramResult:
-        """Ask the program to stop, and return its result. The program is killed if it does not exit in ``seconds``.
+    def stop_and_wait(self, timeout_seconds: float, result_patterns: Sequence[str] = ()) -> ProgramResult:
+        """Ask the program to stop, and return its result. Kill it if it does not exit in ``timeout_seconds``.
 
-        ``results`` holds glob patterns for the files to fetch from the node.
+        ``result_patterns`` holds glob patterns for the files to fetch from the node.
         """
-        result = self._send_request({"seconds": seconds, "results": list(results)}, seconds + TIMEOUT_MARGIN_SECONDS)
+        result = self._send_request(
+            {"seconds": timeout_seconds, "results": list(result_patterns)}, timeout_seconds + TIMEOUT_MARGIN_SECONDS
+        )
         result["results"] = {
             pattern: {name: base64.b64decode(data) for name, data in files.items()}
             for pattern, files in result.get("results", {}).items()
@@ -129,10 +133,10 @@ class Driver:
         return ProgramResult(**result)
 
     def _send_request(self, arguments: dict[str, Any], timeout: float) -> dict[str, Any]:
-        program = PROCESS_CONTROL_SCRIPT.read_text(encoding="utf-8")
+        script_source = PROCESS_CONTROL_SCRIPT.read_text(encoding="utf-8")
         request = json.dumps({"directory": self._directory, **arguments})
         process = self._lab.run(
-            self._node, [self._python, "-S", "-c", program], user="sage", timeout=timeout, stdin=request
+            self._node, [self._python, "-S", "-c", script_source], user="sage", timeout=timeout, stdin=request
         )
         if process.returncode:
             raise InfraError(f"{self._node} cannot run a driver: {process.stderr.strip()[-1000:]}")

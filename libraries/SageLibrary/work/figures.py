@@ -14,43 +14,50 @@ RECOVERED_THROUGHPUT_FRACTION = 0.9
 """A workload counts as recovered once its throughput reaches this fraction of the throughput before the fault."""
 
 
-def compute_workload_statistics(history: History, work: str) -> WorkloadStatistics:
-    requests = history.get_requests(work)
-    start_time = history.start_times[work]
-    end_time = history.end_times.get(work) or max((request.ended_at for request in requests), default=start_time)
+def compute_workload_statistics(history: History, workload_name: str) -> WorkloadStatistics:
+    requests = history.get_requests(workload_name)
+    start_time = history.start_times[workload_name]
+    end_time = history.end_times.get(workload_name) or max(
+        (request.ended_at for request in requests), default=start_time
+    )
     answer_counts_by_second = Counter(
-        int(request.ended_at - start_time) for request in requests if request.end is RequestOutcome.ANSWERED
+        int(request.ended_at - start_time) for request in requests if request.outcome is RequestOutcome.ANSWERED
     )
     # The median rates cover only the whole seconds of the sending period. The chart shows every answer.
     send_duration_seconds = max((request.sent_at for request in requests), default=start_time) - start_time
-    rates = tuple(answer_counts_by_second[bucket] for bucket in range(int(send_duration_seconds)))
+    answers_per_second = tuple(answer_counts_by_second[bucket] for bucket in range(int(send_duration_seconds)))
     injected_at = min((fault.injected for fault in history.faults), default=None)
     healed_at = max((fault.healed or end_time for fault in history.faults), default=None)
-    outcomes = Counter(request.end for request in requests)
+    count_by_outcome = Counter(request.outcome for request in requests)
     stall_start, stall_seconds = _find_longest_stall(
-        requests, _find_warm_up_end(history, work), end_time, is_service=work in history.service_workloads
+        requests,
+        _find_warm_up_end(history, workload_name),
+        end_time,
+        is_service=workload_name in history.service_workloads,
     )
     rate_before_fault = rate_during_fault = rate_after_recovery = recovery_seconds = None
     if injected_at is not None and healed_at is not None:
         fault_bucket = max(0, int(injected_at - start_time))
-        rate_before_fault = _median(rates[:fault_bucket])
-        recovery_seconds = _compute_recovery_seconds(rates, fault_bucket, rate_before_fault, injected_at - start_time)
+        rate_before_fault = _median_or_none(answers_per_second[:fault_bucket])
+        recovery_seconds = _compute_recovery_seconds(
+            answers_per_second, fault_bucket, rate_before_fault, injected_at - start_time
+        )
         recovery_bucket = max(int(healed_at - start_time), fault_bucket + int(recovery_seconds or 0)) + 1
-        rate_during_fault = _median(rates[fault_bucket:recovery_bucket])
-        rate_after_recovery = _median(rates[recovery_bucket:])
+        rate_during_fault = _median_or_none(answers_per_second[fault_bucket:recovery_bucket])
+        rate_after_recovery = _median_or_none(answers_per_second[recovery_bucket:])
     return WorkloadStatistics(
-        work,
+        workload_name,
         start_time,
         end_time,
         tuple(
             answer_counts_by_second[bucket]
-            for bucket in range(max(len(rates), max(answer_counts_by_second, default=-1) + 1))
+            for bucket in range(max(len(answers_per_second), max(answer_counts_by_second, default=-1) + 1))
         ),
         len(requests),
-        outcomes[RequestOutcome.ANSWERED],
-        outcomes[RequestOutcome.FAILED],
-        outcomes[RequestOutcome.UNANSWERED],
-        sum(request.is_retryable and request.end is not RequestOutcome.ANSWERED for request in requests),
+        count_by_outcome[RequestOutcome.ANSWERED],
+        count_by_outcome[RequestOutcome.FAILED],
+        count_by_outcome[RequestOutcome.UNANSWERED],
+        sum(request.is_retryable and request.outcome is not RequestOutcome.ANSWERED for request in requests),
         stall_seconds,
         stall_start,
         rate_before_fault,
@@ -61,18 +68,22 @@ def compute_workload_statistics(history: History, work: str) -> WorkloadStatisti
     )
 
 
-def _find_warm_up_end(history: History, work: str) -> float:
+def _find_warm_up_end(history: History, workload_name: str) -> float:
     """Return the time at which a workload finished warming up.
 
     The warm-up ends once the first answer has arrived and the recorded warm-up period is over. If a fault is injected
     before then, the warm-up ends at that fault.
     """
     first_answer_time = min(
-        (request.ended_at for request in history.get_requests(work) if request.end is RequestOutcome.ANSWERED),
+        (
+            request.ended_at
+            for request in history.get_requests(workload_name)
+            if request.outcome is RequestOutcome.ANSWERED
+        ),
         default=None,
     )
     if first_answer_time is None:
-        return history.start_times[work]
+        return history.start_times[workload_name]
     return min(
         [
             max(first_answer_time, history.warm_up_end or first_answer_time),
@@ -90,15 +101,15 @@ def _find_longest_stall(
     the wait ends with the next answer from the same recipient (``request.key``), such as an actor. That rule applies to
     every request if ``is_service`` is true, which means that the workload sends HTTP requests.
     """
-    answers: dict[str, list[float]] = defaultdict(list)
+    answer_times_by_key: dict[str, list[float]] = defaultdict(list)
     for request in sorted(requests, key=lambda request: request.ended_at):
-        if request.end is RequestOutcome.ANSWERED:
-            answers[request.key].append(request.ended_at)
+        if request.outcome is RequestOutcome.ANSWERED:
+            answer_times_by_key[request.recipient].append(request.ended_at)
     longest_wait = end_time, 0.0
     for request in requests:
         wait_end = request.ended_at
-        if is_service or request.end is not RequestOutcome.ANSWERED:
-            answer_times = answers[request.key]
+        if is_service or request.outcome is not RequestOutcome.ANSWERED:
+            answer_times = answer_times_by_key[request.recipient]
             index = bisect_left(answer_times, request.sent_at)
             wait_end = answer_times[index] if index < len(answer_times) else end_time
         wait_start = max(request.sent_at, warm_up_end)
@@ -107,7 +118,7 @@ def _find_longest_stall(
 
 
 def _compute_recovery_seconds(
-    rates: Sequence[int], fault_bucket: int, baseline_rate: float | None, fault_offset_seconds: float
+    answers_per_second: Sequence[int], fault_bucket: int, baseline_rate: float | None, fault_offset_seconds: float
 ) -> float | None:
     """Return how many seconds after the fault the throughput recovered without dropping again.
 
@@ -117,13 +128,13 @@ def _compute_recovery_seconds(
         return None
     slow_buckets = [
         bucket
-        for bucket in range(fault_bucket, len(rates))
-        if rates[bucket] < RECOVERED_THROUGHPUT_FRACTION * baseline_rate
+        for bucket in range(fault_bucket, len(answers_per_second))
+        if answers_per_second[bucket] < RECOVERED_THROUGHPUT_FRACTION * baseline_rate
     ]
     if not slow_buckets:
         return 0.0
-    return slow_buckets[-1] + 1 - fault_offset_seconds if slow_buckets[-1] + 1 < len(rates) else None
+    return slow_buckets[-1] + 1 - fault_offset_seconds if slow_buckets[-1] + 1 < len(answers_per_second) else None
 
 
-def _median(rates: Sequence[int]) -> float | None:
-    return median(rates) if rates else None
+def _median_or_none(answers_per_second: Sequence[int]) -> float | None:
+    return median(answers_per_second) if answers_per_second else None

@@ -47,22 +47,22 @@ class Execution:
 class Request:
     """One request that a workload sent to the cluster. Times are in seconds on the monotonic clock.
 
-    ``key`` identifies what the request was sent to, such as an actor. ``expected_answer`` is the correct answer, if
-    known. ``is_retryable`` is true if Ray may retry the request, in which case the request must not be lost. ``error``
-    is the name of the exception type, and ``is_ray_error`` is true if Ray itself raised the exception.
+    ``recipient`` identifies what the request was sent to, such as an actor. ``expected_answer`` is the correct answer,
+    if known. ``is_retryable`` is true if Ray may retry the request, in which case the request must not be lost.
+    ``error_type`` is the name of the exception type, and ``is_ray_error`` is true if Ray itself raised the exception.
     """
 
     id: str
-    work: str
-    key: str
+    workload_name: str
+    recipient: str
     sent_at: float
     expected_answer: Any
     is_retryable: bool
-    end: RequestOutcome
+    outcome: RequestOutcome
     ended_at: float
     answer: Any = None
-    error: str = ""
-    message: str = ""
+    error_type: str = ""
+    error_message: str = ""
     is_ray_error: bool = False
     executions: tuple[Execution, ...] = ()
     upgraded_answer_pair: tuple[str, ...] = ()
@@ -71,31 +71,32 @@ class Request:
     @property
     def has_timed_out(self) -> bool:
         """Whether the client gave up waiting for the answer."""
-        return self.error == TimeoutError.__name__
+        return self.error_type == TimeoutError.__name__
 
 
 @dataclass(frozen=True)
 class WriteRecord:
     """A request that stored a unique value, and the result of reading that value back.
 
-    ``copies`` is the number of stored copies. If the read failed, ``copies`` is None and ``error`` gives the reason.
+    ``copy_count`` is the number of stored copies. If the read failed, ``copy_count`` is None and ``error`` gives the
+    reason.
     """
 
     request: Request
     unique_value: str
-    copies: int | None
+    copy_count: int | None
     error: str = ""
 
     @property
     def is_acknowledged(self) -> bool:
-        return self.request.end is RequestOutcome.ANSWERED
+        return self.request.outcome is RequestOutcome.ANSWERED
 
 
 @dataclass(frozen=True)
 class ActorLifetime:
-    """The lifetime of one actor process, from its first heartbeat to its last. ``key`` identifies the actor."""
+    """The lifetime of one actor process, from its first heartbeat to its last. ``actor_name`` identifies the actor."""
 
-    key: str
+    actor_name: str
     incarnation_id: str
     node: str
     first_heartbeat_at: float
@@ -111,11 +112,11 @@ class History:
     faults: tuple[Fault, ...] = ()
     start_times: dict[str, float] = field(default_factory=dict)
     end_times: dict[str, float] = field(default_factory=dict)
-    cpus: dict[str, float] = field(default_factory=dict)
+    cpus_by_node: dict[str, float] = field(default_factory=dict)
     """The number of CPUs that each node offers to Ray."""
-    should: tuple[str, ...] = ()
+    promise_phrases: tuple[str, ...] = ()
     """The requirements to check, such as ``lose nothing``, as written in the test suite."""
-    output: str = ""
+    driver_output: str = ""
     """The driver's diagnostic output, such as the reason for its exit."""
     replay_row: str = ""
     """A test row that reproduces this run by naming the exact node and time of the fault."""
@@ -142,9 +143,9 @@ class History:
         """
         return min(self.start_times.values(), default=0.0) if self.test_start_time is None else self.test_start_time
 
-    def get_requests(self, work: str) -> list[Request]:
+    def get_requests(self, workload_name: str) -> list[Request]:
         """Return a workload's requests in the order in which they were sent."""
-        return [request for request in self.requests if request.work == work]
+        return [request for request in self.requests if request.workload_name == workload_name]
 
 
 def fault_to_event(fault: Fault) -> Event:
@@ -190,7 +191,7 @@ def build_history(events: Sequence[Event]) -> History:
     end_events = {event.details["request"]: event for event in events if event.name in set(RequestOutcome)}
     executions = _collect_executions(events)
     last_event_time = events[-1].at if events else 0.0
-    cpus: dict[str, float] = next((event.details["cpus"] for event in events if event.name == "cluster"), {})
+    cpus_by_node: dict[str, float] = next((event.details["cpus"] for event in events if event.name == "cluster"), {})
     send_events = {event.details["request"]: event for event in events if event.name == "asked"}
     unmatched_end_events = [end for request, end in end_events.items() if request not in send_events]
     start_events = sorted([*send_events.values(), *unmatched_end_events], key=lambda event: event.at)
@@ -212,10 +213,10 @@ def build_history(events: Sequence[Event]) -> History:
         ),
         start_times={event.details["work"]: event.at for event in events if event.name == "begun"},
         end_times={event.details["work"]: event.at for event in events if event.name == "over"},
-        cpus=cpus,
-        output=next((str(event.details["said"]) for event in events if event.name == "driver ended"), ""),
+        cpus_by_node=cpus_by_node,
+        driver_output=next((str(event.details["said"]) for event in events if event.name == "driver ended"), ""),
         replay_row="    ".join(next((event.details["cells"] for event in events if event.name == "row"), ())),
-        should=next((tuple(event.details["promises"]) for event in events if event.name == "should"), ()),
+        promise_phrases=next((tuple(event.details["promises"]) for event in events if event.name == "should"), ()),
         node_activity=tuple((event.node, event.at) for event in events if event.name == NODE_ACTIVITY_EVENT),
         service_workloads=frozenset(
             event.details["work"] for event in events if event.name == "begun" and event.details.get("is_service")
@@ -226,9 +227,9 @@ def build_history(events: Sequence[Event]) -> History:
         warm_up_end=last_time_by_event_name.get(WARM_UP_ENDED_EVENT),
         test_start_time=last_time_by_event_name.get(TEST_BEGAN_EVENT),
         writes=tuple(
-            WriteRecord(write_request, read["unique"], read["copies"], read.get("error", ""))
+            WriteRecord(write_request, read_back["unique"], read_back["copies"], read_back.get("error", ""))
             for write_request in requests
-            if (read := read_back_by_request_id.get(write_request.id))
+            if (read_back := read_back_by_request_id.get(write_request.id))
         ),
         failed_check_messages=tuple(event.details["message"] for event in events if event.name == CHECK_FAILED_EVENT),
         upgrade_start_time=last_time_by_event_name.get(UPGRADE_BEGAN_EVENT, math.inf),
@@ -278,7 +279,11 @@ def _collect_actor_lifetimes(events: Iterable[Event]) -> tuple[ActorLifetime, ..
     lifetimes: dict[str, ActorLifetime] = {}
     for event in events:
         if event.name == "alive":
-            name = event.details["incarnation"]
-            first_heartbeat_time = lifetimes[name].first_heartbeat_at if name in lifetimes else event.at
-            lifetimes[name] = ActorLifetime(event.details["key"], name, event.node, first_heartbeat_time, event.at)
+            incarnation_id = event.details["incarnation"]
+            first_heartbeat_time = (
+                lifetimes[incarnation_id].first_heartbeat_at if incarnation_id in lifetimes else event.at
+            )
+            lifetimes[incarnation_id] = ActorLifetime(
+                event.details["key"], incarnation_id, event.node, first_heartbeat_time, event.at
+            )
     return tuple(lifetimes.values())

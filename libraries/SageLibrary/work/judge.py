@@ -44,16 +44,16 @@ class WorkloadEvaluation:
         if self.inconclusive_reason:
             raise InconclusiveError(self.inconclusive_reason)
 
-    def summary(self) -> str:
+    def format_summary(self) -> str:
         """Return a one-line summary with the verdict and each workload's request counts."""
         verdict = (
             f"{len(self.violations)} promises broken" if self.violations else self.inconclusive_reason or "as it should"
         )
-        workloads = (
+        workload_summaries = (
             f"{stats.name} {stats.answered} of {stats.asked} answered, longest wait {stats.stall:.1f} s"
             for stats in self.workload_stats
         )
-        return "; ".join([verdict, *workloads])
+        return "; ".join([verdict, *workload_summaries])
 
     def format_violations(self) -> str:
         """Describe the first few violations with their evidence."""
@@ -73,30 +73,32 @@ class WorkloadEvaluation:
 
 def evaluate_history(history: History) -> WorkloadEvaluation:
     """Check a request history against the built-in invariants and the requirements that the test specified."""
-    workload_stats = [compute_workload_statistics(history, work) for work in history.start_times]
+    workload_stats = [compute_workload_statistics(history, workload_name) for workload_name in history.start_times]
     for fault in history.faults:
         if fault.kind in NODE_KILLING_FAULTS and "head" in fault.targets:
             reason = f"'{fault.kind}' on the head ended the workload's own driver, which runs there; target a worker"
             return WorkloadEvaluation(history, workload_stats, [], reason)
     violations = [violation for check in INVARIANT_CHECKS for violation in check(history)]
-    promises = [Promise.parse(text) for text in history.should]
+    promises = [Promise.parse(text) for text in history.promise_phrases]
     for promise in promises:
         violations += promise.find_violations(history, workload_stats)
-    reasons = [
+    inconclusive_reasons = [
         _describe_workload_without_answers(history),
         _describe_fault_that_missed_workload(history),
         *(promise.get_unverifiable_reason(history) for promise in promises),
     ]
-    return WorkloadEvaluation(history, workload_stats, violations, next(filter(None, reasons), ""))
+    return WorkloadEvaluation(history, workload_stats, violations, next(filter(None, inconclusive_reasons), ""))
 
 
 def _describe_workload_without_answers(history: History) -> str:
     """Return a message about the first workload that got no answers, or an empty string if there is none."""
-    for work in history.start_times:
-        requests = history.get_requests(work)
-        if not any(request.end is RequestOutcome.ANSWERED for request in requests):
-            cause = next((f": {request.error} {request.message}" for request in requests if request.error), "")
-            return f"none of the {len(requests)} requests of {work} was answered{cause}".strip()
+    for workload_name in history.start_times:
+        requests = history.get_requests(workload_name)
+        if not any(request.outcome is RequestOutcome.ANSWERED for request in requests):
+            cause = next(
+                (f": {request.error_type} {request.error_message}" for request in requests if request.error_type), ""
+            )
+            return f"none of the {len(requests)} requests of {workload_name} was answered{cause}".strip()
     return ""
 
 

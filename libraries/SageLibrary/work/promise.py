@@ -38,26 +38,27 @@ def noop_check(_: History) -> Iterable[Violation]:
 def find_lost_requests(history: History) -> Iterable[Violation]:
     """Check that every retryable request was answered."""
     for request in history.requests:
-        if request.is_retryable and request.end is not RequestOutcome.ANSWERED:
+        if request.is_retryable and request.outcome is not RequestOutcome.ANSWERED:
             yield Violation(
-                f"{request.id} was lost: {request.error or 'no answer'} {request.message}".strip(),
+                f"{request.id} was lost: {request.error_type or 'no answer'} {request.error_message}".strip(),
                 (request,),
-                is_timing_only=request.end is RequestOutcome.UNANSWERED,
+                is_timing_only=request.outcome is RequestOutcome.UNANSWERED,
             )
 
 
 def find_hangs_and_non_ray_errors(history: History) -> Iterable[Violation]:
     """Check that every request either was answered or failed with an exception raised by Ray itself."""
     for request in history.requests:
-        if request.end is RequestOutcome.UNANSWERED:
+        if request.outcome is RequestOutcome.UNANSWERED:
             yield Violation(
                 f"{request.id} had no answer after {request.ended_at - request.sent_at:.0f} s, and no error",
                 (request,),
                 is_timing_only=True,
             )
-        elif request.end is RequestOutcome.FAILED and not request.is_ray_error:
+        elif request.outcome is RequestOutcome.FAILED and not request.is_ray_error:
             yield Violation(
-                f"{request.id} failed by {request.error}, which is no error of Ray's: {request.message}", (request,)
+                f"{request.id} failed by {request.error_type}, which is no error of Ray's: {request.error_message}",
+                (request,),
             )
 
 
@@ -153,73 +154,84 @@ class Promise:
 
 
 def _find_answer_rate_violations(
-    history: History, workload_stats: Sequence[WorkloadStatistics], percent: float
+    history: History, workload_stats: Sequence[WorkloadStatistics], min_percent: float
 ) -> Iterator[Violation]:
     for workload in workload_stats:
-        if workload.answered < workload.asked * percent / 100:
+        if workload.answered < workload.asked * min_percent / 100:
             unanswered_requests = [
-                request for request in history.get_requests(workload.name) if request.end is not RequestOutcome.ANSWERED
+                request
+                for request in history.get_requests(workload.name)
+                if request.outcome is not RequestOutcome.ANSWERED
             ]
-            causes = Counter(
-                f"{request.error or 'no answer'} {request.message}".strip() for request in unanswered_requests
+            count_by_cause = Counter(
+                f"{request.error_type or 'no answer'} {request.error_message}".strip()
+                for request in unanswered_requests
             )
-            cause, count = causes.most_common(1)[0]
+            cause, count = count_by_cause.most_common(1)[0]
             yield Violation(
                 f"{workload.name} answered {workload.answered} of {workload.asked} requests, "
-                f"should be {percent:g} % at least; {count} ended with: {cause}",
+                f"should be {min_percent:g} % at least; {count} ended with: {cause}",
                 is_timing_only=workload.answered + sum(request.has_timed_out for request in unanswered_requests)
-                >= workload.asked * percent / 100,
+                >= workload.asked * min_percent / 100,
             )
 
 
 def _find_stall_violations(
-    history: History, workload_stats: Sequence[WorkloadStatistics], limit: float
+    history: History, workload_stats: Sequence[WorkloadStatistics], limit_seconds: float
 ) -> Iterator[Violation]:
     for workload in workload_stats:
-        if workload.stall > limit:
+        if workload.stall > limit_seconds:
             requests_up_to_stall = [
                 request for request in history.get_requests(workload.name) if request.sent_at <= workload.stalled
             ]
-            candidates = [
+            stalled_requests = [
                 request for request in requests_up_to_stall if request.sent_at == workload.stalled
             ] or requests_up_to_stall
             yield Violation(
                 f"{workload.name} stalled for {workload.stall:.1f} s, "
                 f"from {workload.stalled - history.reference_time:.1f} s on, "
-                f"should be {limit:g} s at most",
-                (max(candidates, key=lambda request: request.ended_at),),
+                f"should be {limit_seconds:g} s at most",
+                (max(stalled_requests, key=lambda request: request.ended_at),),
                 is_timing_only=True,
-                stall=Stall(workload.stalled, workload.stall, limit),
+                stall=Stall(workload.stalled, workload.stall, limit_seconds),
             )
 
 
-def _find_latency_violations(history: History, percent: float, limit: float) -> Iterator[Violation]:
-    """Check that a latency percentile is within ``limit``.
+def _find_latency_violations(history: History, percentile: float, limit_seconds: float) -> Iterator[Violation]:
+    """Check that a latency percentile is within ``limit_seconds``.
 
     The percentile is computed with the nearest-rank method. An unanswered request counts as infinitely slow.
     """
-    for work in history.start_times:
+    for workload_name in history.start_times:
         measured_requests = [
-            request for request in history.get_requests(work) if request.sent_at >= (history.warm_up_end or 0.0)
-        ] or history.get_requests(work)
+            request
+            for request in history.get_requests(workload_name)
+            if request.sent_at >= (history.warm_up_end or 0.0)
+        ] or history.get_requests(workload_name)
         latencies = sorted(
-            request.ended_at - request.sent_at if request.end is RequestOutcome.ANSWERED else math.inf
+            request.ended_at - request.sent_at if request.outcome is RequestOutcome.ANSWERED else math.inf
             for request in measured_requests
         )
-        latency = latencies[math.ceil(len(latencies) * percent / 100) - 1] if latencies else 0.0
-        if latency > limit:
-            actual = f"{latency:.3f} s" if math.isfinite(latency) else "a request without an answer"
-            message = f"p{percent:g} of {len(latencies)} requests to {work} was {actual}, should be {limit:g} s at most"
+        latency = latencies[math.ceil(len(latencies) * percentile / 100) - 1] if latencies else 0.0
+        if latency > limit_seconds:
+            latency_text = f"{latency:.3f} s" if math.isfinite(latency) else "a request without an answer"
+            message = (
+                f"p{percentile:g} of {len(latencies)} requests to {workload_name} was {latency_text}, "
+                f"should be {limit_seconds:g} s at most"
+            )
             yield Violation(message, is_timing_only=math.isfinite(latency))
 
 
-def _find_replica_recovery_violations(history: History, limit: float) -> Iterator[Violation]:
-    """Check that a service's replicas were restored within ``limit`` seconds after the last fault ended.
+def _find_replica_recovery_violations(history: History, limit_seconds: float) -> Iterator[Violation]:
+    """Check that a service's replicas were restored within ``limit_seconds`` seconds after the last fault ended.
 
     Replicas that are never restored are ignored here, because `checks.find_missing_replicas` reports them.
     """
     restored_at = history.replicas_restored_at
     healed_at = max((fault.healed or fault.injected for fault in history.faults), default=None)
-    if restored_at is not None and healed_at is not None and limit < restored_at - healed_at < math.inf:
-        message = f"the replicas returned {restored_at - healed_at:.1f} s after the fault, should be within {limit:g} s"
+    if restored_at is not None and healed_at is not None and limit_seconds < restored_at - healed_at < math.inf:
+        message = (
+            f"the replicas returned {restored_at - healed_at:.1f} s after the fault, "
+            f"should be within {limit_seconds:g} s"
+        )
         yield Violation(message, is_timing_only=True)

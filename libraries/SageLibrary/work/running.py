@@ -19,9 +19,9 @@ from SageLibrary.work.on_node.executions import BOOT_ID_PATH
 NODE_SCRIPTS_DIRECTORY = Path(__file__).parent / "on_node"
 STOP_TIMEOUT_SECONDS = 90.0
 """Time to wait for the workloads to stop. It exceeds the timeout of any request."""
-MAX_OUTPUT_CHARACTERS = 2000
+MAX_STDERR_CHARACTERS = 2000
 """The maximum number of characters to keep from the driver's standard error."""
-READ_LOG_SCRIPT = (
+READ_AND_DELETE_LOG_SCRIPT = (
     'for place in /var/tmp /dev/shm; do if [ -e "$place/$0" ]; then cat "$place/$0"; rm "$place/$0"; fi; done'
 )
 
@@ -34,19 +34,25 @@ class RunningWorkloads:
         lab: Lab,
         programs: Sequence[Path],
         python: str,
-        address: str,
+        gcs_address: str,
         environ: Mapping[str, str],
         wheels: Sequence[Path] = (),
     ) -> None:
         """Start the workloads, and return once all of them are sending requests.
 
-        ``python`` is an interpreter on the head that has Ray installed. ``address`` is the GCS address. Ray distributes
-        ``wheels`` to all nodes. If the driver exits early, AssertionError is raised with its output.
+        ``python`` is an interpreter on the head that has Ray installed. ``gcs_address`` is the GCS address. Ray
+        distributes ``wheels`` to all nodes. If the driver exits early, AssertionError is raised with its output.
         """
         self._lab = lab
         self._run_id = secrets.token_hex(4)
         files = [*programs, NODE_SCRIPTS_DIRECTORY / "driver.py", NODE_SCRIPTS_DIRECTORY / "executions.py"]
-        argv = ["driver.py", address, self._run_id, f"{scale_seconds(1):g}", *(program.stem for program in programs)]
+        argv = [
+            "driver.py",
+            gcs_address,
+            self._run_id,
+            f"{scale_seconds(1):g}",
+            *(program.stem for program in programs),
+        ]
         self._driver = Driver(lab, python, files, argv, environ, len(programs), wheels)
 
     def stop(self) -> list[Event]:
@@ -59,7 +65,7 @@ class RunningWorkloads:
         return [
             *driver_events,
             *node_events,
-            Event(time.monotonic(), "driver ended", "head", {"said": result.errors[-MAX_OUTPUT_CHARACTERS:]}),
+            Event(time.monotonic(), "driver ended", "head", {"said": result.errors[-MAX_STDERR_CHARACTERS:]}),
         ]
 
     def _fetch_execution_log(self, node: str) -> list[Event]:
@@ -67,7 +73,7 @@ class RunningWorkloads:
 
         The timestamps are converted to the local clock, and each event is labelled with the node's name in the lab.
         """
-        result = self._lab.run(node, ["sh", "-c", READ_LOG_SCRIPT, f"sage-work-{self._run_id}"])
+        result = self._lab.run(node, ["sh", "-c", READ_AND_DELETE_LOG_SCRIPT, f"sage-work-{self._run_id}"])
         if result.returncode:
             raise InfraError(f"the diary of {node} cannot be read: {result.stderr.strip()}")
         return [replace(event, node=node) for event in parse_node_events(self._lab, node, result.stdout)]

@@ -19,10 +19,10 @@ IDEMPOTENCY_ADVICE = (
 def find_lost_writes(history: History) -> Iterator[Violation]:
     """Check that every acknowledged write can be read back. A failed or timed-out write may or may not be stored."""
     acknowledged_writes = [write for write in history.writes if write.is_acknowledged]
-    if missing_writes := [write for write in acknowledged_writes if write.copies == 0]:
+    if missing_writes := [write for write in acknowledged_writes if write.copy_count == 0]:
         heading = f"lost {len(missing_writes)} of {len(acknowledged_writes)} acknowledged writes"
         yield Violation(append_advice(_format_writes(heading, missing_writes, history), DURABILITY_ADVICE))
-    if unreadable_writes := [write for write in acknowledged_writes if write.copies is None]:
+    if unreadable_writes := [write for write in acknowledged_writes if write.copy_count is None]:
         heading = (
             f"could not read {len(unreadable_writes)} of {len(acknowledged_writes)} "
             f"acknowledged writes ({unreadable_writes[0].error})"
@@ -32,7 +32,7 @@ def find_lost_writes(history: History) -> Iterator[Violation]:
 
 def find_duplicate_writes(history: History) -> Iterator[Violation]:
     """Check that no write is stored twice, whether or not it was acknowledged."""
-    if duplicates := [write for write in history.writes if (write.copies or 0) > 1]:
+    if duplicates := [write for write in history.writes if (write.copy_count or 0) > 1]:
         heading = f"duplicated {len(duplicates)} of {len(history.writes)} writes"
         yield Violation(append_advice(_format_writes(heading, duplicates, history), IDEMPOTENCY_ADVICE))
 
@@ -41,13 +41,13 @@ def get_unverifiable_reason(history: History) -> str:
     """Return the reason why the writes in a history cannot be verified, or an empty string if they can."""
     if not any(write.is_acknowledged for write in history.writes):
         return "applies to no acknowledged write: give a service's request read_back=, or a higher weight"
-    errors = (write.error for write in history.writes if write.copies is None)
+    errors = (write.error for write in history.writes if write.copy_count is None)
     return next((f"cannot be checked: reading a write back ended with {error}" for error in errors), "")
 
 
 def summarize_writes(writes: Sequence[WriteRecord]) -> str:
-    acknowledged_copy_counts = [write.copies for write in writes if write.is_acknowledged]
-    unacknowledged_stored_flags = [bool(write.copies) for write in writes if not write.is_acknowledged]
+    acknowledged_copy_counts = [write.copy_count for write in writes if write.is_acknowledged]
+    unacknowledged_stored_flags = [bool(write.copy_count) for write in writes if not write.is_acknowledged]
     text = (
         f"{sum(map(bool, acknowledged_copy_counts))} of {len(acknowledged_copy_counts)} acknowledged writes read back"
     )
@@ -75,13 +75,13 @@ def _format_writes(heading: str, writes: Sequence[WriteRecord], history: History
 def _describe_write(write: WriteRecord, history: History) -> str:
     request = write.request
     if history.faults:
-        reference_time, event = min(fault.injected for fault in history.faults), "the fault began"
+        reference_time, reference_event = min(fault.injected for fault in history.faults), "the fault began"
     else:
-        reference_time, event = history.start_times[request.work], "the traffic began"
+        reference_time, reference_event = history.start_times[request.workload_name], "the traffic began"
     before_or_after = "before" if request.sent_at < reference_time else "after"
-    send_time_text = f"{abs(request.sent_at - reference_time):.2f} s {before_or_after} {event}"
-    outcome = "acknowledged" if write.is_acknowledged else f"failed with {request.error}"
-    copies_note = f", stored {write.copies} times" if write.copies else ""
+    send_time_text = f"{abs(request.sent_at - reference_time):.2f} s {before_or_after} {reference_event}"
+    outcome = "acknowledged" if write.is_acknowledged else f"failed with {request.error_type}"
+    copies_note = f", stored {write.copy_count} times" if write.copy_count else ""
     return (
         f"{request.id}, value {write.unique_value}: sent {send_time_text}, "
         f"{outcome} in {request.ended_at - request.sent_at:.2f} s{copies_note}"

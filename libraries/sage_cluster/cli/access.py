@@ -26,13 +26,13 @@ def dashboard(call: CliInvocation, port: int | None) -> None:
     with closing(call.create_manager()) as manager, ExitStack() as stack:
         login = OneTimeLogin(manager.head.token())
         try:
-            preferred_port = call.config.load().head.dashboard_port if port is None else port
+            preferred_port = call.config_manager.load().head.dashboard_port if port is None else port
             local_port = stack.enter_context(manager.head.tunnel(preferred_port, login.handle_request))
         except SshError:
             if port is not None:
                 raise
             local_port = stack.enter_context(manager.head.tunnel(0, login.handle_request))
-        click.echo(f"http://127.0.0.1:{local_port}{login.path}")
+        click.echo(f"http://127.0.0.1:{local_port}{login.url_path}")
         click.echo("The tunnel is open until Ctrl-C.", err=True)
         try:
             signal.pause()
@@ -47,15 +47,15 @@ class OneTimeLogin:
     """
 
     def __init__(self, token: str) -> None:
-        self.path = f"/login/{secrets.token_urlsafe(16)}" if token else "/"
-        self._tokens = [token] if token else []
+        self.url_path = f"/login/{secrets.token_urlsafe(16)}" if token else "/"
+        self._unsent_tokens = [token] if token else []
 
     def handle_request(self, request: bytes) -> bytes:
         """Return the HTTP response to a login request. Return empty bytes for any other request."""
-        expected_prefix = f"GET {self.path} ".encode()
-        if self.path == "/" or not secrets.compare_digest(request[: len(expected_prefix)], expected_prefix):
+        expected_prefix = f"GET {self.url_path} ".encode()
+        if self.url_path == "/" or not secrets.compare_digest(request[: len(expected_prefix)], expected_prefix):
             return b""
-        tokens, self._tokens = self._tokens, []
+        tokens, self._unsent_tokens = self._unsent_tokens, []
         cookies = "".join(
             f"Set-Cookie: {AUTH_COOKIE_NAME}={token}; Path=/; HttpOnly; SameSite=Strict\r\n" for token in tokens
         )

@@ -38,40 +38,44 @@ class CliInvocation:
     wait: float
 
     @property
-    def config(self) -> ConfigManager:
+    def config_manager(self) -> ConfigManager:
         from sage_cluster.config_manager import ConfigManager
 
         return ConfigManager(self.path)
 
-    def nodes(self) -> dict[str, RayNode]:
+    def get_nodes(self) -> dict[str, RayNode]:
         """Return the head and all workers, keyed by name. This includes workers that other operators added."""
         from sage_cluster.coordination.shared_config import SharedConfig
         from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
 
-        config = SharedConfig(self.config).load()
+        config = SharedConfig(self.config_manager).load()
         return {node.name: node for node in (get_head_node(config), *get_worker_nodes(config))}
 
-    def node(self, name: str) -> RayNode:
+    def get_node(self, name: str) -> RayNode:
         """Return the node with the given name. The name "head" always refers to the head node.
 
         Raises NodeError if there is no such node. The error lists the valid names.
         """
-        nodes = self.nodes()
+        nodes = self.get_nodes()
         if name == "head":
             return next(iter(nodes.values()))
         if name not in nodes:  # another operator may have added the node
             query_cluster(self, lambda manager: manager.operations.coordination.fetch_shared_config())
-            nodes = self.nodes()
+            nodes = self.get_nodes()
         if name not in nodes:
             raise NodeError(f"there is no node {name} in this cluster", fix=f"the nodes are: {', '.join(nodes)}")
         return nodes[name]
 
-    def create_manager(self, report: Callable[[str, str], None] | None = None) -> ClusterManager:
+    def create_manager(self, report_progress: Callable[[str, str], None] | None = None) -> ClusterManager:
         """Create the cluster manager. In a terminal, first prompt for the passphrases of SSH keys."""
         from sage_cluster.cluster_manager import ClusterManager
 
         ask_for_passphrases(self)
-        return ClusterManager(self.config, report=report) if report else ClusterManager(self.config)
+        return (
+            ClusterManager(self.config_manager, report=report_progress)
+            if report_progress
+            else ClusterManager(self.config_manager)
+        )
 
 
 class SecondsParamType(click.ParamType[float]):
@@ -112,7 +116,7 @@ def complete_node_name(context: click.Context, _parameter: click.Parameter, pref
     """Complete a node name for the shell. Returns no suggestions if the configuration cannot be loaded."""
     with suppress(SageError):
         call = CliInvocation(context.find_root().params.get("config"), 0.0)
-        return [CompletionItem(name) for name in call.nodes() if name.startswith(prefix)]
+        return [CompletionItem(name) for name in call.get_nodes() if name.startswith(prefix)]
     return []
 
 
@@ -186,10 +190,10 @@ def print_nodes_and_exit(call: CliInvocation, query: Callable[[ClusterManager], 
     """Print the status of nodes, then exit: with 0 if all of them are running, otherwise with 1."""
     from sage_cluster.cli.console import print_node_problems, print_nodes
 
-    nodes, supervisor = query_cluster(call, lambda manager: (query(manager), manager.supervision.states()))
+    nodes, supervisor_views = query_cluster(call, lambda manager: (query(manager), manager.supervision.states()))
     if wants_json():
         print_json([asdict(node) for node in nodes])
     else:
-        print_nodes(nodes, supervisor)
+        print_nodes(nodes, supervisor_views)
         print_node_problems(nodes)
     sys.exit(0 if all(node.state == "running" for node in nodes) else 1)

@@ -62,7 +62,7 @@ def config_init(call: CliInvocation, force: bool, no_auth: bool) -> None:
 
     An existing file is replaced only with --force.
     """
-    manager = call.config
+    manager = call.config_manager
     if force and manager.path.is_file():
         file = manager.path.resolve()
         candidate_backup_paths = (file.with_name(f"{file.name}.{number}.bak") for number in count(1))
@@ -85,7 +85,7 @@ def config_import(call: CliInvocation, file: Path, pool: str, no_auth: bool) -> 
       sage-cluster --config cluster.yaml config import ray.yaml
       sage-cluster --config cluster.yaml config import hosts.ini --pool gpu
     """
-    manager = call.config
+    manager = call.config_manager
     written_path = manager.import_config(file, pool=pool, auth=not no_auth)
     click.echo(f"written: {written_path}")
     for comment in takewhile(bool, written_path.read_text(encoding="utf-8").splitlines()[1:]):
@@ -99,14 +99,14 @@ def config_import(call: CliInvocation, file: Path, pool: str, no_auth: bool) -> 
 @click.pass_obj
 def config_check(call: CliInvocation, resolve: bool) -> None:
     """Validate the file: list errors, warnings and the settings of each node."""
-    _validate_and_print_summary(call.config, resolve=resolve)
+    _validate_and_print_summary(call.config_manager, show_sources=resolve)
 
 
 @config.command("path")
 @click.pass_obj
 def config_path(call: CliInvocation) -> None:
     """Print the path of the configuration file."""
-    click.echo(call.config.path)
+    click.echo(call.config_manager.path)
 
 
 @config.command("reference")
@@ -123,7 +123,7 @@ def config_reference() -> None:
 @click.pass_obj
 def config_get(call: CliInvocation, key: str) -> None:
     """Print the value of a dotted key, such as head.head_port."""
-    value = call.config.get(key, _MISSING_VALUE)
+    value = call.config_manager.get(key, _MISSING_VALUE)
     if value is _MISSING_VALUE:
         raise make_unknown_key_error(key)
     print_json_or_text(value, lambda: click.echo(_format_value(value)))
@@ -144,7 +144,7 @@ def config_set(call: CliInvocation, key: str, value: str, force: bool) -> None:
 
     if not force and not is_known_key(key) and is_probable_typo(key):
         raise make_unknown_key_error(key, "; --force writes it anyway")
-    manager = call.config
+    manager = call.config_manager
     old_value = _get_previous_value(manager, key)
     with track_explicit_edits(manager, key):
         manager.set(key, parse_value(key, value))
@@ -158,7 +158,7 @@ def config_unset(call: CliInvocation, key: str) -> None:
     """Remove a key from the file, so that its default applies."""
     from sage_cluster.coordination.explicit_edits import track_explicit_edits
 
-    manager = call.config
+    manager = call.config_manager
     old_value = _get_previous_value(manager, key)
     with track_explicit_edits(manager, key) as edited_keys:
         was_in_file = manager.unset(key)
@@ -172,7 +172,7 @@ def config_unset(call: CliInvocation, key: str) -> None:
 @click.pass_obj
 def config_list(call: CliInvocation) -> None:
     """List every key with its effective value."""
-    settings = _load_flat_settings(call.config)
+    settings = _load_flat_settings(call.config_manager)
     rows = [(key, _format_value(value)) for key, value in settings.items()]
     print_json_or_text(settings, lambda: print_table(("KEY", "VALUE"), rows))
 
@@ -187,7 +187,7 @@ def config_diff(call: CliInvocation) -> None:
     default_values = get_default_settings()
     settings = {
         key: value
-        for key, value in _load_flat_settings(call.config).items()
+        for key, value in _load_flat_settings(call.config_manager).items()
         if value != default_values.get(key) and not (value in EMPTY_VALUES and default_values.get(key) in EMPTY_VALUES)
     }
     rows = [(key, _format_value(value), _format_value(default_values.get(key))) for key, value in settings.items()]
@@ -200,13 +200,13 @@ def config_edit(call: CliInvocation) -> None:
     """Open the file in $EDITOR, and check it afterwards."""
     from sage_cluster.config.document import read_text
 
-    manager = call.config
+    manager = call.config_manager
     read_text(manager.path)  # the file must exist, but may be invalid
     click.edit(filename=str(manager.path))
     _validate_and_print_summary(manager)
 
 
-def _validate_and_print_summary(manager: ConfigManager, *, resolve: bool = False) -> None:
+def _validate_and_print_summary(manager: ConfigManager, *, show_sources: bool = False) -> None:
     from sage_cluster.cli.resolved import print_setting_sources, print_settings, resolve_nodes
     from sage_cluster.config.check import get_keepalive_advice, iter_setting_warnings
     from sage_cluster.config.exposure import format_open_ports_warning
@@ -223,13 +223,13 @@ def _validate_and_print_summary(manager: ConfigManager, *, resolve: bool = False
         click.echo(f"{manager.path}: warning: {warning}", err=True)
     if note := get_keepalive_advice(loaded_config):
         click.echo(f"{manager.path}: note: {note}", err=True)
-    nodes = resolve_nodes(loaded_config, include_ssh_settings=resolve)
+    nodes = resolve_nodes(loaded_config, include_ssh_settings=show_sources)
     if wants_json():
         print_json([asdict(node) for node in nodes])
         return
     workers_summary = f"{len(loaded_config.workers)} workers" if loaded_config.workers else NO_WORKERS_HINT
     click.echo(f"{manager.path}: good, {workers_summary}")
-    (print_setting_sources if resolve else print_settings)(nodes)
+    (print_setting_sources if show_sources else print_settings)(nodes)
 
 
 def _load_flat_settings(manager: ConfigManager) -> dict[str, Any]:

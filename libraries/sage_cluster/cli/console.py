@@ -30,9 +30,9 @@ STATE_COLOURS = {
 }
 
 
-def format_outcome(*, success: bool, text: str = "ok") -> str:
-    """Format a node's outcome: ``text`` in green on success, otherwise FAILED in red."""
-    return click.style(text, fg="green") if success else click.style("FAILED", fg="red", bold=True)
+def format_outcome(*, success: bool, success_text: str = "ok") -> str:
+    """Format a node's outcome: ``success_text`` in green on success, otherwise FAILED in red."""
+    return click.style(success_text, fg="green") if success else click.style("FAILED", fg="red", bold=True)
 
 
 def format_local_time(text: str) -> str:
@@ -98,10 +98,11 @@ def print_plan(result: OperationResult) -> None:
 def print_status(status: ClusterStatus) -> None:
     """Print the cluster's status: its nodes, configured jobs and applications, incidents, warnings and problems."""
     print_nodes(status.nodes, status.supervisor)
-    if process := status.supervised_by:
-        kind = "service" if process.is_service else "process"
+    if supervisor := status.supervised_by:
+        kind = "service" if supervisor.is_service else "process"
         click.echo(
-            f"supervisor: {kind} {process.pid} of {process.user} on {process.host}, seen {process.age:.0f} s ago"
+            f"supervisor: {kind} {supervisor.pid} of {supervisor.user} on {supervisor.host}, "
+            f"seen {supervisor.age:.0f} s ago"
         )
     if status.paused:
         click.secho(f"repairs are paused {status.paused}: sage-cluster resume", fg="yellow")
@@ -117,7 +118,7 @@ def print_status(status: ClusterStatus) -> None:
         click.secho("  -> add it: sage-cluster scale add; or drain it: sage-cluster reconcile", fg="yellow")
 
 
-def print_jobs_and_applications(work: Sequence[WorkStatus]) -> None:
+def print_jobs_and_applications(statuses: Sequence[WorkStatus]) -> None:
     """Print a table of the configured applications and jobs, followed by their error messages."""
     rows = [
         (
@@ -126,10 +127,10 @@ def print_jobs_and_applications(work: Sequence[WorkStatus]) -> None:
             click.style(item.state, fg="green" if item.is_well else "red"),
             str(item.attempts or ""),
         )
-        for item in work
+        for item in statuses
     ]
     print_table(("WORK", "KIND", "STATE", "ATTEMPTS"), rows)
-    for item in work:
+    for item in statuses:
         if item.message:
             click.secho(f"{item.kind} {item.name}: {item.message}", fg="red")
         elif item.last_error:
@@ -147,7 +148,7 @@ def _format_resources(resources: Mapping[str, float]) -> str:
     return ", ".join(f"{amount:g} {name}" for name, amount in resources.items() if not name.startswith(hidden_prefixes))
 
 
-def print_nodes(nodes: Sequence[NodeStatus], supervisor: Mapping[str, SupervisorView]) -> None:
+def print_nodes(nodes: Sequence[NodeStatus], supervisor_views: Mapping[str, SupervisorView]) -> None:
     """Print a table with each node's state, address and load.
 
     If the supervisor gives a reason for a node's state, the reason is printed below the table.
@@ -158,7 +159,7 @@ def print_nodes(nodes: Sequence[NodeStatus], supervisor: Mapping[str, Supervisor
             node.role,
             click.style(node.state, fg=STATE_COLOURS[node.state]),
             node.ray_state or "-",
-            supervisor[node.name]["state"] if node.name in supervisor else "-",
+            supervisor_views[node.name]["state"] if node.name in supervisor_views else "-",
             node.address or "-",
             _format_resources(node.resources) or "-",
             str(len(node.processes)),
@@ -168,7 +169,7 @@ def print_nodes(nodes: Sequence[NodeStatus], supervisor: Mapping[str, Supervisor
     ]
     print_table(("NODE", "ROLE", "STATE", "RAY SAYS", "SUPERVISOR", "ADDRESS", "OFFERS", "PROCESSES", "LOAD"), rows)
     for node in nodes:
-        if (supervisor_view := supervisor.get(node.name)) and supervisor_view["reason"]:
+        if (supervisor_view := supervisor_views.get(node.name)) and supervisor_view["reason"]:
             click.secho(f"{node.name}: {supervisor_view['state']}: {supervisor_view['reason']}", fg="yellow")
 
 

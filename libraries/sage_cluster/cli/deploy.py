@@ -38,7 +38,7 @@ def deploy(call: CliInvocation, project: Path | None, dry_run: bool, rollback: b
     if rollback and (project or dry_run):
         raise click.UsageError("--rollback cannot be combined with --project or --dry-run")
 
-    names = [call.node(name).name for name in nodes] or None
+    names = [call.get_node(name).name for name in nodes] or None
 
     def deploy_or_roll_back(manager: ClusterManager) -> OperationResult:
         if rollback:
@@ -70,7 +70,7 @@ def print_releases(result: OperationResult) -> None:
     rows = [
         (
             node.name,
-            format_outcome(success=node.success, text="unchanged" if node.details.get("unchanged") else "ok"),
+            format_outcome(success=node.success, success_text="unchanged" if node.details.get("unchanged") else "ok"),
             node.details.get("release") or "-",
             *(
                 f"{node.details[key]:,}" if key in node.details else "-"

@@ -24,14 +24,14 @@ COMMAND_ALIASES = {
 addresses_argument = click.argument("addresses", nargs=-1, required=True, metavar="HOST[:PORT]...")
 
 
-def register_legacy_aliases(main: click.Group) -> None:
+def register_legacy_aliases(root_group: click.Group) -> None:
     """Register the former command and option names as hidden aliases."""
-    _add_legacy_options(main)
+    _add_legacy_options(root_group)
     for former_name, name in COMMAND_ALIASES.items():
-        alias = copy.copy(_find_command(main, name))
+        alias = copy.copy(_find_command(root_group, name))
         alias.hidden = True
         group, _, alias_name = former_name.rpartition(" ")
-        cast(click.Group, _find_command(main, group)).add_command(alias, alias_name)
+        cast(click.Group, _find_command(root_group, group)).add_command(alias, alias_name)
     for group_name, commands in {
         "": (_print_version,),
         "head": (_print_head_logs, _print_version),
@@ -39,14 +39,14 @@ def register_legacy_aliases(main: click.Group) -> None:
         "config": (_add_workers_to_config, _remove_workers_from_config),
     }.items():
         for command in commands:
-            cast(click.Group, _find_command(main, group_name)).add_command(command)
+            cast(click.Group, _find_command(root_group, group_name)).add_command(command)
 
 
-def _add_legacy_options(main: click.Group) -> None:
+def _add_legacy_options(root_group: click.Group) -> None:
     for start_command, restart_command in {"start": "restart", "head start": "head restart"}.items():
         advice = f"running nodes are left alone; to restart them, run 'sage-cluster {restart_command}'"
-        _find_command(main, start_command).params.append(_make_ignored_option(["--force", "-f"], advice))
-    _find_command(main, "start").params += [
+        _find_command(root_group, start_command).params.append(_make_ignored_option(["--force", "-f"], advice))
+    _find_command(root_group, "start").params += [
         _make_ignored_option(["--skip-ssh-check"], "there is no separate SSH check"),
         _make_ignored_option(["--ssh-password", "-p"], "set up key login with 'sage-cluster setup-ssh'", is_flag=False),
     ]
@@ -59,7 +59,7 @@ def _add_legacy_options(main: click.Group) -> None:
             callback=_store_config_path,
             help="Configuration file.",
         )
-        _find_command(main, f"config {name}").params.append(option)
+        _find_command(root_group, f"config {name}").params.append(option)
 
 
 def _make_ignored_option(names: list[str], advice: str, *, is_flag: bool = True) -> click.Option:
@@ -77,9 +77,9 @@ def _store_config_path(context: click.Context, _: click.Parameter, path: Path | 
         context.obj = replace(context.obj, path=path)
 
 
-def _find_command(main: click.Group, path: str) -> click.Command:
-    command: click.Command = main
-    for name in path.split():
+def _find_command(root_group: click.Group, command_path: str) -> click.Command:
+    command: click.Command = root_group
+    for name in command_path.split():
         command = cast(click.Group, command).commands[name]
     return command
 
@@ -94,7 +94,7 @@ def _print_version() -> None:
 @click.pass_obj
 def _print_worker_config(call: CliInvocation) -> None:
     """Alias of `sage-cluster config get worker`."""
-    print_json(call.config.get_worker_config())
+    print_json(call.config_manager.get_worker_config())
 
 
 def _make_scale_alias(action: str) -> click.Command:
@@ -127,7 +127,9 @@ def _add_workers_to_config(call: CliInvocation, addresses: tuple[str, ...]) -> N
 
     for address in addresses:
         worker = parse_worker(address)
-        was_added = call.config.add_worker_ssh_host(worker.host, worker.port, name=worker.name, user=worker.user)
+        was_added = call.config_manager.add_worker_ssh_host(
+            worker.host, worker.port, name=worker.name, user=worker.user
+        )
         click.echo(f"{worker}: {'added; sage-cluster start starts it' if was_added else 'is there already'}")
 
 
@@ -140,5 +142,5 @@ def _remove_workers_from_config(call: CliInvocation, addresses: tuple[str, ...])
 
     for address in addresses:
         worker = parse_worker(address)
-        was_removed = call.config.remove_worker_ssh_host(worker.host, worker.port, name=worker.name)
+        was_removed = call.config_manager.remove_worker_ssh_host(worker.host, worker.port, name=worker.name)
         click.echo(f"{worker}: {'removed from the file' if was_removed else 'is not in the file'}")

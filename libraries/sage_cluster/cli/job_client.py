@@ -27,13 +27,13 @@ if TYPE_CHECKING:
 class JobClient:
     """A client that reaches Ray's Jobs API through a forwarded local port. A failed request raises NodeError."""
 
-    port: int
-    timeout: float
+    local_port: int
+    timeout_seconds: float
     token: str = field(repr=False)
 
     def run_ray_job_command(self, command: str, *arguments: str) -> int:
         """Run a subcommand of `ray job`, and return its exit status."""
-        address = f"http://127.0.0.1:{self.port}"
+        address = f"http://127.0.0.1:{self.local_port}"
         no_proxy = ",".join(filter(None, (os.environ.get("no_proxy") or os.environ.get("NO_PROXY"), "127.0.0.1")))
         environ = {**os.environ, "RAY_ADDRESS": address, "RAY_API_SERVER_ADDRESS": address, "no_proxy": no_proxy}
         environ |= {"RAY_AUTH_MODE": "token" if self.token else "disabled", "PYTHONUNBUFFERED": "1"}
@@ -62,17 +62,17 @@ class JobClient:
             ]
         if jobs and not jobs[-1].get("submission_id"):
             driver = jobs[-1].get("driver_info") or {}
-            process = escape_control_characters(f"{driver.get('pid')} on {driver.get('node_ip_address')}")
+            pid_and_host = escape_control_characters(f"{driver.get('pid')} on {driver.get('node_ip_address')}")
             raise NodeError(
                 f"job {name} is a driver that was not submitted, so Ray can neither stop it nor show its output",
                 where="head",
-                fix=f"to end it, kill process {process}",
+                fix=f"to end it, kill process {pid_and_host}",
             )
         if not jobs:
             raise NodeError(f"there is no submitted job '{name}'", where="head", fix="see 'sage-cluster job list'")
         return str(jobs[-1]["submission_id"])
 
-    def upload(self, archive: Archive) -> str:
+    def upload_archive(self, archive: Archive) -> str:
         """Upload an archive and return its URI. The upload is skipped if Ray already has the archive."""
         name = f"_ray_pkg_{archive.name}"
         if self._request("GET", f"packages/gcs/{name}") is None:  # this also pins the package until the job starts
@@ -85,7 +85,7 @@ class JobClient:
 
     def _request(self, method: str, path: str, body: bytes | None = None) -> bytes | None:
         try:
-            with closing(HTTPConnection("127.0.0.1", self.port, timeout=self.timeout)) as connection:
+            with closing(HTTPConnection("127.0.0.1", self.local_port, timeout=self.timeout_seconds)) as connection:
                 connection.request(method, f"/api/{path}", body, {"User-Agent": USER_AGENT, **self._auth_headers})
                 response = connection.getresponse()
                 response_body = response.read()
@@ -108,4 +108,4 @@ class JobClient:
 def open_job_client(call: CliInvocation) -> Iterator[JobClient]:
     """Open an SSH tunnel to the dashboard, and yield a client that uses it. Raises NodeError or SshError."""
     with closing(call.create_manager()) as manager, manager.head.tunnel() as port:
-        yield JobClient(port, call.config.load().deploy.timeout, manager.head.token())
+        yield JobClient(port, call.config_manager.load().deploy.timeout, manager.head.token())

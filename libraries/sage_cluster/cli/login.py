@@ -68,13 +68,13 @@ def ssh(call: CliInvocation, node: str, command: tuple[str, ...]) -> None:
     """
     from sage_cluster.config.workers import SSH_PORT
 
-    target, settings = call.node(node).target, call.config.load().ssh
+    target, settings = call.get_node(node).target, call.config_manager.load().ssh
     user, known_hosts = get_user_and_known_hosts(target, settings)
-    key = target.key_path or settings.key_path
+    key_path = target.key_path or settings.key_path
     options = {
         "User": user,
-        "IdentityFile": key,
-        "IdentitiesOnly": "yes" if key else "",  # trying the agent's other keys could exceed sshd's MaxAuthTries
+        "IdentityFile": key_path,
+        "IdentitiesOnly": "yes" if key_path else "",  # trying the agent's other keys could exceed sshd's MaxAuthTries
         "UserKnownHostsFile": known_hosts,
         "Port": "" if target.port == SSH_PORT else str(target.port),
         "StrictHostKeyChecking": "accept-new" if settings.host_keys == "accept-new" else "yes",
@@ -83,7 +83,7 @@ def ssh(call: CliInvocation, node: str, command: tuple[str, ...]) -> None:
     flags = [flag for name, value in options.items() if value for flag in ("-o", f"{name}={quote_ssh_value(value)}")]
     remote_command = build_remote_command(command)
     flags += [] if remote_command or not sys.stdin.isatty() else ["-t"]
-    remote_command = [_wrap_in_ray_environment(call.node(node), remote_command)]
+    remote_command = [_wrap_in_ray_environment(call.get_node(node), remote_command)]
     sys.stdout.flush()
     try:
         os.execvp("ssh", ["ssh", *flags, "--", target.host, *remote_command])  # noqa: S606 - avoids a shell on purpose

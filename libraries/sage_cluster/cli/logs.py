@@ -34,7 +34,7 @@ def logs(call: CliInvocation, nodes: tuple[str, ...], log: str | None, lines: in
       sage-cluster logs --follow --grep ERROR
       sage-cluster logs head --log dashboard.log
     """
-    selected_nodes = [call.node(name) for name in nodes] or list(call.nodes().values())
+    selected_nodes = [call.get_node(name) for name in nodes] or list(call.get_nodes().values())
     name_width = max(len(node.name) for node in selected_nodes) if len(selected_nodes) > 1 else 0
     readers = [_LogReader(node, log or DEFAULT_LOG_BY_ROLE[node.role], grep, name_width) for node in selected_nodes]
 
@@ -42,7 +42,9 @@ def logs(call: CliInvocation, nodes: tuple[str, ...], log: str | None, lines: in
         if follow:
             from sage_cluster.waiting import join_threads
 
-            threads = [threading.Thread(target=reader.follow, args=(manager, lines), daemon=True) for reader in readers]
+            threads = [
+                threading.Thread(target=reader.follow_log, args=(manager, lines), daemon=True) for reader in readers
+            ]
             for thread in threads:
                 thread.start()
             join_threads(threads)
@@ -57,7 +59,7 @@ def logs(call: CliInvocation, nodes: tuple[str, ...], log: str | None, lines: in
                     reader.report_failure(last_lines)
                 else:
                     reader.print_complete_lines(f"{last_lines}\n")
-        if any(reader.failed for reader in readers):
+        if any(reader.has_failed for reader in readers):
             sys.exit(1)
 
     query_cluster(call, read_logs)
@@ -66,13 +68,13 @@ def logs(call: CliInvocation, nodes: tuple[str, ...], log: str | None, lines: in
 class _LogReader:
     """Reads one log of one node, and prints it line by line."""
 
-    def __init__(self, node: RayNode, log: str, grep: str, name_width: int) -> None:
+    def __init__(self, node: RayNode, log_name: str, search_text: str, name_width: int) -> None:
         self._node = node
-        self._log = log
-        self._grep = grep
+        self._log_name = log_name
+        self._search_text = search_text
         self._prefix = f"{node.name:{name_width}}  " if name_width else ""
         self._partial_line = ""
-        self.failed = False
+        self.has_failed = False
 
     def print_complete_lines(self, text: str) -> None:
         """Print the complete lines in ``text``, and keep an incomplete last line for the next call.
@@ -80,29 +82,35 @@ class _LogReader:
         The lines are printed in a single write, so that they do not interleave with other threads' output.
         """
         *lines, self._partial_line = (self._partial_line + text).split("\n")
-        if matching_lines := [f"{self._prefix}{line}" for line in lines if self._grep in line]:
+        if matching_lines := [f"{self._prefix}{line}" for line in lines if self._search_text in line]:
             click.echo("\n".join(matching_lines))
 
-    def read_last_lines(self, manager: ClusterManager, lines: int) -> str:
+    def read_last_lines(self, manager: ClusterManager, line_count: int) -> str:
         if self._node.role == "head":
-            return manager.head.log(self._log, lines, self._grep)
-        return manager.workers.log(self._node.name, self._log, lines, self._grep)
+            return manager.head.log(self._log_name, line_count, self._search_text)
+        return manager.workers.log(self._node.name, self._log_name, line_count, self._search_text)
 
-    def follow(self, manager: ClusterManager, lines: int) -> None:
+    def follow_log(self, manager: ClusterManager, line_count: int) -> None:
         """Print the end of the log, then keep printing new lines.
 
         If the node fails, the error is printed and the other nodes' logs continue.
         """
         try:
             if self._node.role == "head":
-                manager.head.follow_log(self._log, self.print_complete_lines, lines=lines, containing=self._grep)
+                manager.head.follow_log(
+                    self._log_name, self.print_complete_lines, lines=line_count, containing=self._search_text
+                )
             else:
                 manager.workers.follow_log(
-                    self._node.name, self._log, self.print_complete_lines, lines=lines, containing=self._grep
+                    self._node.name,
+                    self._log_name,
+                    self.print_complete_lines,
+                    lines=line_count,
+                    containing=self._search_text,
                 )
         except SageError as error:
             self.report_failure(error)
 
     def report_failure(self, error: SageError) -> None:
-        self.failed = True
+        self.has_failed = True
         click.echo(str(error), err=True)

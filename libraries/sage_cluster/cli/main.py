@@ -193,7 +193,7 @@ def journal(call: CliInvocation, last: int) -> None:
     from sage_cluster.cli.console import format_local_time
     from sage_cluster.operations.journal import Journal
 
-    events = Journal(call.config.path).last(last)
+    events = Journal(call.config_manager.path).last(last)
     if wants_json():
         print_json(events)
         return

@@ -86,7 +86,7 @@ def worker() -> None:
 @click.pass_obj
 def worker_list(call: CliInvocation) -> None:
     """List the configured workers."""
-    names = list(call.nodes())[1:]
+    names = list(call.get_nodes())[1:]
     print_json_or_text(names, lambda: click.echo("\n".join(names)))
 
 

@@ -28,10 +28,10 @@ def ask_for_passphrases(call: CliInvocation) -> None:
         return
     from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
     from sage_cluster.ssh.client_config import resolve_route
-    from sage_cluster.ssh.identities import Identities
+    from sage_cluster.ssh.identities import LoginKeys
     from sage_cluster.ssh.target import apply_target_overrides
 
-    config = call.config.load()
+    config = call.config_manager.load()
     settings = config.ssh
     seen_key_settings = set()
     for node in (get_head_node(config), *get_worker_nodes(config)):
@@ -41,7 +41,7 @@ def ask_for_passphrases(call: CliInvocation) -> None:
             if key_settings in seen_key_settings:
                 continue
             seen_key_settings.add(key_settings)
-            with closing(Identities(key_settings, node.name, settings.connect_timeout)) as identities:
+            with closing(LoginKeys(key_settings, node.name, settings.connect_timeout)) as identities:
                 try:
                     next(identities.iter_keys())
                 except PassphraseWantedError as error:

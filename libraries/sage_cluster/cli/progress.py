@@ -20,38 +20,38 @@ class ProgressDisplay:
 
     def __init__(self, console: Console) -> None:
         self._console = console
-        self._phases: dict[str, tuple[str, float]] = {}
+        self._phase_and_time_by_node: dict[str, tuple[str, float]] = {}
         self._started_at = time.monotonic()
         self._lock = threading.Lock()
-        self._live = Live(console=console, transient=True, auto_refresh=False) if console.is_terminal else None
+        self._live_display = Live(console=console, transient=True, auto_refresh=False) if console.is_terminal else None
 
     def __call__(self, node: str, phase: str) -> None:
         """Record and display a node's new phase. The cluster manager calls this to report progress."""
         with self._lock:
             elapsed = time.monotonic() - self._started_at
-            self._phases[node] = (phase, elapsed)
-            if self._live:
-                self._live.update(self._build_table(), refresh=True)
+            self._phase_and_time_by_node[node] = (phase, elapsed)
+            if self._live_display:
+                self._live_display.update(self._build_table(), refresh=True)
             else:
                 self._console.print(Text(f"{elapsed:6.1f} s  {node}: {phase}"), soft_wrap=True)
 
     def __enter__(self) -> Self:
-        if self._live:
-            self._live.start()
+        if self._live_display:
+            self._live_display.start()
         return self
 
     def __exit__(self, *_: object) -> None:
-        if self._live:
-            self._live.stop()
+        if self._live_display:
+            self._live_display.stop()
 
     @property
     def phase_by_node(self) -> dict[str, str]:
         """The latest phase of each node."""
         with self._lock:
-            return {node: phase for node, (phase, _) in self._phases.items()}
+            return {node: phase for node, (phase, _) in self._phase_and_time_by_node.items()}
 
     def _build_table(self) -> Table:
         table = Table(box=None, show_header=False)
-        for node, (phase, elapsed) in self._phases.items():
+        for node, (phase, elapsed) in self._phase_and_time_by_node.items():
             table.add_row(Text(node), Text(phase), f"{elapsed:.1f} s")
         return table

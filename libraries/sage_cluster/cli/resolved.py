@@ -38,9 +38,12 @@ def resolve_nodes(config: Config, *, include_ssh_settings: bool) -> list[Resolve
 
     If ``include_ssh_settings`` is true, SSH settings are included, even those that come from ~/.ssh/config.
     """
-    sources = [merge_settings([("head", config.head)]), *(config.sources(worker) for worker in config.workers)]
+    settings_per_node = [
+        merge_settings([("head", config.head)]),
+        *(config.sources(worker) for worker in config.workers),
+    ]
     nodes = []
-    for node, settings in zip([get_head_node(config), *get_worker_nodes(config)], sources, strict=True):
+    for node, settings in zip([get_head_node(config), *get_worker_nodes(config)], settings_per_node, strict=True):
         target = node.target
         effective_settings = {
             **(_resolve_ssh_settings(config, target, settings) if include_ssh_settings else {}),
@@ -63,14 +66,14 @@ def print_settings(nodes: Sequence[ResolvedNode]) -> None:
     rows = []
     for node in nodes:
         values = {key: value for key, (value, _) in node.settings.items()}
-        user = f"{values['user']}@" if "user" in values else ""
+        user_prefix = f"{values['user']}@" if "user" in values else ""
         ray_location = next(
             (f"{key} {values[key]}" for key in ("ray_version", *RAY_LOCATION_KEYS) if values.get(key)), "the PATH"
         )
         resources = (
             ", ".join(f"{key} {values[key]}" for key in RESOURCE_KEYS if values.get(key) is not None) or "all it has"
         )
-        address = f"{user}{Target(node.host, node.port)}"
+        address = f"{user_prefix}{Target(node.host, node.port)}"
         rows.append((node.name, node.role, address, ray_location, values["temp_dir"], resources))
     print_table(("NODE", "ROLE", "SSH", "RAY BY", "TEMP_DIR", "OFFERS"), rows)
 

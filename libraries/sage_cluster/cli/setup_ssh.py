@@ -30,15 +30,17 @@ def setup_ssh(call: CliInvocation) -> None:
     password. Without a terminal, the commands are printed instead of run. Exits with 0 if you can log in to every node.
     """
     nodes, default_key_path = _get_nodes_in_config_file(call), _choose_private_key(call)
-    keys = {name: Path(node.target.key_path or default_key_path).expanduser() for name, node in nodes.items()}
-    for key in dict.fromkeys(keys.values()):
-        if not key.exists():
-            key.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            _run_command(["ssh-keygen", "-t", "ed25519", "-N", "", "-f", str(key)])
-            click.echo(f"{key}: {'made' if key.exists() else 'could not be made'}")
+    key_path_by_node = {
+        name: Path(node.target.key_path or default_key_path).expanduser() for name, node in nodes.items()
+    }
+    for key_path in dict.fromkeys(key_path_by_node.values()):
+        if not key_path.exists():
+            key_path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            _run_command(["ssh-keygen", "-t", "ed25519", "-N", "", "-f", str(key_path)])
+            click.echo(f"{key_path}: {'made' if key_path.exists() else 'could not be made'}")
     login_errors = _collect_login_errors(call)
     commands = [
-        _build_copy_key_command(call, nodes[name], keys[name])
+        _build_copy_key_command(call, nodes[name], key_path_by_node[name])
         for name, error in login_errors.items()
         if isinstance(error, MISSING_SSH_KEY_ERRORS)
     ]
@@ -63,7 +65,7 @@ def _choose_private_key(call: CliInvocation) -> Path:
     """
     from sage_cluster.ssh.client_config import DEFAULT_KEY_FILES
 
-    if configured_path := call.config.load().ssh.key_path:
+    if configured_path := call.config_manager.load().ssh.key_path:
         return Path(configured_path).expanduser()
     default_paths = (Path(path).expanduser() for path in DEFAULT_KEY_FILES)
     return next((path for path in default_paths if path.exists()), Path(GENERATED_KEY_PATH).expanduser())
@@ -74,7 +76,7 @@ def _collect_login_errors(call: CliInvocation) -> dict[str, SageError]:
     from sage_cluster.ssh.pool import SshPool, map_in_parallel
 
     ask_for_passphrases(call)
-    settings = call.config.load().ssh
+    settings = call.config_manager.load().ssh
     with SshPool(lambda: settings) as pool:
         results = map_in_parallel(
             _get_nodes_in_config_file(call).values(),
@@ -84,37 +86,37 @@ def _collect_login_errors(call: CliInvocation) -> dict[str, SageError]:
     return {node.name: result for node, result in results if isinstance(result, SageError)}
 
 
-def _build_copy_key_command(call: CliInvocation, node: RayNode, key: Path) -> list[str]:
+def _build_copy_key_command(call: CliInvocation, node: RayNode, key_path: Path) -> list[str]:
     """Build the `ssh-copy-id` command that installs a public key on a node.
 
     Port 22 is not passed explicitly, so that ~/.ssh/config can override it, as in the rest of sage-cluster.
     """
     from sage_cluster.config.workers import SSH_PORT
 
-    user, known_hosts = get_user_and_known_hosts(node.target, call.config.load().ssh)
+    user, known_hosts = get_user_and_known_hosts(node.target, call.config_manager.load().ssh)
     known_hosts_option = ["-o", f"UserKnownHostsFile={quote_ssh_value(known_hosts)}"] if known_hosts else []
     port_option = [] if node.target.port == SSH_PORT else ["-p", str(node.target.port)]
     destination = f"{user}@{node.target.host}" if user else node.target.host
-    return ["ssh-copy-id", "-i", str(_ensure_public_key(key)), *port_option, *known_hosts_option, destination]
+    return ["ssh-copy-id", "-i", str(_ensure_public_key(key_path)), *port_option, *known_hosts_option, destination]
 
 
-def _ensure_public_key(key: Path) -> Path:
+def _ensure_public_key(key_path: Path) -> Path:
     """Return the path of the public key file for a private key.
 
     A missing public key is generated from the private key, because ssh-copy-id needs both files.
     """
     from sage_cluster.ssh.key_file import KEY_LOAD_ERRORS, load_private_key
 
-    public_key_path = Path(f"{key}.pub")
-    if key.exists() and not public_key_path.exists():
+    public_key_path = Path(f"{key_path}.pub")
+    if key_path.exists() and not public_key_path.exists():
         try:
-            private_key = load_private_key(key, key.read_bytes())
+            private_key = load_private_key(key_path, key_path.read_bytes())
             public_key_path.write_text(f"{private_key.get_name()} {private_key.get_base64()}\n", encoding="ascii")
         except KEY_LOAD_ERRORS as error:
             raise SshError(
                 f"the public key is missing and cannot be created: {error}",
                 where=str(public_key_path),
-                fix=f"keep the key in a writable directory, and run: ssh-keygen -y -f {key} > {public_key_path}",
+                fix=f"keep the key in a writable directory, and run: ssh-keygen -y -f {key_path} > {public_key_path}",
             ) from error
         click.echo(f"{public_key_path}: derived from the private key")
     return public_key_path
@@ -134,4 +136,4 @@ def _get_nodes_in_config_file(call: CliInvocation) -> dict[str, RayNode]:
 
     Nodes that other operators added are excluded, so that the user never sends a password to an unexpected machine.
     """
-    return {name: node for name, node in call.nodes().items() if not node.spec.get("needs_mark")}
+    return {name: node for name, node in call.get_nodes().items() if not node.spec.get("needs_mark")}

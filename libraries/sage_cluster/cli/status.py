@@ -51,7 +51,7 @@ def wait(call: CliInvocation, node: str, state: str, within: float) -> None:
     """
     from sage_cluster.waiting import wait_until
 
-    node = call.node(node).name
+    node = call.get_node(node).name
     observed_states: list[str] = []
 
     def has_reached_state(get_status: Callable[[], ClusterStatus]) -> bool:

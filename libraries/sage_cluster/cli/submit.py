@@ -137,28 +137,32 @@ def submit(
     # The variables go into a private file, since other users can read a command line.
     with open_job_client(call) as client, tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
         for reference, archive in archives:
-            reference.set_value(client.upload(archive))
+            reference.set_value(client.upload_archive(archive))
         yaml.safe_dump(environment, file)
         file.flush()
-        status = client.run_ray_job_command("submit", *options, "--runtime-env", file.name, "--", *arguments)
-    if no_wait and not status:
+        exit_status = client.run_ray_job_command("submit", *options, "--runtime-env", file.name, "--", *arguments)
+    if no_wait and not exit_status:
         click.echo("From this machine, use 'sage-cluster job' in place of 'ray job'.", err=True)
-    sys.exit(status)
+    sys.exit(exit_status)
 
 
-def _read_runtime_env(file: str | None, text: str | None) -> dict[str, Any]:
+def _read_runtime_env(yaml_path: str | None, json_text: str | None) -> dict[str, Any]:
     from sage_cli.yaml_reader import YamlReader
     from sage_cluster.config.ray_yaml import RayYamlConstructor
 
-    if file and text:
+    if yaml_path and json_text:
         raise click.UsageError("--runtime-env and --runtime-env-json conflict; use only one")
-    content = YamlReader(constructor=RayYamlConstructor).read(Path(file))[1] if file else json.loads(text or "{}")
+    content = (
+        YamlReader(constructor=RayYamlConstructor).read(Path(yaml_path))[1]
+        if yaml_path
+        else json.loads(json_text or "{}")
+    )
     if not isinstance(content, dict | None):
-        raise click.UsageError(f"{file} is not a runtime environment; write keys such as 'env_vars:'")
+        raise click.UsageError(f"{yaml_path} is not a runtime environment; write keys such as 'env_vars:'")
     return content or {}
 
 
-def _pack_directories(call: CliInvocation, environment: dict[str, Any]) -> list[tuple[PathReference, Archive]]:
+def _pack_directories(call: CliInvocation, runtime_env: dict[str, Any]) -> list[tuple[PathReference, Archive]]:
     """Zip the local directories that a runtime environment refers to, and print which files were omitted.
 
     Single files, such as wheels, are not packed, because Ray uploads them itself.
@@ -167,13 +171,13 @@ def _pack_directories(call: CliInvocation, environment: dict[str, Any]) -> list[
     from sage_cluster.on_node.work_paths import find_path_references
 
     archives = []
-    for path_reference in find_path_references({"serve": None, "jobs": {"": {"runtime_env": environment}}}).values():
-        if not (path_reference.is_code and path_reference.is_local):
+    for path_reference in find_path_references({"serve": None, "jobs": {"": {"runtime_env": runtime_env}}}).values():
+        if not (path_reference.refers_to_code and path_reference.is_local):
             continue
         path, is_module = Path(path_reference.value).expanduser(), path_reference.field == "py_modules"
         if path.is_dir():
-            archive = pack_archive(path, call.config, environment.get("excludes") or [], is_module=is_module)
-            for line in archive.left_out:
+            archive = pack_archive(path, call.config_manager, runtime_env.get("excludes") or [], is_module=is_module)
+            for line in archive.omission_summary:
                 click.secho(f"not uploaded from {path.absolute()}: {line}", fg="yellow", err=True)
             archives.append((path_reference, archive))
         elif path.is_file() and (is_module or {".zip", ".tar", ".tgz"} & set(path.suffixes)):

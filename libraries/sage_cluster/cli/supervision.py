@@ -33,7 +33,7 @@ def supervise(call: CliInvocation, service: bool, keys_on_stdin: bool) -> None:
         key_file.decrypted_keys.update(json.load(sys.stdin))
     else:
         ask_for_passphrases(call)
-    SupervisorProcess(call.config.path).run(is_service=service)
+    SupervisorProcess(call.config_manager.path).run(is_service=service)
 
 
 @click.group(cls=Group)

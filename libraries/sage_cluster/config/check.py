@@ -75,8 +75,8 @@ def validate_document(path: Path, document: Document) -> Config:
         _warn_once(path, text, f"{path}: {text}")
     _warn_about_unknown_keys(path, document)
     skipped_commands = find_unsafe_setup_commands(document)
-    for entry in skipped_commands:
-        text = _format_skipped_command(path, document, entry)
+    for skipped_command in skipped_commands:
+        text = _format_skipped_command(path, document, skipped_command)
         _warn_once(path, text, text)
     return Config.model_validate(remove_skipped_commands(data, skipped_commands)) if skipped_commands else config
 
@@ -86,7 +86,10 @@ def reject_ignored_hosts_and_commands(path: Path, document: Document, config: Co
 
     Loading the file merely warns about these entries and ignores them, so that `status` and `stop` keep working.
     """
-    problems = [_format_skipped_command(path, document, entry) for entry in find_unsafe_setup_commands(document)]
+    problems = [
+        _format_skipped_command(path, document, skipped_command)
+        for skipped_command in find_unsafe_setup_commands(document)
+    ]
     problems += [
         f"{path}:{document.get_line_number(key)}: {format_key_path(key)} is not read, and neither is any "
         "host in it; name the head in "
@@ -101,12 +104,14 @@ def reject_ignored_hosts_and_commands(path: Path, document: Document, config: Co
         )
 
 
-def _format_skipped_command(path: Path, document: Document, entry: SkippedCommand) -> str:
-    consequence = "only its parts that prepare the environment are run" if entry.safe_parts else "it is not run"
+def _format_skipped_command(path: Path, document: Document, skipped_command: SkippedCommand) -> str:
+    consequence = (
+        "only its parts that prepare the environment are run" if skipped_command.safe_parts else "it is not run"
+    )
     return (
-        f"{path}:{document.get_line_number(entry.key)}: "
-        f"{format_key_path(entry.key)} is {redact_secrets(entry.command)!r}, "
-        f"which {entry.reason}, so {consequence}; {entry.fix}"
+        f"{path}:{document.get_line_number(skipped_command.key)}: "
+        f"{format_key_path(skipped_command.key)} is {redact_secrets(skipped_command.command)!r}, "
+        f"which {skipped_command.reason}, so {consequence}; {skipped_command.fix}"
     )
 
 
@@ -124,12 +129,16 @@ def iter_setting_warnings(config: Config) -> Iterator[str]:
     for key, port in ports.items():
         if port == head.ssh_port:
             yield f"head.{key} is {port}, as head.ssh_port is: unless SSH is port-forwarded, change one of them"
-    workers = {config.names_by_place[worker.place]: config.worker_settings(worker) for worker in config.workers}
-    nodes: dict[str, NodeSettings] = {head.host: head, **workers}
+    settings_by_worker = {
+        config.names_by_place[worker.place]: config.worker_settings(worker) for worker in config.workers
+    }
+    settings_by_node: dict[str, NodeSettings] = {head.host: head, **settings_by_worker}
     nodes_by_problem: dict[str, list[str]] = {}
-    for name, node in nodes.items():
-        gpu_warning = get_gpu_count_error(node.num_gpus, node.ray_args, node.env)
-        for problem in filter(None, (gpu_warning, get_worker_port_warning(node.num_cpus, node.ray_args))):
+    for name, node_settings in settings_by_node.items():
+        gpu_warning = get_gpu_count_error(node_settings.num_gpus, node_settings.ray_args, node_settings.env)
+        for problem in filter(
+            None, (gpu_warning, get_worker_port_warning(node_settings.num_cpus, node_settings.ray_args))
+        ):
             nodes_by_problem.setdefault(problem, []).append(name)
     yield from (f"{', '.join(names)}: {problem}" for problem, names in nodes_by_problem.items())
 

@@ -50,40 +50,45 @@ def extract_shared_settings(config: Config, serve_config: Any) -> dict[SettingKe
 
     The result is a flat mapping with keys such as ``("head", "num_cpus")``. Default values are omitted.
     """
-    values: dict[SettingKey, Any] = {AUTH_TOKEN_KEY: True} if config.cluster.auth_token_path else {}
+    shared_settings: dict[SettingKey, Any] = {AUTH_TOKEN_KEY: True} if config.cluster.auth_token_path else {}
     for name, keys in _SHARED_KEYS_BY_SECTION.items():
-        values.update(_flatten_settings((name,), getattr(config, name).model_dump(include=keys, exclude_defaults=True)))
+        shared_settings.update(
+            _flatten_settings((name,), getattr(config, name).model_dump(include=keys, exclude_defaults=True))
+        )
     for name, group in config.worker_groups.items():
-        values.update(
+        shared_settings.update(
             _flatten_settings(
                 (WORKER_GROUPS_SECTION, name), group.model_dump(include=_SHARED_NODE_KEYS, exclude_unset=True)
             )
         )
-    values.update(
+    shared_settings.update(
         {
             (WORKER_ENTRY_SECTION, name): _select_shared_settings(worker_entry)
             for name, worker_entry in _dump_workers_by_name(config).items()
         }
     )
     for name, job in config.work.jobs.items():
-        values[JOB_SECTION, name] = job.definition
+        shared_settings[JOB_SECTION, name] = job.definition
     if serve_config:
-        values.update(
+        shared_settings.update(
             {(SERVE_SECTION, str(key)): value for key, value in serve_config.items() if key != "applications"}
         )
-        values.update(
+        shared_settings.update(
             {(APPLICATION_SECTION, str(app.get("name", "default"))): app for app in serve_config["applications"]}
         )
-    return dict(zip(values, json.loads(json.dumps(list(values.values()), default=str)), strict=True))
+    return dict(zip(shared_settings, json.loads(json.dumps(list(shared_settings.values()), default=str)), strict=True))
 
 
-def extract_jobs_and_applications(values: Mapping[SettingKey, Any]) -> dict[str, Any]:
+def extract_jobs_and_applications(shared_settings: Mapping[SettingKey, Any]) -> dict[str, Any]:
     """Extract the jobs and Serve applications from a cluster's shared settings. None values are ignored."""
-    jobs, applications, options = (
-        {key[1]: value for key, value in values.items() if key[0] == kind and value is not None}
+    jobs, applications, serve_options = (
+        {key[1]: value for key, value in shared_settings.items() if key[0] == kind and value is not None}
         for kind in JOB_AND_SERVE_SECTIONS
     )
-    return {"serve": {**options, "applications": [*applications.values()]} if applications else None, "jobs": jobs}
+    return {
+        "serve": {**serve_options, "applications": [*applications.values()]} if applications else None,
+        "jobs": jobs,
+    }
 
 
 def apply_overrides(
@@ -150,15 +155,15 @@ def format_setting_key(key: SettingKey) -> str:
 
 
 def _dump_workers_by_name(config: Config) -> dict[str, dict[str, Any]]:
-    groups = {
+    group_settings_by_place = {
         worker.place: {"group": name, **({"user": group.user} if group.user else {})}
         for name, group in config.worker_groups.items()
         for worker in group.hosts or ()
     }
-    names = config.names_by_place
+    names_by_place = config.names_by_place
     return {
-        names[worker.place]: {
-            **groups.get(worker.place, {}),
+        names_by_place[worker.place]: {
+            **group_settings_by_place.get(worker.place, {}),
             **_dump_explicit_settings(worker),
             "port": worker.port,
         }

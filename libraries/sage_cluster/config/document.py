@@ -100,12 +100,12 @@ def parse_value(key: str, text: str) -> Any:  # noqa: ANN401 - any value that YA
     return apply_schema_types(data, key)
 
 
-def _iter_key_line_numbers(node: Node, path: KeyPath = ()) -> Iterator[tuple[KeyPath, int]]:
+def _iter_key_line_numbers(node: Node, key_path: KeyPath = ()) -> Iterator[tuple[KeyPath, int]]:
     if isinstance(node, MappingNode):
         for key, value in node.value:
-            yield (*path, key.value), key.start_mark.line + 1
-            yield from _iter_key_line_numbers(value, (*path, key.value))
+            yield (*key_path, key.value), key.start_mark.line + 1
+            yield from _iter_key_line_numbers(value, (*key_path, key.value))
     elif isinstance(node, SequenceNode):
         for index, item in enumerate(node.value):
-            yield (*path, index), item.start_mark.line + 1
-            yield from _iter_key_line_numbers(item, (*path, index))
+            yield (*key_path, index), item.start_mark.line + 1
+            yield from _iter_key_line_numbers(item, (*key_path, index))

@@ -26,7 +26,7 @@ def generate_token_path() -> str:
     return f"{TOKENS_DIRECTORY}/{secrets.token_hex(6)}"
 
 
-def format_open_ports_warning(config: Config, path: Path) -> str:
+def format_open_ports_warning(config: Config, config_path: Path) -> str:
     """Return a warning that lists Ray's unauthenticated ports and explains how to protect them."""
     head = config.head
     client_port = get_port_option(
@@ -40,7 +40,7 @@ def format_open_ports_warning(config: Config, path: Path) -> str:
     fix = (
         "install Ray 2.52 or newer, which has tokens, and restart"
         if config.cluster.auth_token_path
-        else f"close them: sage-cluster --config {shlex.quote(str(path))} restart --auth"
+        else f"close them: sage-cluster --config {shlex.quote(str(config_path))} restart --auth"
     )
     return (
         f"Ray requires no token, so anyone who reaches its ports can run code as the cluster's user: "

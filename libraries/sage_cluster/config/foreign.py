@@ -46,10 +46,10 @@ def detect_foreign_format(data: Mapping[Any, Any]) -> str:
     return "skypilot" if pools and len(pools) == len(data) and not has_config_keys else ""
 
 
-def make_foreign_format_error(path: Path, kind: str) -> ConfigError:
+def make_foreign_format_error(path: Path, format_name: str) -> ConfigError:
     """Build the error for a configuration file in another tool's format. It tells the user to run `config import`."""
     return ConfigError(
-        f"is a cluster file of {FORMAT_DESCRIPTIONS[kind]}",
+        f"is a cluster file of {FORMAT_DESCRIPTIONS[format_name]}",
         where=str(path),
         fix=f"convert it: sage-cluster --config NEW.yaml config import {path}",
     )
@@ -72,12 +72,12 @@ def _count_characters(value: object) -> int:
 
 
 def convert_foreign_file(
-    file_name: str, data: Mapping[Any, Any], pool: str = "", cluster: dict[str, Any] | None = None
+    file_name: str, data: Mapping[Any, Any], pool: str = "", cluster_settings: dict[str, Any] | None = None
 ) -> str:
     """Convert another tool's parsed cluster file, and return the text of a sage-cluster configuration.
 
     The text begins with comments that list everything that was not imported. ``pool`` selects a SkyPilot pool or an
-    Ansible group. ``cluster`` holds extra keys for the `cluster` section.
+    Ansible group. ``cluster_settings`` holds extra keys for the `cluster_settings` section.
 
     Raises ConfigError if the file lists no machines.
     """
@@ -100,6 +100,6 @@ def convert_foreign_file(
     check_limit(
         file_name, _count_characters([draft.sections, draft.workers]), MAX_YAML_BYTES, "bytes once it is converted"
     )
-    text = draft.render_yaml(file_name, cluster)
+    text = draft.render_yaml(file_name, cluster_settings)
     check_limit(file_name, len(text.encode()), MAX_YAML_BYTES, "bytes once it is converted")
     return text

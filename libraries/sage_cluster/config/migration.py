@@ -33,9 +33,9 @@ def migrate_config(data: Mapping[str, Any]) -> tuple[dict[str, Any], list[tuple[
 
     Each change is a (section name, note) pair. The note tells the user how to update the file.
     """
-    result, migration_notes = dict(data), []
-    for name, keys in _OPTION_REPLACEMENTS_BY_SECTION.items():
-        section = data.get(name)
+    migrated_data, migration_notes = dict(data), []
+    for section_name, config_key_by_option in _OPTION_REPLACEMENTS_BY_SECTION.items():
+        section = data.get(section_name)
         arguments = section.get("ray_args") if isinstance(section, dict) else None
         if (
             FORMAT_VERSION_KEY in data
@@ -43,16 +43,18 @@ def migrate_config(data: Mapping[str, Any]) -> tuple[dict[str, Any], list[tuple[
             or not all(isinstance(text, str) for text in arguments)
         ):
             continue
-        result[name] = new_section = {**data[name], "ray_args": []}
-        for option, value, original_arguments in _split_options(arguments, keys):
-            if option not in keys or not value:
+        migrated_data[section_name] = new_section = {**data[section_name], "ray_args": []}
+        for option, value, original_arguments in _split_options(arguments, config_key_by_option):
+            if option not in config_key_by_option or not value:
                 new_section["ray_args"] += original_arguments
-            elif key := keys[option]:
+            elif key := config_key_by_option[option]:
                 new_section[key] = value.lower() in _TRUE_STRINGS if key == "dashboard" else value
-                migration_notes.append((name, f"{option} is read as {name}.{key}; set that key instead"))
+                migration_notes.append(
+                    (section_name, f"{option} is read as {section_name}.{key}; set that key instead")
+                )
             else:
-                migration_notes.append((name, f"{option} is ignored, as the managers set it; remove it"))
-    return result, migration_notes
+                migration_notes.append((section_name, f"{option} is ignored, as the managers set it; remove it"))
+    return migrated_data, migration_notes
 
 
 def _split_options(arguments: list[str], options_with_value: Mapping[str, str]) -> Iterator[tuple[str, str, list[str]]]:

@@ -133,22 +133,22 @@ class HeadConfig(NodeSettings, _HeadNetworkSettings):
     @classmethod
     def _check_port_conflicts(cls, arguments: tuple[str, ...], info: ValidationInfo) -> tuple[str, ...]:
         """Raise ValueError if two of the head's Ray services would use the same port, which Ray does not allow."""
-        keys = ["head_port", "dashboard_port"] if info.data.get("dashboard") else ["head_port"]
-        used_ports = {info.data[key]: f"head.{key}" for key in keys if key in info.data}
+        port_keys = ["head_port", "dashboard_port"] if info.data.get("dashboard") else ["head_port"]
+        setting_by_port = {info.data[key]: f"head.{key}" for key in port_keys if key in info.data}
         defaults = DEFAULT_PORT_BY_OPTION | {
             CLIENT_PORT_OPTION: info.data.get("ray_client_server_port") or DEFAULT_PORT_BY_OPTION[CLIENT_PORT_OPTION]
         }
         for option in ALL_PORT_OPTIONS:
             port = get_port_option(arguments, option, defaults.get(option, 0))
-            if port in used_ports:
-                raise ValueError(f"another port for {option}: {used_ports[port]} is {port} too")
-            used_ports |= {port: option} if port else {}
+            if port in setting_by_port:
+                raise ValueError(f"another port for {option}: {setting_by_port[port]} is {port} too")
+            setting_by_port |= {port: option} if port else {}
         if get_option_value(arguments, WORKER_PORT_LIST_OPTION) is not None:
             return arguments
         min_port, max_port = (
             get_port_option(arguments, option, default) for option, default in WORKER_PORT_RANGE_DEFAULTS.items()
         )
-        for port, key in used_ports.items():
+        for port, key in setting_by_port.items():
             if min_port and max_port and min_port <= port <= max_port:
                 raise ValueError(
                     f"worker ports (--min-worker-port {min_port}, --max-worker-port {max_port}) "
@@ -406,14 +406,14 @@ class Config(Section):
         The sections are given as (dotted key, section) pairs. The worker's own entry comes first, followed by its
         worker group if it has one.
         """
-        groups = {
+        group_layers_by_list_key = {
             f"worker_groups.{name}.hosts": [(f"worker_groups.{name}", group)]
             for name, group in self.worker_groups.items()
         }
         return {
-            worker.place: [(f"{key}[{number}]", worker), *groups.get(key, [])]
+            worker.place: [(f"{key}[{index}]", worker), *group_layers_by_list_key.get(key, [])]
             for key, workers in self.worker_lists.items()
-            for number, worker in enumerate(workers)
+            for index, worker in enumerate(workers)
         }
 
     def worker_settings(self, worker: Worker) -> WorkerConfig:

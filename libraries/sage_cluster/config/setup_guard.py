@@ -58,7 +58,7 @@ def find_unsafe_setup_commands(document: Document) -> list[SkippedCommand]:
             continue
         skipped_entries.append(
             SkippedCommand(
-                key, command, reason, fix, tuple(_extract_environment_setup_commands(_try_parse_shell_command(command)))
+                key, command, reason, fix, tuple(_iter_environment_setup_parts(_try_parse_shell_command(command)))
             )
         )
     return skipped_entries
@@ -100,7 +100,7 @@ def _try_parse_shell_command(command: str) -> Statement | None:
         return None
 
 
-def _extract_environment_setup_commands(statement: Statement | None) -> Iterator[str]:
+def _iter_environment_setup_parts(statement: Statement | None) -> Iterator[str]:
     """Yield the parts of a shell statement that only prepare the environment.
 
     For example, `. venv/bin/activate && ray stop` yields its first command, which is still needed to find Ray.
@@ -111,6 +111,6 @@ def _extract_environment_setup_commands(statement: Statement | None) -> Iterator
         for part in statement.parts:
             if statement.kind == "and" and is_condition(part):
                 return
-            yield from _extract_environment_setup_commands(part)
+            yield from _iter_environment_setup_parts(part)
     elif prepares_environment(statement):
         yield statement.text

@@ -21,14 +21,14 @@ class YamlScalar:
     value: object
 
 
-def apply_schema_types(data: object, key: str = "") -> Any:  # noqa: ANN401 - any value that YAML can hold
+def apply_schema_types(data: object, dotted_key: str = "") -> Any:  # noqa: ANN401 - any value that YAML can hold
     """Convert the unquoted YAML values in ``data`` to the types that the configuration schema expects.
 
-    For example, ``3.10`` becomes "3.10" where a string is expected. ``key`` says where ``data`` belongs in the
+    For example, ``3.10`` becomes "3.10" where a string is expected. ``dotted_key`` says where ``data`` belongs in the
     configuration, such as "head.env". It is "" for the whole file.
     """
     expected_type: Any = Config
-    for part in RENAMED_KEYS.get(key, key).split(".") if key else ():
+    for part in RENAMED_KEYS.get(dotted_key, dotted_key).split(".") if dotted_key else ():
         expected_type = _get_item_type(
             expected_type, int(part) if part.isdecimal() and get_origin(expected_type) is tuple else part
         )
@@ -68,9 +68,9 @@ class _StringOnlyMarker:
     """
 
 
-def _get_item_type(container_type: Any, part: object) -> Any:  # noqa: ANN401 - a type
+def _get_item_type(container_type: Any, key_or_index: object) -> Any:  # noqa: ANN401 - a type
     """Return the type that the schema expects at a key or index of a container, or None if the type is unknown."""
-    if part == ENV_VARS_KEY and container_type in (None, Any, dict[str, Any]):  # in a runtime environment
+    if key_or_index == ENV_VARS_KEY and container_type in (None, Any, dict[str, Any]):  # in a runtime environment
         return dict[str, str]
     if get_origin(container_type) is dict:
         item_type = _unwrap_type(get_args(container_type)[1])
@@ -82,9 +82,9 @@ def _get_item_type(container_type: Any, part: object) -> Any:  # noqa: ANN401 - 
     if (
         isinstance(container_type, type)
         and issubclass(container_type, BaseModel)
-        and part in container_type.model_fields
+        and key_or_index in container_type.model_fields
     ):
-        return _unwrap_type(container_type.model_fields[str(part)].annotation)
+        return _unwrap_type(container_type.model_fields[str(key_or_index)].annotation)
     return None
 
 

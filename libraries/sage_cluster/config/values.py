@@ -66,7 +66,7 @@ CONFIG_KEY_BY_RAY_OPTION = {
     "--labels": "labels",
 }
 
-BUILT_IN_RESOURCES = {
+CONFIG_KEY_BY_RAY_RESOURCE = {
     "CPU": "num_cpus",
     "GPU": "num_gpus",
     "memory": "memory",
@@ -139,7 +139,7 @@ def check_ray_start_args(arguments: tuple[str, ...], settings: Mapping[str, obje
 
 
 def _check_resources(resources: dict[str, float]) -> dict[str, float]:
-    for name, key in BUILT_IN_RESOURCES.items():
+    for name, key in CONFIG_KEY_BY_RAY_RESOURCE.items():
         if name in resources:
             raise ValueError(f"no {name}, which is Ray's own: set {key} beside it")
     return resources

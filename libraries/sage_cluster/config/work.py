@@ -31,12 +31,13 @@ def check_serve_config(config: object) -> object:
     return stringify_dates_and_env_vars(config)
 
 
-def read_serve_config(config_path: Path, name: str) -> object:
+def read_serve_config(config_path: Path, serve_config_path: str) -> object:
     """Read a Serve config file. Raises ConfigError.
 
-    ``name`` is the file's path, relative to the directory that holds the cluster configuration (``config_path``).
+    ``serve_config_path`` is the file's path, relative to the directory that holds the cluster configuration
+    (``config_path``).
     """
-    path = config_path.resolve().parent / Path(name).expanduser()
+    path = config_path.resolve().parent / Path(serve_config_path).expanduser()
     fix = "let work.serve name a file such as 'serve build' writes"
     try:
         _, content = YamlReader(ConfigError, RayYamlConstructor).read(path)

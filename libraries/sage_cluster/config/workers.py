@@ -146,13 +146,13 @@ def to_path_safe_name(name: str) -> str:
     return safe_name if len(safe_name) <= MAX_PATH_SAFE_NAME_LENGTH else f"{zlib.crc32(name.encode()):08x}"
 
 
-def choose_node_names(head: str, workers: Iterable[Worker]) -> dict[WorkerIdentity, str]:
+def choose_node_names(head_name: str, workers: Iterable[Worker]) -> dict[WorkerIdentity, str]:
     """Choose a node name for each worker. Return a mapping from (host, port, configured name) to node name.
 
     A worker without a configured name is named after its host. If that name is already taken, "host:port" is used.
     """
     workers = list(workers)
-    used_names = {head, *(worker.name for worker in workers if worker.name)}
+    used_names = {head_name, *(worker.name for worker in workers if worker.name)}
     names = {}
     for worker in workers:
         names[worker.place] = worker.name or (str(worker) if worker.host in used_names else worker.host)
@@ -160,54 +160,54 @@ def choose_node_names(head: str, workers: Iterable[Worker]) -> dict[WorkerIdenti
     return names
 
 
-def assign_worker_names(value: object, names: Mapping[WorkerIdentity, str]) -> object:
+def assign_worker_names(worker_list: object, names: Mapping[WorkerIdentity, str]) -> object:
     """Return a worker list with a ``name`` key added to each worker that appears in ``names``.
 
     If the list is a comma-separated string and a name must be added, the result is a list of dicts.
     """
-    if not any(_parse_worker_identity(entry) in names for entry in _split_worker_list(value)):
-        return value
+    if not any(_parse_worker_identity(entry) in names for entry in _split_worker_list(worker_list)):
+        return worker_list
     named_entries = []
-    for entry in _split_worker_list(value):
+    for entry in _split_worker_list(worker_list):
         name = names.get(_parse_worker_identity(entry))
         entry_fields = split_worker_address(entry.strip()) if isinstance(entry, str) else entry
         named_entries.append(
-            {**entry_fields, "name": name} if name else entry_fields if isinstance(value, str) else entry
+            {**entry_fields, "name": name} if name else entry_fields if isinstance(worker_list, str) else entry
         )
     return named_entries
 
 
-def add_to_worker_list(value: object, worker: Worker) -> object:
+def add_to_worker_list(worker_list: object, worker: Worker) -> object:
     """Return a worker list with one worker appended. The list keeps its format, such as a comma-separated string."""
-    if isinstance(value, str):
-        entries = list(_WORKER_ENTRY_PATTERN.finditer(value))
+    if isinstance(worker_list, str):
+        entries = list(_WORKER_ENTRY_PATTERN.finditer(worker_list))
         if not entries:
             return worker.login
         end = entries[-1].end()
-        separator = value[entries[-2].end() : entries[-1].start()] if len(entries) > 1 else ","
-        return f"{value[:end]}{separator}{worker.login}{value[end:]}"
-    entries = value if isinstance(value, list) else []
+        separator = worker_list[entries[-2].end() : entries[-1].start()] if len(entries) > 1 else ","
+        return f"{worker_list[:end]}{separator}{worker.login}{worker_list[end:]}"
+    entries = worker_list if isinstance(worker_list, list) else []
     if entries and all(isinstance(entry, str) for entry in entries):
         return [*entries, worker.login]
     optional_fields = {key: setting for key in ("name", "user") if (setting := getattr(worker, key))}
     return [*entries, {"host": worker.host, "port": worker.port, **optional_fields}]
 
 
-def remove_from_worker_list(value: object, worker: Worker) -> object:
+def remove_from_worker_list(worker_list: object, worker: Worker) -> object:
     """Return a worker list with one worker removed. The list keeps its format, such as a comma-separated string."""
-    if not isinstance(value, str):
+    if not isinstance(worker_list, str):
         return (
-            [entry for entry in _split_worker_list(value) if _parse_worker_identity(entry) != worker.place]
-            if value
-            else value
+            [entry for entry in _split_worker_list(worker_list) if _parse_worker_identity(entry) != worker.place]
+            if worker_list
+            else worker_list
         )
-    entries = list(_WORKER_ENTRY_PATTERN.finditer(value))
+    entries = list(_WORKER_ENTRY_PATTERN.finditer(worker_list))
     for index, entry in enumerate(entries):
         if _parse_worker_identity(entry[0]) == worker.place:
             start = entries[index - 1].end() if index else entry.start()
             end = entries[1].start() if index == 0 and len(entries) > 1 else entry.end()
-            return value[:start] + value[end:]
-    return value
+            return worker_list[:start] + worker_list[end:]
+    return worker_list
 
 
 def _split_worker_list(value: object) -> list[Any]:

@@ -65,17 +65,17 @@ class Coordinator:
         self.yield_to_operator: Callable[[], None] = lambda: None
         """Called when a repair must yield to another controller."""
         self.config = SharedConfig(config)
-        self.is_repeat = False
+        self.is_resuming_operation = False
         """Whether the running operation repeats one that was interrupted."""
-        self.is_refused = False
+        self.is_operation_refused = False
         """Whether the running operation failed its initial checks. If so, interrupted operations stay unfinished."""
         self._report = report
-        self._cache = IntentCache(config.path)
+        self._intent_cache = IntentCache(config.path)
         self._lease: Lease | None = None
-        self._stop_renewing = threading.Event()
+        self._stop_renewal_event = threading.Event()
         self._lease_loss_reason = ""
         self._step_counter = itertools.count(1)
-        self._minority_deadline: Deadline | None = None
+        self._quorum_wait_deadline: Deadline | None = None
 
     @property
     def intent(self) -> Intent:
@@ -84,17 +84,17 @@ class Coordinator:
         During an operation, it also includes the decisions that are stored on the cluster.
         """
         lease = self._lease
-        return self._cache.read((lease.config if lease else self.config.load()).head.host)
+        return self._intent_cache.read((lease.config if lease else self.config.load()).head.host)
 
     @property
     def responding_witnesses(self) -> set[str]:
         """The names of the nodes that responded to the last lease request."""
-        return set(self._lease.records) if self._lease else set()
+        return set(self._lease.records_by_witness) if self._lease else set()
 
     @property
     def lease_save_errors(self) -> list[str]:
         """A "name: reason" string for each node that could not save the last lease update."""
-        records = self._lease.records if self._lease else {}
+        records = self._lease.records_by_witness if self._lease else {}
         return [f"{name}: {record['problem']}" for name, record in records.items() if "problem" in record]
 
     def create_lease(self, name: str, operation: Operation, config: Config | None = None) -> Lease:
@@ -102,33 +102,33 @@ class Coordinator:
         # An operator's lease requests share a connection with node starts. A timeout would break that connection.
         is_for_supervisor = name == SUPERVISOR_LEASE_NAME or operation.kind is Kind.REPAIR
         timeout = config.cluster.answer_timeout if is_for_supervisor else config.cluster.start_timeout
-        return Lease(name, operation, config, self.config, RayNodes(self.pool, self), self._cache, timeout)
+        return Lease(name, operation, config, self.config, RayNodes(self.pool, self), self._intent_cache, timeout)
 
     @contextmanager
     def hold_lease(self, operation: Operation, wait: float) -> Iterator[None]:
         """Hold the cluster's lease during the block, waiting up to ``wait`` seconds for it. Raises ClusterBusyError."""
-        initial_lease, initial_unfinished_json, self.is_refused = None, "", False
+        initial_lease, initial_unfinished_json, self.is_operation_refused = None, "", False
         try:
             self._begin_operation(operation, wait)
             initial_lease, initial_unfinished_json = self._lease, self.intent.value(UNFINISHED_OPERATIONS_KEY)
-            self.is_repeat = bool(find_first_attempt(self.intent, operation))
+            self.is_resuming_operation = bool(find_first_attempt(self.intent, operation))
             proposal = ConfigEditProposal(self.config, operation)
-            if self.is_repeat or self.intent.value(
+            if self.is_resuming_operation or self.intent.value(
                 NEW_HEAD_KEY
             ):  # after the handover, only the new cluster lists a head move as unfinished
                 self.config.adopted_edits = proposal.get_edits_by_other_operators(int(self.operation_id or 0))
             self.publish_running_operation()
             yield
-            if operation.applies_config_edits and not self.is_refused:
+            if operation.applies_config_edits and not self.is_operation_refused:
                 with suppress(ConfigError):  # the result stands even if the file has since become invalid
-                    self.update_shared_config(proposal.build_entry_clearing_pending_edits())
-                    if not (comparison := self.config.compare()).has_origin_record:
+                    self.update_shared_config(proposal.build_update_clearing_edits())
+                    if not (comparison := self.config.compare()).has_initial_settings_record:
                         self.update_shared_config(
                             {UNAPPLIED_INITIAL_SETTINGS_KEY: list(comparison.get_unrecorded_edits())}
                         )
             self._save_unfinished_operations_on_release(
                 initial_unfinished_json
-                if self.is_refused
+                if self.is_operation_refused
                 else encode_unfinished_operations_without(self.intent, operation)
             )
         except SageError:  # the operation was refused, not interrupted
@@ -146,7 +146,7 @@ class Coordinator:
         """
         if (lease := self._lease) and lease.operation.applies_config_edits:
             proposal = ConfigEditProposal(self.config, lease.operation)
-            if proposed_values := proposal.build_entry_with_pending_edits():
+            if proposed_values := proposal.build_update_saving_edits():
                 self.read_witness_records(
                     lease.config,
                     [copy_node_with_next_head(node, lease.config.head.host) for node in proposal.get_edited_workers()],
@@ -225,7 +225,7 @@ class Coordinator:
             return False
         step, author = next(self._step_counter), get_user_at_host()
         entries = {key: (lease.clock, step, value, author) for key, value in values.items()}
-        self._cache.add(lease.config.head.host, entries)
+        self._intent_cache.add(lease.config.head.host, entries)
         if send_immediately:
             self._renew_lease(lease)
         return send_immediately and lease.is_stored_on_any_witness and not self._lease_loss_reason
@@ -260,13 +260,13 @@ class Coordinator:
         """Fetch the cluster's shared configuration from the given nodes, or from all nodes that store it."""
         config = self.config.load()
         records = self.read_witness_records(config, get_witnesses(config) if witnesses is None else witnesses).values()
-        self.config.copy.add(config.head.host, merge_record_entries(records, "definition"))
+        self.config.cache.add(config.head.host, merge_record_entries(records, "definition"))
         self.config.save_baseline(Intent(merge_entries(self.intent.entries, merge_record_entries(records))))
 
     def read_witness_records(self, config: Config, witnesses: Sequence[RayNode]) -> dict[str, SharedStateRecord]:
         """Read the shared state from the given nodes without taking the lease. The result is keyed by node name."""
         nodes, timeout = RayNodes(self.pool, self), config.cluster.answer_timeout
-        shared_config_checksum = self.config.copy.read(config.head.host).checksum
+        shared_config_checksum = self.config.cache.read(config.head.host).checksum
         total_timeout = config.ssh.connect_timeout + timeout
         return WitnessClient().query_in_parallel(
             witnesses,
@@ -274,14 +274,15 @@ class Coordinator:
             total_timeout,
         )
 
-    def record_desired_state(self, nodes: Iterable[str], value: str) -> None:
+    def record_desired_state(self, node_names: Iterable[str], desired_state: str) -> None:
         """Record the desired state of the nodes, which is `INTENT_RUN` or `INTENT_STOPPED`.
 
         Does nothing during a repair, because a repair only enforces earlier decisions.
         """
         if not self.is_repairing:
             self.record_intent(
-                {f"{NODE_KEY_PREFIX}{node}": value for node in nodes}, send_immediately=value == INTENT_STOPPED
+                {f"{NODE_KEY_PREFIX}{node}": desired_state for node in node_names},
+                send_immediately=desired_state == INTENT_STOPPED,
             )
 
     def check_head_not_moved(self) -> None:
@@ -303,8 +304,8 @@ class Coordinator:
         Quorum is lost if the last request for ``lease`` did not reach a majority of the nodes that store the lease. The
         timer then starts, unless it has already been started. It is cleared once a majority responds again.
         """
-        self._minority_deadline = (
-            None if lease.has_majority else self._minority_deadline or Deadline(lease.config.cluster.lease_timeout)
+        self._quorum_wait_deadline = (
+            None if lease.has_majority else self._quorum_wait_deadline or Deadline(lease.config.cluster.lease_timeout)
         )
 
     @property
@@ -312,19 +313,19 @@ class Coordinator:
         return self._lease is not None and self._lease.operation.kind is Kind.REPAIR
 
     def _begin_operation(
-        self, operation: Operation, wait: float, config: Config | None = None, min_clock: int = 0
+        self, operation: Operation, wait_seconds: float, config: Config | None = None, min_clock: int = 0
     ) -> None:
         self._lease, self._lease_loss_reason = (lease := self.create_lease(OPERATION_LEASE_NAME, operation, config)), ""
         lease.clock = min_clock
         with call_on_timeout(PROGRESS_MESSAGE_DELAY_SECONDS, lambda: self._report("cluster", "taking the lease")):
-            self._acquire_lease(lease, wait)
+            self._acquire_lease(lease, wait_seconds)
         if operation.kind not in KINDS_ALLOWED_AFTER_HEAD_MOVE:
             self.check_head_not_moved()
         if self.is_repairing and (reason := self._find_reason_not_to_repair(lease)):
             raise ClusterBusyError(f"cannot {operation.label}: {reason}", where="cluster", fix="it will be retried")
-        self._stop_renewing = threading.Event()
+        self._stop_renewal_event = threading.Event()
         threading.Thread(
-            target=self._run_lease_renewal_loop, args=(lease, self._stop_renewing), name="lease", daemon=True
+            target=self._run_lease_renewal_loop, args=(lease, self._stop_renewal_event), name="lease", daemon=True
         ).start()
 
     def _save_unfinished_operations_on_release(self, unfinished_json: str) -> None:
@@ -335,15 +336,15 @@ class Coordinator:
 
     def _end_operation(self) -> None:
         lease, self._lease = self._lease, None
-        self._stop_renewing.set()
+        self._stop_renewal_event.set()
         if lease:
             with suppress(SageError):  # such as a state file that became unusable; the lease expires
                 lease.release()
 
-    def _acquire_lease(self, lease: Lease, wait: float) -> None:
-        deadline, tie_count, awaited_holder_id = Deadline(wait), 0, ""
+    def _acquire_lease(self, lease: Lease, wait_seconds: float) -> None:
+        deadline, tie_count, awaited_holder_id = Deadline(wait_seconds), 0, ""
         while other_holder := lease.try_acquire(is_waiting=not self.is_repairing):
-            is_tie = any(record["outcome"] == "released" for record in lease.records.values())
+            is_tie = any(record["outcome"] == "released" for record in lease.records_by_witness.values())
             tie_count += is_tie
             if (
                 other_holder["id"] != awaited_holder_id
@@ -362,19 +363,19 @@ class Coordinator:
 
     def _find_reason_not_to_repair(self, lease: Lease) -> str:
         self.update_quorum_loss_timer(lease)
-        supervisor_lease = find_latest_lease(lease.records.values(), SUPERVISOR_LEASE_NAME)
+        supervisor_lease = find_latest_lease(lease.records_by_witness.values(), SUPERVISOR_LEASE_NAME)
         if (
             supervisor_lease
             and supervisor_lease["is_live"]
             and supervisor_lease["holder"]["controller"] != lease.holder["controller"]
         ):
             return f"{describe_holder(supervisor_lease['holder'])} supervises"
-        if self._minority_deadline and not self._minority_deadline.has_expired():
+        if self._quorum_wait_deadline and not self._quorum_wait_deadline.has_expired():
             return "most witnesses are silent, and may know of a stop"
         return "repairs are paused" if self.intent.value(PAUSED_KEY) else ""
 
     def _run_lease_renewal_loop(self, lease: Lease, stop_event: threading.Event) -> None:
-        while not stop_event.wait(lease.renewal_interval):
+        while not stop_event.wait(lease.renewal_interval_seconds):
             try:
                 self._renew_lease(lease, wait_for_all=True)
             except SageError as error:
@@ -384,7 +385,7 @@ class Coordinator:
         if self._lease_loss_reason:
             return
         is_still_held = lease.renew(wait_for_all=wait_for_all)
-        lease_state = find_latest_lease(lease.records.values(), OPERATION_LEASE_NAME)
+        lease_state = find_latest_lease(lease.records_by_witness.values(), OPERATION_LEASE_NAME)
         if lease is not self._lease:
             return
         if not is_still_held:

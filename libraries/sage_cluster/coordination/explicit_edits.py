@@ -12,25 +12,25 @@ from sage_cluster.errors import ConfigError
 
 
 @contextmanager
-def track_explicit_edits(file: ConfigManager, dotted_key: str) -> Iterator[list[SettingKey]]:
+def track_explicit_edits(config_manager: ConfigManager, dotted_key: str) -> Iterator[list[SettingKey]]:
     """Make the configuration edits in a ``with`` block override the values recorded on the cluster.
 
     This applies to every key that the block changes in the local file. It also applies to ``dotted_key``, even if its
     value stays the same. Yields a list that is filled with the affected keys when the block ends.
     """
-    shared_config = SharedConfig(file)
-    name = dotted_key.replace("work.jobs.", f"{JOB_SECTION}.", 1)
+    shared_config = SharedConfig(config_manager)
+    shared_dotted_key = dotted_key.replace("work.jobs.", f"{JOB_SECTION}.", 1)
     old_file_settings = None
     with suppress(ConfigError):  # the edit may repair the file
         old_file_settings = shared_config.compare().file_settings
-    keys: list[SettingKey] = []
-    yield keys
+    edited_keys: list[SettingKey] = []
+    yield edited_keys
     if old_file_settings is not None:
         comparison = shared_config.compare()
         all_values = old_file_settings | comparison.file_settings | comparison.newer_cluster_settings
-        keys += [
+        edited_keys += [
             key
             for key in all_values
-            if old_file_settings.get(key) != comparison.file_settings.get(key) or ".".join(key) == name
+            if old_file_settings.get(key) != comparison.file_settings.get(key) or ".".join(key) == shared_dotted_key
         ]
-        shared_config.record_explicit_edits(keys)
+        shared_config.record_explicit_edits(edited_keys)

@@ -129,20 +129,22 @@ class SharedStateCache:
         """Return a value that changes whenever the cached entries change."""
         return get_file_version(self._file.path), self._change_count
 
-    def read(self, cluster: str) -> Intent:
-        """Return the cached entries of a cluster. ``cluster`` is the host name of its head."""
+    def read(self, head_host: str) -> Intent:
+        """Return the cached entries of a cluster. ``head_host`` is the host name of its head."""
         change_token, (cached_change_token, intent) = (
             self.get_change_token(),
-            self._cached_reads.get(cluster, (None, Intent())),
+            self._cached_reads.get(head_host, (None, Intent())),
         )
         if change_token != cached_change_token:  # cached, because an operation reads the entries for every node
-            intent = Intent(merge_entries(self._file.read().get(cluster, {}), self._unsaved_entries.get(cluster, {})))
-            self._cached_reads[cluster] = change_token, intent
+            intent = Intent(
+                merge_entries(self._file.read().get(head_host, {}), self._unsaved_entries.get(head_host, {}))
+            )
+            self._cached_reads[head_host] = change_token, intent
         return intent
 
     def add(
         self,
-        cluster: str,
+        head_host: str,
         entries: Mapping[str, VersionedEntry],
         on_change: Callable[[Intent, Intent], None] = lambda *_: None,
     ) -> None:
@@ -150,17 +152,17 @@ class SharedStateCache:
 
         If any entry is new, ``on_change`` is called with the old and the new contents while the cache is locked.
         """
-        current_entries = self.read(cluster).entries
+        current_entries = self.read(head_host).entries
         if not entries or merge_entries(current_entries, entries) == current_entries:
             return
 
         def merge_into_cache(
             entries_by_cluster: dict[str, dict[str, VersionedEntry]],
         ) -> dict[str, dict[str, VersionedEntry]]:
-            old_entries = merge_entries(entries_by_cluster.get(cluster, {}), self._unsaved_entries.get(cluster, {}))
+            old_entries = merge_entries(entries_by_cluster.get(head_host, {}), self._unsaved_entries.get(head_host, {}))
             new_entries = merge_entries(old_entries, entries)
             on_change(Intent(old_entries), Intent(new_entries))
-            return {**entries_by_cluster, cluster: new_entries}
+            return {**entries_by_cluster, head_host: new_entries}
 
         with self._lock:
             self._prepare_directory()
@@ -170,17 +172,17 @@ class SharedStateCache:
                 raise
             except ConfigError as error:
                 log.debug("the intent is not saved: %s", error)
-                self._unsaved_entries[cluster] = merge_entries(self._unsaved_entries.get(cluster, {}), entries)
+                self._unsaved_entries[head_host] = merge_entries(self._unsaved_entries.get(head_host, {}), entries)
             self._change_count += 1
 
-    def store_creation_time_if_missing(self, cluster: str, clock: int) -> None:
+    def store_creation_time_if_missing(self, head_host: str, clock: int) -> None:
         """Store the creation time of the cluster's shared state, unless it is already stored.
 
         The time of the oldest entry is used, or ``clock`` if there are no entries.
         """
-        if EPOCH_KEY not in (entries := self.read(cluster).entries):
+        if EPOCH_KEY not in (entries := self.read(head_host).entries):
             oldest_clock = min((entry[0] for entry in entries.values() if entry[0]), default=clock)
-            self.add(cluster, copy_with_epoch(entries, min(clock, oldest_clock)))
+            self.add(head_host, copy_with_epoch(entries, min(clock, oldest_clock)))
 
     def _prepare_directory(self) -> None:
         """Prepare the cache directory before a write. The default implementation does nothing."""
@@ -209,12 +211,12 @@ class IntentCache(SharedStateCache):
         super().__init__(StatePaths.for_config(config_path).intent)
         self._membership = Membership(config_path)
 
-    def merge_remote_entries(self, cluster: str, entries: Mapping[str, VersionedEntry]) -> None:
+    def merge_remote_entries(self, head_host: str, entries: Mapping[str, VersionedEntry]) -> None:
         """Merge entries received from the cluster, and update the local list of nodes that should be running."""
-        self.add(cluster, entries, self._update_wanted_nodes)
+        self.add(head_host, entries, self._update_wanted_nodes)
 
     def _update_wanted_nodes(self, old_intent: Intent, new_intent: Intent) -> None:
-        def is_new(node: str) -> bool:
+        def has_entry_changed(node: str) -> bool:
             return new_intent.get_node_entry(node) != old_intent.get_node_entry(node)
 
         if any(
@@ -223,7 +225,8 @@ class IntentCache(SharedStateCache):
         ):
             wanted_names = new_intent.wanted_nodes
             self._membership.record_remote_starts_and_stops(
-                filter(is_new, wanted_names), lambda node: is_new(node) and node not in wanted_names
+                filter(has_entry_changed, wanted_names),
+                lambda node: has_entry_changed(node) and node not in wanted_names,
             )
 
 

@@ -106,16 +106,16 @@ class Lease:
         """A logical timestamp, based on wall-clock time. Taking the lease advances it past all earlier timestamps."""
         self.note = ""
         """Free text that is shown to anyone who reads the lease."""
-        self.records: dict[str, SharedStateRecord] = {}
+        self.records_by_witness: dict[str, SharedStateRecord] = {}
         """Each witness's answer to the last request, keyed by the witness's name."""
         self.entries_on_release: dict[str, VersionedEntry] = {}
         """Entries that take effect when the lease is released. They are discarded if this process dies first."""
         self._name = name
         self._nodes = nodes
-        self._cache = cache
+        self._intent_cache = cache
         self._shared_config = shared_config
-        self._definition_tags: dict[str, str] = {}
-        self._timeout = timeout
+        self._config_checksum_by_witness: dict[str, str] = {}
+        self._request_timeout = timeout
         self._witness_client = WitnessClient()
         self._request_lock = threading.RLock()
         self._granting_witnesses: set[str] = set()
@@ -123,19 +123,19 @@ class Lease:
         self._is_released = False
 
     @property
-    def renewal_interval(self) -> float:
+    def renewal_interval_seconds(self) -> float:
         """Seconds between renewals."""
         return self.config.cluster.lease_timeout / RENEWALS_PER_LEASE_TIMEOUT
 
     @property
     def has_majority(self) -> bool:
         """Whether a majority of the nodes that store the lease responded to the last request."""
-        return is_majority(get_witnesses(self.config), self.records)
+        return is_majority(get_witnesses(self.config), self.records_by_witness)
 
     @property
     def is_stored_on_any_witness(self) -> bool:
         """Whether at least one node saved the last lease update."""
-        return any("problem" not in record for record in self.records.values())
+        return any("problem" not in record for record in self.records_by_witness.values())
 
     def try_acquire(self, *, is_waiting: bool = False) -> LeaseHolder | None:
         """Try to acquire the lease. Return None on success, or the current holder on failure.
@@ -170,7 +170,7 @@ class Lease:
         The lease is lost if most responding nodes have granted it to another process since the last renewal.
         """
         with self._request_lock:
-            self._send_request(witnesses_to_wait_for=None if wait_for_all else set(self.records))
+            self._send_request(witnesses_to_wait_for=None if wait_for_all else set(self.records_by_witness))
             supporting_witnesses = self._get_witnesses_with_outcome("kept")
             refusing_witnesses = self._get_witnesses_with_outcome("refused")
             opposing_witnesses = refusing_witnesses | (
@@ -185,8 +185,10 @@ class Lease:
     def release(self) -> None:
         """Release the lease. On a node that misses the request, the lease expires by itself."""
         self._is_released = True
-        self._send_request(witnesses_to_wait_for=self._granting_witnesses & set(self.records), is_release=True)
-        self._cache.add(self.config.head.host, self.entries_on_release)
+        self._send_request(
+            witnesses_to_wait_for=self._granting_witnesses & set(self.records_by_witness), is_release=True
+        )
+        self._intent_cache.add(self.config.head.host, self.entries_on_release)
         self._granting_witnesses = set()
 
     def _send_request(
@@ -197,9 +199,9 @@ class Lease:
         dead_holder_id: str = "",
         is_waiting: bool = False,
     ) -> None:
-        config, cluster = self.config, self.config.head.host
-        entries = pack_entries(merge_entries(self._cache.read(cluster).entries, self.entries_on_release))
-        definition, witnesses = self._shared_config.copy.read(cluster), get_witnesses(config)
+        config, head_host = self.config, self.config.head.host
+        packed_intent = pack_entries(merge_entries(self._intent_cache.read(head_host).entries, self.entries_on_release))
+        cached_shared_config, witnesses = self._shared_config.cache.read(head_host), get_witnesses(config)
         if is_release and (new_witnesses := self._find_new_witnesses()):
             witnesses, witnesses_to_wait_for = (
                 [*witnesses, *new_witnesses],
@@ -220,17 +222,18 @@ class Lease:
             # The shared configuration is large, so it is sent only after a response shows that the witness lacks it.
             # Releasing the lease is the last request, so it cannot wait for such a response.
             can_omit_shared_config = (
-                self._definition_tags.get(node.name, "" if is_release else definition.checksum) == definition.checksum
+                self._config_checksum_by_witness.get(node.name, "" if is_release else cached_shared_config.checksum)
+                == cached_shared_config.checksum
             )
-            packed_shared_config = "" if can_omit_shared_config else pack_entries(definition.entries)
+            packed_shared_config = "" if can_omit_shared_config else pack_entries(cached_shared_config.entries)
             record = self._nodes.sync_shared_state(
-                node, entries, request, self._timeout, definition.checksum, packed_shared_config
+                node, packed_intent, request, self._request_timeout, cached_shared_config.checksum, packed_shared_config
             )
-            self._definition_tags[node.name] = record.get("definition_tag", "")
+            self._config_checksum_by_witness[node.name] = record.get("definition_tag", "")
             return record
 
         timeout = config.ssh.connect_timeout + config.cluster.answer_timeout
-        self.records = self._witness_client.query_in_parallel(
+        self.records_by_witness = self._witness_client.query_in_parallel(
             witnesses,
             query_witness,
             min(timeout, RELEASE_TIMEOUT_SECONDS) if is_release else timeout,
@@ -240,18 +243,18 @@ class Lease:
 
     def _merge_responses(self, witnesses: Collection[RayNode]) -> None:
         """Update the local caches with the shared state from the witnesses' responses to the last request."""
-        cluster = self.config.head.host
-        self._shared_config.copy.add(cluster, merge_record_entries(self.records.values(), "definition"))
-        self._cache.merge_remote_entries(cluster, merge_record_entries(self.records.values()))
+        head_host = self.config.head.host
+        self._shared_config.cache.add(head_host, merge_record_entries(self.records_by_witness.values(), "definition"))
+        self._intent_cache.merge_remote_entries(head_host, merge_record_entries(self.records_by_witness.values()))
         self._synchronised_witnesses |= self._get_witnesses_with_outcome("taken", "kept")
         # An unresponsive witness may have the only copy of the record, which a new epoch would discard.
         if all(node.name in self._synchronised_witnesses for node in witnesses):
-            self._cache.store_creation_time_if_missing(cluster, self.clock)
-            self._shared_config.copy.store_creation_time_if_missing(
-                cluster, self._cache.read(cluster).version(EPOCH_KEY)[0]
+            self._intent_cache.store_creation_time_if_missing(head_host, self.clock)
+            self._shared_config.cache.store_creation_time_if_missing(
+                head_host, self._intent_cache.read(head_host).version(EPOCH_KEY)[0]
             )
         with suppress(ConfigError):  # the lease does not depend on the file
-            self._shared_config.save_baseline(self._cache.read(cluster))
+            self._shared_config.save_baseline(self._intent_cache.read(head_host))
 
     def _find_new_witnesses(self) -> list[RayNode]:
         """Return the workers that have become witnesses since the lease was acquired.
@@ -267,21 +270,23 @@ class Lease:
     def _get_records_granting_lease(self) -> list[SharedStateRecord]:
         return [
             record
-            for name, record in self.records.items()
+            for name, record in self.records_by_witness.items()
             if name in self._granting_witnesses and self._name in record["leases"]
         ]
 
     def _get_latest_cached_timestamp(self) -> int:
         return max(
-            cache.read(self.config.head.host).latest_timestamp for cache in (self._cache, self._shared_config.copy)
+            cache.read(self.config.head.host).latest_timestamp
+            for cache in (self._intent_cache, self._shared_config.cache)
         )
 
     def _get_witnesses_with_outcome(self, *outcomes: str) -> set[str]:
-        return {name for name, record in self.records.items() if record["outcome"] in outcomes}
+        return {name for name, record in self.records_by_witness.items() if record["outcome"] in outcomes}
 
     def _find_competing_holder(self) -> LeaseHolder | None:
         competing_leases = (
-            self.records[name]["leases"].get(self._name) for name in sorted(self._get_witnesses_with_outcome("refused"))
+            self.records_by_witness[name]["leases"].get(self._name)
+            for name in sorted(self._get_witnesses_with_outcome("refused"))
         )
         return next((lease["holder"] for lease in competing_leases if lease), None)
 

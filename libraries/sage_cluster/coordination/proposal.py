@@ -56,7 +56,7 @@ class ConfigEditProposal:
                 }
         return {}
 
-    def build_entry_with_pending_edits(self) -> dict[SettingKey, object]:
+    def build_update_saving_edits(self) -> dict[SettingKey, object]:
         """Return the shared configuration entry that saves the local file's unapplied edits for other operators.
 
         Pass the result to `Coordinator.update_shared_config`. If there are no edits, the result deletes any saved
@@ -67,9 +67,9 @@ class ConfigEditProposal:
         if comparison.adopted_edits:
             return {}
         edits = comparison.get_unrecorded_edits() if comparison.recorded_settings else {}
-        return {self._key: [self._owner, list(edits.items())]} if edits else self.build_entry_clearing_pending_edits()
+        return {self._key: [self._owner, list(edits.items())]} if edits else self.build_update_clearing_edits()
 
-    def build_entry_clearing_pending_edits(self) -> dict[SettingKey, object]:
+    def build_update_clearing_edits(self) -> dict[SettingKey, object]:
         """Build an update that deletes a finished command's pending edits from the cluster's shared configuration."""
         entry = self._shared_config.compare().edit_proposals.get(self._key)
         return {self._key: None} if entry and entry.value else {}

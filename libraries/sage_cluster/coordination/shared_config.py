@@ -59,7 +59,7 @@ class ConfigComparison:
     """The cluster's values for the settings that are out of date in the local file."""
     possibly_removed_keys: list[SettingKey] = field(default_factory=list)
     """The keys that are missing from the local file and may have been removed on purpose."""
-    base_digests: dict[SettingKey, str] = field(default_factory=dict)
+    new_baseline_digests: dict[SettingKey, str] = field(default_factory=dict)
     """Digests of the local file's values, to be saved for detecting later edits."""
     edit_proposals: dict[SettingKey, RecordedSetting] = field(default_factory=dict)
     """The pending configuration edits of unfinished operations."""
@@ -71,7 +71,7 @@ class ConfigComparison:
     """The lock files of the Python environments that are recorded on the cluster."""
     environment_selection: environment.EnvironmentSelection | None = None
     """Identifies the Python environment that the cluster uses."""
-    has_origin_record: bool = False
+    has_initial_settings_record: bool = False
     """Whether the cluster has recorded which settings its first configuration file contained."""
 
     def get_unrecorded_edits(self, key_filter: Callable[[SettingKey], bool] = lambda _: True) -> dict[SettingKey, Any]:
@@ -94,11 +94,11 @@ class SharedConfig:
     def __init__(self, file: ConfigManager) -> None:
         self.file = file
         self.path = file.path
-        self.copy = SharedConfigCache(file.path)
+        self.cache = SharedConfigCache(file.path)
         self.adopted_edits: dict[SettingKey, Any] = {}
         self.candidate_environment: str | None = None
         """The name of an environment that this process is testing before the cluster switches to it."""
-        self._assumed_keys: frozenset[SettingKey] = frozenset()
+        self._keys_assumed_edited: frozenset[SettingKey] = frozenset()
         self._cached_comparison: tuple[object, ConfigComparison] | None = None
 
     def load(self) -> Config:
@@ -131,15 +131,15 @@ class SharedConfig:
             id(config),
             config,
             [get_file_version(file) for file in files[1:]],
-            self.copy.get_change_token(),
-            self._assumed_keys,
+            self.cache.get_change_token(),
+            self._keys_assumed_edited,
             self.adopted_edits,
             self.candidate_environment,
         )
         if (cache_entry := self._cached_comparison) is None or cache_entry[0] != cache_key:
             cache_entry = self._cached_comparison = (
                 cache_key,
-                self._apply_selected_environment(self._compare(config, files)),
+                self._apply_selected_environment(self._build_comparison(config, files)),
             )
         return cache_entry[1]
 
@@ -152,7 +152,7 @@ class SharedConfig:
                 fix=OUTDATED_FILE_ADVICE,
             )
 
-    def warnings(self) -> list[str]:
+    def get_warnings(self) -> list[str]:
         """Return warnings about differences between the local configuration file and the cluster."""
         config, warnings = self.load(), self._get_outdated_key_warnings()
         if not environment.has_requested_versions(config.environment_name, config):
@@ -186,11 +186,11 @@ class SharedConfig:
         recorded on the cluster are then marked as edited, so that the file overrides them.
         """
         comparison = self.compare()
-        has_baseline = bool(self.copy.read(_baseline_cache_key(comparison.config.head.host)).entries)
+        has_baseline = bool(self.cache.read(_get_baseline_cache_key(comparison.config.head.host)).entries)
         if not has_baseline and intent.should_file_override_settings(comparison.file_mtime_ms):
             self.mark_edited(comparison.recorded_settings)
         else:
-            self._save_baseline_digests(comparison.base_digests)
+            self._save_baseline_digests(comparison.new_baseline_digests)
 
     def mark_edited(self, keys: Iterable[SettingKey]) -> None:
         """Mark the keys as deliberately edited, so that the local file overrides the values recorded on the cluster."""
@@ -208,7 +208,7 @@ class SharedConfig:
         edits = {
             json.dumps(key): (clock, 0, compute_value_digest(comparison.file_settings.get(key)), "") for key in keys
         }
-        self.copy.add(_edits_cache_key(comparison.config.head.host), edits)
+        self.cache.add(_get_edits_cache_key(comparison.config.head.host), edits)
 
     def mark_unedited(self, keys: Iterable[SettingKey]) -> None:
         """Mark the keys as unedited, so that the values recorded on the cluster override the local file."""
@@ -218,11 +218,11 @@ class SharedConfig:
     @contextmanager
     def assume_edited(self, keys: Iterable[SettingKey]) -> Iterator[None]:
         """Let the local file override the cluster's values of these keys during the block. Dry runs use this."""
-        self._assumed_keys = frozenset(keys)
+        self._keys_assumed_edited = frozenset(keys)
         try:
             yield
         finally:
-            self._assumed_keys = frozenset()
+            self._keys_assumed_edited = frozenset()
 
     @contextmanager
     def use_environment(self, name: str) -> Iterator[None]:
@@ -247,7 +247,7 @@ class SharedConfig:
                 comparison.recorded_settings[key].history if key in comparison.recorded_settings else initial_history
             )
             entries[json.dumps(key)] = (*version, encode_setting(value, history), author)
-        self.copy.add(comparison.config.head.host, entries)
+        self.cache.add(comparison.config.head.host, entries)
         self.adopted_edits = {key: value for key, value in self.adopted_edits.items() if key not in values}
         self.mark_unedited(values)
 
@@ -256,14 +256,14 @@ class SharedConfig:
 
         The cache is keyed by the head's host name. Entries that ``new_head`` had before the move are discarded.
         """
-        self.copy.add(new_head, copy_with_epoch(self.copy.read(old_head).entries, move_clock))
-        self.copy.add(_baseline_cache_key(new_head), self.copy.read(_baseline_cache_key(old_head)).entries)
+        self.cache.add(new_head, copy_with_epoch(self.cache.read(old_head).entries, move_clock))
+        self.cache.add(_get_baseline_cache_key(new_head), self.cache.read(_get_baseline_cache_key(old_head)).entries)
 
     def _save_baseline_digests(self, digests: Mapping[SettingKey, str]) -> None:
         if digests:
-            name = _baseline_cache_key(self.file.load().head.host)
-            clock = self.copy.read(name).latest_timestamp + 1
-            self.copy.add(name, {json.dumps(key): (clock, 0, value, "") for key, value in digests.items()})
+            cache_key = _get_baseline_cache_key(self.file.load().head.host)
+            clock = self.cache.read(cache_key).latest_timestamp + 1
+            self.cache.add(cache_key, {json.dumps(key): (clock, 0, value, "") for key, value in digests.items()})
 
     def _apply_selected_environment(self, comparison: ConfigComparison) -> ConfigComparison:
         if recorded_selection := comparison.environment_records.get(environment.ENVIRONMENT_SELECTION_KEY):
@@ -277,14 +277,14 @@ class SharedConfig:
             comparison.config = comparison.config.with_environment_name(name)
         return comparison
 
-    def _compare(self, config: Config, files: list[Path]) -> ConfigComparison:
-        recorded_entries = decode_settings(self.copy.read(config.head.host).entries)
+    def _build_comparison(self, config: Config, files: list[Path]) -> ConfigComparison:
+        recorded_entries = decode_settings(self.cache.read(config.head.host).entries)
         serve_config = config.work.serve
         file_mtime_ms = 0
-        base_digests = self.copy.read(_baseline_cache_key(config.head.host))
-        edits = self.copy.read(_edits_cache_key(config.head.host))
-        if origin := recorded_entries.pop(UNAPPLIED_INITIAL_SETTINGS_KEY, None):
-            recorded_entries |= infer_removed_settings(origin, recorded_entries, base_digests)
+        base_digests = self.cache.read(_get_baseline_cache_key(config.head.host))
+        explicit_edits = self.cache.read(_get_edits_cache_key(config.head.host))
+        if initial_settings_record := recorded_entries.pop(UNAPPLIED_INITIAL_SETTINGS_KEY, None):
+            recorded_entries |= infer_removed_settings(initial_settings_record, recorded_entries, base_digests)
         try:
             serve_config = read_serve_config(self.path, serve_config) if isinstance(serve_config, str) else serve_config
         except ConfigError:  # reported when the `work` section is applied; this error must not prevent a stop
@@ -309,13 +309,18 @@ class SharedConfig:
             edit_proposals=proposals,
             adopted_edits=self.adopted_edits,
             environment_records=environments,
-            has_origin_record=origin is not None,
+            has_initial_settings_record=initial_settings_record is not None,
         )
         for key, entry in recorded_entries.items():
-            name = json.dumps(key)
-            file_digest, base_digest = compute_value_digest(comparison.file_settings.get(key)), base_digests.value(name)
-            is_explicitly_edited = key in self._assumed_keys or (
-                not base_digest and edits.value(name) == file_digest and edits.version(name)[0] >= entry.clock
+            json_key = json.dumps(key)
+            file_digest, base_digest = (
+                compute_value_digest(comparison.file_settings.get(key)),
+                base_digests.value(json_key),
+            )
+            is_explicitly_edited = key in self._keys_assumed_edited or (
+                not base_digest
+                and explicit_edits.value(json_key) == file_digest
+                and explicit_edits.version(json_key)[0] >= entry.clock
             )
             if not is_explicitly_edited and entry.is_newer_than(file_digest, base_digest, file_mtime_ms):
                 comparison.newer_cluster_settings[key] = entry.value
@@ -324,12 +329,14 @@ class SharedConfig:
             elif file_digest != base_digest and (
                 key in comparison.newer_cluster_settings or file_digest == entry.history[-1]
             ):
-                comparison.base_digests[key] = file_digest
-        members = {
+                comparison.new_baseline_digests[key] = file_digest
+        newer_worker_entries = {
             key: value for key, value in comparison.newer_cluster_settings.items() if key[0] == WORKER_ENTRY_SECTION
         }
         # After a conflict, a stop still has to reach every member.
-        for changes in filter(None, (comparison.newer_cluster_settings | comparison.adopted_edits, members)):
+        for changes in filter(
+            None, (comparison.newer_cluster_settings | comparison.adopted_edits, newer_worker_entries)
+        ):
             try:
                 comparison.config = Config.model_validate(
                     apply_overrides(config, comparison.file_settings, changes, mark_cluster_logins=True)
@@ -344,9 +351,9 @@ class SharedConfig:
         return comparison
 
 
-def _baseline_cache_key(head: str) -> str:
+def _get_baseline_cache_key(head: str) -> str:
     return f"bases of {head}"
 
 
-def _edits_cache_key(head: str) -> str:
+def _get_edits_cache_key(head: str) -> str:
     return f"edits of {head}"

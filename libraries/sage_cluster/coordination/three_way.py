@@ -71,7 +71,7 @@ class RecordedSetting:
 
 
 def infer_removed_settings(
-    origin: RecordedSetting, recorded_keys: Collection[SettingKey], baseline: Intent
+    initial_settings_record: RecordedSetting, recorded_keys: Collection[SettingKey], baseline: Intent
 ) -> dict[SettingKey, RecordedSetting]:
     """Find the settings that were dropped when the cluster was rebuilt from another configuration file.
 
@@ -79,17 +79,20 @@ def infer_removed_settings(
     when it was last used. A cluster never forgets a key, so a key that is only in ``baseline`` must date from before a
     rebuild. Each such key is returned as a setting with the value None.
 
-    ``origin`` lists keys that were in the file used for the rebuild but were not applied. They do not count as dropped.
+    ``initial_settings_record`` lists keys that were in the file used for the rebuild but were not applied. They do not
+    count as dropped.
     """
     removals = {}
     with suppress(ValueError):  # a damaged entry
-        known_keys = _SETTING_KEYS_ADAPTER.validate_python(origin.value).union(
+        known_keys = _SETTING_KEYS_ADAPTER.validate_python(initial_settings_record.value).union(
             recorded_keys, [UNAPPLIED_INITIAL_SETTINGS_KEY]
         )
-        for name in baseline.entries:
-            if (key := _SETTING_KEY_ADAPTER.validate_json(name)) not in known_keys:
-                history = [baseline.value(name), ABSENT_VALUE_DIGEST]
-                removals[key] = RecordedSetting(None, history, origin.clock, origin.author)
+        for json_key in baseline.entries:
+            if (key := _SETTING_KEY_ADAPTER.validate_json(json_key)) not in known_keys:
+                history = [baseline.value(json_key), ABSENT_VALUE_DIGEST]
+                removals[key] = RecordedSetting(
+                    None, history, initial_settings_record.clock, initial_settings_record.author
+                )
     return removals
 
 
@@ -100,11 +103,11 @@ def encode_setting(value: object, earlier_digests: list[str]) -> str:
 
 def decode_settings(entries: Mapping[str, VersionedEntry]) -> dict[SettingKey, RecordedSetting]:
     """Decode cache entries into `RecordedSetting` objects, skipping entries that are malformed."""
-    values = {}
-    for name, (clock, _, text, author) in entries.items():
+    settings = {}
+    for json_key, (clock, _, text, author) in entries.items():
         with suppress(ValueError):
-            key = _SETTING_KEY_ADAPTER.validate_json(name)
+            key = _SETTING_KEY_ADAPTER.validate_json(json_key)
             (value, earlier_digests) = _VALUE_AND_HISTORY_ADAPTER.validate_json(text)
             if len(key) > 1 and "".join(key).isprintable():
-                values[key] = RecordedSetting(value, [*earlier_digests, compute_value_digest(value)], clock, author)
-    return values
+                settings[key] = RecordedSetting(value, [*earlier_digests, compute_value_digest(value)], clock, author)
+    return settings

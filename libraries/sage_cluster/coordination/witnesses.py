@@ -35,19 +35,19 @@ def sum_voting_weights(nodes: Iterable[RayNode]) -> int:
 
 
 def merge_record_entries(
-    records: Iterable[SharedStateRecord], part: Literal["entries", "definition"] = "entries"
+    records: Iterable[SharedStateRecord], record_key: Literal["entries", "definition"] = "entries"
 ) -> dict[str, VersionedEntry]:
     """Merge the copies of the cluster's shared state that several nodes returned. Malformed copies are skipped."""
     copies = []
     for record in records:
         with suppress(ValueError):
-            copies.append(unpack_entries(record.get(part, "")))
+            copies.append(unpack_entries(record.get(record_key, "")))
     return merge_entries(*copies)
 
 
-def find_latest_lease(records: Iterable[SharedStateRecord], name: str) -> LeaseState | None:
+def find_latest_lease(records: Iterable[SharedStateRecord], lease_name: str) -> LeaseState | None:
     """Return the most recently renewed copy of the named lease, preferring copies that have not expired."""
-    leases = [record["leases"][name] for record in records if name in record["leases"]]
+    leases = [record["leases"][lease_name] for record in records if lease_name in record["leases"]]
     return min(leases, key=lambda lease: (not lease["is_live"], lease["age"]), default=None)
 
 
@@ -65,16 +65,16 @@ class WitnessClient:
         self,
         witnesses: Sequence[RayNode],
         send_request: Callable[[RayNode], SharedStateRecord],
-        seconds: float,
+        timeout: float,
         awaited_names: Collection[str] | None = None,
     ) -> dict[str, SharedStateRecord]:
         """Query the given nodes in parallel, and return their responses keyed by node name.
 
-        Waits up to ``seconds`` for the nodes in ``awaited_names``, which defaults to all nodes. Once a majority has
+        Waits up to ``timeout`` for the nodes in ``awaited_names``, which defaults to all nodes. Once a majority has
         responded, the others get only a short grace period.
         """
         response_queue: queue.SimpleQueue[tuple[RayNode, SharedStateRecord | None]] = queue.SimpleQueue()
-        deadline = Deadline(seconds)
+        deadline = Deadline(timeout)
         for node in witnesses:
             arguments = (node, self._witness_locks[node.name], send_request, deadline, response_queue)
             threading.Thread(target=_query_witness, args=arguments, name=f"witness-{node.name}", daemon=True).start()

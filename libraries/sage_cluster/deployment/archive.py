@@ -27,10 +27,10 @@ MAX_ARCHIVE_BYTES = 100 * 1024**2
 
 @dataclass(frozen=True)
 class Archive:
-    """A zip file in memory. ``left_out`` has one line for each reason why files were omitted."""
+    """A zip file in memory. ``omission_summary`` has one line for each reason why files were omitted."""
 
     data: bytes
-    left_out: tuple[str, ...] = ()
+    omission_summary: tuple[str, ...] = ()
 
     @property
     def name(self) -> str:
@@ -76,7 +76,7 @@ def pack_archive(
         ) from error
     if buffer.tell() > MAX_ARCHIVE_BYTES:
         raise make_upload_too_large_error(tree.root, tree.files, f"{MAX_ARCHIVE_BYTES >> 20} MiB after compression")
-    return Archive(buffer.getvalue(), summarize_omitted_paths(tree.left_out))
+    return Archive(buffer.getvalue(), summarize_omitted_paths(tree.omitted_paths))
 
 
 def _add_file(archive: zipfile.ZipFile, path: Path, name: str) -> None:

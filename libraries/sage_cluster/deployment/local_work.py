@@ -48,11 +48,11 @@ def pack_workload_files(
         if not (local_reference and local_reference.is_local and local_reference.value == reference.value):
             continue
         base_dir = _get_relative_path_base(config, key[0])
-        if not local_reference.is_code:
+        if not local_reference.refers_to_code:
             reference.set_value(_read_requirements_file(base_dir, local_reference))
             continue
         path = base_dir / Path(local_reference.value).expanduser()
-        excludes = local_reference.environment.get("excludes") or []
+        excludes = local_reference.runtime_env.get("excludes") or []
         if not path.is_dir():
             raise ConfigError(
                 f"the {local_reference.field} of {key[0]} {key[1]} is not a directory: {path}",
@@ -78,5 +78,5 @@ def _read_requirements_file(base_dir: Path, reference: PathReference) -> list[st
     The file is looked up in the environment's working directory first, and then in ``base_dir``.
     """
     name = Path(reference.value).expanduser()
-    path_in_working_dir = base_dir / Path(str(reference.environment.get("working_dir", ""))).expanduser() / name
+    path_in_working_dir = base_dir / Path(str(reference.runtime_env.get("working_dir", ""))).expanduser() / name
     return read_requirement_lines(path_in_working_dir if path_in_working_dir.is_file() else base_dir / name)

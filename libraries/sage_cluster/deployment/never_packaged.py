@@ -114,7 +114,7 @@ _SOURCE_AND_DOC_SUFFIXES = (
     ".rst",
     "pyproject.toml",
 )
-_MAX_SCANNED_FILE_BYTES = 1 << 16
+_MAX_TOKEN_SCAN_BYTES = 1 << 16
 _MIN_DISTINCT_TOKEN_CHARACTERS = 12
 """Minimum number of distinct characters in a token. A placeholder such as hf_xxxx... has fewer."""
 _CHUNK_BYTES = 1 << 20
@@ -164,7 +164,7 @@ def contains_access_token(path: Path) -> bool:
 
     Large files, source code and documentation are not searched. Raises OSError.
     """
-    if path.name.lower().endswith(_SOURCE_AND_DOC_SUFFIXES) or path.stat().st_size > _MAX_SCANNED_FILE_BYTES:
+    if path.name.lower().endswith(_SOURCE_AND_DOC_SUFFIXES) or path.stat().st_size > _MAX_TOKEN_SCAN_BYTES:
         return False
     return any(
         len(set(token)) >= _MIN_DISTINCT_TOKEN_CHARACTERS for token in _ACCESS_TOKEN_PATTERN.findall(path.read_bytes())

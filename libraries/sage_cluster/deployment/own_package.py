@@ -65,13 +65,13 @@ def fetch_dependency_wheels(platform: NodePlatform, settings: DeployConfig) -> l
     If even one dependency is missing, the full set is returned, so that the wheels need not be compatible with the
     packages in the node's Ray environment.
     """
-    metadata_by_name = {
+    requirements_by_name = {
         normalize_package_name(requirement.name): requirement
         for requirement in map(Requirement, requires(sage_cli.DISTRIBUTION) or ())
         if not requirement.marker
     }
     dependencies = [
-        metadata_by_name.get(name) or Requirement(name) for name in sorted(RUNTIME_DEPENDENCIES)
+        requirements_by_name.get(name) or Requirement(name) for name in sorted(RUNTIME_DEPENDENCIES)
     ]  # a checkout's metadata may be old
     installed_versions = dict(platform.installed)
     if all(
@@ -89,4 +89,4 @@ def _iter_source_files() -> Iterator[PackageFile]:
         root = Path(str(package.__file__)).parent
         for path in sorted(root.rglob("*")):
             if path.suffix in PACKAGED_SUFFIXES and "shipped" not in path.relative_to(root).parts:
-                yield PackageFile.of(f"site/{path.relative_to(root.parent)}", path.read_bytes())
+                yield PackageFile.from_bytes(f"site/{path.relative_to(root.parent)}", path.read_bytes())

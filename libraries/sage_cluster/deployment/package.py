@@ -47,7 +47,7 @@ class Package:
 
     def with_text_file(self, path: str, text: str) -> Package:
         """Return a copy of this package with one text file added. The package's name does not change."""
-        return replace(self, files=(*self.files, PackageFile.of(path, text.encode())))
+        return replace(self, files=(*self.files, PackageFile.from_bytes(path, text.encode())))
 
     def manifest(self) -> Manifest:
         """Build the manifest, which describes the package to a node."""
@@ -60,7 +60,9 @@ class Package:
         }
 
 
-def make_package(project: Wheel | None, dependencies: list[Wheel], left_out: tuple[OmittedPath, ...] = ()) -> Package:
+def make_package(
+    project: Wheel | None, dependencies: list[Wheel], omitted_paths: tuple[OmittedPath, ...] = ()
+) -> Package:
     """Combine a project's wheel and its dependencies' wheels into one package.
 
     If two files have the same path, the project's file wins. If ``project`` is None, only dependencies are included.
@@ -82,7 +84,7 @@ def make_package(project: Wheel | None, dependencies: list[Wheel], left_out: tup
         project.imports,
         project.entry_points,
         project.scripts,
-        left_out,
+        omitted_paths,
     )
 
 

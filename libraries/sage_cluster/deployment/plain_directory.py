@@ -46,7 +46,7 @@ def wrap_directory_as_wheel(tree: SourceTree) -> Wheel:
                 where=str(root / name),
                 fix="rename it, or list it in .rayignore",
             )
-    members = tuple(PackageFile.read(f"site/{name}", root / name) for name in tree.files)
+    members = tuple(PackageFile.from_file(f"site/{name}", root / name) for name in tree.files)
     requirement_files = [str(root / name) for name in DEPENDENCY_FILES if (root / name).is_file()][:1]
     name = re.sub(r"[^A-Za-z0-9]+", "_", root.resolve().name).strip("_") or "project"
     # No imports are listed: the node tests a package by importing them, which would run plain scripts.

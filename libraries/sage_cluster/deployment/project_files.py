@@ -82,11 +82,11 @@ def _iter_dependencies(path: Path, content: dict[str, Any], extras: tuple[str, .
 def _convert_poetry_dependency(name: str, constraint: Any) -> Iterator[str]:  # noqa: ANN401 - a version, or a table with one
     table = {"version": constraint} if isinstance(constraint, str) else constraint
     if not table.get("optional"):
-        versions = ",".join(
+        version_specifier = ",".join(
             filter(None, (_convert_poetry_constraint(part.strip()) for part in table.get("version", "*").split(",")))
         )
         marker = f"; {table['markers']}" if "markers" in table else ""
-        yield f"{name}[{','.join(table.get('extras', ()))}]{versions}{marker}"
+        yield f"{name}[{','.join(table.get('extras', ()))}]{version_specifier}{marker}"
 
 
 def _convert_poetry_constraint(text: str) -> str:

@@ -48,7 +48,7 @@ _MISSING_EXTRA_PATTERN = re.compile(r"The package `([\w.-]+)[^`]*` does not have
 def resolve_requirements(
     requirements: Requirements,
     platform: NodePlatform,
-    wheels: Path | None,
+    wheels_dir: Path | None,
     task: str,
     fix: str = DEPENDENCY_ERROR_ADVICE,
 ) -> dict[str, str]:
@@ -56,12 +56,12 @@ def resolve_requirements(
 
     The result maps each package name to a pinned requirement line with hashes. Raises DeploymentError.
     """
-    settings = read_pip_settings(wheels)
+    pip_settings = read_pip_settings(wheels_dir)
     for option in requirements.options:
         key, value = [*re.split(r"[ =]+", option, maxsplit=1), "1"][:2]
         key = "index-url" if key == "-i" else key.removeprefix("--")
         is_multi_valued = key in {"extra-index-url", "find-links", "trusted-host"}
-        settings[key] = f"{settings.get(key, '')} {value}".strip() if is_multi_valued else value
+        pip_settings[key] = f"{pip_settings.get(key, '')} {value}".strip() if is_multi_valued else value
     # The names and versions come from a node, which must not be able to inject an option or a URL into the file.
     installed_versions = {
         name: version
@@ -77,12 +77,12 @@ def resolve_requirements(
         requirements_file, constraints_file = Path(temp_dir, "requirements.txt"), Path(temp_dir, "constraints.txt")
         write_lines(
             requirements_file,
-            [*_format_index_options(settings), f"-c {constraints_file.name}", *requirements.specifiers],
+            [*_format_index_options(pip_settings), f"-c {constraints_file.name}", *requirements.specifiers],
         )
         argv = [
             *UV_COMPILE_COMMAND,
             *platform.build_uv_options(),
-            *["--prerelease=allow"] * _is_pip_setting_enabled(settings, "pre"),
+            *["--prerelease=allow"] * _is_pip_setting_enabled(pip_settings, "pre"),
             str(requirements_file),
         ]
         while True:
@@ -96,7 +96,7 @@ def resolve_requirements(
             ]
             write_lines(constraints_file, [*installed_constraints, *requirements.constraints])
             try:
-                result = run_tool(argv, _build_uv_environ(settings), task, fix)
+                result = run_tool(argv, _build_uv_environ(pip_settings), task, fix)
             except DeploymentError as error:
                 packages_named_in_error = sorted(installed_versions.keys() & re.findall(r"([\w-]+)[<>=\[]", error.what))
                 error.what += "".join(

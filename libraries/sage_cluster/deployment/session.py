@@ -98,15 +98,15 @@ class NodeDeployer:
         """
         with session:
             session.reset_timeout(timeout)
-            digests = session.query_missing_file_digests(json.dumps(package.manifest()).encode())
-            files_by_digest = {file.digest: file for file in reversed(package.files)} if digests else {}
-            missing_files = {digest: files_by_digest[digest] for digest in digests if digest in files_by_digest}
-            paths = {file.path for file in package.files if file.digest in missing_files}
+            missing_digests = session.query_missing_file_digests(json.dumps(package.manifest()).encode())
+            files_by_digest = {file.digest: file for file in reversed(package.files)} if missing_digests else {}
+            missing_files = {digest: files_by_digest[digest] for digest in missing_digests if digest in files_by_digest}
+            missing_paths = {file.path for file in package.files if file.digest in missing_files}
             transfer_details: dict[str, object] = {
                 "package": package.name,
-                "files_sent": len(paths),
-                "files_skipped": len(package.files) - len(paths),
-                "sent": sorted(paths)[:MAX_LISTED_FILES],
+                "files_sent": len(missing_paths),
+                "files_skipped": len(package.files) - len(missing_paths),
+                "sent": sorted(missing_paths)[:MAX_LISTED_FILES],
             }
             if dry_run:
                 return {
@@ -136,11 +136,11 @@ class NodeSession(Generic[ResponseT]):
         self._node = node
         self.reset_timeout(timeout)
         self._heartbeat_deadline = Deadline(HEARTBEAT_TIMEOUT_SECONDS)
-        self._facts: PythonInfo | None = None
+        self._python_info: PythonInfo | None = None
         self._missing_digests: list[str] | None = None
         self._needs_manifest = False
-        self._ready = False
-        self._answer: ResponseT | None = None
+        self._is_ready_to_activate = False
+        self._final_response: ResponseT | None = None
         self._command = command
         self._answer_nonce, self._message_nonce = new_nonce(), new_nonce()
         arguments = {**spec, "message_frame": f"{ANSWER_PREFIX}{self._message_nonce}"}
@@ -176,9 +176,9 @@ class NodeSession(Generic[ResponseT]):
 
     def wait_for_python_info(self) -> PythonInfo:
         """Wait for the node to report details of its Python installation, and return them."""
-        while self._facts is None:
+        while self._python_info is None:
             self._read_messages()
-        return self._facts
+        return self._python_info
 
     def query_missing_file_digests(self, manifest: bytes) -> list[str]:
         """Ask the node which of the files in ``manifest`` it lacks, and return their digests.
@@ -201,9 +201,9 @@ class NodeSession(Generic[ResponseT]):
 
         Return False if the remote command ends before that.
         """
-        while not self._ready and self._answer is None:
+        while not self._is_ready_to_activate and self._final_response is None:
             self._read_messages()
-        return self._ready
+        return self._is_ready_to_activate
 
     def activate_release(self) -> ResponseT:
         """Wait until the node has tested the release, tell it to activate the release, and return its final response.
@@ -215,9 +215,9 @@ class NodeSession(Generic[ResponseT]):
         return self.wait_for_response()
 
     def wait_for_response(self) -> ResponseT:
-        while self._answer is None:
+        while self._final_response is None:
             self._read_messages()
-        return self._answer
+        return self._final_response
 
     def flush(self) -> None:
         """Send all buffered data. Raises CommandTimeoutError, ConnectionLostError, NodeError."""
@@ -248,15 +248,15 @@ class NodeSession(Generic[ResponseT]):
             raise self._make_timeout_error()
         for line in lines:
             if (answer := find_answer(line, self._answer_nonce)) is not None:
-                self._answer = parse_answer(self._command, answer, self._node.name)
+                self._final_response = parse_answer(self._command, answer, self._node.name)
             elif (answer := find_answer(line, self._message_nonce)) is not None:
                 message: DeployMessage = parse_answer_as_type(DeployMessage, answer, self._node.name)
                 if "facts" in message:
-                    self._facts = message["facts"]
+                    self._python_info = message["facts"]
                 if "lacking" in message:
                     self._missing_digests = message["lacking"]
                 self._needs_manifest |= "needs_manifest" in message
-                self._ready |= "ready" in message
+                self._is_ready_to_activate |= "ready" in message
 
     def _read_final_output(self) -> None:
         """Read the last messages after the node's command has ended. Raises NodeError if they report an error."""

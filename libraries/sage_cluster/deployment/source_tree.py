@@ -71,12 +71,12 @@ class OmittedPath:
 class SourceTree:
     """The result of scanning a directory for upload.
 
-    ``files`` holds the sorted relative paths of the selected files. ``left_out`` lists the omitted paths.
+    ``files`` holds the sorted relative paths of the selected files. ``omitted_paths`` lists the omitted paths.
     """
 
     root: Path
     files: tuple[str, ...]
-    left_out: tuple[OmittedPath, ...]
+    omitted_paths: tuple[OmittedPath, ...]
 
     def compute_digest(self) -> str:
         """Return a SHA-256 hash of the selected files' names, executable flags and contents."""
@@ -111,9 +111,9 @@ def read_source_tree(root: Path, exclude: Sequence[str] = (), config: ConfigMana
             where=str(root),
             fix="name the directory of a project, or a wheel (deploy.project, --project)",
         )
-    limit = config.load().deploy.max_size if config else DEFAULT_MAX_UPLOAD_BYTES
+    max_bytes = config.load().deploy.max_size if config else DEFAULT_MAX_UPLOAD_BYTES
     return select_upload_files(
-        root, UploadOptions(exclude, config=config, max_bytes=limit, size_limit_config_key="deploy.max_size")
+        root, UploadOptions(exclude, config=config, max_bytes=max_bytes, size_limit_config_key="deploy.max_size")
     )
 
 
@@ -129,40 +129,40 @@ def select_upload_files(root: Path, options: UploadOptions) -> SourceTree:
     files = {name for name, reason in omission_reasons.items() if not reason}
     # A symlink's target must also be in the package. Otherwise, the link could leak an excluded secret.
     external_symlinks = {
-        name for name in files - scanner.explicit_paths if not _resolves_to_selected_file(root, name, files)
+        name for name in files - scanner.explicitly_included_paths if not _resolves_to_selected_file(root, name, files)
     }
     omission_reasons |= dict.fromkeys(external_symlinks, EXTERNAL_LINK_REASON)
     files -= external_symlinks
     if options.max_bytes and sum((root / name).stat().st_size for name in files) > options.max_bytes:
-        setting = f" ({options.size_limit_config_key})" if options.size_limit_config_key else ""
-        raise make_upload_too_large_error(root, files, _format_mib(options.max_bytes) + setting)
+        config_key_hint = f" ({options.size_limit_config_key})" if options.size_limit_config_key else ""
+        raise make_upload_too_large_error(root, files, _format_mib(options.max_bytes) + config_key_hint)
     omission_reasons |= {name: scanner.find_secret_omission_reason(name) for name in files}
-    left_out = sorted(OmittedPath(name, reason) for name, reason in omission_reasons.items() if reason)
-    return SourceTree(root, tuple(sorted(name for name in files if not omission_reasons[name])), tuple(left_out))
+    omitted_paths = sorted(OmittedPath(name, reason) for name, reason in omission_reasons.items() if reason)
+    return SourceTree(root, tuple(sorted(name for name in files if not omission_reasons[name])), tuple(omitted_paths))
 
 
-def make_upload_too_large_error(root: Path, files: Iterable[str], limit: str) -> DeploymentError:
+def make_upload_too_large_error(root: Path, files: Iterable[str], limit_text: str) -> DeploymentError:
     """Build the error for an upload that exceeds the size limit. The error lists the largest files and directories."""
-    sizes = {name: (root / name).stat().st_size for name in files}
-    largest_paths_text = ", ".join(f"{name} ({_format_mib(size)})" for name, size in _find_largest_paths(sizes))
+    size_by_path = {name: (root / name).stat().st_size for name in files}
+    largest_paths_text = ", ".join(f"{name} ({_format_mib(size)})" for name, size in _find_largest_paths(size_by_path))
     return DeploymentError(
-        f"the files to upload have {_format_mib(sum(sizes.values()))}, and the limit is {limit}",
+        f"the files to upload have {_format_mib(sum(size_by_path.values()))}, and the limit is {limit_text}",
         where=str(root),
         fix=f"choose a smaller directory, or list large files in its .rayignore, such as {largest_paths_text}",
     )
 
 
-def _find_largest_paths(sizes: dict[str, int]) -> list[tuple[str, int]]:
+def _find_largest_paths(size_by_path: dict[str, int]) -> list[tuple[str, int]]:
     """Return (path, size) pairs for the largest files and directories, in descending order of size.
 
     Only paths that make up at least LARGE_PATH_MIN_SIZE_FRACTION of the total size are listed, and a directory is
     skipped if something inside it qualifies. If no path reaches that fraction, all paths are candidates. At most
     MAX_LARGE_PATHS_SHOWN pairs are returned.
     """
-    total_size_by_path = Counter(sizes)
-    for name, size in sizes.items():
+    total_size_by_path = Counter(size_by_path)
+    for name, size in size_by_path.items():
         total_size_by_path.update({f"{parent}/": size for parent in Path(name).parents[:-1]})
-    threshold = sum(sizes.values()) * LARGE_PATH_MIN_SIZE_FRACTION
+    threshold = sum(size_by_path.values()) * LARGE_PATH_MIN_SIZE_FRACTION
     large_paths = {name for name, size in total_size_by_path.items() if size >= threshold}
     parents = {f"{parent}/" for name in large_paths for parent in Path(name).parents}
     return [row for row in total_size_by_path.most_common() if not large_paths or row[0] in large_paths - parents][
@@ -170,21 +170,21 @@ def _find_largest_paths(sizes: dict[str, int]) -> list[tuple[str, int]]:
     ]
 
 
-def summarize_omitted_paths(left_out: Iterable[OmittedPath]) -> tuple[str, ...]:
+def summarize_omitted_paths(omitted_paths: Iterable[OmittedPath]) -> tuple[str, ...]:
     """Summarize the omitted paths, with one line per reason. ``__pycache__`` and ``.git`` are not listed."""
-    paths: dict[str, list[str]] = {}
-    for entry in left_out:
+    paths_by_reason: dict[str, list[str]] = {}
+    for entry in omitted_paths:
         if Path(entry.path).name not in {"__pycache__", ".git"}:
-            paths.setdefault(entry.reason, []).append(entry.path)
+            paths_by_reason.setdefault(entry.reason, []).append(entry.path)
     lines = []
-    for reason, names in paths.items():
+    for reason, names in paths_by_reason.items():
         suffix = f" and {len(names) - MAX_LISTED_PATHS_PER_REASON} more" if names[MAX_LISTED_PATHS_PER_REASON:] else ""
         lines.append(f"{', '.join(names[:MAX_LISTED_PATHS_PER_REASON])}{suffix} ({reason})")
     return tuple(lines)
 
 
-def _format_mib(size: int) -> str:
-    return f"{size / 1024**2:,.1f}".removesuffix(".0") + " MiB"
+def _format_mib(size_bytes: int) -> str:
+    return f"{size_bytes / 1024**2:,.1f}".removesuffix(".0") + " MiB"
 
 
 def _resolves_to_selected_file(root: Path, name: str, files: Set[str]) -> bool:
@@ -197,14 +197,14 @@ def _resolves_to_selected_file(root: Path, name: str, files: Set[str]) -> bool:
 class _TreeScanner:
     """Walks a directory tree and decides which paths to omit from an upload.
 
-    ``explicit_paths`` collects the paths that the user re-included with a ``!`` pattern in .rayignore.
+    ``explicitly_included_paths`` collects the paths that the user re-included with a ``!`` pattern in .rayignore.
     """
 
     def __init__(self, root: Path, options: UploadOptions) -> None:
-        self.explicit_paths: set[str] = set()
+        self.explicitly_included_paths: set[str] = set()
         self._root = root
         self._options = options
-        self._exclude = GitIgnoreSpec.from_lines(options.exclude)
+        self._deploy_exclude_spec = GitIgnoreSpec.from_lines(options.exclude)
         self._secrets = ClusterSecrets.from_config(options.config)
         self._home = Path.home().resolve()
 
@@ -233,7 +233,7 @@ class _TreeScanner:
                 )
             name = relative_dir + path.name + "/" * is_directory
             if is_explicitly_included:
-                self.explicit_paths.add(name)
+                self.explicitly_included_paths.add(name)
             reason = self._find_omission_reason(name, resolved_dir / path.name, pattern)
             if not reason and not pattern.startswith("!"):
                 reason = parent_reason or GIT_IGNORED_REASON * git_rules.is_ignored(path, is_directory=is_directory)
@@ -259,7 +259,9 @@ class _TreeScanner:
                 return PRIVATE_KEY_REASON
             if contains_any_token(path, self._secrets.tokens):
                 return CLUSTER_TOKEN_REASON
-            is_explicit = name in self.explicit_paths or self._exclude.check_file(name).include is False
+            is_explicit = (
+                name in self.explicitly_included_paths or self._deploy_exclude_spec.check_file(name).include is False
+            )
             return ACCESS_TOKEN_REASON if not is_explicit and contains_access_token(path.resolve()) else ""
         except OSError:
             return UNREADABLE_REASON
@@ -269,9 +271,9 @@ class _TreeScanner:
 
         ``pattern`` is the .rayignore pattern that matches the path.
         """
-        if (is_excluded := self._exclude.check_file(name).include) is not None:
+        if (is_excluded := self._deploy_exclude_spec.check_file(name).include) is not None:
             return DEPLOY_EXCLUDE_MATCH_REASON if is_excluded else ""
-        if name in self.explicit_paths:
+        if name in self.explicitly_included_paths:
             return ""
         if pattern and not pattern.startswith("!"):
             return RAYIGNORE_MATCH_REASON

@@ -46,17 +46,17 @@ def run_tool(argv: Sequence[str], environ: Mapping[str, str], task: str, fix: st
     return result
 
 
-def build_pip_environ(wheels: Path | None) -> dict[str, str]:
+def build_pip_environ(wheels_dir: Path | None) -> dict[str, str]:
     """Return environment variables that make pip and its build subprocesses use only a local directory of wheels."""
     # Pass the path as a URL, because pip splits the value at spaces.
-    return {"PIP_NO_INDEX": "1", "PIP_FIND_LINKS": wheels.absolute().as_uri()} if wheels else {}
+    return {"PIP_NO_INDEX": "1", "PIP_FIND_LINKS": wheels_dir.absolute().as_uri()} if wheels_dir else {}
 
 
-def read_pip_settings(wheels: Path | None) -> dict[str, str]:
+def read_pip_settings(wheels_dir: Path | None) -> dict[str, str]:
     """Return the user's pip settings from configuration files and environment variables. Raises DeploymentError."""
     result = run_tool(
         [*PIP_COMMAND, "config", "list"],
-        {**build_pip_environ(wheels), "PIP_QUIET": "0"},
+        {**build_pip_environ(wheels_dir), "PIP_QUIET": "0"},
         "read pip's settings",
         "see 'pip config debug'",
     )

@@ -81,7 +81,7 @@ class PackageFile:
     iter_chunks: Callable[[], Iterable[bytes]] = field(compare=False)
 
     @classmethod
-    def of(cls, path: str, data: bytes) -> PackageFile:
+    def from_bytes(cls, path: str, data: bytes) -> PackageFile:
         """Create a package file from bytes in memory. The bytes are sent uncompressed."""
 
         def iter_chunks() -> Iterator[bytes]:
@@ -90,14 +90,14 @@ class PackageFile:
         return cls(path, hashlib.sha256(data).hexdigest(), len(data), False, len(data), False, iter_chunks)
 
     @classmethod
-    def read(cls, path: str, source: Path) -> PackageFile:
+    def from_file(cls, path: str, source: Path) -> PackageFile:
         """Create a package file from a local file.
 
         Small files are read into memory, so that editing them does not disturb a running deployment.
         """
         executable = os.access(source, os.X_OK)
         if source.stat().st_size <= MAX_IN_MEMORY_FILE_BYTES:
-            return replace(cls.of(path, source.read_bytes()), executable=executable)
+            return replace(cls.from_bytes(path, source.read_bytes()), executable=executable)
         with source.open("rb") as file:
             digest, size = hashlib.file_digest(file, "sha256").hexdigest(), file.tell()
         return cls(path, digest, size, executable, size, False, FileRange(str(source), 0, size))
@@ -139,23 +139,25 @@ def _parse_wheel(path: Path, archive: zipfile.ZipFile, descriptor: int) -> Wheel
     if dist_info is None:
         raise _make_damaged_wheel_error(path, "it has no RECORD")
     dist_info = dist_info.removesuffix("RECORD")
-    record = _parse_record_file(path, archive.read(f"{dist_info}RECORD").decode())
+    recorded_digests = _parse_record_file(path, archive.read(f"{dist_info}RECORD").decode())
     members = []
     for info in archive.infolist():
         if info.is_dir():
             continue
-        digest = _verify_member(path, archive, info, record, dist_info)
+        digest = _verify_member(path, archive, info, recorded_digests, dist_info)
         mode = info.external_attr >> 16
-        target = _get_install_path(path, info.filename)
+        install_path = _get_install_path(path, info.filename)
         if stat.S_ISLNK(mode):
             raise _make_damaged_wheel_error(path, f"'{info.filename}' is a symbolic link, which a wheel must not have")
-        is_executable = bool(mode & 0o111) or target.startswith("bin/")
+        is_executable = bool(mode & 0o111) or install_path.startswith("bin/")
         is_deflated = info.compress_type == zipfile.ZIP_DEFLATED
-        chunks = FileRange(str(path), _find_data_offset(descriptor, info), info.compress_size)
+        member_range = FileRange(str(path), _find_data_offset(descriptor, info), info.compress_size)
         members.append(
-            PackageFile(target, digest, info.file_size, is_executable, info.compress_size, is_deflated, chunks)
+            PackageFile(
+                install_path, digest, info.file_size, is_executable, info.compress_size, is_deflated, member_range
+            )
         )
-    missing_files = record.keys() - set(archive.namelist())
+    missing_files = recorded_digests.keys() - set(archive.namelist())
     if missing_files:
         raise _make_damaged_wheel_error(path, f"'{min(missing_files)}' is in its RECORD and not in the archive")
     scripts, entry_points = _read_entry_points(path, archive, f"{dist_info}entry_points.txt")
@@ -181,24 +183,26 @@ def _parse_record_file(path: Path, text: str) -> dict[str, str]:
 
 
 def _verify_member(
-    path: Path, archive: zipfile.ZipFile, info: zipfile.ZipInfo, record: dict[str, str], dist_info: str
+    wheel_path: Path, archive: zipfile.ZipFile, info: zipfile.ZipInfo, recorded_digests: dict[str, str], dist_info: str
 ) -> str:
     """Verify a file in a wheel against the RECORD, and return its SHA-256 in hex. Raises DeploymentError."""
     if info.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
-        raise _make_damaged_wheel_error(path, f"'{info.filename}' is compressed by a method that wheels do not use")
+        raise _make_damaged_wheel_error(
+            wheel_path, f"'{info.filename}' is compressed by a method that wheels do not use"
+        )
     hasher = hashlib.sha256()
     with archive.open(info) as file:
         while chunk := file.read(1 << 20):
             hasher.update(chunk)
     if not info.filename.startswith(f"{dist_info}RECORD"):
-        recorded_digest = record.get(info.filename, "")
+        recorded_digest = recorded_digests.get(info.filename, "")
         algorithm, _, value = recorded_digest.partition("=")
         actual_digest = base64.urlsafe_b64encode(
             hasher.digest() if algorithm == "sha256" else _hash_member(archive, info, algorithm)
         ).decode()
         if not value or actual_digest.rstrip("=") != value.rstrip("="):
             raise _make_damaged_wheel_error(
-                path, f"'{info.filename}' does not match its RECORD ({recorded_digest or 'no digest'})"
+                wheel_path, f"'{info.filename}' does not match its RECORD ({recorded_digest or 'no digest'})"
             )
     return hasher.hexdigest()
 
@@ -207,11 +211,11 @@ def _hash_member(archive: zipfile.ZipFile, info: zipfile.ZipInfo, algorithm: str
     return hashlib.new(algorithm, archive.read(info)).digest() if algorithm in ("sha384", "sha512") else b""
 
 
-def _get_install_path(path: Path, name: str) -> str:
+def _get_install_path(wheel_path: Path, member_name: str) -> str:
     """Return the path at which a file from a wheel is installed. The path starts with site/, bin/ or data/."""
-    parts = PurePosixPath(name).parts
-    if name.startswith("/") or ".." in parts or "\\" in name or "\0" in name or not parts:
-        raise _make_damaged_wheel_error(path, f"'{name}' would lie outside of the release")
+    parts = PurePosixPath(member_name).parts
+    if member_name.startswith("/") or ".." in parts or "\\" in member_name or "\0" in member_name or not parts:
+        raise _make_damaged_wheel_error(wheel_path, f"'{member_name}' would lie outside of the release")
     if len(parts) > 2 and parts[0].endswith(".data"):  # noqa: PLR2004 - name.data/kind/file
         relative_path = "/".join(parts[2:])
         directory_by_scheme = {"purelib": "site", "platlib": "site", "scripts": "bin"}

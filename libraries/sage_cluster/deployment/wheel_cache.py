@@ -34,9 +34,9 @@ class WheelCache:
     """
 
     def __init__(self, directory: Path, wheels: Path | None = None, replaceable_packages: Sequence[str] = ()) -> None:
-        self._replaceable = set(map(normalize_package_name, replaceable_packages)) - {"ray"}
+        self._replaceable_packages = set(map(normalize_package_name, replaceable_packages)) - {"ray"}
         self._directory = directory
-        self._wheels = wheels
+        self._local_wheels_dir = wheels
         if wheels and not wheels.is_dir():
             raise DeploymentError(
                 "the directory of wheels does not exist",
@@ -74,9 +74,9 @@ class WheelCache:
         Packages that the node already has keep their versions, because changing them could break Ray. Raises
         DeploymentError if a different version is required. The result is cached until the requirements change.
         """
-        project = normalize_package_name(wheel.name) if wheel else ""
+        project_name = normalize_package_name(wheel.name) if wheel else ""
         pinned_packages = tuple(
-            package for package in platform.installed if package[0] not in {*self._replaceable, project}
+            package for package in platform.installed if package[0] not in {*self._replaceable_packages, project_name}
         )
         platform = replace(platform, installed=pinned_packages)
         requirements_key = f"{wheel.name}{wheel.requires}" if wheel else ""
@@ -85,15 +85,15 @@ class WheelCache:
         key = hashlib.sha256(f"uv{requirements_key}{platform}{self._fingerprint_local_wheels()}".encode()).hexdigest()
 
         def resolve_and_download(directory: Path) -> None:
-            project_specifiers = [f"{project} @ {wheel.path.absolute().as_uri()}"] if wheel else []
+            project_specifiers = [f"{project_name} @ {wheel.path.absolute().as_uri()}"] if wheel else []
             task = f"resolve what {wheel.path.name} needs" if wheel else f"resolve {', '.join(requirements.names)}"
             pins = resolve_requirements(
                 replace(requirements, specifiers=(*requirements.specifiers, *project_specifiers)),
                 platform,
-                self._wheels,
+                self._local_wheels_dir,
                 task,
             )
-            pins.pop(project, None)
+            pins.pop(project_name, None)
             self.download(pins, platform, directory, requirements.options)
 
         return sorted(self._get_or_create_entry("needed", key, resolve_and_download).glob("*.whl"))
@@ -130,10 +130,10 @@ class WheelCache:
 
     def _fingerprint_local_wheels(self) -> str:
         """Return the name, size and mtime of each local wheel as one string, for use in the cache key."""
-        if not self._wheels:
+        if not self._local_wheels_dir:
             return ""
-        wheel_stats = sorted((path.name, path.stat()) for path in self._wheels.glob("*.whl"))
+        wheel_stats = sorted((path.name, path.stat()) for path in self._local_wheels_dir.glob("*.whl"))
         return " ".join(f"{name}:{stat.st_size}:{stat.st_mtime_ns}" for name, stat in wheel_stats)
 
     def _run_pip(self, arguments: Sequence[str], task: str) -> None:
-        run_tool([*PIP_COMMAND, *arguments], build_pip_environ(self._wheels), task, DEPENDENCY_ERROR_ADVICE)
+        run_tool([*PIP_COMMAND, *arguments], build_pip_environ(self._local_wheels_dir), task, DEPENDENCY_ERROR_ADVICE)

@@ -18,7 +18,7 @@ from sage_cluster.config.environment import (
     has_requested_versions,
 )
 from sage_cluster.context import ClusterContext
-from sage_cluster.environment.lock import EnvironmentLock, Platform
+from sage_cluster.environment.lock import EnvironmentLockfile, Platform
 from sage_cluster.environment.node import NodeEnvironment
 from sage_cluster.environment.packages import PackageCache
 from sage_cluster.errors import DeploymentError, NodeError
@@ -36,8 +36,8 @@ class Installer:
 
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
-        self._files_mutex = threading.Lock()
-        self._files: dict[tuple[str, Platform], dict[Path, str] | DeploymentError] = {}
+        self._package_files_mutex = threading.Lock()
+        self._package_files_or_errors: dict[tuple[str, Platform], dict[Path, str] | DeploymentError] = {}
 
     @property
     def environment_selection(self) -> EnvironmentSelection:
@@ -53,7 +53,7 @@ class Installer:
             return bool(self._context.nodes.probe(get_head_node(self._context.config.load()))["raylet"])
         return False
 
-    def resolve_requested_environment(self, *, save_lock: bool = True) -> str:
+    def resolve_requested_environment(self, *, save_lockfile: bool = True) -> str:
         """Return the name of an environment with the configured Python and Ray versions.
 
         If the cluster has no such environment, resolve the packages for a new one.
@@ -64,7 +64,7 @@ class Installer:
         for name in (
             self.environment_selection.current,
             self.environment_selection.previous or "",
-            *(key[1] for key in self._environment_locks),
+            *(key[1] for key in self._lockfiles),
         ):
             if has_requested_versions(name, config):
                 return name
@@ -73,32 +73,32 @@ class Installer:
             .query_installation_state()
             .platform
         )
-        lock = self._package_cache.resolve_lock_file(*versions, platform)
-        if save_lock:
-            self._save_lock(lock.name, platform, lock)
-        return lock.name
+        lockfile = self._package_cache.resolve_lockfile(*versions, platform)
+        if save_lockfile:
+            self._save_lockfile(lockfile.name, platform, lockfile)
+        return lockfile.name
 
-    def install(self, name: str, nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
+    def install(self, environment_name: str, nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
         """Install an environment on the nodes that do not have it yet.
 
         Each result's ``details["has_release"]`` says whether the node has a deployed release of the project.
         """
 
         def install(node: RayNode) -> Mapping[str, object]:
-            environment = NodeEnvironment(self._context, node, name)
+            environment = NodeEnvironment(self._context, node, environment_name)
             state = environment.query_installation_state()
-            if name != UNMANAGED_ENVIRONMENT_NAME and not state.is_installed:
-                environment.install(self._get_package_files(name, state.platform, node), state)
+            if environment_name != UNMANAGED_ENVIRONMENT_NAME and not state.is_installed:
+                environment.install(self._get_package_files(environment_name, state.platform, node), state)
             return {"has_release": state.has_deployed_release}
 
-        limit = self._context.config.load().cluster.start_concurrency
+        max_parallel = self._context.config.load().cluster.start_concurrency
         return run_on_nodes(
             self._context,
             nodes,
             install,
             running_phase="preparing Python and Ray",
             success_phase="prepared",
-            limit=limit,
+            max_parallel=max_parallel,
         )
 
     def install_current_environment(self, nodes: Sequence[RayNode]) -> list[NodeResult]:
@@ -119,17 +119,19 @@ class Installer:
         Failures are ignored, because the next start repeats this step.
         """
         current_name, previous_name = self.environment_selection.current, self.environment_selection.previous or ""
-        limit = self._context.config.load().ssh.max_connections
+        max_parallel = self._context.config.load().ssh.max_connections
         list(
             map_in_parallel(
-                nodes, lambda node: NodeEnvironment(self._context, node, current_name).activate(previous_name), limit
+                nodes,
+                lambda node: NodeEnvironment(self._context, node, current_name).activate(previous_name),
+                max_parallel,
             )
         )
 
-    def drop_unused_environment_locks(self) -> None:
+    def drop_unused_lockfiles(self) -> None:
         names_in_use = self.environment_selection.current, self.environment_selection.previous
         self._context.coordinator.update_shared_config(
-            {key: None for key in self._environment_locks if key[1] not in names_in_use}
+            {key: None for key in self._lockfiles if key[1] not in names_in_use}
         )
 
     @cached_property
@@ -137,35 +139,39 @@ class Installer:
         return PackageCache(self._context.config.load().deploy, partial(self._context.report, "controller"))
 
     @property
-    def _environment_locks(self) -> dict[tuple[str, ...], EnvironmentLock]:
-        locks = {}
+    def _lockfiles(self) -> dict[tuple[str, ...], EnvironmentLockfile]:
+        lockfiles = {}
         for key, value in self._context.config.compare().environment_records.items():
             with suppress(ValueError):  # the entry was removed, or is not a lock file
-                locks[key] = EnvironmentLock.model_validate(value)
-        return locks
+                lockfiles[key] = EnvironmentLockfile.model_validate(value)
+        return lockfiles
 
     def _get_package_files(self, name: str, platform: Platform, node: RayNode) -> dict[Path, str]:
-        with self._files_mutex:
-            if (name, platform) not in self._files:
+        with self._package_files_mutex:
+            if (name, platform) not in self._package_files_or_errors:
                 try:
-                    self._files[name, platform] = self._package_cache.fetch_files(
-                        self._get_or_resolve_lock(name, platform), platform
+                    self._package_files_or_errors[name, platform] = self._package_cache.fetch_files(
+                        self._get_or_resolve_lockfile(name, platform), platform
                     )
                 except DeploymentError as error:
-                    self._files[name, platform] = error
-        if isinstance(files := self._files[name, platform], DeploymentError):
+                    self._package_files_or_errors[name, platform] = error
+        if isinstance(files := self._package_files_or_errors[name, platform], DeploymentError):
             raise NodeError(files.what, where=f"{node.name}: {files.where}", fix=files.fix)
         return files
 
-    def _get_or_resolve_lock(self, name: str, platform: Platform) -> EnvironmentLock:
+    def _get_or_resolve_lockfile(self, name: str, platform: Platform) -> EnvironmentLockfile:
         """Return an environment's pinned packages for a platform.
 
         If the platform has none yet, resolve them using the environment's Python and Ray versions.
         """
-        if not (lock := self._environment_locks.get((ENVIRONMENT_SECTION, name, str(platform)))):
-            ((python, ray),) = ENVIRONMENT_NAME_PATTERN.findall(name)
-            self._save_lock(name, platform, lock := self._package_cache.resolve_lock_file(python, ray, platform))
-        return lock
+        if not (lockfile := self._lockfiles.get((ENVIRONMENT_SECTION, name, str(platform)))):
+            ((python_version, ray_version),) = ENVIRONMENT_NAME_PATTERN.findall(name)
+            self._save_lockfile(
+                name, platform, lockfile := self._package_cache.resolve_lockfile(python_version, ray_version, platform)
+            )
+        return lockfile
 
-    def _save_lock(self, name: str, platform: Platform, lock: EnvironmentLock) -> None:
-        self._context.coordinator.update_shared_config({(ENVIRONMENT_SECTION, name, str(platform)): lock.model_dump()})
+    def _save_lockfile(self, name: str, platform: Platform, lockfile: EnvironmentLockfile) -> None:
+        self._context.coordinator.update_shared_config(
+            {(ENVIRONMENT_SECTION, name, str(platform)): lockfile.model_dump()}
+        )

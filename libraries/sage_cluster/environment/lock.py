@@ -45,11 +45,11 @@ class Platform(NamedTuple):
     def __str__(self) -> str:
         return f"{self.machine}-glibc2.{self.glibc_minor}"
 
-    def to_node_platform(self, python: str) -> NodePlatform:
-        return NodePlatform(python, "cp", self.machine, f"glibc 2.{self.glibc_minor}", ())
+    def to_node_platform(self, python_version: str) -> NodePlatform:
+        return NodePlatform(python_version, "cp", self.machine, f"glibc 2.{self.glibc_minor}", ())
 
 
-class EnvironmentLock(BaseModel, frozen=True):
+class EnvironmentLockfile(BaseModel, frozen=True):
     """A lock file that pins an environment's packages for one platform.
 
     ``conda`` and ``wheels`` map file names to SHA-256 digests. The conda packages are in installation order.

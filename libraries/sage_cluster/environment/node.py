@@ -24,7 +24,7 @@ DECODE_AND_RUN_SCRIPT = 'eval "$(echo "$0" | base64 -d)"'
 The script is sent as base64, because login shells differ in how they treat quotes and newlines.
 """
 CHUNK_BYTES = 1 << 18
-PEAK_DISK_BYTES_PER_PACKAGE_BYTE = 5
+PEAK_DISK_USAGE_FACTOR = 5
 """The peak disk space of an installation, as a multiple of the size of its packages."""
 PROGRESS_INTERVAL_SECONDS = 2.0
 
@@ -48,18 +48,18 @@ class NodeEnvironment:
 
     def __init__(self, context: ClusterContext, node: RayNode, name: str) -> None:
         self._context, self._node, self._name = context, node, name
-        self._home = node.spec["sage_home"].removesuffix(f"/environments/{node.spec.get('environment')}")
+        self._sage_home = node.spec["sage_home"].removesuffix(f"/environments/{node.spec.get('environment')}")
 
     def query_installation_state(self) -> InstallationState:
         """Return the node's platform and installation state. Raises NodeError if the node is not supported."""
         node = self._node
         if node.spec.get("needs_mark"):  # the probe verifies that the machine belongs to this cluster
             self._context.nodes.probe(node)
-        facts = self._run("inspect", timeout=node.spec["answer_timeout"])
+        facts = self._run_script_function("inspect", timeout=node.spec["answer_timeout"])
         platform = Platform.for_node(node.name, facts.get("machine", ""), facts.get("libc") or "an unknown C library")
         if facts.get("installed", platform.machine) != platform.machine:
             raise NodeError(
-                f"{self._home} is shared with a node that has another processor",
+                f"{self._sage_home} is shared with a node that has another processor",
                 where=node.name,
                 fix="give each node its own directory: sage_home: ~/.sage/{name}",
             )
@@ -74,30 +74,32 @@ class NodeEnvironment:
         Raises NodeError if the node does not have enough disk space.
         """
         missing_packages = {path: digest for path, digest in packages.items() if path.name not in state.received_files}
-        required_free_bytes = (PEAK_DISK_BYTES_PER_PACKAGE_BYTE - 1) * _sum_file_sizes(packages) + _sum_file_sizes(
+        required_free_bytes = (PEAK_DISK_USAGE_FACTOR - 1) * _sum_file_sizes(packages) + _sum_file_sizes(
             missing_packages
         )
         if state.free_bytes < required_free_bytes:
             raise NodeError(
-                f"Python and Ray need {required_free_bytes >> 20} MiB in {self._home}, "
+                f"Python and Ray need {required_free_bytes >> 20} MiB in {self._sage_home}, "
                 f"but {state.free_bytes >> 20} MiB are free",
                 where=self._node.name,
                 fix="make room, or name another directory in sage_home",
             )
         try:
-            self._run("receive", str(len(missing_packages)), stdin=self._stream_packages(missing_packages))
+            self._run_script_function(
+                "receive", str(len(missing_packages)), stdin=self._stream_packages(missing_packages)
+            )
         except ConnectionLostError as error:
             error.what += "; the packages that have arrived are kept"
             raise
         self._context.report(self._node.name, "unpacking Python and Ray")
-        self._run("install", state.platform.machine, *(path.name for path in packages))
+        self._run_script_function("install", state.platform.machine, *(path.name for path in packages))
 
     def activate(self, previous_name: str) -> None:
         """Point the ``current`` symlink at this environment.
 
         Unused environments are deleted, except for the one named ``previous_name``.
         """
-        self._run("activate", previous_name)
+        self._run_script_function("activate", previous_name)
 
     def _stream_packages(self, packages: Mapping[Path, str]) -> Iterator[bytes]:
         total_bytes, bytes_sent, next_report_deadline = _sum_file_sizes(packages), 0, Deadline(0)
@@ -113,7 +115,9 @@ class NodeEnvironment:
                     bytes_sent += len(chunk)
                     yield chunk
 
-    def _run(self, function: str, *arguments: str, stdin: Iterable[bytes] = (), timeout: float = 0.0) -> dict[str, str]:
+    def _run_script_function(
+        self, function: str, *arguments: str, stdin: Iterable[bytes] = (), timeout: float = 0.0
+    ) -> dict[str, str]:
         node, script = self._node, b64encode(files(__package__).joinpath("node.sh").read_bytes()).decode()
         owner_id = zlib.crc32(f"{node.name} {node.spec['temp_dir']}".encode())
         argv = [
@@ -122,7 +126,7 @@ class NodeEnvironment:
             DECODE_AND_RUN_SCRIPT,
             script,
             function,
-            self._home,
+            self._sage_home,
             f"{owner_id:08x}",
             self._name,
             *arguments,
@@ -142,7 +146,7 @@ class NodeEnvironment:
         }
         if function not in answers:
             raise NodeError(
-                f"Python and Ray cannot be installed in {self._home}: "
+                f"Python and Ray cannot be installed in {self._sage_home}: "
                 f"{escape_control_characters(result.stderr.strip()[-1500:])}",
                 where=node.name,
                 fix="correct that, or name another directory in sage_home, then try again",

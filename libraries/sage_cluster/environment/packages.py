@@ -17,7 +17,7 @@ from sage_cluster.deployment.requirements import Requirements, get_ray_serve_con
 from sage_cluster.deployment.resolver import resolve_requirements
 from sage_cluster.deployment.tools import run_tool
 from sage_cluster.deployment.wheel_cache import WheelCache
-from sage_cluster.environment.lock import CONDA_SUBDIR_BY_ARCH, EnvironmentLock, Platform
+from sage_cluster.environment.lock import CONDA_SUBDIR_BY_ARCH, EnvironmentLockfile, Platform
 from sage_cluster.errors import DeploymentError
 
 CONDA_INSTALLER_NAME = "micromamba"
@@ -32,26 +32,26 @@ class PackageCache:
     """The local cache of conda packages and wheels for installing Python and Ray. Methods may raise DeploymentError."""
 
     def __init__(self, settings: DeployConfig, report: Callable[[str], None]) -> None:
-        self._cache, self._channel, self._report = Path(settings.cache).absolute(), settings.conda_channel, report
-        self._directory = self._cache / "packages"
+        self._cache_dir, self._channel, self._report = Path(settings.cache).absolute(), settings.conda_channel, report
+        self._packages_dir = self._cache_dir / "packages"
         self._offline_dir = Path(settings.wheels).absolute() if settings.wheels else None
-        self._wheels = WheelCache(self._cache, self._offline_dir)
+        self._wheel_cache = WheelCache(self._cache_dir, self._offline_dir)
 
-    def resolve_lock_file(self, python: str, ray: str, platform: Platform) -> EnvironmentLock:
+    def resolve_lockfile(self, requested_python: str, requested_ray: str, platform: Platform) -> EnvironmentLockfile:
         """Resolve the packages for the given Python and Ray versions, and cache and return the lock file."""
-        lock_path = self._cache / f"locks/python{python}-ray{ray}-{platform}.json"
+        lockfile_path = self._cache_dir / f"locks/python{requested_python}-ray{requested_ray}-{platform}.json"
         with suppress(OSError, ValueError):
-            return EnvironmentLock.model_validate_json(lock_path.read_bytes())
-        self._report(f"resolving Python {python} and Ray {ray} for {platform}")
+            return EnvironmentLockfile.model_validate_json(lockfile_path.read_bytes())
+        self._report(f"resolving Python {requested_python} and Ray {requested_ray} for {platform}")
         is_offline = self._offline_dir and any(self._offline_dir.glob(f"{CONDA_INSTALLER_NAME}-*"))
         specs = [
-            f"python {python}.*",
-            "python_abi * *_cp3" + python.split(".")[1],
+            f"python {requested_python}.*",
+            "python_abi * *_cp3" + requested_python.split(".")[1],
             *PACKAGING_TOOLS,
         ]  # not free-threaded
         sources = self._channel, str(self._offline_dir) if is_offline else ""
         conda_packages = _run_conda_helper(
-            f"find Python {python}",
+            f"find Python {requested_python}",
             "solve",
             *sources,
             specs,
@@ -61,25 +61,31 @@ class PackageCache:
         python_version = next(
             name.rsplit("-", 2)[1] for name in conda_packages if name.rsplit("-", 2)[0].endswith("/python")
         )
-        target = platform.to_node_platform(python_version)
-        requirements = Requirements((f"ray[default]=={ray}.*",), get_ray_serve_constraints(ray))
+        node_platform = platform.to_node_platform(python_version)
+        requirements = Requirements((f"ray[default]=={requested_ray}.*",), get_ray_serve_constraints(requested_ray))
         pins = resolve_requirements(
-            requirements, target, self._offline_dir, f"find Ray {ray} for Python {python_version}", INSTALLATION_ADVICE
+            requirements,
+            node_platform,
+            self._offline_dir,
+            f"find Ray {requested_ray} for Python {python_version}",
+            INSTALLATION_ADVICE,
         )
         with self._make_temp_dir() as temp_dir:
             self._report(f"fetching {len(pins)} wheels")
-            self._wheels.download(pins, target, temp_dir)
-            wheels = {
-                path.name: compute_file_digest(path.replace(self._directory / path.name))
+            self._wheel_cache.download(pins, node_platform, temp_dir)
+            digest_by_wheel_name = {
+                path.name: compute_file_digest(path.replace(self._packages_dir / path.name))
                 for path in sorted(temp_dir.iterdir())
             }
-            ray_version = next(name.split("-")[1] for name in wheels if name.startswith("ray-"))
-            lock = EnvironmentLock(python=python_version, ray=ray_version, conda=conda_packages, wheels=wheels)
-            lock_path.parent.mkdir(exist_ok=True)
-            lock_path.write_text(lock.model_dump_json(indent=1), encoding="utf-8")
-        return lock
+            ray_version = next(name.split("-")[1] for name in digest_by_wheel_name if name.startswith("ray-"))
+            lockfile = EnvironmentLockfile(
+                python=python_version, ray=ray_version, conda=conda_packages, wheels=digest_by_wheel_name
+            )
+            lockfile_path.parent.mkdir(exist_ok=True)
+            lockfile_path.write_text(lockfile.model_dump_json(indent=1), encoding="utf-8")
+        return lockfile
 
-    def fetch_files(self, lock: EnvironmentLock, platform: Platform) -> dict[Path, str]:
+    def fetch_files(self, lockfile: EnvironmentLockfile, platform: Platform) -> dict[Path, str]:
         """Return the SHA-256 of each package file to send to a node, keyed by local path.
 
         The micromamba installer comes first. Files that are missing from the cache or damaged are downloaded.
@@ -87,35 +93,39 @@ class PackageCache:
         with self._make_temp_dir() as temp_dir:
             missing_files = {
                 name: locked_digest
-                for name, locked_digest in lock.digest_by_file_name.items()
-                if compute_file_digest(self._directory / name) != locked_digest
+                for name, locked_digest in lockfile.digest_by_file_name.items()
+                if compute_file_digest(self._packages_dir / name) != locked_digest
             }
             if missing_files:
-                self._fetch_missing_files(lock, platform, missing_files, temp_dir)
-            files = {self._directory / name: digest for name, digest in lock.digest_by_file_name.items()}
-            archive = next(path for path in files if path.name.startswith(f"{CONDA_INSTALLER_NAME}-"))
-            installer = self._cache / "installers" / files.pop(archive) / CONDA_INSTALLER_NAME
+                self._fetch_missing_files(lockfile, platform, missing_files, temp_dir)
+            digest_by_path = {
+                self._packages_dir / name: digest for name, digest in lockfile.digest_by_file_name.items()
+            }
+            archive = next(path for path in digest_by_path if path.name.startswith(f"{CONDA_INSTALLER_NAME}-"))
+            installer = self._cache_dir / "installers" / digest_by_path.pop(archive) / CONDA_INSTALLER_NAME
             if not installer.is_file():
                 _run_conda_helper(f"unpack {archive.name}", "extract", str(archive), str(temp_dir))
                 installer.parent.mkdir(parents=True, exist_ok=True)
                 (temp_dir / "bin" / CONDA_INSTALLER_NAME).replace(installer)
-        return {installer: compute_file_digest(installer), **files}
+        return {installer: compute_file_digest(installer), **digest_by_path}
 
     def _fetch_missing_files(
-        self, lock: EnvironmentLock, platform: Platform, missing_files: dict[str, str], temp_dir: Path
+        self, lockfile: EnvironmentLockfile, platform: Platform, missing_files: dict[str, str], temp_dir: Path
     ) -> None:
         self._report(f"fetching {len(missing_files)} packages")
         for name in missing_files:
             if self._offline_dir and (self._offline_dir / name).is_file():
                 shutil.copyfile(self._offline_dir / name, temp_dir / name)
         names_to_download = {name for name in missing_files if not (temp_dir / name).exists()}
-        if conda_packages := [name for name in lock.conda if Path(name).name in names_to_download]:
-            _run_conda_helper(f"fetch Python {lock.python}", "download", self._channel, conda_packages, str(temp_dir))
+        if conda_packages := [name for name in lockfile.conda if Path(name).name in names_to_download]:
+            _run_conda_helper(
+                f"fetch Python {lockfile.python}", "download", self._channel, conda_packages, str(temp_dir)
+            )
         pins = {
             name: f"{'=='.join(name.split('-')[:2])} --hash=sha256:{missing_files[name]}"
-            for name in names_to_download & {*lock.wheels}
+            for name in names_to_download & {*lockfile.wheels}
         }
-        self._wheels.download(pins, platform.to_node_platform(lock.python), temp_dir)
+        self._wheel_cache.download(pins, platform.to_node_platform(lockfile.python), temp_dir)
         for name, digest in missing_files.items():
             if compute_file_digest(temp_dir / name) != digest:
                 raise DeploymentError(
@@ -123,17 +133,17 @@ class PackageCache:
                     where=name,
                     fix="replace the file in deploy.wheels or on your mirror, then try again",
                 )
-            (temp_dir / name).replace(self._directory / name)
+            (temp_dir / name).replace(self._packages_dir / name)
 
     @contextmanager
     def _make_temp_dir(self) -> Iterator[Path]:
         try:
-            self._directory.mkdir(parents=True, exist_ok=True)
-            with TemporaryDirectory(prefix=".half-", dir=self._cache) as directory:
+            self._packages_dir.mkdir(parents=True, exist_ok=True)
+            with TemporaryDirectory(prefix=".half-", dir=self._cache_dir) as directory:
                 yield Path(directory)
         except OSError as error:
             raise DeploymentError(
-                f"the cache cannot be used: {error}", where=str(self._cache), fix="make room, or set deploy.cache"
+                f"the cache cannot be used: {error}", where=str(self._cache_dir), fix="make room, or set deploy.cache"
             ) from error
 
 

@@ -101,13 +101,23 @@ class StartRequest:
     head_network_namespace: str = ""
 
     @classmethod
-    def from_head_plan(cls, head: protocol.StartPlan, *, fence: bool, session: str = "") -> StartRequest:
-        """Create the request for starting a worker in a dry run. ``head`` is the result of the head's dry run.
+    def from_head_plan(cls, head_plan: protocol.StartPlan, *, fence: bool, session: str = "") -> StartRequest:
+        """Create the request for starting a worker in a dry run. ``head_plan`` is the result of the head's dry run.
 
         That result supplies the head's address and its Ray and Python versions.
         """
-        address, versions, network = head["address"], head.get("versions"), head.get("network", "")
-        return cls(fence, session=session, head_address=address, head_versions=versions, head_network_namespace=network)
+        address, versions, network_namespace = (
+            head_plan["address"],
+            head_plan.get("versions"),
+            head_plan.get("network", ""),
+        )
+        return cls(
+            fence,
+            session=session,
+            head_address=address,
+            head_versions=versions,
+            head_network_namespace=network_namespace,
+        )
 
 
 class RayNodes:
@@ -118,7 +128,7 @@ class RayNodes:
 
     def __init__(self, pool: SshPool, versions: RequestVersionSource) -> None:
         self._pool = pool
-        self._versions = versions
+        self._request_version_source = versions
 
     @warn_on_clock_skew
     def start(
@@ -173,8 +183,8 @@ class RayNodes:
         if on_stage:
             spec["stage_frame"] = marker = f"{ANSWER_PREFIX}{new_nonce()}"
             on_output = make_message_reader(on_stage, marker)
-        seconds = _get_total_start_timeout(spec)
-        return self._call_with_env_on_stdin(node, start_head, spec, seconds, _load_auth_token(node), on_output)
+        total_timeout = _get_total_start_timeout(spec)
+        return self._call_with_env_on_stdin(node, start_head, spec, total_timeout, _load_auth_token(node), on_output)
 
     def stop(self, node: RayNode, *, grace: float) -> protocol.StopResponse:
         """Stop Ray on the node, and send SIGKILL to any process that is still running after ``grace`` seconds.
@@ -184,7 +194,7 @@ class RayNodes:
         spec: protocol.StopSpec = {
             **node.spec,
             "grace": grace,
-            "version": self._versions.get_stop_request_version(node.name),
+            "version": self._request_version_source.get_stop_request_version(node.name),
         }
         answer = self._call(node, stop, spec, grace + 2 * node.spec["answer_timeout"])
         if answer["remaining"]:
@@ -233,8 +243,11 @@ class RayNodes:
                 "reach": list(batch),
                 "timeout": timeout,
             }
-            view = self._call(head, ray_view.ray_view, spec, timeout + 2 * head.spec["answer_timeout"])
-            nodes, unreachable_raylets = view["nodes"], unreachable_raylets | view["blocked"]
+            node_list_response = self._call(head, ray_view.ray_view, spec, timeout + 2 * head.spec["answer_timeout"])
+            nodes, unreachable_raylets = (
+                node_list_response["nodes"],
+                unreachable_raylets | node_list_response["blocked"],
+            )
         return {"nodes": nodes, "blocked": unreachable_raylets}
 
     def query_dashboard(self, head: RayNode, *, address: str) -> protocol.DashboardStatus:
@@ -275,13 +288,13 @@ class RayNodes:
         lease: protocol.LeaseRequest | None,
         timeout: float,
         shared_config_checksum: str = "",
-        definition: str = "",
+        packed_shared_config: str = "",
     ) -> protocol.SharedStateRecord:
         """Update a node's copy of the cluster's shared state, and return the updated copy.
 
         ``entries`` holds the serialized entries to merge. If ``lease`` is given, that lease is requested too.
         """
-        private_env = {CLUSTER_DEFINITION_KEY: definition} if definition else {}
+        private_env = {CLUSTER_DEFINITION_KEY: packed_shared_config} if packed_shared_config else {}
         spec: protocol.StateSyncSpec = {
             **node.spec,
             "entries": entries,
@@ -376,10 +389,10 @@ class RayNodes:
             "token_fallback": node.allows_auth_fallback,
             "fingerprint": compute_settings_fingerprint(node),
             "stage_frame": "",
-            "version": self._versions.get_start_request_version(node.name),
+            "version": self._request_version_source.get_start_request_version(node.name),
         }
         # A supervisor runs the health check itself, because it ignores a check that fails on the head or on most nodes.
-        if "health_check" in spec and self._versions.is_repairing:
+        if "health_check" in spec and self._request_version_source.is_repairing:
             del spec["health_check"]
         return spec
 

@@ -12,17 +12,17 @@ Answer = TypeVar("Answer")
 MAX_CLOCK_SKEW_SECONDS = 10.0
 
 
-def warn_on_clock_skew(request: Callable[Arguments, Answer]) -> Callable[Arguments, Answer]:
+def warn_on_clock_skew(send_request: Callable[Arguments, Answer]) -> Callable[Arguments, Answer]:
     """Add a check for clock skew to a function that sends a request to a node.
 
     If the node's clock differs too much from the local clock, a warning is added to the reply. The ``clock`` field is
     always removed from the reply.
     """
 
-    @wraps(request)
+    @wraps(send_request)
     def wrapper(*args: Arguments.args, **kwargs: Arguments.kwargs) -> Answer:
         sent_at = time.time()
-        answer: Any = request(*args, **kwargs)
+        answer: Any = send_request(*args, **kwargs)
         received_at, node_time = time.time(), answer.pop("clock", sent_at)
         if max(sent_at - node_time, node_time - received_at) > MAX_CLOCK_SKEW_SECONDS:
             answer.setdefault("warnings", []).append(

@@ -108,11 +108,11 @@ def bundle_module_as_program(module_name: str) -> str:
     for module in (ENTRY_MODULE, module_name):
         _collect_module_sources(module, sources)
     packages = {name.rpartition(".")[0] for name in sources} | {ON_NODE_PACKAGE.partition(".")[0]}
-    text = LOADER_TEMPLATE.format(
+    loader_source = LOADER_TEMPLATE.format(
         sources=sources | dict.fromkeys(packages, ""), command=module_name, entry=ENTRY_MODULE, answer=ANSWER_PREFIX
     )
     return BOOTSTRAP_TEMPLATE.format(
-        packed=json.dumps(b64encode(zlib.compress(text.encode())).decode()),
+        packed=json.dumps(b64encode(zlib.compress(loader_source.encode())).decode()),
         oldest=MIN_PYTHON_VERSION,
         answer=json.dumps(ANSWER_PREFIX),
         kind=json.dumps("PythonTooOldError"),

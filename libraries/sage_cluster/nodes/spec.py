@@ -44,8 +44,8 @@ class RayNode:
 
 def get_head_node(config: Config) -> RayNode:
     head = config.head
-    directory = head.temp_dir.replace("{name}", to_path_safe_name(head.host))
-    return _build_node(config, "head", head.host, (head.host, head.ssh_port), head, directory)
+    temp_dir = head.temp_dir.replace("{name}", to_path_safe_name(head.host))
+    return _build_node(config, "head", head.host, (head.host, head.ssh_port), head, temp_dir)
 
 
 def get_head_node_at_address(config: Config, host: str, port: int) -> RayNode:
@@ -54,13 +54,13 @@ def get_head_node_at_address(config: Config, host: str, port: int) -> RayNode:
     return get_head_node(config.model_copy(update={"head": head}))
 
 
-def copy_node_with_next_head(node: RayNode, head: str) -> RayNode:
-    """Return a copy of ``node`` that is marked as about to join the cluster whose head is ``head``.
+def copy_node_with_next_head(node: RayNode, head_host: str) -> RayNode:
+    """Return a copy of ``node`` that is marked as about to join the cluster whose head is ``head_host``.
 
     A request sent to a worker with this copy creates a marker file on its machine. The file identifies the machine as a
     member of that cluster.
     """
-    return replace(node, spec={**node.spec, "next_cluster": head})
+    return replace(node, spec={**node.spec, "next_cluster": head_host})
 
 
 def select_peer_hosts(config: Config) -> list[str]:
@@ -88,13 +88,13 @@ def get_worker_nodes(config: Config, limit: int | None = None) -> list[RayNode]:
 
 def get_worker_nodes_by_name(config: Config, names: Iterable[str]) -> list[RayNode]:
     """Build a `RayNode` for each named worker only, in the given order. Raises KeyError for an unknown name."""
-    workers = {config.names_by_place[worker.place]: worker for worker in config.workers}
-    return [_build_worker_node(config, workers[name], name) for name in names]
+    workers_by_name = {config.names_by_place[worker.place]: worker for worker in config.workers}
+    return [_build_worker_node(config, workers_by_name[name], name) for name in names]
 
 
 def _build_worker_node(config: Config, worker: Worker, name: str) -> RayNode:
-    ssh_address, directory = (worker.host, worker.port), config.worker_directory(worker)
-    node = _build_node(config, "worker", name, ssh_address, config.worker_settings(worker), directory)
+    ssh_address, temp_dir = (worker.host, worker.port), config.worker_directory(worker)
+    node = _build_node(config, "worker", name, ssh_address, config.worker_settings(worker), temp_dir)
     if LOGIN_FROM_CLUSTER_FLAG in (worker.model_extra or ()):
         node.spec["needs_mark"] = True
     return node
@@ -164,11 +164,11 @@ def _build_node(
 
 
 def _add_health_check(spec: NodeSpec, check: HealthCheck) -> None:
-    gpus = (spec["num_gpus"] or 0) if check.gpus else 0
-    if check.command or gpus:
+    required_gpu_count = (spec["num_gpus"] or 0) if check.gpus else 0
+    if check.command or required_gpu_count:
         spec["health_check"] = {
             "command": check.command or "",
-            "gpus": gpus,
+            "gpus": required_gpu_count,
             "timeout": check.timeout,
             "interval": check.interval,
             "failures": check.failures,
@@ -185,11 +185,14 @@ def _set_managed_environment(spec: NodeSpec, name: str) -> None:
 
     Each environment has its own copy of the deployed code, so switching environments also switches the code.
     """
-    root = f"{spec['sage_home']}/environments"
-    spec["pythons"] = [f"{root}/current/bin/python3", *spec["pythons"]]
+    environments_dir = f"{spec['sage_home']}/environments"
+    spec["pythons"] = [f"{environments_dir}/current/bin/python3", *spec["pythons"]]
     if name:
-        spec["environment"], spec["sage_home"], spec["conda_env"] = name, f"{root}/{name}", ""
-        spec["python_path"], spec["ray_command"] = f"{root}/{name}/bin/python", f"{root}/{name}/bin/ray"
+        spec["environment"], spec["sage_home"], spec["conda_env"] = name, f"{environments_dir}/{name}", ""
+        spec["python_path"], spec["ray_command"] = (
+            f"{environments_dir}/{name}/bin/python",
+            f"{environments_dir}/{name}/bin/ray",
+        )
 
 
 def _get_legacy_temp_dir(role: Role, name: str, ssh_address: tuple[str, int], settings: NodeSettings) -> str:

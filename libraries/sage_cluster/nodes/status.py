@@ -71,14 +71,14 @@ def build_head_status(head: RayNode, probe: ProbeResponse | SageError) -> NodeSt
     return build_node_status(head, probe, NodeTableIndex(rows))
 
 
-def build_node_status(node: RayNode, probe: ProbeResponse | SageError, rows: NodeTableIndex) -> NodeStatus:
+def build_node_status(node: RayNode, probe: ProbeResponse | SageError, node_table: NodeTableIndex) -> NodeStatus:
     """Build a node's status from Ray's node table and the result of probing the node.
 
     The raylet is looked up by node id, so that it is not confused with the node's earlier, dead entries.
     """
     make_status = partial(NodeStatus, node.name, node.target.host, node.target.port, node.role)
     if isinstance(probe, SageError):
-        row = rows.alive_by_name.get(node.name)
+        row = node_table.alive_by_name.get(node.name)
         if isinstance(probe, NoPythonError) and node.uses_managed_environment and not row:
             return make_status(state=NodeState.STOPPED)  # The node's first start installs Python.
         return make_status(
@@ -89,7 +89,7 @@ def build_node_status(node: RayNode, probe: ProbeResponse | SageError, rows: Nod
             problem=str(probe),
         )
     raylet = probe["raylet"]
-    row = rows.by_id.get(raylet["node_id"]) if raylet else None
+    row = node_table.by_id.get(raylet["node_id"]) if raylet else None
     ray_state = row["state"] if row else ""
     death_message = f"{node.name}: Ray gave it up: {row['state_message']}" if row and ray_state == "DEAD" else ""
     return make_status(
@@ -129,13 +129,13 @@ def select_unknown_nodes(rows: Sequence[RayNodeInfo], statuses: Sequence[NodeSta
     - A different address means another machine that used to have the name. The row is returned.
     """
     known_node_ids = {status.node_id for status in statuses}
-    addresses = {status.name: status.address for status in statuses}
+    address_by_node_name = {status.name: status.address for status in statuses}
     unconfigured_nodes = []
     for row in rows:
         if row["state"] == "ALIVE" and row["node_id"] not in known_node_ids:
-            if row["node_name"] not in addresses:
+            if row["node_name"] not in address_by_node_name:
                 unconfigured_nodes.append(UnknownNode(row["node_name"] or row["node_ip"], row["node_id"]))
-            elif addresses[row["node_name"]] not in ("", row["node_ip"]):
+            elif address_by_node_name[row["node_name"]] not in ("", row["node_ip"]):
                 unconfigured_nodes.append(UnknownNode(row["node_ip"], row["node_id"]))
     return tuple(unconfigured_nodes)
 

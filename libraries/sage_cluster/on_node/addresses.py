@@ -53,7 +53,7 @@ def check_route_to_head(spec: StartSpec) -> None:
     if problem := ports.get_connection_error(spec["head_host"], spec["head_port"], ports.CONNECT_TIMEOUT_SECONDS):
         raise _make_unreachable_error(gcs_address, problem)
     head_raylet = spec["head_raylet"]
-    problem = ports.diagnose_raylet_connection(head_raylet, _find_source_address(spec)) if head_raylet else ""
+    problem = ports.diagnose_raylet_connection(head_raylet, _find_source_address_to_head(spec)) if head_raylet else ""
     if problem:
         raise StartError(problem)
 
@@ -140,7 +140,7 @@ def _choose_head_address(spec: StartSpec) -> str:
 
 
 def _choose_worker_address(spec: StartSpec) -> str:
-    source_address = _find_source_address(spec)
+    source_address = _find_source_address_to_head(spec)
     try:
         address = ports.resolve_host(spec["bind_host"]) if spec["bind_host"] else source_address
     except OSError as error:
@@ -148,7 +148,7 @@ def _choose_worker_address(spec: StartSpec) -> str:
     return address if ports.is_routable(address) or not ports.is_routable(spec["head_host"]) else source_address
 
 
-def _find_source_address(spec: StartSpec) -> str:
+def _find_source_address_to_head(spec: StartSpec) -> str:
     try:
         return ports.get_source_address(ports.resolve_host(spec["head_host"]), spec["head_port"])
     except OSError as error:

@@ -74,23 +74,23 @@ memory is not checked, because that Ray releases its memory before the next star
 """
 
 
-def check_arguments(spec: StartSpec, environment: RayEnvironment, command: Sequence[str], is_running: bool) -> None:
+def check_arguments(spec: StartSpec, environment: RayEnvironment, command: Sequence[str], is_ray_running: bool) -> None:
     """Raise StartError if Ray would reject the arguments of this `ray start` command.
 
     Importing Ray takes a second, so the check is skipped if all arguments are known to be valid.
     """
     if _are_arguments_known_valid(spec):
         return
-    python = get_fast_ray_cli_prefix(environment, environment.environ)[:1]
-    if not python:  # a wrapper may change the arguments
+    python_argv = get_fast_ray_cli_prefix(environment, environment.environ)[:1]
+    if not python_argv:  # a wrapper may change the arguments
         return
     argv = [
         *environment.shell_state,
         *environment.activate,
-        *python,
+        *python_argv,
         "-c",
         ARGUMENT_CHECK_SCRIPT,
-        str(is_running),
+        str(is_ray_running),
         *command[2:],
     ]
     with suppress(OSError, subprocess.TimeoutExpired):

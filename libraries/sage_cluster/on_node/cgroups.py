@@ -16,10 +16,10 @@ def get_cpu_limits() -> tuple[float, int]:
     """
     total_cpus = os.cpu_count() or 1
     quotas = []
-    for group in _list_cgroup_directories("cpu"):
-        fields = _read_file_fields(f"{group}/cpu.max") or _read_file_fields(
-            f"{group}/cpu.cfs_quota_us"
-        ) + _read_file_fields(f"{group}/cpu.cfs_period_us")
+    for cgroup_dir in _list_cgroup_directories("cpu"):
+        fields = _read_file_fields(f"{cgroup_dir}/cpu.max") or _read_file_fields(
+            f"{cgroup_dir}/cpu.cfs_quota_us"
+        ) + _read_file_fields(f"{cgroup_dir}/cpu.cfs_period_us")
         quotas.append(int(fields[0]) / int(fields[1]) if fields[1:] and fields[0].isdecimal() else total_cpus)
     cpu_ranges = [
         part.split("-") for field in _read_file_fields(f"{CGROUP_ROOT}/cpuset/cpuset.cpus") for part in field.split(",")
@@ -32,8 +32,10 @@ def get_memory_limits() -> tuple[int, int]:
     """Return the amount of memory that this process can use and the amount that Ray detects, both in bytes."""
     total_bytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     limits = []
-    for group in _list_cgroup_directories("memory"):
-        limit = "".join(_read_file_fields(f"{group}/memory.max") or _read_file_fields(f"{group}/memory.limit_in_bytes"))
+    for cgroup_dir in _list_cgroup_directories("memory"):
+        limit = "".join(
+            _read_file_fields(f"{cgroup_dir}/memory.max") or _read_file_fields(f"{cgroup_dir}/memory.limit_in_bytes")
+        )
         limits.append(min(total_bytes, int(limit)) if limit.isdecimal() else total_bytes)
     return min(limits), limits[0]
 
@@ -60,9 +62,11 @@ def _list_cgroup_directories(controller: str) -> list[str]:
     ``controller`` is the name of a cgroup controller, such as "cpu" or "memory".
     """
     rows = [line.split(":", 2) for line in _read_file_fields(PROC_CGROUP_PATH) if line.count(":") > 1]
-    paths = {name: path for _, names, path in rows for name in names.split(",")}
+    path_by_controller = {name: path for _, names, path in rows for name in names.split(",")}
     root_dir, path = (
-        (f"{CGROUP_ROOT}/{controller}", paths[controller]) if controller in paths else (CGROUP_ROOT, paths.get("", ""))
+        (f"{CGROUP_ROOT}/{controller}", path_by_controller[controller])
+        if controller in path_by_controller
+        else (CGROUP_ROOT, path_by_controller.get("", ""))
     )
     names = path.rstrip("/").split("/")
     return [root_dir + "/".join(names[: end + 1]) for end in range(len(names))]

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from sage_cluster.on_node.cgroups import count_oom_kills
 from sage_cluster.on_node.log_limits import get_log_size_warnings
 from sage_cluster.on_node.ray_arguments import get_option_value
-from sage_cluster.on_node.sessions import create_private_file, is_owned_by_user
+from sage_cluster.on_node.sessions import create_private_file, is_owned_by_current_user
 
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import NodeSpec
@@ -57,10 +57,10 @@ def get_disk_space(directory: str) -> tuple[int, int]:
 
 
 def _stat_file_system(directory: str) -> os.statvfs_result | None:
-    names = directory.split("/")
-    for end in range(len(names), 0, -1):
+    path_parts = directory.split("/")
+    for end in range(len(path_parts), 0, -1):
         with suppress(FileNotFoundError, NotADirectoryError, PermissionError):
-            return os.statvfs("/".join(names[:end]) or "/")
+            return os.statvfs("/".join(path_parts[:end]) or "/")
     return None
 
 
@@ -85,7 +85,7 @@ def save_oom_kill_baseline(temp_dir: str, count: int) -> None:
 
 def get_oom_warnings(temp_dir: str) -> list[str]:
     """Return a warning if the OOM killer has killed a process since Ray started on this node."""
-    if is_owned_by_user(path := f"{temp_dir}/{OOM_KILL_BASELINE_FILE}"):
+    if is_owned_by_current_user(path := f"{temp_dir}/{OOM_KILL_BASELINE_FILE}"):
         with suppress(OSError, ValueError), open(path) as file:
             if (kill_count := count_oom_kills() - int(file.read())) > 0:
                 return [

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from sage_cluster.on_node.addresses import is_local_address
 from sage_cluster.on_node.ports import get_connection_error
-from sage_cluster.on_node.sessions import is_owned_by_user
+from sage_cluster.on_node.sessions import is_owned_by_current_user
 
 CONNECT_TIMEOUT_SECONDS = 1.0
 
@@ -62,7 +62,7 @@ def remove_address_file(port: int) -> None:
     """
     stored_address = _read_address_file()
     if (
-        is_owned_by_user(get_address_file_path())
+        is_owned_by_current_user(get_address_file_path())
         and stored_address.endswith(f":{port}")
         and not _is_listening(stored_address)
     ):

@@ -93,9 +93,11 @@ def environment_of(spec: NodeSpec) -> RayEnvironment:
     commands, network_environ = tuple(spec["setup_commands"]), _get_network_variables(spec)
     if commands:
         commands = (*(f"export {name}={shlex.quote(value)}" for name, value in network_environ.items()), *commands)
-    factor = get_timeout_factor(spec)
-    environment = find_environment(spec["ray_command"], spec["python_path"], spec["conda_env"], commands, factor)
-    environment.timeout_factor = factor
+    timeout_factor = get_timeout_factor(spec)
+    environment = find_environment(
+        spec["ray_command"], spec["python_path"], spec["conda_env"], commands, timeout_factor
+    )
+    environment.timeout_factor = timeout_factor
     environment.environ |= network_environ
     if "environment" in spec:  # Otherwise a Ray installed in ~/.local would take precedence.
         environment.environ["PYTHONNOUSERSITE"] = "1"
@@ -124,25 +126,25 @@ def find_environment(
     """
     launcher, ray_command = _split_launcher_and_program(ray_command)
     environ = login_environ(setup_commands, launcher, timeout_factor) if setup_commands or launcher else {}
-    path = environ.get("PATH") or os.environ.get("PATH", os.defpath)
+    search_path = environ.get("PATH") or os.environ.get("PATH", os.defpath)
     if conda_env:
-        return _find_conda_environment(ray_command, conda_env, environ, path, timeout_factor)
-    python = _find_executable(python_path, path) if python_path else None
-    if launcher and not shutil.which(ray_command, path=path):
+        return _find_conda_environment(ray_command, conda_env, environ, search_path, timeout_factor)
+    python = _find_executable(python_path, search_path) if python_path else None
+    if launcher and not shutil.which(ray_command, path=search_path):
         raise EnvironmentNotFoundError(
             f"'{launcher}' finds no '{ray_command}'; go to its project in setup_commands (cd DIRECTORY), and install "
             "Ray there first (uv sync); or let ray_command name the project's .venv/bin/ray"
         )
     if ray_command:
-        ray = _find_executable(ray_command, path)
+        ray = _find_executable(ray_command, search_path)
     elif python:
-        ray = _find_ray_for_python(python, path)
+        ray = _find_ray_for_python(python, search_path)
     else:
-        ray_on_path = shutil.which("ray", path=f"{path}:{Path(USER_BIN_DIR).expanduser()}")
+        ray_on_path = shutil.which("ray", path=f"{search_path}:{Path(USER_BIN_DIR).expanduser()}")
         if not ray_on_path:
             environ = login_environ((), "", timeout_factor)
-            path = environ.get("PATH", path)
-            ray_on_path = shutil.which("ray", path=path)
+            search_path = environ.get("PATH", search_path)
+            ray_on_path = shutil.which("ray", path=search_path)
         if not ray_on_path:
             raise EnvironmentNotFoundError(
                 f"no 'ray' on the PATH, in {USER_BIN_DIR} or on the PATH of a login shell, and neither ray_command, "
@@ -150,7 +152,7 @@ def find_environment(
                 "cluster.ray_version"
             )
         ray = Path(ray_on_path).absolute()
-    return _make_non_conda_environment(ray, python or _find_python_for_ray(ray, path), environ, path)
+    return _make_non_conda_environment(ray, python or _find_python_for_ray(ray, search_path), environ, search_path)
 
 
 def python_of_script(program: str, path: str | None) -> str:
@@ -172,19 +174,19 @@ def _get_network_variables(spec: NodeSpec) -> dict[str, str]:
 
 
 def _find_conda_environment(
-    ray_command: str, name: str, environ: Mapping[str, str], path: str, timeout_factor: float
+    ray_command: str, name: str, environ: Mapping[str, str], search_path: str, timeout_factor: float
 ) -> RayEnvironment:
-    env_dir, script = conda.find_conda_env(name, environ, timeout_factor)
-    ray = str(_find_executable(ray_command or str(env_dir / "bin/ray"), path))
+    env_dir, activation_script = conda.find_conda_env(name, environ, timeout_factor)
+    ray = str(_find_executable(ray_command or str(env_dir / "bin/ray"), search_path))
     environ = {**environ, "CONDA_PREFIX": str(env_dir)}
-    if script:
+    if activation_script:
         return RayEnvironment(
             ray,
             str(env_dir / "bin/python"),
-            ("bash", "-c", CONDA_ACTIVATION_SCRIPT, str(script), str(env_dir)),
+            ("bash", "-c", CONDA_ACTIVATION_SCRIPT, str(activation_script), str(env_dir)),
             environ,
         )
-    environ |= {"CONDA_DEFAULT_ENV": name, "PATH": f"{env_dir}/bin:{path}", **conda.read_env_variables(env_dir)}
+    environ |= {"CONDA_DEFAULT_ENV": name, "PATH": f"{env_dir}/bin:{search_path}", **conda.read_env_variables(env_dir)}
     return RayEnvironment(
         ray, str(env_dir / "bin/python"), ("bash", "-c", FALLBACK_ACTIVATION_SCRIPT, str(env_dir)), environ
     )
@@ -217,7 +219,7 @@ def _expand_variables(variables: Mapping[str, str], base_environ: Mapping[str, s
     return expanded_variables
 
 
-def _find_ray_for_python(python: Path, path: str) -> Path:
+def _find_ray_for_python(python: Path, search_path: str) -> Path:
     """Find the `ray` executable that belongs to a Python interpreter.
 
     The interpreter's directory is searched first. A script in one of pip's script directories is accepted only if its
@@ -225,31 +227,33 @@ def _find_ray_for_python(python: Path, path: str) -> Path:
     """
     if not (python.parent / "ray").exists():
         for ray in (Path(directory).expanduser() / "ray" for directory in (USER_BIN_DIR, "/usr/local/bin")):
-            if ray.is_file() and Path(python_of_script(str(ray), path)).resolve() == python.resolve():
+            if ray.is_file() and Path(python_of_script(str(ray), search_path)).resolve() == python.resolve():
                 return ray
-    return _find_executable(str(python.parent / "ray"), path)
+    return _find_executable(str(python.parent / "ray"), search_path)
 
 
-def _find_python_for_ray(ray: Path, path: str) -> Path:
+def _find_python_for_ray(ray: Path, search_path: str) -> Path:
     """Find the Python interpreter for a `ray` script. Looks in the script's directory, then at its shebang line."""
     for name in ("python", "python3"):
         if (ray.parent / name).exists():
             return ray.parent / name
-    return Path(python_of_script(str(ray), path) or ray.parent / "python")
+    return Path(python_of_script(str(ray), search_path) or ray.parent / "python")
 
 
-def _make_non_conda_environment(ray: Path, python: Path, environ: Mapping[str, str], path: str) -> RayEnvironment:
+def _make_non_conda_environment(
+    ray: Path, python: Path, environ: Mapping[str, str], search_path: str
+) -> RayEnvironment:
     # Jobs run `python`, which a wrapper's directory may lack. A directory such as /usr/bin keeps its place on the PATH.
-    if python.parent != ray.parent and str(python.parent) not in path.split(":"):
-        path = f"{python.parent}:{path}"
-    environ = {**environ, "PATH": f"{ray.parent}:{path}"}
+    if python.parent != ray.parent and str(python.parent) not in search_path.split(":"):
+        search_path = f"{python.parent}:{search_path}"
+    environ = {**environ, "PATH": f"{ray.parent}:{search_path}"}
     if (ray.parent.parent / "pyvenv.cfg").is_file():
         environ["VIRTUAL_ENV"] = str(ray.parent.parent)
     return RayEnvironment(str(ray), str(python), (), environ)
 
 
-def _find_executable(program: str, path: str) -> Path:
-    program_path = shutil.which(str(Path(program).expanduser()), path=path)
+def _find_executable(program: str, search_path: str) -> Path:
+    program_path = shutil.which(str(Path(program).expanduser()), path=search_path)
     if not program_path:
         raise EnvironmentNotFoundError(f"'{program}' is not an executable file on this node")
     return Path(program_path).absolute()

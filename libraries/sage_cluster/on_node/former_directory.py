@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.sessions import find_session_processes, is_owned_by_user
+from sage_cluster.on_node.sessions import find_session_processes, is_owned_by_current_user
 
 if TYPE_CHECKING:
     from typing import Any, TypeVar
@@ -41,13 +41,13 @@ def _choose_temp_dir(spec: NodeSpec) -> str:
     legacy_temp_dir = spec.get("former_temp_dir")
     if (
         not legacy_temp_dir
-        or not is_owned_by_user(f"{legacy_temp_dir}/session_latest")
+        or not is_owned_by_current_user(f"{legacy_temp_dir}/session_latest")
         or os.path.lexists(f"{spec['temp_dir']}/session_latest")
     ):
         return spec["temp_dir"]
     raylet = next((process for process in find_session_processes(legacy_temp_dir) if process.role == "raylet"), None)
     if raylet and not any(
-        matches_node_name(text.partition("=")[2], spec) for text in raylet.argv if "--node-name=" in text
+        matches_node_name(argument.partition("=")[2], spec) for argument in raylet.argv if "--node-name=" in argument
     ):
         return spec["temp_dir"]
     gcs_address = raylet.gcs_address if raylet else _read_last_gcs_address(legacy_temp_dir)

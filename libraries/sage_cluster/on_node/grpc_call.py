@@ -70,14 +70,14 @@ class ProtobufMessage:
     """A decoded protobuf message. Missing fields have their defaults. Raises ValueError for malformed input."""
 
     def __init__(self, data: bytes) -> None:
-        self._integers: dict[int, int] = {}
-        self._values: dict[int, list[bytes]] = {}
+        self._integer_by_field: dict[int, int] = {}
+        self._raw_values_by_field: dict[int, list[bytes]] = {}
         offset = 0
         while offset < len(data):
             key, offset = _read_varint(data, offset)
             number, wire_type = key >> 3, key & 7
             if wire_type == WIRE_TYPE_VARINT:
-                self._integers[number], offset = _read_varint(data, offset)
+                self._integer_by_field[number], offset = _read_varint(data, offset)
                 continue
             size, offset = (
                 _read_varint(data, offset)
@@ -86,16 +86,16 @@ class ProtobufMessage:
             )
             if not 0 <= size <= len(data) - offset:
                 raise ValueError(f"field {number} is malformed")
-            self._values.setdefault(number, []).append(data[offset : offset + size])
+            self._raw_values_by_field.setdefault(number, []).append(data[offset : offset + size])
             offset += size
 
     def get_integer(self, field_number: int) -> int:
         """Return the value of an unsigned integer field or an enum field."""
-        return self._integers.get(field_number, 0)
+        return self._integer_by_field.get(field_number, 0)
 
     def get_bytes(self, field_number: int) -> bytes:
         """Return the undecoded content of a field that holds bytes, a string or a nested message."""
-        return self._values.get(field_number, [b""])[-1]
+        return self._raw_values_by_field.get(field_number, [b""])[-1]
 
     def get_double(self, field_number: int) -> float:
         """Return the value of a 64-bit floating-point field. Raises ValueError if the field has another type."""
@@ -109,7 +109,7 @@ class ProtobufMessage:
 
         Each map entry is a message with the key in field 1 and the value in field 2.
         """
-        return [ProtobufMessage(value) for value in self._values.get(field_number, [])]
+        return [ProtobufMessage(value) for value in self._raw_values_by_field.get(field_number, [])]
 
 
 def _read_body(connection: socket.socket, deadline: float) -> bytes:
@@ -141,8 +141,8 @@ def _read_exactly(connection: socket.socket, size: int, deadline: float) -> byte
     return bytes(buffer)
 
 
-def _encode_frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
-    return len(payload).to_bytes(3, "big") + struct.pack(">BBI", kind, flags, stream) + payload
+def _encode_frame(frame_type: int, flags: int, stream_id: int, payload: bytes) -> bytes:
+    return len(payload).to_bytes(3, "big") + struct.pack(">BBI", frame_type, flags, stream_id) + payload
 
 
 def _encode_hpack_string(text: str) -> bytes:

@@ -34,14 +34,14 @@ def get_inherited_temp_dir(spec: StartSpec, environment: RayEnvironment) -> str:
 
     Ray does that before version 2.55. Returns "" in all other cases.
     """
-    directory = spec["head_raylet"].get("temp_dir", "") if spec["head_raylet"] else ""
-    if not directory or os.path.normpath(directory) == os.path.normpath(spec["temp_dir"]):
+    head_temp_dir = spec["head_raylet"].get("temp_dir", "") if spec["head_raylet"] else ""
+    if not head_temp_dir or os.path.normpath(head_temp_dir) == os.path.normpath(spec["temp_dir"]):
         return ""
     try:
         version = (spec["head_versions"] or query_ray_versions(environment))["ray"]
     except VersionMismatchError:
         return ""  # cluster.version_check is off; the session is linked once its raylet runs
-    return directory if () < parse_major_minor(version) < FIRST_VERSION_WITH_WORKER_TEMP_DIR else ""
+    return head_temp_dir if () < parse_major_minor(version) < FIRST_VERSION_WITH_WORKER_TEMP_DIR else ""
 
 
 def check_inherited_temp_dir(directory: str) -> None:
@@ -54,30 +54,30 @@ def check_inherited_temp_dir(directory: str) -> None:
 
 
 @contextmanager
-def link_and_lock_session(directory: str, spec: StartSpec, deadline: float) -> Iterator[None]:
-    """Create a Ray session directory under ``directory``, and lock it while a worker starts.
+def link_and_lock_session(head_temp_dir: str, spec: StartSpec, deadline: float) -> Iterator[None]:
+    """Create a Ray session directory under ``head_temp_dir``, and lock it while a worker starts.
 
-    A symlink to the session is put in the worker's ``temp_dir``. Does nothing if ``directory`` is empty. Raises
+    A symlink to the session is put in the worker's ``temp_dir``. Does nothing if ``head_temp_dir`` is empty. Raises
     StartError.
 
     The lock is needed because two simultaneous runs of `ray start` on one machine would choose the same socket names.
     If the lock is still taken at ``deadline``, the start continues without it.
     """
-    if not directory:
+    if not head_temp_dir:
         yield
         return
-    session = os.path.join(directory, spec["session"])
-    with _wrap_temp_dir_errors(directory):
-        preflight.create_temp_dir(directory)
-        create_session_symlinks(spec["temp_dir"], session)
-        descriptor = os.open(session, os.O_RDONLY)
+    session_dir = os.path.join(head_temp_dir, spec["session"])
+    with _wrap_temp_dir_errors(head_temp_dir):
+        preflight.create_temp_dir(head_temp_dir)
+        create_session_symlinks(spec["temp_dir"], session_dir)
+        descriptor = os.open(session_dir, os.O_RDONLY)
     try:
         wait_until(lambda: _try_lock(descriptor), deadline)
         yield
     finally:
         os.close(descriptor)
         with suppress(OSError):
-            preflight.restrict_directory_permissions(directory)
+            preflight.restrict_directory_permissions(head_temp_dir)
 
 
 def _try_lock(descriptor: int) -> bool:

@@ -65,8 +65,8 @@ def run_health_check(spec: NodeSpec, environment: RayEnvironment) -> str:
 
 def _count_gpus(nvidia_smi_output: str) -> int:
     """Count the GPUs in the output of `nvidia-smi -L`. A partitioned GPU counts once per MIG instance."""
-    gpus = re.split(r"(?m)^GPU \d+:", nvidia_smi_output)[1:]
-    return sum(max(1, len(re.findall(r"(?m)^\s+MIG ", gpu_section))) for gpu_section in gpus)
+    gpu_sections = re.split(r"(?m)^GPU \d+:", nvidia_smi_output)[1:]
+    return sum(max(1, len(re.findall(r"(?m)^\s+MIG ", gpu_section))) for gpu_section in gpu_sections)
 
 
 def _format_failure(reason: str, output: str) -> str:

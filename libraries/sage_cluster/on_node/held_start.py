@@ -33,22 +33,22 @@ def held_start(spec: StartSpec) -> StartResponse:
     first. Also raises the same errors as `start`.
     """
     increase_open_file_limit()
-    launcher = None
+    preloaded_cli = None
     with suppress(CannotError):  # start_node() reports the same error later.
         if not find_session_processes(spec["temp_dir"]):
             environment = environment_of(spec)
             auth_environ = (
                 build_token_environ(spec["temp_dir"]) if spec["token_authentication"] else AUTH_DISABLED_ENVIRON
             )
-            launcher = PreloadedRayCli.try_start(environment, build_ray_environ(spec, environment, auth_environ))
+            preloaded_cli = PreloadedRayCli.try_start(environment, build_ray_environ(spec, environment, auth_environ))
     try:
         if not (line := sys.stdin.readline()):
             raise StartRequestNotReceivedError("the controller did not release this start; start again")
         result: StartResponse = handle_request(
-            with_node_lock_unless_stopped(partial(start_node, launcher=launcher)),
+            with_node_lock_unless_stopped(partial(start_node, launcher=preloaded_cli)),
             {**json.loads(line), "env": spec["env"]},
         )
         return result
     finally:
-        if launcher:
-            launcher.discard()
+        if preloaded_cli:
+            preloaded_cli.discard()

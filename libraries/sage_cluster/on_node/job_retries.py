@@ -48,7 +48,7 @@ def record_and_retry_failed_jobs(spec: JobRetrySpec) -> FailedJobs:
         # If the response to an earlier retry was lost, that run appears only in Ray's full job list.
         latest_runs = ray_api.fetch_latest_job_runs(None if spec["retry"] else work_file_content.get("runs"))
         succeeded_job_keys = read_succeeded_job_keys(spec)
-        runs = {identity: run["submission_id"] for identity, run in latest_runs.items()}
+        submission_id_by_job = {identity: run["submission_id"] for identity, run in latest_runs.items()}
         jobs = work_file_content["declared"]["jobs"]
         for name, job in jobs.items():
             run = latest_runs.get(identity := get_job_identity(name, job))
@@ -56,38 +56,42 @@ def record_and_retry_failed_jobs(spec: JobRetrySpec) -> FailedJobs:
                 continue
             failure = _record_failure(spec, name, identity, run, raylet)
             if failure["run"] in spec["retry"] and not failure["is_final"] and not _is_driver_running(spec, run):
-                runs[identity] = submit_job(spec, ray_api, name, job, get_run_number(run))
+                submission_id_by_job[identity] = submit_job(spec, ray_api, name, job, get_run_number(run))
             else:
                 failed_jobs.append(failure)
         if spec["retry"]:
-            declared_job_identities = runs.keys() & {get_job_identity(name, job) for name, job in jobs.items()}
+            declared_job_identities = submission_id_by_job.keys() & {
+                get_job_identity(name, job) for name, job in jobs.items()
+            }
             cluster_files.write_json(
                 spec,
                 WORK_CONFIG_FILE_NAME,
-                {**work_file_content, "runs": [runs[identity] for identity in declared_job_identities]},
+                {**work_file_content, "runs": [submission_id_by_job[identity] for identity in declared_job_identities]},
             )
     return {"failed": failed_jobs}
 
 
-def _record_failure(spec: JobRetrySpec, name: str, identity: str, run: dict[str, Any], raylet: Process) -> FailedJob:
+def _record_failure(
+    spec: JobRetrySpec, name: str, job_identity: str, run: dict[str, Any], raylet: Process
+) -> FailedJob:
     failures, retry_limit, submission_id = read_job_failures(spec), spec["limits"].get(name, 0), run["submission_id"]
-    last_failure = failures.get(identity, {})
-    is_new = last_failure.get("run") != submission_id
-    attempt = last_failure.get("attempt", 0) + is_new
+    last_failure = failures.get(job_identity, {})
+    is_new_failure = last_failure.get("run") != submission_id
+    attempt = last_failure.get("attempt", 0) + is_new_failure
     failure: FailedJob = {
         "name": name,
         "run": submission_id,
         "attempt": attempt,
-        "error": _get_error_message(run, raylet) if is_new else last_failure["error"],
+        "error": _get_error_message(run, raylet) if is_new_failure else last_failure["error"],
         "is_final": attempt > retry_limit,
-        "is_reported": submission_id in spec["reported"] or (not is_new and last_failure["is_reported"]),
+        "is_reported": submission_id in spec["reported"] or (not is_new_failure and last_failure["is_reported"]),
     }
     # A new head runs a failed job again, unless the job has used up its configured retries.
     if (entry := {**failure, "is_exhausted": 0 < retry_limit < attempt}) != last_failure:
         other_failures = {
             key: other_failure for key, other_failure in failures.items() if other_failure["name"] != name
         }
-        write_job_failures(spec, {**other_failures, identity: entry})
+        write_job_failures(spec, {**other_failures, job_identity: entry})
     return failure
 
 

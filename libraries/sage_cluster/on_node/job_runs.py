@@ -50,12 +50,12 @@ def submit_job(spec: NodeSpec, ray_api: RayRestClient, name: str, job: dict[str,
         f"{cluster_files.get_cluster_data_dir(spec)}/{FINISHED_JOB_FILE_PREFIX}{get_job_success_key(name, job)}"
     )
     # Ray refuses a second job with this id, whoever submits it. Earlier runs may have been deleted.
-    submission_id = f"{identity}-{ray_api.head_id}-{last_run_number + 1}"
+    submission_id = f"{identity}-{ray_api.short_head_node_id}-{last_run_number + 1}"
     request = {
         "entrypoint": f"(\n{job['entrypoint']}\n) && {{ touch {marker_path} && sync {marker_path} || true; }}",
         "submission_id": submission_id,
         "runtime_env": job["runtime_env"],
-        "metadata": {"sage_job": identity, "sage_head": ray_api.head_id},
+        "metadata": {"sage_job": identity, "sage_head": ray_api.short_head_node_id},
     }
     ray_api.call("POST", JOBS_API_PATH, request)
     return submission_id

@@ -26,8 +26,8 @@ def get_log_size_warnings(directory: str, max_bytes: int | None, disk_capacity_b
     """
     deadline = time.monotonic() + LOG_SCAN_TIMEOUT_SECONDS
     total_bytes, largest_file = 0, (0, "")
-    for file in _iter_file_sizes(directory):
-        total_bytes, largest_file = total_bytes + file[0], max(largest_file, file)
+    for size_and_path in _iter_file_sizes(directory):
+        total_bytes, largest_file = total_bytes + size_and_path[0], max(largest_file, size_and_path)
         if time.monotonic() > deadline:
             break
     if total_bytes <= min(max_bytes or DEFAULT_LOG_SIZE_WARNING_BYTES, disk_capacity_bytes // 4 or total_bytes):
@@ -52,19 +52,21 @@ def prune_session_logs(session_dirs: Sequence[Path], max_bytes: int | None, max_
     import shutil
 
     available_bytes = max_bytes
-    for session in reversed(session_dirs):
+    for session_dir in reversed(session_dirs):
         with suppress(OSError):
-            is_expired = max_age_days and time.time() - session.stat().st_mtime > max_age_days * SECONDS_PER_DAY
+            is_expired = max_age_days and time.time() - session_dir.stat().st_mtime > max_age_days * SECONDS_PER_DAY
             if not is_expired and available_bytes is not None and available_bytes >= 0:
-                available_bytes -= _shrink_logs(session, available_bytes, may_delete_files=session == session_dirs[-1])
+                available_bytes -= _shrink_logs(
+                    session_dir, available_bytes, may_delete_files=session_dir == session_dirs[-1]
+                )
             if is_expired or (available_bytes or 0) < 0:
-                shutil.rmtree(session, ignore_errors=True)
+                shutil.rmtree(session_dir, ignore_errors=True)
 
 
-def _shrink_logs(session: Path, available_bytes: int, *, may_delete_files: bool) -> int:
+def _shrink_logs(session_dir: Path, available_bytes: int, *, may_delete_files: bool) -> int:
     """Try to make a session's logs fit into ``available_bytes``, and return their size."""
-    original_stat = session.stat()
-    size_by_path = {path: size for size, path in sorted(_iter_file_sizes(str(session)), reverse=True)}
+    original_stat = session_dir.stat()
+    size_by_path = {path: size for size, path in sorted(_iter_file_sizes(str(session_dir)), reverse=True)}
     total_bytes, tail_bytes = sum(size_by_path.values()), min(MAX_KEPT_TAIL_BYTES, available_bytes // 10)
     for path, size in size_by_path.items():
         if total_bytes > available_bytes and size > tail_bytes + len(TRUNCATION_NOTICE):
@@ -76,14 +78,14 @@ def _shrink_logs(session: Path, available_bytes: int, *, may_delete_files: bool)
             with suppress(FileNotFoundError):
                 os.unlink(path)
             total_bytes -= size
-    os.utime(session, ns=(original_stat.st_atime_ns, original_stat.st_mtime_ns))
+    os.utime(session_dir, ns=(original_stat.st_atime_ns, original_stat.st_mtime_ns))
     return total_bytes
 
 
-def _truncate_to_tail(path: str, size: int) -> int:
+def _truncate_to_tail(path: str, tail_bytes: int) -> int:
     with open(path, "rb") as old_file:
-        old_file.seek(-size, os.SEEK_END)
-        tail, mode = old_file.read(size), os.fstat(old_file.fileno()).st_mode & 0o777
+        old_file.seek(-tail_bytes, os.SEEK_END)
+        tail, mode = old_file.read(tail_bytes), os.fstat(old_file.fileno()).st_mode & 0o777
     os.unlink(path)  # the disk may be full, and the file may be a hard link to another node's live log
     with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as new_file:
         return new_file.write(TRUNCATION_NOTICE + tail)

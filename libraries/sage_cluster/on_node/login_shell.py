@@ -54,22 +54,22 @@ def login_environ(commands: tuple[str, ...], launcher: str = "", timeout_factor:
         else [os.environ.get("SHELL") or "sh", "-lc", PRINT_ENVIRON_SCRIPT]
     )
     # Use files, not pipes: a background program from a login script would keep a pipe open.
-    with open_scratch_file() as output, open_scratch_file() as errors:
+    with open_scratch_file() as stdout_file, open_scratch_file() as stderr_file:
         try:
             result = subprocess.run(
                 argv,
                 stdin=subprocess.DEVNULL,
-                stdout=output,
-                stderr=errors,
+                stdout=stdout_file,
+                stderr=stderr_file,
                 timeout=SETUP_TIMEOUT_SECONDS * timeout_factor,
                 check=False,
             )
-            errors.seek(0)
-            problem = errors.read().decode(errors="replace").strip()[-2000:] if result.returncode else ""
+            stderr_file.seek(0)
+            problem = stderr_file.read().decode(errors="replace").strip()[-2000:] if result.returncode else ""
         except (OSError, subprocess.TimeoutExpired) as error:
             problem = describe_query_error(error)
-        output.seek(0)
-        text = output.read().decode(errors="surrogateescape")
+        stdout_file.seek(0)
+        text = stdout_file.read().decode(errors="surrogateescape")
     if problem or result.returncode:
         if not has_user_commands:
             return {}
@@ -87,10 +87,12 @@ def build_prefix_restoring_shell_state(environ: Mapping[str, str]) -> tuple[str,
     """Return a command prefix that restores the ulimits, umask and working directory saved in ``environ``."""
     if SHELL_STATE_VARIABLE not in environ:
         return ()
-    limits: dict[str, list[str]] = {}
+    limits_by_flag: dict[str, list[str]] = {}
     for flag, value in ULIMIT_LINE_PATTERN.findall(environ[SHELL_STATE_VARIABLE]):
-        limits.setdefault(flag, []).append(value)
-    restore_commands = [f"ulimit -{flag} {values[0]}; ulimit -S{flag} {values[-1]}" for flag, values in limits.items()]
+        limits_by_flag.setdefault(flag, []).append(value)
+    restore_commands = [
+        f"ulimit -{flag} {values[0]}; ulimit -S{flag} {values[-1]}" for flag, values in limits_by_flag.items()
+    ]
     restore_commands.append(f"umask {environ[SHELL_STATE_VARIABLE].split()[0]}")
     return "bash", "-c", "; ".join([*restore_commands, 'cd "$0" && exec "$@"']), environ.get("PWD", ".")
 

@@ -24,8 +24,8 @@ class LogNotFoundError(CannotError):
 def read_log(spec: LogSpec) -> LogTailResponse:
     """Return the last lines of a log file from this node's newest Ray session. Raises LogNotFoundError."""
     temp_dir, log_name = spec["temp_dir"], spec["log"]
-    for raylet in (process for process in find_session_processes(temp_dir) if process.external_session):
-        temp_dir = os.path.dirname(raylet.external_session)
+    for raylet in (process for process in find_session_processes(temp_dir) if process.external_session_dir):
+        temp_dir = os.path.dirname(raylet.external_session_dir)
         if log_name == RAYLET_LOG_FILE_NAME:  # Ray adds a number to this name if several nodes share a session.
             log_name = os.path.basename(raylet.options.get("--stdout-filepath", log_name))
     live_log_dirs = list_session_log_dirs(temp_dir)
@@ -34,13 +34,13 @@ def read_log(spec: LogSpec) -> LogTailResponse:
     if not directories:
         raise LogNotFoundError(f"no session has left logs in {spec['temp_dir']} or {spec['log_dir']}")
     directory = directories[-1]
-    names = sorted(entry.name for entry in directory.iterdir() if entry.is_file())
-    if log_name not in names:
-        raise LogNotFoundError(f"no log '{log_name}' in {directory}; there are: {', '.join(names)}")
+    log_names = sorted(entry.name for entry in directory.iterdir() if entry.is_file())
+    if log_name not in log_names:
+        raise LogNotFoundError(f"no log '{log_name}' in {directory}; there are: {', '.join(log_names)}")
     path = directory / log_name
     search_text = spec.get("containing", "")
     with path.open(errors="replace") as file:  # Read line by line: the log may not fit in memory.
         last_lines = deque((line for line in file if search_text in line), maxlen=spec["lines"])
         size = os.lseek(file.fileno(), 0, os.SEEK_CUR)  # the number of bytes read
     latest_path = f"{temp_dir}/session_latest/logs/{log_name}"
-    return {"path": str(path), "latest": latest_path, "text": "".join(last_lines), "size": size, "files": names}
+    return {"path": str(path), "latest": latest_path, "text": "".join(last_lines), "size": size, "files": log_names}

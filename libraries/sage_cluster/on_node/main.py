@@ -61,7 +61,7 @@ def handle_json_request(command: Callable[[Any], Any], spec_json: str) -> str:
     return json.dumps(handle_request(command, json.loads(spec_json)))
 
 
-def write_prefixed_line(text: str, frame: str) -> None:
-    """Write one line to standard output. ``frame`` is a prefix that distinguishes it from other output."""
-    sys.stdout.write(f"{frame}{text}\n")
+def write_prefixed_line(text: str, prefix: str) -> None:
+    """Write one line to standard output. ``prefix`` is a prefix that distinguishes it from other output."""
+    sys.stdout.write(f"{prefix}{text}\n")
     sys.stdout.flush()

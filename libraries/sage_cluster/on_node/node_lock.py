@@ -90,10 +90,10 @@ def hold_node_lock(temp_dir: str, node: str = "") -> Iterator[None]:
     A process takes the lock by giving itself a special process name; see proc_pid_comm(5). Such a lock needs no file
     and disappears with the process. Processes of other users are ignored, so that they cannot interfere.
     """
-    if _controller_is_gone():
+    if _is_controller_disconnected():
         raise NodeBusyError("the controller of this command is gone; nothing was done")
     original_process_name = PROCESS_NAME_FILE.read_text(errors="replace").strip()
-    lock_name = _make_lock_name(temp_dir, node)
+    lock_name = _make_lock_process_name(temp_dir, node)
     PROCESS_NAME_FILE.write_text(lock_name)
     try:
         _kill_older_lock_holders(lock_name, temp_dir)
@@ -144,7 +144,7 @@ def _get_start_time_sort_key(process: ProcessStat | None) -> tuple[int, int]:
     return (process.start, process.pid) if process else (0, 0)
 
 
-def _controller_is_gone() -> bool:
+def _is_controller_disconnected() -> bool:
     """Return whether the controller has disconnected.
 
     When the SSH connection ends, sshd closes the other end of this process's standard output.
@@ -159,7 +159,7 @@ def is_used_by_another_node(temp_dir: str, node: str) -> bool:
 
     That can happen if two nodes are configured with the same machine and the same directory.
     """
-    lock_name = _make_lock_name(temp_dir, node)
+    lock_name = _make_lock_process_name(temp_dir, node)
     return any(
         process.command[:LOCK_NAME_PREFIX_LENGTH] == lock_name[:LOCK_NAME_PREFIX_LENGTH]
         and process.command != lock_name
@@ -187,7 +187,7 @@ def _get_network_namespace(pid: int) -> str:
         return ""  # The process has exited or belongs to another user.
 
 
-def _make_lock_name(temp_dir: str, node: str = "") -> str:
+def _make_lock_process_name(temp_dir: str, node: str = "") -> str:
     """Return the process name that identifies a holder of the node lock.
 
     The name contains checksums of ``temp_dir`` and ``node``, because the kernel allows only 15 characters.

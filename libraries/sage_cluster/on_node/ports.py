@@ -49,11 +49,11 @@ def join_host_port(address: str, port: int) -> str:
     return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 
 
-def diagnose_raylet_connection(raylet: RayletEndpoint, source: str) -> str:
+def diagnose_raylet_connection(raylet: RayletEndpoint, source_address: str) -> str:
     """Test the connections from this node to Ray's ports on another node.
 
-    Returns an error message, or "" if all ports are reachable. ``source`` is this node's address, and appears in the
-    message.
+    Returns an error message, or "" if all ports are reachable. ``source_address`` is this node's address, and appears
+    in the message.
 
     One of the ports for worker processes is tested too, because nodes exchange objects through them. That port may have
     no listener yet, so it passes the test even if the connection is refused.
@@ -63,36 +63,38 @@ def diagnose_raylet_connection(raylet: RayletEndpoint, source: str) -> str:
         problem = get_connection_error(address, port, CONNECT_TIMEOUT_SECONDS)
         if problem == os.strerror(errno.ENETUNREACH):
             return (
-                f"Ray's packets do not pass from {source} to {address}, as there is no route; add one, or set the "
+                f"Ray's packets do not pass from {source_address} to {address}, as there is no route; add one, "
+                "or set the "
                 "bind_host of both nodes to addresses in a common network"
             )
         if problem and not (port == worker_port and problem == os.strerror(errno.ECONNREFUSED)):
             return (
-                f"Ray's packets do not pass from {source} to port {port} of {address}: {problem}; let {address} accept "
-                f"all TCP from {source}, such as by 'ufw allow proto tcp from {source}' there"
+                f"Ray's packets do not pass from {source_address} to port {port} of {address}: {problem}; "
+                f"let {address} accept "
+                f"all TCP from {source_address}, such as by 'ufw allow proto tcp from {source_address}' there"
             )
     return ""
 
 
-def find_unreachable_raylets(raylets: Sequence[RayletEndpoint], source: str) -> dict[str, str]:
+def find_unreachable_raylets(raylets: Sequence[RayletEndpoint], source_address: str) -> dict[str, str]:
     """Test the connections to several raylets in parallel.
 
     Returns an error message for each unreachable raylet, keyed by node id.
     """
     import threading
 
-    problems: dict[str, str] = {}
+    problem_by_node_id: dict[str, str] = {}
 
     def check_raylet(raylet: RayletEndpoint) -> None:
-        if problem := diagnose_raylet_connection(raylet, source):
-            problems[raylet["node_id"]] = problem
+        if problem := diagnose_raylet_connection(raylet, source_address):
+            problem_by_node_id[raylet["node_id"]] = problem
 
     threads = [threading.Thread(target=check_raylet, args=(raylet,)) for raylet in raylets]
     for thread in threads:
         thread.start()
     for thread in threads:
         thread.join()
-    return problems
+    return problem_by_node_id
 
 
 def get_connection_error(address: str, port: int, timeout: float) -> str:
@@ -156,7 +158,7 @@ def get_raylet_identity(raylet: Process, sockets: Sequence[ListeningSocket] = ()
 
 
 def _describe_listener(port: int) -> str:
-    inodes = {inode for number, inode, _ in read_listening_sockets() if number == port}
+    inodes = {inode for listening_port, inode, _ in read_listening_sockets() if listening_port == port}
     for process in list_all_processes():
         if not inodes.isdisjoint(_get_socket_inodes(process.pid)):
             argv = read_proc_strings(process.pid, "cmdline")

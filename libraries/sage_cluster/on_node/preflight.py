@@ -37,7 +37,7 @@ from sage_cluster.on_node.sessions import (
     check_no_foreign_ray,
     describe_user,
     find_own_and_foreign_processes,
-    is_owned_by_user,
+    is_owned_by_current_user,
     list_readable_processes,
 )
 from sage_cluster.on_node.versions import check_versions
@@ -183,7 +183,7 @@ def restrict_directory_permissions(temp_dir: str) -> None:
     Ray makes the directory world-writable, which would let anyone replace a session directory in it.
     """
     mode = Path(temp_dir).stat().st_mode & 0o7777
-    if mode & GROUP_OTHER_WRITE_BITS and is_owned_by_user(Path(temp_dir).resolve()):
+    if mode & GROUP_OTHER_WRITE_BITS and is_owned_by_current_user(Path(temp_dir).resolve()):
         Path(temp_dir).chmod(mode & ~GROUP_OTHER_WRITE_BITS)
 
 
@@ -224,33 +224,35 @@ def check_ports(spec: StartSpec, environment: RayEnvironment, stopping_processes
         (f"{option} in {spec['role']}.ray_args", get_port_option(spec["ray_args"], option))
         for option in ALL_PORT_OPTIONS
     )
-    required_ports = {key: port for key, port in ports_from_ray_args if port}
+    port_by_setting = {setting_name: port for setting_name, port in ports_from_ray_args if port}
     ports_being_freed = (
         ports.find_listening_ports(process.pid for process in stopping_processes) if stopping_processes else {}
     )
     if spec["role"] == "head":
-        required_ports["head.head_port"] = spec["head_port"]
+        port_by_setting["head.head_port"] = spec["head_port"]
         if spec["dashboard"]:
-            required_ports["head.dashboard_port"] = spec["dashboard_port"]
+            port_by_setting["head.dashboard_port"] = spec["dashboard_port"]
         if get_option_value(spec["ray_args"], CLIENT_PORT_OPTION) is None:
             configured_port = spec["ray_client_server_port"]
             client_port = configured_port or DEFAULT_PORT_BY_OPTION[CLIENT_PORT_OPTION]
             if (
                 configured_port or not (client_port in ports_being_freed or _is_port_free(client_port))
             ) and _supports_ray_client(environment):
-                required_ports["head.ray_client_server_port"] = client_port
+                port_by_setting["head.ray_client_server_port"] = client_port
             elif configured_port:
                 raise StartError(
                     f"head.ray_client_server_port is {configured_port}, but the Ray here has no server for its client; "
                     "install 'ray[client]', or remove that key"
                 )
-    for key, port in required_ports.items():
+    for setting_name, port in port_by_setting.items():
         try:
-            holder = "" if port in ports_being_freed else ports.describe_port_owner(port)
+            port_owner = "" if port in ports_being_freed else ports.describe_port_owner(port)
         except PermissionError as error:
-            raise StartError(f"port {port} ({key}) is for root alone; configure one from 1024") from error
-        if holder:
-            raise StartError(f"port {port} ({key}) is taken by {holder}; stop it or configure another {key}")
+            raise StartError(f"port {port} ({setting_name}) is for root alone; configure one from 1024") from error
+        if port_owner:
+            raise StartError(
+                f"port {port} ({setting_name}) is taken by {port_owner}; stop it or configure another {setting_name}"
+            )
 
 
 def _is_port_free(port: int) -> bool:
@@ -277,10 +279,10 @@ def _check_temp_dir_not_shared(spec: StartSpec, running_processes: list[Process]
     The two nodes would kill each other's Ray processes.
     """
     node_names = {
-        text.removeprefix("--node-name=")
+        argument.removeprefix("--node-name=")
         for process in running_processes
-        for text in process.argv
-        if text.startswith("--node-name=")
+        for argument in process.argv
+        if argument.startswith("--node-name=")
     }
     temp_dir = spec["temp_dir"]
     if node_names and not any(matches_node_name(name, spec) for name in node_names):

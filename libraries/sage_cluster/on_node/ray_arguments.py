@@ -33,8 +33,8 @@ def get_option_value(arguments: Sequence[str], option: str) -> str | None:
 
     Returns "" if the option has no value, and None if the option is absent.
     """
-    for index, text in enumerate(arguments):
-        name, separator, value = text.partition("=")
+    for index, argument in enumerate(arguments):
+        name, separator, value = argument.partition("=")
         if name == option:
             return value if separator else "".join(arguments[index + 1 : index + 2])
     return None
@@ -64,11 +64,12 @@ def get_gpu_count_error(num_gpus: int | None, arguments: Sequence[str], environ:
     visible_devices = environ.get("CUDA_VISIBLE_DEVICES")
     if visible_devices is None or "$" in visible_devices:
         return ""
-    count = 0 if visible_devices in ("", "NoDevFiles") else len(visible_devices.split(","))
-    if requested_gpus <= count:
+    visible_gpu_count = 0 if visible_devices in ("", "NoDevFiles") else len(visible_devices.split(","))
+    if requested_gpus <= visible_gpu_count:
         return ""
     return (
-        f"num_gpus is {requested_gpus}, but CUDA_VISIBLE_DEVICES lists {count}; lower num_gpus, or list more GPUs there"
+        f"num_gpus is {requested_gpus}, but CUDA_VISIBLE_DEVICES lists {visible_gpu_count}; lower num_gpus, "
+        "or list more GPUs there"
     )
 
 
@@ -82,10 +83,11 @@ def get_worker_port_warning(num_cpus: int | None, arguments: Sequence[str]) -> s
         get_port_option(arguments, option, default) for option, default in WORKER_PORT_RANGE_DEFAULTS.items()
     )
     port_list = get_option_value(arguments, WORKER_PORT_LIST_OPTION)
-    count = len(set(port_list.split(","))) if port_list else max_port - min_port + 1 if min_port else 0
-    if not 0 < count <= cpus:
+    port_count = len(set(port_list.split(","))) if port_list else max_port - min_port + 1 if min_port else 0
+    if not 0 < port_count <= cpus:
         return ""
     return (
-        f"ray_args allow {count} worker ports for {cpus} CPUs, but each task, actor and driver needs one and waits "
+        f"ray_args allow {port_count} worker ports for {cpus} CPUs, but each task, "
+        "actor and driver needs one and waits "
         f"without it; allow at least {4 * cpus} with {WORKER_PORT_LIST_OPTION if port_list else '--max-worker-port'}"
     )

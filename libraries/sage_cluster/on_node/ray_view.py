@@ -97,7 +97,7 @@ def query_ray_nodes(
 
     def try_query() -> list[RayNodeInfo] | RayDoesNotAnswerError:
         try:
-            return _query_nodes(spec, address)
+            return _query_nodes_with_fallbacks(spec, address)
         except RayDoesNotAnswerError as error:
             return error
 
@@ -128,8 +128,10 @@ def query_dashboard(spec: NodeSpec, address: str) -> DashboardStatus:
     host, port, attempt_timeout = get_dashboard_host(spec, address), spec["dashboard_port"], _get_query_timeout(spec)
     url = f"http://{join_host_port(host, port)}"
     try:
-        version = json.loads(http_get(host, port, "/api/version", attempt_timeout, read_stored_token(spec["temp_dir"])))
-        return {"url": url, "ray_version": version["ray_version"], "session": version["session_name"]}
+        version_response = json.loads(
+            http_get(host, port, "/api/version", attempt_timeout, read_stored_token(spec["temp_dir"]))
+        )
+        return {"url": url, "ray_version": version_response["ray_version"], "session": version_response["session_name"]}
     except DASHBOARD_QUERY_ERRORS as error:
         return {"url": url, "problem": f"{type(error).__name__}: {error}"}
 
@@ -202,14 +204,14 @@ def _unregister_nodes(spec: StartSpec, node_ids: Sequence[str]) -> None:
     )
 
 
-def _query_nodes(spec: NodeSpec, address: str) -> list[RayNodeInfo]:
-    problem = "the dashboard is off"
+def _query_nodes_with_fallbacks(spec: NodeSpec, address: str) -> list[RayNodeInfo]:
+    dashboard_problem = "the dashboard is off"
     deadline = time.monotonic() + 2.5 * _get_query_timeout(spec)  # leave some of the timeout for sending the answer
     if spec["dashboard"]:
         try:
             return _query_state_api(spec, address)
         except DASHBOARD_QUERY_ERRORS as error:
-            problem = f"state API: {type(error).__name__}: {error}"
+            dashboard_problem = f"state API: {type(error).__name__}: {error}"
     from sage_cluster.on_node.environment import environment_of
 
     # The head may need its Ray installation to drain workers. Report a wrong ray_command now, before a worker joins.
@@ -217,21 +219,23 @@ def _query_nodes(spec: NodeSpec, address: str) -> list[RayNodeInfo]:
     try:
         return list_nodes(address, spec["head_port"], _get_query_timeout(spec), read_stored_token(spec["temp_dir"]))
     except socket.timeout as error:  # not yet a TimeoutError in Python 3.9
-        raise RayDoesNotAnswerError(f"{problem}; GCS: no answer within {_get_query_timeout(spec):.0f} s") from error
+        raise RayDoesNotAnswerError(
+            f"{dashboard_problem}; GCS: no answer within {_get_query_timeout(spec):.0f} s"
+        ) from error
     except (OSError, ValueError):
         pass
     try:
-        seconds = deadline - time.monotonic()
+        remaining_seconds = deadline - time.monotonic()
         response = _run_in_ray_python(
             spec,
-            seconds,
+            remaining_seconds,
             QUERY_GCS_PROGRAM,
             join_host_port(address, spec["head_port"]),
             str(_get_query_timeout(spec)),
         )
         return list(json.loads(response.splitlines()[-1]))
     except (RayDoesNotAnswerError, ValueError, IndexError) as error:
-        raise RayDoesNotAnswerError(f"{problem}; GCS: {error}") from error
+        raise RayDoesNotAnswerError(f"{dashboard_problem}; GCS: {error}") from error
 
 
 def _get_query_timeout(spec: NodeSpec) -> float:

@@ -22,13 +22,13 @@ def get_raylet_health(temp_dir: str, raylet: Process | None) -> str:
         return "none"
     if raylet.state == "T":
         return "hung"
-    return FILES_MISSING_STATUS if has_missing_session_files(raylet) else _query_agent_health(temp_dir, raylet)
+    return FILES_MISSING_STATUS if has_missing_session_files(raylet) else _query_health_through_agent(temp_dir, raylet)
 
 
-def _query_agent_health(temp_dir: str, raylet: Process) -> str:
-    session = raylet.external_session or f"{temp_dir}/{raylet.session}"
+def _query_health_through_agent(temp_dir: str, raylet: Process) -> str:
+    session_dir = raylet.external_session_dir or f"{temp_dir}/{raylet.session}"
     try:
-        with open(f"{session}/dashboard_agent_listen_port_{raylet.node_id}") as file:
+        with open(f"{session_dir}/dashboard_agent_listen_port_{raylet.node_id}") as file:
             port = int(file.read())
     except (OSError, ValueError):
         return "unknown"
@@ -36,10 +36,10 @@ def _query_agent_health(temp_dir: str, raylet: Process) -> str:
         http_get(raylet.address, port, "/api/local_raylet_healthz", HEALTH_TIMEOUT_SECONDS)
     except (TimeoutError, socket.timeout):  # these differ in Python 3.9
         # The agent blocks while it starts a job. On a slow machine, that takes longer than the supervisor allows.
-        is_suspended = any(
+        is_agent_suspended = any(
             process.role == "agent" and process.state == "T" for process in find_session_processes(temp_dir)
         )
-        return "ok" if not is_suspended and _is_responsive(raylet) else "hung"
+        return "ok" if not is_agent_suspended and _is_responsive(raylet) else "hung"
     except ValueError:
         return "hung"
     except OSError:

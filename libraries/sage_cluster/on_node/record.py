@@ -105,8 +105,8 @@ def _add_config_to_record(
     controller's copy. Pass None to add only the checksum.
     """
     definition = _read_versioned_entries(spec, CLUSTER_DEFINITION_KEY)
-    record["definition_tag"] = tag = intent.compute_entries_checksum(definition)
-    if controller_checksum not in (None, tag):
+    record["definition_tag"] = local_checksum = intent.compute_entries_checksum(definition)
+    if controller_checksum not in (None, local_checksum):
         record["definition"] = intent.pack_entries(definition)
     return record
 
@@ -151,7 +151,7 @@ def _apply_lease_request(leases: dict[str, Any], request: LeaseRequest) -> str:
         "note": request["note"],
         "is_awaited": bool(lease and is_holder and lease["is_awaited"]),
         "boot": _read_boot_id(),
-        "renewed": _get_uptime(),
+        "renewed": _get_uptime_seconds(),
     }
     return "kept" if is_holder else "taken"
 
@@ -167,7 +167,7 @@ def _build_record(entries: intent.VersionedEntries, leases: dict[str, Any]) -> S
 
 def _get_lease_state(lease: dict[str, Any]) -> LeaseState:
     is_same_boot = lease["boot"] == _read_boot_id()
-    age = _get_uptime() - (lease["renewed"] if is_same_boot else 0.0)
+    age = _get_uptime_seconds() - (lease["renewed"] if is_same_boot else 0.0)
     return {
         "holder": lease["holder"],
         "age": age,
@@ -184,11 +184,11 @@ def _is_head_running_despite_stop(spec: NodeSpec, entries: intent.VersionedEntri
 
     That happens if an operator's stop command never reached the node.
     """
-    clock, step, value, _ = intent.get_node_entry(entries, spec["name"])
+    clock, step, desired_state, _ = intent.get_node_entry(entries, spec["name"])
     if (
         spec["role"] != "head"
-        or value != intent.INTENT_STOPPED
-        or any(version >= [clock, step] for version in stop_mark.list_stop_timestamps(spec))
+        or desired_state != intent.INTENT_STOPPED
+        or any(stop_timestamp >= [clock, step] for stop_timestamp in stop_mark.list_stop_timestamps(spec))
     ):
         return False
     return any(process.role == "gcs" for process in find_session_processes(spec["temp_dir"]))
@@ -199,5 +199,5 @@ def _read_boot_id() -> str:
         return file.read().strip()
 
 
-def _get_uptime() -> float:
+def _get_uptime_seconds() -> float:
     return time.clock_gettime(time.CLOCK_BOOTTIME)

@@ -37,9 +37,10 @@ def increase_open_file_limit() -> None:
 
 def check_resources(spec: StartSpec, environment: RayEnvironment) -> None:
     """Raise StartError if `ray start` would reject the configured object store size or number of GPUs."""
-    if (size := spec["object_store_memory"]) and size < MIN_OBJECT_STORE_BYTES:
+    if (object_store_bytes := spec["object_store_memory"]) and object_store_bytes < MIN_OBJECT_STORE_BYTES:
         raise StartError(
-            f"object_store_memory is {size} bytes, and Ray needs {MIN_OBJECT_STORE_BYTES}; set 75 MiB or more"
+            f"object_store_memory is {object_store_bytes} bytes, and Ray needs {MIN_OBJECT_STORE_BYTES}; "
+            "set 75 MiB or more"
         )
     problem = get_gpu_count_error(spec["num_gpus"], spec["ray_args"], {**os.environ, **environment.environ})
     # Conda's activation may change CUDA_VISIBLE_DEVICES, and AMD GPUs use another variable. Leave those cases to Ray.
@@ -88,13 +89,14 @@ def _get_gpu_warning(spec: StartSpec) -> str:
     if not (num_gpus := get_resource_amount(spec["num_gpus"], spec["ray_args"], "--num-gpus")):
         return ""
     devices = os.listdir(DEVICE_DIR)
-    count = sum(bool(re.fullmatch(r"nvidia\d+", name)) for name in devices)
-    can_count_gpus = count or not any(
+    gpu_device_count = sum(bool(re.fullmatch(r"nvidia\d+", name)) for name in devices)
+    can_count_gpus = gpu_device_count or not any(
         os.path.exists(f"{DEVICE_DIR}/{name}") for name in ("kfd", "dxg", "dri/renderD128")
     )
-    if num_gpus <= count or not can_count_gpus:
+    if num_gpus <= gpu_device_count or not can_count_gpus:
         return ""
     return (
-        f"num_gpus is {num_gpus}, but this node has {count} GPU devices, so tasks may get GPUs that do not exist; "
+        f"num_gpus is {num_gpus}, but this node has {gpu_device_count} GPU devices, "
+        "so tasks may get GPUs that do not exist; "
         "check the driver (nvidia-smi), or lower num_gpus"
     )

@@ -34,8 +34,8 @@ class RayRestClient:
 
     def __init__(self, spec: NodeSpec, raylet: Process, timeout: float) -> None:
         self.node_id = raylet.node_id
-        self.head_id = raylet.node_id[:12]
-        self.was_changed = False
+        self.short_head_node_id = raylet.node_id[:12]
+        self.has_changed_jobs_or_apps = False
         self._endpoint = get_dashboard_host(spec, raylet.address), spec["dashboard_port"]
         self._timeout = timeout
         self._headers = {"User-Agent": USER_AGENT, "Content-Type": "application/json"}
@@ -61,7 +61,7 @@ class RayRestClient:
             ):
                 return None
             if response.status == HTTP_OK:
-                self.was_changed |= method != "GET" and not path.startswith(PACKAGES_API_PATH)
+                self.has_changed_jobs_or_apps |= method != "GET" and not path.startswith(PACKAGES_API_PATH)
                 return json.loads(text) if text else None
         except (OSError, HTTPException, ValueError) as error:
             raise WorkError(
@@ -90,17 +90,21 @@ class RayRestClient:
         current_head_runs = [
             job
             for job in self.call("GET", JOBS_API_PATH)
-            if (job.get("metadata") or {}).get("sage_head") == self.head_id
+            if (job.get("metadata") or {}).get("sage_head") == self.short_head_node_id
         ]
         return sorted(current_head_runs, key=get_run_number)
 
-    def fetch_latest_job_runs(self, runs: list[str] | None) -> dict[str, dict[str, Any]]:
+    def fetch_latest_job_runs(self, submission_ids: list[str] | None) -> dict[str, dict[str, Any]]:
         """Return the latest run of each configured job, keyed by job identifier.
 
-        Pass the submission ids as ``runs`` if they are known. Otherwise Ray's whole job list is fetched, which is not
-        paginated and takes seconds after thousands of jobs.
+        Pass the submission ids as ``submission_ids`` if they are known. Otherwise Ray's whole job list is fetched,
+        which is not paginated and takes seconds after thousands of jobs.
         """
-        jobs = self.fetch_job_runs() if runs is None else [self.call("GET", f"{JOBS_API_PATH}{run}") for run in runs]
+        jobs = (
+            self.fetch_job_runs()
+            if submission_ids is None
+            else [self.call("GET", f"{JOBS_API_PATH}{run}") for run in submission_ids]
+        )
         return {job["metadata"]["sage_job"]: job for job in jobs if job}
 
 

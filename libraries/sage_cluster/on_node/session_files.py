@@ -17,7 +17,7 @@ from sage_cluster.on_node.sessions import (
     DASHBOARD_COMMAND_FILE,
     Process,
     find_session_symlinks,
-    is_owned_by_user,
+    is_owned_by_current_user,
     list_readable_processes,
 )
 
@@ -52,17 +52,17 @@ def list_session_log_dirs(temp_dir: str) -> list[Path]:
     ]
 
 
-def create_session_symlinks(temp_dir: str, session: str) -> None:
+def create_session_symlinks(temp_dir: str, session_dir: str) -> None:
     """Create symlinks in ``temp_dir`` to a Ray session directory that is located elsewhere.
 
     The session directory is created if it does not exist yet. Raises OSError.
     """
-    marker_path = _get_in_use_marker_path(temp_dir, Path(session))
+    marker_path = _get_in_use_marker_path(temp_dir, Path(session_dir))
     marker_path.parent.mkdir(parents=True, exist_ok=True)
     marker_path.touch()
-    for name in (os.path.basename(session), LATEST_SESSION_LINK):
+    for name in (os.path.basename(session_dir), LATEST_SESSION_LINK):
         Path(temp_dir, name).unlink(missing_ok=True)
-        Path(temp_dir, name).symlink_to(session)
+        Path(temp_dir, name).symlink_to(session_dir)
 
 
 def symlink_external_session_dirs(temp_dir: str, processes: Sequence[Process]) -> None:
@@ -71,7 +71,7 @@ def symlink_external_session_dirs(temp_dir: str, processes: Sequence[Process]) -
     A session directory is external if it is outside ``temp_dir``. The symlinks can be missing if an earlier version of
     sage-cluster-lab started Ray.
     """
-    for session in {process.external_session for process in processes} - {
+    for session in {process.external_session_dir for process in processes} - {
         "",
         *find_session_symlinks(temp_dir).values(),
     }:
@@ -80,12 +80,12 @@ def symlink_external_session_dirs(temp_dir: str, processes: Sequence[Process]) -
                 create_session_symlinks(temp_dir, session)
 
 
-def _get_in_use_marker_path(temp_dir: str, session: Path) -> Path:
-    return session / IN_USE_MARKERS_DIR_NAME / f"{zlib.crc32(os.fsencode(os.path.normpath(temp_dir))):08x}"
+def _get_in_use_marker_path(temp_dir: str, session_dir: Path) -> Path:
+    return session_dir / IN_USE_MARKERS_DIR_NAME / f"{zlib.crc32(os.fsencode(os.path.normpath(temp_dir))):08x}"
 
 
 def _is_owned_directory(path: Path) -> bool:
-    return is_owned_by_user(path) and path.is_dir() and not path.is_symlink()
+    return is_owned_by_current_user(path) and path.is_dir() and not path.is_symlink()
 
 
 def _find_owned_directories(parent_dir: str, pattern: str) -> list[Path]:
@@ -137,22 +137,22 @@ def remove_sessions(temp_dir: str, log_dir: str, keep_count: int, limits: LogLim
 def _remove_ray_discovery_files(directory: Path) -> None:
     for name in (LATEST_SESSION_LINK, "ray_current_cluster", "prom_metrics_service_discovery.json"):
         leftover = directory / name
-        if is_owned_by_user(leftover) and (leftover.is_symlink() or leftover.is_file()):
+        if is_owned_by_current_user(leftover) and (leftover.is_symlink() or leftover.is_file()):
             with suppress(OSError):
                 leftover.unlink()
 
 
-def _detach_from_shared_session(link: Path, session: Path, should_save_logs: bool) -> bool:
+def _detach_from_shared_session(link: Path, session_dir: Path, should_save_logs: bool) -> bool:
     """Remove the symlink to a shared Ray session directory.
 
     The directory is removed too, unless another node still needs it. Returns whether the directory was removed.
     """
-    marker_path = _get_in_use_marker_path(str(link.parent), session)
-    session_exists = _is_owned_directory(session)
+    marker_path = _get_in_use_marker_path(str(link.parent), session_dir)
+    session_exists = _is_owned_directory(session_dir)
     if session_exists and should_save_logs:
         with suppress(OSError):
             saved_logs = _make_unique_path(link.with_name(f"{SAVED_LOGS_PREFIX}{link.name}"))
-            shutil.copytree(session / "logs", saved_logs, symlinks=True, copy_function=_link_or_copy)
+            shutil.copytree(session_dir / "logs", saved_logs, symlinks=True, copy_function=_link_or_copy)
     try:
         link.unlink()
         if not session_exists:
@@ -163,14 +163,16 @@ def _detach_from_shared_session(link: Path, session: Path, should_save_logs: boo
     except OSError:
         return False
     live_sessions = {
-        process.session for process in list_readable_processes(str(session.parent)) if process.role == "raylet"
+        process.session for process in list_readable_processes(str(session_dir.parent)) if process.role == "raylet"
     }
-    if session.name in live_sessions or (session / "logs" / "gcs_server.out").exists():  # left to the head to remove
+    if (
+        session_dir.name in live_sessions or (session_dir / "logs" / "gcs_server.out").exists()
+    ):  # left to the head to remove
         return False
-    _remove_session_directory(session)
-    if not (session.parent / LATEST_SESSION_LINK).exists():
-        _remove_ray_discovery_files(session.parent)
-    return not session.exists()
+    _remove_session_directory(session_dir)
+    if not (session_dir.parent / LATEST_SESSION_LINK).exists():
+        _remove_ray_discovery_files(session_dir.parent)
+    return not session_dir.exists()
 
 
 def _link_or_copy(source: str, target: str) -> None:
@@ -199,7 +201,7 @@ def _remove_session_directory(directory: Path) -> None:
     except OSError:
         for parent, names, _ in os.walk(directory):
             for path in (Path(parent, name) for name in names):
-                if is_owned_by_user(path) and not path.is_symlink():
+                if is_owned_by_current_user(path) and not path.is_symlink():
                     with suppress(OSError):
                         path.chmod(stat.S_IRWXU)
         shutil.rmtree(directory, ignore_errors=True)
@@ -254,5 +256,5 @@ def _make_unique_path(path: Path) -> Path:
     existing_names = sorted(sibling.name for sibling in path.parent.glob(f"{path.name}*"))
     if not existing_names:
         return path
-    number = existing_names[-1].removeprefix(path.name).lstrip("_")
-    return path.with_name(f"{path.name}_{int(number or 0) + 1:03}")
+    last_suffix = existing_names[-1].removeprefix(path.name).lstrip("_")
+    return path.with_name(f"{path.name}_{int(last_suffix or 0) + 1:03}")

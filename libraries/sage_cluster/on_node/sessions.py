@@ -81,7 +81,7 @@ class Process(ProcessStat):
         self.role = _detect_role(argv)
         self.session = ""
         self.node_temp_dir = get_environ_value(self.environ, TEMP_DIR_VARIABLE)
-        self.external_session = ""
+        self.external_session_dir = ""
         """The session path of a raylet that was started for ``temp_dir`` but keeps its session elsewhere."""
         if self.role != OTHER_ROLE:
             self.session = _find_session_name([options.get(name, "") for name in SESSION_PATH_OPTIONS], temp_dir)
@@ -92,7 +92,7 @@ class Process(ProcessStat):
         if self.role == "raylet" and not self.session and is_started_for_this_node:
             path = options.get("--session-dir", "")
             self.session = _find_session_name([path], os.path.dirname(path))
-            self.external_session = path if self.session else ""
+            self.external_session_dir = path if self.session else ""
         if self.role == "agent" and not self.session:
             self.session = _find_session_name(list_open_files(self.pid), os.path.realpath(temp_dir))
         self.node_id = options.get("--node-id", "")
@@ -174,7 +174,7 @@ def find_session_symlinks(temp_dir: str) -> dict[str, str]:
     with suppress(OSError):
         for name in sorted(os.listdir(temp_dir)):
             path = os.path.join(temp_dir, name)
-            if name.startswith("session_2") and os.path.islink(path) and is_owned_by_user(path):
+            if name.startswith("session_2") and os.path.islink(path) and is_owned_by_current_user(path):
                 links[path] = os.readlink(path)
     return {path: target for path, target in links.items() if os.path.basename(target) == os.path.basename(path)}
 
@@ -206,7 +206,7 @@ def describe_user(uid: int) -> str:
         return str(uid)
 
 
-def is_owned_by_user(path: str | os.PathLike[str]) -> bool:
+def is_owned_by_current_user(path: str | os.PathLike[str]) -> bool:
     """Return whether the path exists and belongs to this user. Symlinks are not followed."""
     try:
         return os.lstat(path).st_uid == os.geteuid()

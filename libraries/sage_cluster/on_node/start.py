@@ -143,7 +143,7 @@ def start_head(spec: StartSpec) -> HeadStartResponse:
     seconds_left = max(1.0, deadline - time.monotonic())
     nodes = query_ray_nodes(spec, address, awaited_node_ids=[result["node_id"]], timeout=seconds_left)
 
-    def is_finished(response: DashboardStatus) -> bool:
+    def is_dashboard_up_or_dead(response: DashboardStatus) -> bool:
         return "problem" not in response or all(
             process.role != "dashboard" for process in find_session_processes(spec["temp_dir"])
         )
@@ -151,7 +151,9 @@ def start_head(spec: StartSpec) -> HeadStartResponse:
     # `ray start` normally waits for the dashboard. If the GCS's tables are reused, Ray 2.60 finds the previous
     # dashboard's address there and returns too early.
     dashboard = (
-        wait_until(partial(query_dashboard, spec, address), deadline, is_finished) if spec["dashboard"] else None
+        wait_until(partial(query_dashboard, spec, address), deadline, is_dashboard_up_or_dead)
+        if spec["dashboard"]
+        else None
     )
     warnings = [
         *result.get("warnings", ()),
@@ -267,8 +269,8 @@ def plan_start(spec: StartSpec) -> StartPlan:
     if preflight_result.raylet:
         return {"already_running": True, "address": preflight_result.raylet.address, "ends": [], "command": []}
     preflight.check_directory_creatable(spec["temp_dir"])
-    if head_dir := head_directory.get_inherited_temp_dir(spec, preflight_result.environment):
-        head_directory.check_inherited_temp_dir(head_dir)
+    if inherited_temp_dir := head_directory.get_inherited_temp_dir(spec, preflight_result.environment):
+        head_directory.check_inherited_temp_dir(inherited_temp_dir)
     if spec["head_raylet"]:
         addresses.check_route_to_head(spec)
     elif spec.get("head_network"):
@@ -331,10 +333,10 @@ def build_ray_start_argv(spec: NodeSpec, environment: RayEnvironment, address: s
         command.append(f"--resources={json.dumps(spec['resources'])}")
     if spec["labels"]:
         command.append(f"--labels={','.join(f'{name}={label}' for name, label in spec['labels'].items())}")
-    keepalive = build_keepalive_arguments(
+    keepalive_arguments = build_keepalive_arguments(
         spec.get("keepalive"), spec["ray_args"], {**os.environ, **environment.environ}
     )
-    return [*command, *spec["ray_args"], *keepalive]
+    return [*command, *spec["ray_args"], *keepalive_arguments]
 
 
 def _build_start_command(
@@ -366,21 +368,21 @@ def _get_free_port_arguments(spec: StartSpec, stopping_pids: Collection[int] = (
     They are needed only if another node or process on this machine might use the defaults. The processes in
     ``stopping_pids`` are ignored.
     """
-    port = DEFAULT_PORT_BY_OPTION[AGENT_LISTEN_PORT_OPTION]
+    default_agent_port = DEFAULT_PORT_BY_OPTION[AGENT_LISTEN_PORT_OPTION]
     if not has_other_local_nodes(stopping_pids) and (
-        port in find_listening_ports(set(stopping_pids)) or not describe_port_owner(port)
+        default_agent_port in find_listening_ports(set(stopping_pids)) or not describe_port_owner(default_agent_port)
     ):
         return []
-    options = {
+    port_options_by_override = {
         AGENT_LISTEN_PORT_OPTION: (AGENT_LISTEN_PORT_OPTION,),
         WORKER_PORT_LIST_OPTION: tuple(WORKER_PORT_RANGE_DEFAULTS),
     }
     user_options = {argument.partition("=")[0] for argument in spec["ray_args"]}
     return [
         f"{option}=0"
-        for overriding_option, group in options.items()
-        for option in group
-        if user_options.isdisjoint({overriding_option, *group})
+        for overriding_option, port_options in port_options_by_override.items()
+        for option in port_options
+        if user_options.isdisjoint({overriding_option, *port_options})
     ]
 
 
@@ -406,7 +408,7 @@ def _run_ray_start(
     command: list[str],
     preflight_result: preflight.PreflightResult,
     spec: StartSpec,
-    launcher: PreloadedRayCli | None,
+    preloaded_cli: PreloadedRayCli | None,
     address: str,
 ) -> None:
     temp_dir, deadline = spec["temp_dir"], time.monotonic() + spec["timeout"]
@@ -431,12 +433,14 @@ def _run_ray_start(
     existing_logs = (
         _find_server_logs(temp_dir) if find_session_symlinks(temp_dir) else {}
     )  # These logs belong to other nodes on this machine.
-    if launcher and not launcher.try_send_command(command, environ):
-        launcher.discard()
-        launcher = None
-    with launcher.output if launcher else tempfile.TemporaryFile() as output:
+    if preloaded_cli and not preloaded_cli.try_send_command(command, environ):
+        preloaded_cli.discard()
+        preloaded_cli = None
+    with preloaded_cli.output if preloaded_cli else tempfile.TemporaryFile() as output:
         process = (
-            launcher.process if launcher else _spawn_ray_start(command, preflight_result.environment, environ, output)
+            preloaded_cli.process
+            if preloaded_cli
+            else _spawn_ray_start(command, preflight_result.environment, environ, output)
         )
         _report_stage(spec, STAGE_RAY_START_RUNNING)
         problem = _await_ray_start(process, temp_dir, float(spec["timeout"]), on_raylet_started, existing_logs)
@@ -447,17 +451,17 @@ def _run_ray_start(
         if not problem:
             return
         output.seek(0)
-        text = output.read().decode(errors="replace").strip()
+        output_text = output.read().decode(errors="replace").strip()
     error_lines, log_tails = _read_fatal_log_lines(temp_dir), _read_log_tails(temp_dir)
     force_stop(temp_dir)
     remove_token(temp_dir)
-    error_lines += "".join(f"\n{line}" for line in DASHBOARD_FAILURE_PATTERN.findall(text)[:2])
+    error_lines += "".join(f"\n{line}" for line in DASHBOARD_FAILURE_PATTERN.findall(output_text)[:2])
     if REJECTED_SETTING_PATTERN.search(
-        text + error_lines
+        output_text + error_lines
     ):  # If the check confirms that Ray rejects a setting, the error has no traceback and the start is not retried.
-        check_arguments(spec, preflight_result.environment, command, is_running=False)
+        check_arguments(spec, preflight_result.environment, command, is_ray_running=False)
     raise RayStartFailedError(
-        f"'ray start' {problem}{error_lines}\n{_get_last_lines(text)}{log_tails}", oom_kills_before
+        f"'ray start' {problem}{error_lines}\n{_get_last_lines(output_text)}{log_tails}", oom_kills_before
     )
 
 
@@ -475,9 +479,9 @@ def _spawn_ray_start(
 
 def _report_stage(spec: StartSpec, stage: str) -> None:
     """Send a progress message to the controller, if it asked for progress. A lost connection is ignored."""
-    if frame := spec.get("stage_frame"):
+    if line_prefix := spec.get("stage_frame"):
         with suppress(OSError):
-            write_prefixed_line(stage, frame)
+            write_prefixed_line(stage, line_prefix)
 
 
 def _await_agents(temp_dir: str, deadline: float) -> str:
@@ -487,10 +491,14 @@ def _await_agents(temp_dir: str, deadline: float) -> str:
     """
     raylets = [process for process in find_session_processes(temp_dir) if process.role == "raylet"]
 
-    def is_finished() -> bool:
+    def are_agents_ready_or_raylet_dead() -> bool:
         return all(agent_ports.agents_are_ready(temp_dir, raylet) or not is_alive(raylet) for raylet in raylets)
 
-    return "" if wait_until(is_finished, deadline) else "ended well, but Ray's agents were not ready in time"
+    return (
+        ""
+        if wait_until(are_agents_ready_or_raylet_dead, deadline)
+        else "ended well, but Ray's agents were not ready in time"
+    )
 
 
 def _await_ray_start(
@@ -506,31 +514,31 @@ def _await_ray_start(
     even longer for a dead GCS.
     """
     start_time = time.monotonic()
-    servers: dict[str, Process] = {}
+    server_by_role: dict[str, Process] = {}
     missing_since_by_role: dict[str, float] = {}
     handle = ProcessHandle(process.pid)
     try:
         while not _exits_within(
             process,
             handle,
-            POLL_SECONDS if "raylet" in servers else min(POLL_SECONDS, timeout / POLLS_PER_START_TIMEOUT),
+            POLL_SECONDS if "raylet" in server_by_role else min(POLL_SECONDS, timeout / POLLS_PER_START_TIMEOUT),
         ):
             now = time.monotonic()
             started_roles = {role for log, role in _find_server_logs(temp_dir).items() if log not in existing_logs}
-            live_roles = {role for role, server in servers.items() if is_alive(server)}
+            live_roles = {role for role, server in server_by_role.items() if is_alive(server)}
             if started_roles - live_roles:
-                servers |= {
+                server_by_role |= {
                     candidate.role: candidate
                     for candidate in find_session_processes(temp_dir)
                     if candidate.role in LOG_NAME_BY_SERVER_ROLE
                 }
-                live_roles = {role for role, server in servers.items() if is_alive(server)}
+                live_roles = {role for role, server in server_by_role.items() if is_alive(server)}
                 if "raylet" in live_roles:
-                    on_raylet_started(servers["raylet"])
+                    on_raylet_started(server_by_role["raylet"])
             missing_since_by_role = {role: missing_since_by_role.get(role, now) for role in started_roles - live_roles}
             for role, missing_since in missing_since_by_role.items():
                 if now - missing_since >= (
-                    SERVER_EXIT_GRACE_SECONDS if role in servers else timeout * SPAWN_GRACE_FRACTION_OF_TIMEOUT
+                    SERVER_EXIT_GRACE_SECONDS if role in server_by_role else timeout * SPAWN_GRACE_FRACTION_OF_TIMEOUT
                 ):
                     return _abort_start(process, now - start_time, f": the {DISPLAY_NAME_BY_ROLE[role]} had ended")
             if now - start_time >= timeout:
@@ -547,9 +555,12 @@ def _find_server_logs(temp_dir: str) -> dict[str, str]:
     This includes numbered logs such as raylet.1.out, which Ray creates if several nodes share a session.
     """
     log_dirs = list_session_log_dirs(temp_dir)  # This omits other users' logs, whose servers are unrelated.
-    patterns = {role: name.replace(".", "*.") for role, name in LOG_NAME_BY_SERVER_ROLE.items()}
+    log_glob_by_role = {role: name.replace(".", "*.") for role, name in LOG_NAME_BY_SERVER_ROLE.items()}
     return {
-        str(log): role for log_dir in log_dirs for role, pattern in patterns.items() for log in log_dir.glob(pattern)
+        str(log): role
+        for log_dir in log_dirs
+        for role, pattern in log_glob_by_role.items()
+        for log in log_dir.glob(pattern)
     }
 
 
@@ -559,10 +570,10 @@ def _exits_within(process: subprocess.Popen[bytes], handle: ProcessHandle, secon
     return wait_until(lambda: process.poll() is not None, time.monotonic() + seconds)
 
 
-def _abort_start(process: subprocess.Popen[bytes], seconds: float, reason: str = "") -> str:
+def _abort_start(process: subprocess.Popen[bytes], elapsed_seconds: float, reason: str = "") -> str:
     os.killpg(process.pid, signal.SIGKILL)
     process.wait()
-    return f"gave up after {seconds:.0f} s{reason}"
+    return f"gave up after {elapsed_seconds:.0f} s{reason}"
 
 
 def _read_fatal_log_lines(temp_dir: str) -> str:

@@ -11,7 +11,7 @@ import os
 import zlib
 from contextlib import suppress
 
-from sage_cluster.on_node.sessions import create_private_file, is_owned_by_user
+from sage_cluster.on_node.sessions import create_private_file, is_owned_by_current_user
 
 STATE_ROOT = "~/.sage/state"
 
@@ -23,7 +23,7 @@ def get_state_directory(temp_dir: str) -> str:
 def find_state_path(temp_dir: str, name: str) -> str:
     """Return the path of the state file or directory ``name``, or "" if this user has none."""
     paths = (f"{directory}/{name}" for directory in (temp_dir, get_state_directory(temp_dir)))
-    return next((path for path in paths if is_owned_by_user(path) and not os.path.islink(path)), "")
+    return next((path for path in paths if is_owned_by_current_user(path) and not os.path.islink(path)), "")
 
 
 def write_state_file(temp_dir: str, name: str, text: str) -> str:
@@ -60,7 +60,7 @@ def remove_state_file(temp_dir: str, name: str) -> None:
     Both ``temp_dir`` and the node's state directory are checked. The state directory is deleted too if it is now empty.
     """
     for directory in (temp_dir, get_state_directory(temp_dir)):
-        if is_owned_by_user(f"{directory}/{name}"):
+        if is_owned_by_current_user(f"{directory}/{name}"):
             with suppress(OSError):  # The disk may have become read-only.
                 os.unlink(f"{directory}/{name}")
     with suppress(OSError):

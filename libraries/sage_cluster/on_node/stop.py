@@ -74,9 +74,9 @@ def stop(spec: StopSpec) -> StopResponse:
         ):
             send_signals(process, signal.SIGKILL)
     # Stop the GCS last: the raylet needs it to unregister, and the autoscaler's monitor hangs without it.
-    _terminate([process for process in initial_processes if process.role == "raylet"], deadline)
-    _terminate([process for process in find_session_processes(temp_dir) if process.role != "gcs"], deadline)
-    _terminate(find_session_processes(temp_dir), min(deadline, time.monotonic() + GCS_SHUTDOWN_GRACE_SECONDS))
+    _terminate_and_wait([process for process in initial_processes if process.role == "raylet"], deadline)
+    _terminate_and_wait([process for process in find_session_processes(temp_dir) if process.role != "gcs"], deadline)
+    _terminate_and_wait(find_session_processes(temp_dir), min(deadline, time.monotonic() + GCS_SHUTDOWN_GRACE_SECONDS))
     killed_pids = force_stop(temp_dir)
     survivors, other_user_processes = find_own_and_foreign_processes(temp_dir)
     remaining_pids = [process.pid for process in survivors]
@@ -170,7 +170,7 @@ def _may_be_same_host(host: str, other_host: str) -> bool:
     return len(addresses) == 1 or not all(map(is_routable, addresses))
 
 
-def _terminate(processes: Sequence[ProcessStat], deadline: float) -> None:
+def _terminate_and_wait(processes: Sequence[ProcessStat], deadline: float) -> None:
     for process in processes:
         send_signals(process, signal.SIGTERM, signal.SIGCONT)
     wait_for_exit(processes, deadline)

@@ -36,11 +36,13 @@ def write_stop_marker(spec: NodeSpec) -> None:
     Does nothing if ``spec`` has no ``version`` timestamp. That is the case for a temporary stop, such as the one in a
     restart. Write errors are ignored, so that the node can still be stopped.
     """
-    if version := spec.get("version"):
-        old_timestamps = [old_timestamp for old_timestamp in list_stop_timestamps(spec) if old_timestamp != version]
+    if stop_timestamp := spec.get("version"):
+        old_timestamps = [
+            old_timestamp for old_timestamp in list_stop_timestamps(spec) if old_timestamp != stop_timestamp
+        ]
         with suppress(OSError):
             directory = cluster_files.make_cluster_data_dir(spec)
-            os.close(os.open(_get_marker_path(spec, version), os.O_WRONLY | os.O_CREAT, 0o600))
+            os.close(os.open(_get_marker_path(spec, stop_timestamp), os.O_WRONLY | os.O_CREAT, 0o600))
             for old_timestamp in old_timestamps:
                 os.unlink(_get_marker_path(spec, old_timestamp))
             cluster_files.fsync_directory(directory)
@@ -48,13 +50,13 @@ def write_stop_marker(spec: NodeSpec) -> None:
 
 def check_not_stopped_since_request(spec: NodeSpec) -> None:
     """Raise StoppedMeanwhileError if an operator stopped this node after the start request ``spec`` was made."""
-    version = spec.get("version")
-    if version and any(stop_timestamp > version for stop_timestamp in list_stop_timestamps(spec)):
+    request_timestamp = spec.get("version")
+    if request_timestamp and any(stop_timestamp > request_timestamp for stop_timestamp in list_stop_timestamps(spec)):
         raise StoppedMeanwhileError(
             "an operator stopped this node after this start was decided, so nothing was started; to start it anyway, "
             "stop it once more, then start it"
         )
 
 
-def _get_marker_path(spec: NodeSpec, version: list[int]) -> str:
-    return f"{cluster_files.get_cluster_data_dir(spec)}/{MARKER_FILE_PREFIX}{version[0]}-{version[1]}"
+def _get_marker_path(spec: NodeSpec, stop_timestamp: list[int]) -> str:
+    return f"{cluster_files.get_cluster_data_dir(spec)}/{MARKER_FILE_PREFIX}{stop_timestamp[0]}-{stop_timestamp[1]}"

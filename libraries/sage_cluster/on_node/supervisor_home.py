@@ -62,14 +62,16 @@ def configure_home(spec: ServiceSpec) -> ChangeResponse:
     The contents come from ``spec["env"]``. New host keys are merged with the existing ones. The configuration is
     written last.
     """
-    directory, files = _get_supervisor_directory(spec), dict(spec["env"])
+    directory, content_by_file_name = _get_supervisor_directory(spec), dict(spec["env"])
     try:
         if os.path.exists(f"{directory}/{KNOWN_HOSTS_FILE_NAME}"):
             with open(f"{directory}/{KNOWN_HOSTS_FILE_NAME}") as file:
-                lines = [*file, *files[KNOWN_HOSTS_FILE_NAME].splitlines(keepends=True)]
-            files[KNOWN_HOSTS_FILE_NAME] = "".join({line.partition(" ")[0]: line for line in lines}.values())
+                lines = [*file, *content_by_file_name[KNOWN_HOSTS_FILE_NAME].splitlines(keepends=True)]
+            content_by_file_name[KNOWN_HOSTS_FILE_NAME] = "".join(
+                {line.partition(" ")[0]: line for line in lines}.values()
+            )
         for name in (TOKEN_FILE_NAME, KNOWN_HOSTS_FILE_NAME, CONFIG_FILE_NAME):
-            cluster_files.replace_private_file(f"{directory}/{name}", files[name])
+            cluster_files.replace_private_file(f"{directory}/{name}", content_by_file_name[name])
     except OSError as error:
         raise SupervisorHomeError(f"{directory} cannot be written: {error.strerror}; free some space there") from error
     return {"changed": True}

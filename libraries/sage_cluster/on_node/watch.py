@@ -56,11 +56,11 @@ class RayProcessMonitor:
     def __init__(self, spec: WatchSpec) -> None:
         self._spec = spec
         self._poller = select.poll()
-        self._known: dict[int, Process] = {}
+        self._watched_processes: dict[int, Process] = {}
         """The watched processes, keyed by pidfd or, without one, by negated pid."""
         self._recent_oom_counts = [count_oom_kills()] * OOM_KILL_LOOKBACK_HEARTBEATS
-        self._health = "none"
-        self._nodes: list[RayNodeInfo] | None = None
+        self._raylet_health = "none"
+        self._ray_nodes: list[RayNodeInfo] | None = None
 
     def run(self) -> None:
         """Send heartbeats and report the exits of Ray processes until the controller disconnects."""
@@ -86,7 +86,7 @@ class RayProcessMonitor:
                         self._respawn_dashboard()
                 else:
                     self._report_exit(descriptor)
-            for key in [key for key, process in self._known.items() if key < 0 and not is_alive(process)]:
+            for key in [key for key, process in self._watched_processes.items() if key < 0 and not is_alive(process)]:
                 self._report_exit(key)
             if time.monotonic() - last_poll_time >= POLL_SECONDS:
                 self._watch_new_processes()
@@ -107,12 +107,12 @@ class RayProcessMonitor:
         expected_roles = {"raylet"}
         if self._spec["role"] == "head":
             expected_roles |= {"gcs", "dashboard"} if self._spec["dashboard"] else {"gcs"}
-        if expected_roles <= {process.role for process in self._known.values()}:
+        if expected_roles <= {process.role for process in self._watched_processes.values()}:
             return
         self._spec = resolve_temp_dir(self._spec)  # A restart may move the node out of the old default temp_dir.
-        pids = {process.pid for process in self._known.values()}
+        watched_pids = {process.pid for process in self._watched_processes.values()}
         for process in find_session_processes(self._spec["temp_dir"]):
-            if process.role in WATCHED_ROLES and process.pid not in pids:
+            if process.role in WATCHED_ROLES and process.pid not in watched_pids:
                 try:
                     handle = ProcessHandle(process.pid)
                 except OSError as error:
@@ -122,14 +122,14 @@ class RayProcessMonitor:
                 if not is_alive(process):
                     handle.close()
                     continue
-                self._known[-process.pid if handle.descriptor is None else handle.descriptor] = process
+                self._watched_processes[-process.pid if handle.descriptor is None else handle.descriptor] = process
                 if handle.descriptor is not None:
                     self._poller.register(handle.descriptor, select.POLLIN)
                 if process.role == "dashboard":
                     self._save_dashboard_command(process)
 
     def _report_exit(self, descriptor: int) -> None:
-        process = self._known.pop(descriptor)
+        process = self._watched_processes.pop(descriptor)
         if descriptor >= 0:
             self._poller.unregister(descriptor)
             os.close(descriptor)
@@ -153,7 +153,7 @@ class RayProcessMonitor:
     def _respawn_dashboard(self) -> None:
         """Restart a dead dashboard with its saved command line and environment, so it logs to the same files."""
         path = state_files.find_state_path(self._spec["temp_dir"], DASHBOARD_COMMAND_FILE)
-        if path and all(process.role != "dashboard" for process in self._known.values()):
+        if path and all(process.role != "dashboard" for process in self._watched_processes.values()):
             try:
                 with open(path) as file:
                     argv, environ = json.load(file)
@@ -170,19 +170,19 @@ class RayProcessMonitor:
             self._watch_new_processes()
 
     def _build_heartbeat(self) -> Heartbeat:
-        raylet = next((process for process in self._known.values() if process.role == "raylet"), None)
-        stopped_roles = [
+        raylet = next((process for process in self._watched_processes.values() if process.role == "raylet"), None)
+        suspended_roles = [
             process.role
-            for process in self._known.values()
+            for process in self._watched_processes.values()
             if (current_stat := read_process_stat(process.pid)) and current_stat.state == "T"
         ]
         return {
-            "running": sorted(process.role for process in self._known.values()),
-            "stopped": stopped_roles,
-            "health": self._health,
+            "running": sorted(process.role for process in self._watched_processes.values()),
+            "stopped": suspended_roles,
+            "health": self._raylet_health,
             "node_id": raylet.node_id if raylet else "",
             "session": raylet.session if raylet else "",
-            "nodes": self._nodes,
+            "nodes": self._ray_nodes,
             "dashboard_wanted": self._spec["role"] == "head" and self._spec["dashboard"],
         }
 
@@ -196,18 +196,18 @@ class RayProcessMonitor:
             time.sleep(max(MIN_QUERY_INTERVAL_SECONDS, self._spec["heartbeat_interval"]))
 
     def _refresh_health_and_nodes(self) -> None:
-        processes = list(self._known.values())
+        processes = list(self._watched_processes.values())
         raylet = next((process for process in processes if process.role == "raylet"), None)
         if raylet and (current_stat := read_process_stat(raylet.pid)):
             raylet.state = current_stat.state  # the raylet may have resumed since it was found suspended
-        self._health = get_raylet_health(self._spec["temp_dir"], raylet)
+        self._raylet_health = get_raylet_health(self._spec["temp_dir"], raylet)
         gcs = next((process for process in processes if process.role == "gcs"), None)
         # Without a working dashboard, each query would start a Python process, which is slow on a busy head. Workers
         # that joined meanwhile would be missing from the last result, and the supervisor would kill them.
         has_dashboard = any(
             process.role == "dashboard" and DISABLE_FRONTEND_FLAG not in process.argv for process in processes
         )
-        self._nodes = self._query_ray_nodes(gcs) if gcs and self._spec["dashboard"] and has_dashboard else None
+        self._ray_nodes = self._query_ray_nodes(gcs) if gcs and self._spec["dashboard"] and has_dashboard else None
 
     def _query_ray_nodes(self, gcs: Process) -> list[RayNodeInfo] | None:
         try:

@@ -91,7 +91,7 @@ def apply_work(spec: ApplyWorkSpec) -> WorkStatusResponse:
         if previous_work and replace_paths_with_uploads(previous_work, stored_state.get("declared")):
             previous_work = None  # The previous work's uploads were lost with the former head.
         last_good_work = (stored_state.get("working") if is_previous_work_running else None) or previous_work
-        runs = _replace_jobs_and_apps_or_revert(
+        submission_ids = _replace_jobs_and_apps_or_revert(
             spec,
             ray_api,
             declared_work,
@@ -99,22 +99,22 @@ def apply_work(spec: ApplyWorkSpec) -> WorkStatusResponse:
             last_good_work,
             is_previous_work_running=is_previous_work_running,
         )
-    rows = _wait_for_jobs_and_apps(spec, ray_api, declared_work, runs)
+    status_rows = _wait_for_jobs_and_apps(spec, ray_api, declared_work, submission_ids)
     failed_row = (
-        _find_failed_job_or_app(ray_api, rows, runs, declared_work, last_good_work)
+        _find_failed_job_or_app(ray_api, status_rows, submission_ids, declared_work, last_good_work)
         if last_good_work and any(last_good_work.values())
         else None
     )
     with lock_work_config_file(spec) as stored_state:
         if stored_state.get("declared") != declared_work:  # this call's controller is gone, and another has taken over
-            return {"work": rows}
+            return {"work": status_rows}
         if not (failed_row and last_good_work):
-            if all(row["state"] not in TRANSITIONAL_JOB_AND_APP_STATES for row in rows):
-                _save_accepted_work_config(spec, ray_api, declared_work, runs)
+            if all(row["state"] not in TRANSITIONAL_JOB_AND_APP_STATES for row in status_rows):
+                _save_accepted_work_config(spec, ray_api, declared_work, submission_ids)
                 remove_unused_packages(spec, raylet.address, declared_work, previous_work)
-            return {"work": rows}
-        runs = _replace_jobs_and_apps(spec, ray_api, last_good_work, declared_work)
-    _wait_for_jobs_and_apps(spec, ray_api, last_good_work, runs)
+            return {"work": status_rows}
+        submission_ids = _replace_jobs_and_apps(spec, ray_api, last_good_work, declared_work)
+    _wait_for_jobs_and_apps(spec, ray_api, last_good_work, submission_ids)
     failed_item = f"{failed_row['kind']} {failed_row['name']}"
     raise WorkError(
         f"Ray could not start {failed_item}: {failed_row['message']}\ncorrect it; {PREVIOUS_WORK_KEPT_MESSAGE}"
@@ -144,13 +144,13 @@ def _replace_jobs_and_apps_or_revert(
     except WorkError as error:
         if previous_work == declared_work:
             raise
-        if ray_api.was_changed or (previous_work and not is_previous_work_running):
+        if ray_api.has_changed_jobs_or_apps or (previous_work and not is_previous_work_running):
             try:
                 _replace_jobs_and_apps(
                     spec,
                     ray_api,
                     previous_work or {"serve": None, "jobs": {}},
-                    declared_work if ray_api.was_changed else None,
+                    declared_work if ray_api.has_changed_jobs_or_apps else None,
                 )
             except WorkError as revert_error:
                 raise WorkError(f"{error}\nthe previous work was not restored either: {revert_error}") from revert_error
@@ -175,9 +175,9 @@ def _replace_jobs_and_apps(
         ray_api.call("PUT", SERVE_API_PATH, declared_work["serve"])
     elif current_work and current_work["serve"] and ray_api.fetch_applications():
         ray_api.call("PUT", SERVE_API_PATH, {"applications": []})
-    runs = _reconcile_jobs(spec, ray_api, declared_work["jobs"], time.monotonic() + spec["timeout"])
-    _save_accepted_work_config(spec, ray_api, declared_work, runs, last_good_work)
-    return runs
+    submission_ids = _reconcile_jobs(spec, ray_api, declared_work["jobs"], time.monotonic() + spec["timeout"])
+    _save_accepted_work_config(spec, ray_api, declared_work, submission_ids, last_good_work)
+    return submission_ids
 
 
 def _check_serve_startup_options(
@@ -193,21 +193,24 @@ def _check_serve_startup_options(
 
 
 def _wait_for_jobs_and_apps(
-    spec: ApplyWorkSpec, ray_api: RayRestClient, declared_work: WorkConfig, runs: list[str]
+    spec: ApplyWorkSpec, ray_api: RayRestClient, declared_work: WorkConfig, submission_ids: list[str]
 ) -> list[WorkStatusRow]:
     def is_settled(rows: list[WorkStatusRow]) -> bool:
         return all(row["state"] not in TRANSITIONAL_JOB_AND_APP_STATES for row in rows)
 
     deadline = time.monotonic() + spec["timeout"]
     return wait_until(
-        lambda: _build_status_rows(spec, ray_api, declared_work, runs), deadline, is_settled, interval=POLL_SECONDS
+        lambda: _build_status_rows(spec, ray_api, declared_work, submission_ids),
+        deadline,
+        is_settled,
+        interval=POLL_SECONDS,
     )
 
 
 def _find_failed_job_or_app(
     ray_api: RayRestClient,
     rows: list[WorkStatusRow],
-    runs: list[str],
+    submission_ids: list[str],
     declared_work: WorkConfig,
     last_good_work: WorkConfig,
 ) -> WorkStatusRow | None:
@@ -217,15 +220,15 @@ def _find_failed_job_or_app(
     and reports the failure only later.
     """
     new_apps, old_apps = ((work["serve"] or {}).get("applications", ()) for work in (declared_work, last_good_work))
-    failure_keys = {("DEPLOY_FAILED", app.get("name", "default")) for app in new_apps if app not in old_apps}
-    latest_runs = ray_api.fetch_latest_job_runs(runs)
+    failed_state_name_pairs = {("DEPLOY_FAILED", app.get("name", "default")) for app in new_apps if app not in old_apps}
+    latest_runs = ray_api.fetch_latest_job_runs(submission_ids)
     for name, job in declared_work["jobs"].items():
         if (
             job != last_good_work["jobs"].get(name)
             and latest_runs.get(get_job_identity(name, job), {}).get("driver_exit_code") is None
         ):
-            failure_keys.add(("FAILED", name))
-    return next((row for row in rows if (row["state"], row["name"]) in failure_keys), None)
+            failed_state_name_pairs.add(("FAILED", name))
+    return next((row for row in rows if (row["state"], row["name"]) in failed_state_name_pairs), None)
 
 
 @contextmanager
@@ -282,9 +285,9 @@ def _reconcile_jobs(
         states = [run["status"] for run in runs]
         if runs:
             latest_run_id_by_job[identity] = runs[-1]["submission_id"]
-        key = get_job_success_key(identity.rpartition("-")[0], job)
+        success_key = get_job_success_key(identity.rpartition("-")[0], job)
         if (
-            key in succeeded_job_keys
+            success_key in succeeded_job_keys
             or {*ACTIVE_JOB_STATES, "SUCCEEDED"} & set(states)
             or (states and spec["restores"])
         ):
@@ -300,7 +303,7 @@ def _reconcile_jobs(
 
 
 def _build_status_rows(
-    spec: NodeSpec, ray_api: RayRestClient | None, declared_work: dict[str, Any], runs: list[str] | None
+    spec: NodeSpec, ray_api: RayRestClient | None, declared_work: dict[str, Any], submission_ids: list[str] | None
 ) -> list[WorkStatusRow]:
     rows: list[WorkStatusRow] = []
     deployed_apps = ray_api.fetch_applications() if ray_api and declared_work["serve"] else {}
@@ -310,7 +313,7 @@ def _build_status_rows(
         rows.append(
             _build_status_row("application", name, app_status.get("status", "NOT_STARTED"), app_status.get("message"))
         )
-    latest_runs = ray_api.fetch_latest_job_runs(runs) if ray_api and declared_work["jobs"] else {}
+    latest_runs = ray_api.fetch_latest_job_runs(submission_ids) if ray_api and declared_work["jobs"] else {}
     succeeded_job_keys, failures = read_succeeded_job_keys(spec), read_job_failures(spec)
     for name, job in declared_work["jobs"].items():
         run = latest_runs.get(get_job_identity(name, job), {})
@@ -339,7 +342,7 @@ def _save_accepted_work_config(
     spec: NodeSpec,
     ray_api: RayRestClient,
     declared_work: WorkConfig,
-    runs: list[str],
+    submission_ids: list[str],
     last_good_work: WorkConfig | None = None,
 ) -> None:
     """Save the configuration of the jobs and Serve applications that Ray has accepted.
@@ -351,6 +354,6 @@ def _save_accepted_work_config(
         "declared": declared_work,
         "has_serve": bool(declared_work["serve"]),
         "applied_on": ray_api.node_id,
-        "runs": runs,
+        "runs": submission_ids,
     }
     cluster_files.write_json(spec, WORK_CONFIG_FILE_NAME, {**content, "working": last_good_work})

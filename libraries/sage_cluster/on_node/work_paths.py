@@ -22,16 +22,16 @@ that cleanup is case-sensitive, so ``GCS://`` packages stay until sage-cluster d
 class PathReference:
     """A value in a Ray runtime environment that may name a file or directory, such as ``working_dir``.
 
-    The value is ``environment[field]``, or ``environment[field][item]`` if ``item`` is given.
+    The value is ``environment[field]``, or ``environment[field][item]`` if ``index_or_key`` is given.
     """
 
-    def __init__(self, environment: dict[str, Any], field: str, item: int | str | None = None) -> None:
-        self.environment = environment
+    def __init__(self, runtime_env: dict[str, Any], field: str, index_or_key: int | str | None = None) -> None:
+        self.runtime_env = runtime_env
         self.field = field
-        self._container: Any = environment if item is None else environment[field]
-        self._key: Any = field if item is None else item
-        self.value = environment[field] if item is None else environment[field][item]
-        self.is_code = field in ("working_dir", "py_modules")
+        self._container: Any = runtime_env if index_or_key is None else runtime_env[field]
+        self._key: Any = field if index_or_key is None else index_or_key
+        self.value = runtime_env[field] if index_or_key is None else runtime_env[field][index_or_key]
+        self.refers_to_code = field in ("working_dir", "py_modules")
 
     @property
     def is_local(self) -> bool:
@@ -40,7 +40,7 @@ class PathReference:
         Returns False for an absolute path to a requirements file, because Ray reads such a file on the head.
         """
         is_path = isinstance(self.value, str) and "://" not in self.value
-        return is_path and bool(self.value) and (self.is_code or not self.value.startswith("/"))
+        return is_path and bool(self.value) and (self.refers_to_code or not self.value.startswith("/"))
 
     @property
     def package_name(self) -> str:
@@ -58,15 +58,15 @@ def find_path_references(work: dict[str, Any]) -> dict[tuple[str, ...], PathRefe
     Each key is a tuple that locates the setting, such as ``("job", "train", "working_dir")``.
     """
     reference_by_location = {}
-    for location, environment in _iter_runtime_envs(work):
+    for location, runtime_env in _iter_runtime_envs(work):
         for field in ("working_dir", "py_modules", "pip", "uv"):
-            value = _get_value_or_none(environment, field)
+            value = _get_value_or_none(runtime_env, field)
             if field == "py_modules":
                 for index in range(len(value) if isinstance(value, list) else 0):
-                    reference_by_location[(*location, field, str(index))] = PathReference(environment, field, index)
+                    reference_by_location[(*location, field, str(index))] = PathReference(runtime_env, field, index)
             elif value is not None:
                 item = None if _get_value_or_none(value, "packages") is None else "packages"
-                reference_by_location[(*location, field)] = PathReference(environment, field, item)
+                reference_by_location[(*location, field)] = PathReference(runtime_env, field, item)
     return reference_by_location
 
 

@@ -64,7 +64,7 @@ class Journal(CallableJournal):
         self._rotated_path = paths.rotated_journal
         self._legacy_paths = [paths.legacy_journal] if paths.legacy_journal else []
         self._lock = Lock(paths.journal_lock)
-        self._has_warned = False
+        self._has_warned_of_bad_lines = False
         self.observers: list[Callable[[Mapping[str, Any]], None]] = []
         """Callbacks for every event that this object records. They must not block."""
 
@@ -108,8 +108,8 @@ class Journal(CallableJournal):
             except OSError as error:
                 log.warning("%s: the journal cannot be read: %s", path, error.strerror)
         events = [event for line in lines if (event := _parse_event(line))]
-        if len(events) < len(lines) and not self._has_warned:
-            self._has_warned = True
+        if len(events) < len(lines) and not self._has_warned_of_bad_lines:
+            self._has_warned_of_bad_lines = True
             reason = (
                 f", as {problem}; upgrade sage-cluster-lab"
                 if (problem := self._get_unsupported_format_reason())
@@ -123,10 +123,10 @@ class Journal(CallableJournal):
         try:
             with os.fdopen(os.open(self.path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC), "rb") as file:
                 file.seek(max(0, file.seek(0, os.SEEK_END) - FORMAT_VERSION_TAIL_BYTES))
-                version = TRAILING_FORMAT_VERSION_PATTERN.search(file.read(FORMAT_VERSION_TAIL_BYTES))
+                version_match = TRAILING_FORMAT_VERSION_PATTERN.search(file.read(FORMAT_VERSION_TAIL_BYTES))
         except OSError:  # The error is reported when the journal is read or written.
             return ""
-        return describe_unsupported_format({FORMAT_VERSION_KEY: int(version[1])}) if version else ""
+        return describe_unsupported_format({FORMAT_VERSION_KEY: int(version_match[1])}) if version_match else ""
 
     def _append(self, line: bytes) -> None:
         with ExitStack() as stack:

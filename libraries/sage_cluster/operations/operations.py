@@ -36,15 +36,15 @@ def run_and_collect_results(label: str, work: OperationBody, *, dry_run: bool = 
     A NodeError, SshError or DeploymentError is caught and stored as the result's error.
     """
     start_time = time.monotonic()
-    nodes: list[NodeResult] = []
+    node_results: list[NodeResult] = []
     errors: list[str] = []
     try:
         for result in work():
-            nodes += result.nodes if isinstance(result, OperationResult) else [result]
+            node_results += result.nodes if isinstance(result, OperationResult) else [result]
             errors += [result.error] if isinstance(result, OperationResult) and result.error else []
     except (NodeError, SshError, DeploymentError) as error:
         errors.append(str(error))
-    return OperationResult(label, tuple(nodes), time.monotonic() - start_time, "\n".join(errors), dry_run)
+    return OperationResult(label, tuple(node_results), time.monotonic() - start_time, "\n".join(errors), dry_run)
 
 
 class OperationRunner:
@@ -63,7 +63,7 @@ class OperationRunner:
         self.coordination = coordination or Coordinator(ConfigManager(config_path), report)
         self._lock = Lock(StatePaths.for_config(config_path).operation_lock, respect_remote_holders=True)
         self.journal = Journal(config_path)
-        self._report = report
+        self._report_progress = report
         self._owner_thread_ids: set[int] = set()
 
     @contextmanager
@@ -91,7 +91,7 @@ class OperationRunner:
             try:
                 if interrupted_holder:
                     # Even if the process was killed after releasing the lease, it never showed its result.
-                    self.coordination.is_repeat |= get_operation_kind(interrupted_holder) is operation.kind
+                    self.coordination.is_resuming_operation |= get_operation_kind(interrupted_holder) is operation.kind
                     reason = f"an operation of process {interrupted_holder['pid']} did not end"
                     interrupted_label = interrupted_holder["operation"]
                     interrupted_start_time = interrupted_holder["since"]
@@ -142,19 +142,19 @@ class OperationRunner:
         return self._lock.get_dead_holder()
 
     @contextmanager
-    def _hold_lock(self, operation: Operation, wait: float) -> Iterator[LockHolder | None]:
+    def _hold_lock(self, operation: Operation, wait_seconds: float) -> Iterator[LockHolder | None]:
         with ExitStack() as stack:
             try:
                 self._lock.path.parent.mkdir(parents=True, exist_ok=True)
                 holder = self.current()
                 if self._preempt_repair(holder):
-                    wait = max(wait, PREEMPT_TIMEOUT_SECONDS)
-                awaited_holder = holder if wait else None
+                    wait_seconds = max(wait_seconds, PREEMPT_TIMEOUT_SECONDS)
+                awaited_holder = holder if wait_seconds else None
                 if awaited_holder:
-                    self._report("cluster", f"waiting for {describe_lock_holder(awaited_holder)}")
-                interrupted_holder = stack.enter_context(self._lock.hold_exclusively(operation, wait))
+                    self._report_progress("cluster", f"waiting for {describe_lock_holder(awaited_holder)}")
+                interrupted_holder = stack.enter_context(self._lock.hold_exclusively(operation, wait_seconds))
                 if awaited_holder:
-                    self._report("cluster", f"{operation.label} begins")
+                    self._report_progress("cluster", f"{operation.label} begins")
             except LockTimeoutError as error:
                 raise self._make_busy_error(operation.label, error.holder) from error
             except OSError as error:

@@ -67,7 +67,7 @@ def resolve_route(host: str, port: int, settings: SshConfig) -> SshRoute:
     hostname = options.get("hostname", host)
     port = int(options.get("port", port)) if port == SSH_PORT else port
     user = settings.user if "user" in explicit_fields else options.get("user", settings.user)
-    tokens = {
+    percent_tokens = {
         "%": "%",
         "h": hostname,
         "n": host,
@@ -83,10 +83,10 @@ def resolve_route(host: str, port: int, settings: SshConfig) -> SshRoute:
     user_known_hosts_files: tuple[Path, ...] = (Path(settings.known_hosts).expanduser(),)
     if "known_hosts" not in explicit_fields and "userknownhostsfile" in options:
         user_known_hosts_files = _expand_paths(
-            PATH_LIST_SEPARATOR_PATTERN.split(options["userknownhostsfile"]), tokens
+            PATH_LIST_SEPARATOR_PATTERN.split(options["userknownhostsfile"]), percent_tokens
         ) or (Path(os.devnull),)
     system_known_hosts_files = (
-        _expand_paths(PATH_LIST_SEPARATOR_PATTERN.split(options["globalknownhostsfile"]), tokens)
+        _expand_paths(PATH_LIST_SEPARATOR_PATTERN.split(options["globalknownhostsfile"]), percent_tokens)
         if "globalknownhostsfile" in options
         else SYSTEM_KNOWN_HOSTS_FILES
     )
@@ -97,32 +97,32 @@ def resolve_route(host: str, port: int, settings: SshConfig) -> SshRoute:
         known_hosts=(*user_known_hosts_files, *system_known_hosts_files),
         key_path=Path(settings.key_path).expanduser() if settings.key_path else None,
         key_files=_expand_paths(
-            options["identityfile"].split("\n") if "identityfile" in options else DEFAULT_KEY_FILES, tokens
+            options["identityfile"].split("\n") if "identityfile" in options else DEFAULT_KEY_FILES, percent_tokens
         ),
         identities_only=options.get("identitiesonly") == "yes",
-        agent_socket_path=_resolve_agent_socket(options.get("identityagent", "SSH_AUTH_SOCK"), tokens),
+        agent_socket_path=_resolve_agent_socket(options.get("identityagent", "SSH_AUTH_SOCK"), percent_tokens),
         host_key_alias=options.get("hostkeyalias", ""),
-        proxy_command=_build_proxy_command(options, tokens),
+        proxy_command=_build_proxy_command(options, percent_tokens),
     )
 
 
 def _load_host_options(host: str, port: int, settings: SshConfig) -> Mapping[str, str]:
     user_config = Path("~/.ssh/config").expanduser()
-    files = [
+    config_files = [
         user_config,
         SYSTEM_SSH_CONFIG_PATH,
         *sorted(SYSTEM_SSH_CONFIG_PATH.with_name("ssh_config.d").glob("*.conf")),
     ]
     file_versions = []
-    for file in files:
+    for file in config_files:
         try:
             file_versions.append((str(file), file.stat().st_mtime_ns, file.stat().st_size))
         except OSError:
             continue
-    program = shutil.which("ssh")
-    if not program or not _config_sets_supported_options(user_config, tuple(file_versions)):
+    ssh_path = shutil.which("ssh")
+    if not ssh_path or not _config_sets_supported_options(user_config, tuple(file_versions)):
         return {}
-    argv = [program, "-G", *_get_config_file_arguments()]
+    argv = [ssh_path, "-G", *_get_config_file_arguments()]
     argv += ["-p", str(port)] if port != SSH_PORT else []
     argv += ["-l", settings.user] if "user" in settings.model_fields_set else []
     return _read_effective_ssh_options((*argv, "--", host), tuple(file_versions))
@@ -185,41 +185,43 @@ def _read_effective_ssh_options(
     return options
 
 
-def _expand_tokens(text: str, tokens: Mapping[str, str]) -> str:
-    return re.sub(r"%(.)", lambda match: tokens.get(match[1], match[0]), text)
+def _expand_tokens(text: str, percent_tokens: Mapping[str, str]) -> str:
+    return re.sub(r"%(.)", lambda match: percent_tokens.get(match[1], match[0]), text)
 
 
-def _expand_paths(path_strings: list[str] | tuple[str, ...], tokens: Mapping[str, str]) -> tuple[Path, ...]:
+def _expand_paths(path_strings: list[str] | tuple[str, ...], percent_tokens: Mapping[str, str]) -> tuple[Path, ...]:
     """Convert ssh_config values to paths, skipping the value "none".
 
     Environment variables are expanded here, because `ssh -G` leaves some unexpanded.
     """
     expanded_paths = (
-        os.path.expandvars(_expand_tokens(text.strip('"'), tokens)) for text in path_strings if text != "none"
+        os.path.expandvars(_expand_tokens(text.strip('"'), percent_tokens)) for text in path_strings if text != "none"
     )
     return tuple(Path(path).expanduser() for path in expanded_paths)
 
 
-def _resolve_agent_socket(text: str, tokens: Mapping[str, str]) -> str:
+def _resolve_agent_socket(identity_agent: str, percent_tokens: Mapping[str, str]) -> str:
     """Return the socket path for an IdentityAgent setting, or an empty string if there is no SSH agent."""
-    if text == "none":
+    if identity_agent == "none":
         return ""
-    if text == "SSH_AUTH_SOCK" or text.startswith("$"):
-        return os.environ.get(text.strip("${}"), "")
-    return os.path.expanduser(_expand_tokens(text, tokens))  # noqa: PTH111 - a path of a socket, kept as text
+    if identity_agent == "SSH_AUTH_SOCK" or identity_agent.startswith("$"):
+        return os.environ.get(identity_agent.strip("${}"), "")
+    return os.path.expanduser(_expand_tokens(identity_agent, percent_tokens))  # noqa: PTH111 - a path of a socket, kept as text
 
 
-def _build_proxy_command(options: Mapping[str, str], tokens: Mapping[str, str]) -> str:
+def _build_proxy_command(options: Mapping[str, str], percent_tokens: Mapping[str, str]) -> str:
     """Return the proxy command defined by ProxyCommand or ProxyJump, or an empty string if neither is set."""
     command = options.get("proxycommand", "none")
     if command != "none":
-        return _expand_tokens(command, tokens)
+        return _expand_tokens(command, percent_tokens)
     *earlier_hops, last_hop = options.get("proxyjump", "none").removeprefix("ssh://").split(",")
     if last_hop == "none":
         return ""
     hop_match = re.fullmatch(r"(?:(?P<user>.+)@)?(?P<host>\[[^\]]+\]|[^:]+)(?::(?P<port>\d+))?", last_hop)
     if hop_match is None:
-        raise SshError(f"ProxyJump {last_hop} cannot be read", where=tokens["n"], fix="write it as user@host:port")
+        raise SshError(
+            f"ProxyJump {last_hop} cannot be read", where=percent_tokens["n"], fix="write it as user@host:port"
+        )
     argv = [
         "ssh",
         *_get_config_file_arguments(),
@@ -229,4 +231,6 @@ def _build_proxy_command(options: Mapping[str, str], tokens: Mapping[str, str]) 
     ]
     argv += ["-p", hop_match["port"]] if hop_match["port"] else []
     argv += ["-J", ",".join(earlier_hops)] if earlier_hops else []
-    return shlex.join([*argv, "-W", f"[{tokens['h']}]:{tokens['p']}", "--", hop_match["host"].strip("[]")])
+    return shlex.join(
+        [*argv, "-W", f"[{percent_tokens['h']}]:{percent_tokens['p']}", "--", hop_match["host"].strip("[]")]
+    )

@@ -75,10 +75,10 @@ class SshConnection:
         self.target = target
         self.answer_timeout = answer_timeout
         self._transport = transport
-        self._sessions = _SessionLimiter()
+        self._session_limiter = _SessionLimiter()
         # Use a weak reference, which the long-lived streams share. A reference cycle would keep a closed connection in
         # memory until the next full garbage collection.
-        self._kept_commands = PersistentCommands(
+        self._persistent_commands = PersistentCommands(
             partial(SshConnection._open_stream, weakref.proxy(self), use_terminal=False)
         )
         self._needs_terminal = False
@@ -154,22 +154,22 @@ class SshConnection:
         Raises CommandTimeoutError or ConnectionLostError. Raises StaleConnectionError if the command was never started.
         """
         deadline, is_only_command = Deadline(timeout), False
-        while not deadline.has_expired() and self._sessions.acquire(deadline.remaining_seconds()):
+        while not deadline.has_expired() and self._session_limiter.acquire(deadline.remaining_seconds()):
             try:
                 return self._run(argv, timeout, stdin, on_output)
             except _SessionRefusedError:
-                if self._kept_commands.stop_and_disable():
+                if self._persistent_commands.stop_and_disable():
                     continue
                 # Give up only after two refusals with no other command running: the server may not yet have noticed
                 # that the last other session ended.
                 was_only_command, is_only_command = (
                     is_only_command,
-                    not self._sessions.wait_for_other_command(RETRY_INTERVAL_SECONDS),
+                    not self._session_limiter.wait_for_other_command(RETRY_INTERVAL_SECONDS),
                 )
                 if was_only_command and is_only_command:
                     raise
             finally:
-                self._sessions.release()
+                self._session_limiter.release()
         raise self._make_timeout_error(
             argv, timeout, "it did not begin: others run, and the node allows no more at once"
         )
@@ -208,7 +208,7 @@ class SshConnection:
         if returncode is None or (returncode == KILLED_EXIT_STATUS and not self.is_open):
             raise self.make_connection_lost_error("the connection closed before the command ended")
         return CommandResult(
-            returncode, reader.get_text("stdout"), reader.get_text("stderr"), elapsed, reader.truncated
+            returncode, reader.get_text("stdout"), reader.get_text("stderr"), elapsed, reader.is_truncated
         )
 
     def query_persistent_command(self, argv: Sequence[str], marker: str) -> str | None:
@@ -217,15 +217,15 @@ class SshConnection:
         Return None if there is no reply (see `PersistentCommands.query_command`) or no SSH session is free. The request
         counts towards the connection's session limit, so other commands may have to wait for it.
         """
-        if not self._sessions.acquire(0):
+        if not self._session_limiter.acquire(0):
             return None
         try:
-            return self._kept_commands.query_command(argv, marker)
+            return self._persistent_commands.query_command(argv, marker)
         except StaleConnectionError:
             self.close()  # Otherwise the next command would also wait for the stale connection.
             return None
         finally:
-            self._sessions.release()
+            self._session_limiter.release()
 
     def start_stream(self, argv: Sequence[str], marker: str) -> SshStream:
         """Start a long-running command, and return a stream for its input and output.
@@ -308,30 +308,32 @@ class _SessionLimiter:
     """Counts and limits the concurrent SSH sessions on one connection."""
 
     def __init__(self) -> None:
-        self._running = 0
+        self._open_session_count = 0
         self._session_ended = threading.Condition()
 
     def acquire(self, timeout: float) -> bool:
         """Acquire a session slot, waiting up to ``timeout`` seconds. Return whether a slot was acquired."""
         with self._session_ended:
-            if not self._session_ended.wait_for(lambda: self._running < MAX_SESSIONS_PER_CONNECTION, timeout):
+            if not self._session_ended.wait_for(
+                lambda: self._open_session_count < MAX_SESSIONS_PER_CONNECTION, timeout
+            ):
                 return False
-            self._running += 1
+            self._open_session_count += 1
             return True
 
     def release(self) -> None:
         with self._session_ended:
-            self._running -= 1
+            self._open_session_count -= 1
             self._session_ended.notify_all()
 
-    def wait_for_other_command(self, seconds: float) -> bool:
-        """Wait up to ``seconds`` for another command on this connection to finish.
+    def wait_for_other_command(self, timeout_seconds: float) -> bool:
+        """Wait up to ``timeout_seconds`` for another command on this connection to finish.
 
         Return whether any command besides the caller's own was running when the wait began.
         """
         with self._session_ended:
-            has_other_commands = self._running > 1
-            self._session_ended.wait(seconds)
+            has_other_commands = self._open_session_count > 1
+            self._session_ended.wait(timeout_seconds)
             return has_other_commands
 
 
@@ -342,18 +344,18 @@ class SshStream:
         self._connection = connection
         self._channel = channel
         self._transport = transport
-        self._partial_line: list[bytes] = []
+        self._partial_line_chunks: list[bytes] = []
         self._partial_line_bytes = 0
         self._pending_lines: list[str] = []
 
-    def wait_for_marker(self, marker: str, seconds: float, repeated_input: str) -> bool:
+    def wait_for_marker(self, marker: str, timeout_seconds: float, repeated_input: str) -> bool:
         """Wait for a line that contains ``marker``. Returns False on timeout.
 
         The next call to `read_lines` returns the matching line. Lines without the marker are discarded during the wait.
 
         ``repeated_input`` is sent to the command at intervals during the wait.
         """
-        deadline = Deadline(seconds)
+        deadline = Deadline(timeout_seconds)
         while not deadline.has_expired():
             if repeated_input:
                 self.send(repeated_input)
@@ -382,10 +384,10 @@ class SshStream:
 
     def send(self, text: str | bytes) -> None:
         """Write to the command's standard input. Raises ConnectionLostError."""
-        seconds = self._connection.answer_timeout
-        self._channel.settimeout(seconds)
+        timeout_seconds = self._connection.answer_timeout
+        self._channel.settimeout(timeout_seconds)
         try:
-            with self._abort_on_timeout(seconds):
+            with self._abort_on_timeout(timeout_seconds):
                 self._channel.sendall(text.encode() if isinstance(text, str) else text)
         except CONNECTION_ERRORS as error:
             raise self._connection.make_connection_lost_error(error) from error
@@ -396,12 +398,12 @@ class SshStream:
         A blocked write is retried until ``deadline``, provided that the command produces output at least every
         ``idle_timeout`` seconds. Raises ConnectionLostError.
         """
-        seconds = max(idle_timeout, self._connection.answer_timeout)
-        self._channel.settimeout(seconds)
+        send_timeout_seconds = max(idle_timeout, self._connection.answer_timeout)
+        self._channel.settimeout(send_timeout_seconds)
         while data:
             buffered_bytes = len(self._channel.in_buffer)
             try:
-                with self._abort_on_timeout(seconds):
+                with self._abort_on_timeout(send_timeout_seconds):
                     bytes_sent = self._channel.send(data)
             except CONNECTION_ERRORS as error:
                 is_still_producing_output = (
@@ -437,9 +439,9 @@ class SshStream:
             )
         *complete_lines, remainder = chunk.split(b"\n")
         if complete_lines:
-            complete_lines[0] = b"".join([*self._partial_line, complete_lines[0]])
-            self._partial_line, self._partial_line_bytes = [], 0
-        self._partial_line.append(remainder)
+            complete_lines[0] = b"".join([*self._partial_line_chunks, complete_lines[0]])
+            self._partial_line_chunks, self._partial_line_bytes = [], 0
+        self._partial_line_chunks.append(remainder)
         self._partial_line_bytes += len(remainder)
         if self._partial_line_bytes > MAX_LINE_BYTES:
             raise self._connection.make_connection_lost_error(
@@ -472,7 +474,7 @@ class _OutputReader:
         self._on_output = on_output
         self._decoder = codecs.getincrementaldecoder("utf-8")("replace")  # a chunk may end within a character
         self._buffers: dict[str, bytearray] = {"stdout": bytearray(), "stderr": bytearray()}
-        self.truncated = False
+        self.is_truncated = False
 
     def read_until_exit(self) -> bool:
         """Read the output. Returns True once the command has ended, or False if the deadline passes first."""
@@ -520,4 +522,4 @@ class _OutputReader:
     def _append(self, stream: str, chunk: bytes) -> None:
         free_bytes = MAX_OUTPUT_BYTES - len(self._buffers[stream])
         self._buffers[stream] += chunk[:free_bytes]
-        self.truncated = self.truncated or len(chunk) > free_bytes
+        self.is_truncated = self.is_truncated or len(chunk) > free_bytes

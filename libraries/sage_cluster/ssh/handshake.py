@@ -33,7 +33,7 @@ from sage_cluster.errors import (
 from sage_cluster.ssh.client_config import SshRoute, resolve_route
 from sage_cluster.ssh.connection import UNREACHABLE_ERRNOS, SshConnection
 from sage_cluster.ssh.host_keys import HostKey, KnownHosts
-from sage_cluster.ssh.identities import Identities
+from sage_cluster.ssh.identities import LoginKeys
 from sage_cluster.ssh.target import Target, apply_target_overrides
 from sage_cluster.ssh.text import escape_control_characters
 from sage_cluster.ssh.transport import CONNECTION_ERRORS, ClientTransport, shut_down_socket
@@ -67,7 +67,7 @@ def open_connection(
             # Reconnect, because sshd counts the wait against LoginGraceTime and could disconnect during the login.
             sock.close()
             sock = _connect(target, route, settings.connect_timeout)
-        transport = _handshake(target, route, sock, settings)
+        transport = _perform_handshake(target, route, sock, settings)
         log.debug("%s: logged in as %s after %.2f s", target, route.user, time.monotonic() - start_time)
         return SshConnection(target, transport, settings.connect_timeout)
 
@@ -111,17 +111,17 @@ class _ProxySocket(socket.socket):
             self._process.stderr.close()
 
 
-def _handshake(target: Target, route: SshRoute, sock: socket.socket, settings: SshConfig) -> ClientTransport:
+def _perform_handshake(target: Target, route: SshRoute, sock: socket.socket, settings: SshConfig) -> ClientTransport:
     known_hosts = KnownHosts(*route.known_hosts)
     host, port = (route.host_key_alias, SSH_PORT) if route.host_key_alias else (route.host, route.port)
     transport = ClientTransport(sock, partial(known_hosts.get_preferred_algorithms, host, port))
     sock.settimeout(IDLE_POLL_INTERVAL_SECONDS)  # override paramiko, which wakes idle connections ten times a second
-    seconds = settings.connect_timeout
+    timeout_seconds = settings.connect_timeout
     try:
-        _exchange_keys(target, transport, seconds)
+        _exchange_keys(target, transport, timeout_seconds)
         host_key = HostKey.from_paramiko_key(transport.get_remote_server_key())
         known_hosts.verify_host_key(host, port, host_key, accept_new=settings.host_keys == "accept-new")
-        _log_in(target, route, transport, seconds)
+        _log_in(target, route, transport, timeout_seconds)
         transport.set_keepalive(KEEPALIVE_INTERVAL_SECONDS)
     except SshError:
         _close_transport(transport)
@@ -134,13 +134,13 @@ def _handshake(target: Target, route: SshRoute, sock: socket.socket, settings: S
     return transport
 
 
-def _exchange_keys(target: Target, transport: ClientTransport, seconds: float) -> None:
-    transport.clear_to_send_timeout = seconds
-    transport.banner_timeout = 2 * seconds  # paramiko's own error would name no cause
+def _exchange_keys(target: Target, transport: ClientTransport, timeout_seconds: float) -> None:
+    transport.clear_to_send_timeout = timeout_seconds
+    transport.banner_timeout = 2 * timeout_seconds  # paramiko's own error would name no cause
     failure: Exception = paramiko.SSHException("the node closed the connection")
-    with call_on_timeout(seconds, partial(shut_down_socket, transport.sock)) as watchdog:
+    with call_on_timeout(timeout_seconds, partial(shut_down_socket, transport.sock)) as watchdog:
         try:
-            transport.start_client(timeout=seconds + 1)
+            transport.start_client(timeout=timeout_seconds + 1)
         except CONNECTION_ERRORS as error:
             failure = error
         if transport.initial_kex_done and transport.is_active():
@@ -148,7 +148,7 @@ def _exchange_keys(target: Target, transport: ClientTransport, seconds: float) -
     if not watchdog.has_fired:
         raise failure
     raise ConnectionLostError(
-        f"the SSH handshake did not end within {seconds:g} s",
+        f"the SSH handshake did not end within {timeout_seconds:g} s",
         where=str(target),
         fix="check whether the node or this machine is overloaded, or raise ssh.connect_timeout",
     )
@@ -240,14 +240,14 @@ _AddressInfo = tuple[int, int, int, str, tuple[object, ...]]
 
 def _resolve_host(target: Target, route: SshRoute, deadline: Deadline) -> list[_AddressInfo]:
     """Resolve the host name to socket addresses. The lookup runs in a thread, because getaddrinfo has no timeout."""
-    query = partial(socket.getaddrinfo, route.host, route.port, type=socket.SOCK_STREAM)
+    look_up_addresses = partial(socket.getaddrinfo, route.host, route.port, type=socket.SOCK_STREAM)
     with suppress(socket.gaierror, UnicodeError):
-        return list(query(flags=socket.AI_NUMERICHOST))
+        return list(look_up_addresses(flags=socket.AI_NUMERICHOST))
     result_queue: queue.SimpleQueue[list[_AddressInfo] | OSError | UnicodeError] = queue.SimpleQueue()
 
     def resolve_in_background() -> None:
         try:
-            result_queue.put(list(query()))
+            result_queue.put(list(look_up_addresses()))
         except (OSError, UnicodeError) as error:
             result_queue.put(error)
 
@@ -261,29 +261,29 @@ def _resolve_host(target: Target, route: SshRoute, deadline: Deadline) -> list[_
     return result
 
 
-def _await_banner(target: Target, sock: socket.socket, seconds: float) -> None:
+def _await_banner(target: Target, sock: socket.socket, timeout_seconds: float) -> None:
     """Wait for the server's SSH banner without consuming it.
 
     Raises SshError if no banner arrives, or OSError if the connection breaks.
     """
-    deadline = Deadline(seconds)
+    deadline = Deadline(timeout_seconds)
     poller = select.poll()
     poller.register(sock, select.POLLIN | select.POLLRDHUP)
-    data = b""
-    while not re.search(rb"^SSH-[^\n]*\n", data, re.MULTILINE):
-        first_line = escape_control_characters(data.split(b"\n")[0].rstrip()[:60].decode(errors="replace"))
-        detail = f"; it says '{first_line}'" if data else ""
-        if len(data) >= MAX_BANNER_BYTES:
+    peeked_bytes = b""
+    while not re.search(rb"^SSH-[^\n]*\n", peeked_bytes, re.MULTILINE):
+        first_line = escape_control_characters(peeked_bytes.split(b"\n")[0].rstrip()[:60].decode(errors="replace"))
+        detail = f"; it says '{first_line}'" if peeked_bytes else ""
+        if len(peeked_bytes) >= MAX_BANNER_BYTES:
             raise ConnectionLostError(
                 f"the server on this port does not speak SSH{detail}", where=str(target), fix="correct the port"
             )
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, len(data) + 1)  # so that poll waits for more
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, len(peeked_bytes) + 1)  # so that poll waits for more
         if deadline.has_expired() or not (events := poller.poll(deadline.remaining_seconds() * 1000)):
             raise _make_timeout_error(
-                str(target), f"it accepts connections, but sent no SSH banner within {seconds:g} s{detail}"
+                str(target), f"it accepts connections, but sent no SSH banner within {timeout_seconds:g} s{detail}"
             )
-        previous_data, data = data, sock.recv(MAX_BANNER_BYTES, socket.MSG_PEEK)
-        if len(data) > len(previous_data):
+        previous_bytes, peeked_bytes = peeked_bytes, sock.recv(MAX_BANNER_BYTES, socket.MSG_PEEK)
+        if len(peeked_bytes) > len(previous_bytes):
             continue
         if events[0][1] & (select.POLLRDHUP | select.POLLHUP | select.POLLERR):
             if CLIENT_BLOCKED_BANNER in detail:
@@ -314,19 +314,21 @@ def _make_timeout_error(host_label: str, reason: str) -> ConnectTimeoutError:
     )
 
 
-def _log_in(target: Target, route: SshRoute, transport: paramiko.Transport, seconds: float) -> None:
+def _log_in(target: Target, route: SshRoute, transport: paramiko.Transport, timeout_seconds: float) -> None:
     """Log in by trying each SSH key in turn. The server may disconnect after too many failures (MaxAuthTries)."""
     host_label, user = str(target), route.user
-    transport.auth_timeout = 2 * seconds  # the watchdog must fire first: paramiko reports silence as a refused key
+    transport.auth_timeout = (
+        2 * timeout_seconds
+    )  # the watchdog must fire first: paramiko reports silence as a refused key
     required_methods: list[str] = []
     was_key_refused = False
-    with closing(Identities(route, host_label, seconds)) as identities:
+    with closing(LoginKeys(route, host_label, timeout_seconds)) as identities:
 
         def abort_login() -> None:
             shut_down_socket(transport.sock)
             identities.close()
 
-        with call_on_timeout(seconds, abort_login) as watchdog:
+        with call_on_timeout(timeout_seconds, abort_login) as watchdog:
             for key in identities.iter_keys():
                 try:
                     required_methods = transport.auth_publickey(user, key)
@@ -347,7 +349,7 @@ def _log_in(target: Target, route: SshRoute, transport: paramiko.Transport, seco
                 if required_methods:
                     break
     if watchdog.has_fired:
-        raise _make_timeout_error(host_label, f"the login had no answer in {seconds:g} s")
+        raise _make_timeout_error(host_label, f"the login had no answer in {timeout_seconds:g} s")
     if required_methods:
         raise AuthenticationError(
             f"the node requires more than a key from user '{user}': "

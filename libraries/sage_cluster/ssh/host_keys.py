@@ -67,9 +67,9 @@ class HostKey:
         """Create a HostKey from a paramiko key. A certificate that cannot be parsed is ignored."""
         certificate = None
         if key.public_blob is not None:
-            text = base64.b64encode(key.public_blob.key_blob)
+            base64_blob = base64.b64encode(key.public_blob.key_blob)
             try:
-                identity = load_ssh_public_identity(key.public_blob.key_type.encode() + b" " + text)
+                identity = load_ssh_public_identity(key.public_blob.key_type.encode() + b" " + base64_blob)
             except (ValueError, UnsupportedAlgorithm):
                 identity = None
             certificate = identity if isinstance(identity, SSHCertificate) else None
@@ -82,8 +82,8 @@ class HostKey:
         """Return the public key of the certificate's signer, or empty bytes if there is no certificate."""
         if self.certificate is None:
             return b""
-        text = self.certificate.signature_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH)
-        return base64.b64decode(text.split()[1])
+        openssh_key_line = self.certificate.signature_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH)
+        return base64.b64decode(openssh_key_line.split()[1])
 
     def is_certified_for(self, host: str) -> bool:
         if self.certificate is None:
@@ -107,13 +107,13 @@ class HostKey:
 class _KnownHostsLine:
     """A line of a known_hosts file.
 
-    ``marker`` is "@cert-authority", "@revoked" or empty. ``key`` is the unparsed key text.
+    ``marker`` is "@cert-authority", "@revoked" or empty. ``key_text`` is the unparsed key text.
     """
 
     number: int
     marker: str
-    names: str
-    key: str = field(repr=False)
+    host_field: str
+    key_text: str = field(repr=False)
 
 
 @dataclass(frozen=True)
@@ -249,7 +249,7 @@ class KnownHosts:
         entries = []
         for file in self._files:
             for line in _find_host_lines(file, name):
-                key = _parse_key(line.key)
+                key = _parse_key(line.key_text)
                 if key is not None:
                     entries.append(_KnownKey(f"{file}:{line.number}", line.marker, *key))
         return entries
@@ -290,10 +290,10 @@ def _classify_key(entries: Iterable[_KnownKey], key: HostKey, host: str) -> _Key
     return status
 
 
-def _lock_file(file: int) -> bool:
+def _lock_file(descriptor: int) -> bool:
     def try_lock() -> bool:
         try:
-            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             return False
         except OSError as error:
@@ -312,7 +312,9 @@ def _find_host_lines(path: Path, name: str) -> list[_KnownHostsLine]:
         )
     except OSError:  # as in OpenSSH, an unreadable file is ignored
         return []
-    return sorted([*lines_by_name.get(name, ()), *(line for line in pattern_lines if _matches_host(line.names, name))])
+    return sorted(
+        [*lines_by_name.get(name, ()), *(line for line in pattern_lines if _matches_host(line.host_field, name))]
+    )
 
 
 @lru_cache(maxsize=8)
@@ -329,10 +331,10 @@ def _build_known_hosts_index(
     pattern_lines: list[_KnownHostsLine] = []
     for number, text in enumerate(path.read_bytes().decode(errors="replace").split("\n"), 1):
         line = _parse_line(text, number)
-        if line and (line.names.startswith("|") or set(line.names) & set("*?!")):
+        if line and (line.host_field.startswith("|") or set(line.host_field) & set("*?!")):
             pattern_lines.append(line)
         elif line:
-            for name in set(line.names.lower().split(",")):
+            for name in set(line.host_field.lower().split(",")):
                 lines_by_name.setdefault(name, []).append(line)
     return lines_by_name, pattern_lines
 

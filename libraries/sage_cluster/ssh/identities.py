@@ -23,7 +23,7 @@ from sage_cluster.ssh.transport import CONNECTION_ERRORS, shut_down_socket
 GROUP_AND_OTHER_PERMISSIONS = 0o077
 
 
-class Identities:
+class LoginKeys:
     """The SSH keys to try during one login. Call `close` when done.
 
     If ``route.key_path`` is set, only that key is tried. Otherwise the keys are tried in this order:
@@ -36,10 +36,10 @@ class Identities:
     failure.
     """
 
-    def __init__(self, route: SshRoute, host_label: str, seconds: float) -> None:
+    def __init__(self, route: SshRoute, host_label: str, agent_timeout_seconds: float) -> None:
         self._route = route
         self._host_label = host_label
-        self._agent = _Agent(route.agent_socket_path, seconds)
+        self._agent = _SshAgentClient(route.agent_socket_path, agent_timeout_seconds)
         self.description = str(route.key_path or "the keys of the SSH agent and those of ~/.ssh")
 
     def iter_keys(self) -> Iterator[paramiko.PKey]:
@@ -52,7 +52,7 @@ class Identities:
         if not self._route.identities_only:
             configured_public_keys = {_read_public_key(path, b"") for path in files}
             for agent_key in sorted(
-                self._agent.keys(self._host_label), key=lambda key: key.blob not in configured_public_keys
+                self._agent.fetch_keys(self._host_label), key=lambda key: key.blob not in configured_public_keys
             ):
                 has_no_keys = False
                 yield agent_key
@@ -95,7 +95,7 @@ class Identities:
         try:
             return load_private_key(path, data)
         except KEY_LOAD_ERRORS as error:
-            for key in self._agent.keys(self._host_label) if public_blob else ():
+            for key in self._agent.fetch_keys(self._host_label) if public_blob else ():
                 if key.blob == public_blob:
                     return key
             if isinstance(error, TypeError):  # cryptography's error for a missing passphrase
@@ -110,31 +110,31 @@ class Identities:
         )
 
 
-class _Agent(AgentSSH):
+class _SshAgentClient(AgentSSH):
     """An SSH agent client that connects on first use and applies a timeout to its requests."""
 
-    def __init__(self, path: str, seconds: float) -> None:
+    def __init__(self, path: str, timeout_seconds: float) -> None:
         super().__init__()
-        self._path = path
-        self._seconds = seconds
+        self._socket_path = path
+        self._timeout_seconds = timeout_seconds
         self._sock: socket.socket | None = None
 
-    def keys(self, host_label: str) -> tuple[AgentKey, ...]:
+    def fetch_keys(self, host_label: str) -> tuple[AgentKey, ...]:
         """Return the SSH agent's keys, or an empty tuple if there is no agent.
 
         Raises AuthenticationError if the agent does not respond.
         """
-        path = self._path
+        path = self._socket_path
         if self._sock is None and path:
             self._sock = sock = socket.socket(socket.AF_UNIX)
-            sock.settimeout(self._seconds)
+            sock.settimeout(self._timeout_seconds)
             try:
                 sock.connect(path)
                 self._connect(sock)  # type: ignore[attr-defined]  # requests the list of keys
             except TimeoutError as error:
                 sock.close()
                 raise AuthenticationError(
-                    f"the SSH agent at {path} does not answer within {self._seconds:g} s",
+                    f"the SSH agent at {path} does not answer within {self._timeout_seconds:g} s",
                     where=host_label,
                     fix="restart the agent, or unset SSH_AUTH_SOCK and set ssh.key_path",
                 ) from error
@@ -153,31 +153,31 @@ def _iter_certificate_then_plain_key(key: paramiko.PKey, path: Path) -> Iterator
 
     OpenSSH tries them in the same order.
     """
-    certificate = path.with_name(f"{path.name}-cert.pub")
-    if certificate.exists():
+    certificate_path = path.with_name(f"{path.name}-cert.pub")
+    if certificate_path.exists():
         with suppress(*KEY_LOAD_ERRORS):
-            key.load_certificate(str(certificate))
+            key.load_certificate(str(certificate_path))
             yield key
             key.public_blob = None
     yield key
 
 
-def _read_public_key(path: Path, data: bytes) -> bytes:
+def _read_public_key(path: Path, key_file_content: bytes) -> bytes:
     """Return the public key for a key file without decrypting it, or empty bytes if none is found.
 
-    The public key is read from the matching .pub file or from ``data``, which is the key file's content.
+    The public key is read from the matching .pub file or from ``key_file_content``, which is the key file's content.
     """
     with suppress(*KEY_LOAD_ERRORS):
-        if data.startswith((b"ssh-", b"ecdsa-", b"sk-")):
-            return bytes(PublicBlob.from_string(data.decode()).key_blob)
+        if key_file_content.startswith((b"ssh-", b"ecdsa-", b"sk-")):
+            return bytes(PublicBlob.from_string(key_file_content.decode()).key_blob)
         public_path = path.with_name(f"{path.name}.pub")
         if public_path.exists():
             return bytes(PublicBlob.from_file(str(public_path)).key_blob)
-    return _extract_embedded_public_key(data)
+    return _extract_embedded_public_key(key_file_content)
 
 
-def _extract_embedded_public_key(data: bytes) -> bytes:
-    match = re.search(rb"-----BEGIN OPENSSH PRIVATE KEY-----(.*?)-----END", data, re.DOTALL)
+def _extract_embedded_public_key(key_file_content: bytes) -> bytes:
+    match = re.search(rb"-----BEGIN OPENSSH PRIVATE KEY-----(.*?)-----END", key_file_content, re.DOTALL)
     with suppress(*KEY_LOAD_ERRORS):
         if match:
             body = base64.b64decode(match[1])

@@ -40,24 +40,24 @@ class PersistentCommands:
             self._requested_commands.add(command)
             return None
         stream = self._streams.pop(command, None)  # removed, so that no other thread can read the reply
-        is_new = stream is None
-        answer: str | None = None
+        is_new_stream = stream is None
+        reply: str | None = None
         try:
             if stream:
                 stream.send("\n")
             else:
                 stream = self._open_stream(argv)
-            answer = stream.read_lines(0)[0] if stream.wait_for_marker(marker, REPLY_TIMEOUT_SECONDS, "") else None
+            reply = stream.read_lines(0)[0] if stream.wait_for_marker(marker, REPLY_TIMEOUT_SECONDS, "") else None
         except ConnectionLostError as error:
             if type(error) is StaleConnectionError:  # the caller must reconnect instead of waiting
                 raise
             # Either the server allows no more sessions, or the command exited after being idle.
-        if stream and answer and not self._is_disabled:
+        if stream and reply and not self._is_disabled:
             self._streams[command] = stream  # if this replaces another stream, that one exits when idle
         elif stream:
             stream.close()
-        self._is_disabled |= is_new and answer is None
-        return answer
+        self._is_disabled |= is_new_stream and reply is None
+        return reply
 
     def stop_and_disable(self) -> bool:
         """Stop all long-lived commands to free their SSH sessions, and prevent new ones from starting.

@@ -51,8 +51,8 @@ def decrypt_key_file(path: Path, passphrase: str) -> None:
 @lru_cache
 def _parse_key(data: bytes) -> paramiko.PKey:
     """Parse a key. Cached, because validating an RSA key blocks all threads for about 0.1 s."""
-    key_type, text = _convert_to_openssh(data)
-    return key_type.from_private_key(io.StringIO(text))
+    key_class, openssh_text = _convert_to_openssh(data)
+    return key_class.from_private_key(io.StringIO(openssh_text))
 
 
 def _convert_to_openssh(data: bytes, passphrase: bytes | None = None) -> tuple[type[paramiko.PKey], str]:

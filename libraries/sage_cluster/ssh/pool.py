@@ -43,12 +43,12 @@ class SshPool:
     """
 
     def __init__(self, settings: Callable[[], SshConfig]) -> None:
-        self._settings = settings
+        self._get_settings = settings
         self._connections: dict[Target, SshConnection] = {}
-        self._attempts: dict[Target, _ConnectionAttempt] = {}
+        self._last_attempt_by_target: dict[Target, _ConnectionAttempt] = {}
         self._lock = threading.Lock()
         self._handshake_slots = threading.BoundedSemaphore(MAX_PARALLEL_HANDSHAKES)
-        self._failed_node_slots = threading.BoundedSemaphore(MAX_PARALLEL_HANDSHAKES)
+        self._slots_for_failed_nodes = threading.BoundedSemaphore(MAX_PARALLEL_HANDSHAKES)
 
     def run(
         self,
@@ -64,7 +64,7 @@ class SshPool:
         ``timeout`` is in seconds and defaults to ``ssh.command_timeout``. A command that may already have started is
         never retried. Raises a subclass of SshError on failure.
         """
-        effective_timeout = self._settings().command_timeout if timeout is None else timeout
+        effective_timeout = self._get_settings().command_timeout if timeout is None else timeout
         return self._call_with_connection(
             target, lambda connection: connection.run(argv, timeout=effective_timeout, stdin=stdin, on_output=on_output)
         )
@@ -84,13 +84,13 @@ class SshPool:
         connection = self._connections.get(target)
         return connection.query_persistent_command(argv, marker) if connection and connection.is_open else None
 
-    def _call_with_connection(self, target: Target, work: Callable[[SshConnection], Answer]) -> Answer:
+    def _call_with_connection(self, target: Target, use_connection: Callable[[SshConnection], Answer]) -> Answer:
         connection = self.get_connection(target)
         try:
-            return work(connection)
+            return use_connection(connection)
         except StaleConnectionError:
             self._discard_connection(target, connection)
-            return work(self.get_connection(target))
+            return use_connection(self.get_connection(target))
 
     def get_connection(self, target: Target) -> SshConnection:
         """Return the open connection to a node, connecting if needed.
@@ -100,7 +100,7 @@ class SshPool:
         queue, so that they do not delay healthy nodes. Raises a subclass of SshError on failure.
         """
         with self._lock:
-            attempt = self._attempts.setdefault(target, _ConnectionAttempt())
+            attempt = self._last_attempt_by_target.setdefault(target, _ConnectionAttempt())
         called_at = time.monotonic()
         with attempt.state_condition:
             # A plain lock is unfair: each new caller could take it first, and add its own timeout to this wait.
@@ -122,14 +122,14 @@ class SshPool:
         return connection
 
     def _connect_with_retries(self, target: Target, attempt: _ConnectionAttempt) -> SshConnection:
-        settings = self._settings()
+        settings = self._get_settings()
         call_with_retries = Retrying(
             retry=retry_if_exception_type(ConnectionLostError),
             stop=stop_after_attempt(1 + settings.retries) | stop_after_delay(settings.connect_timeout),
             wait=wait_exponential_jitter(multiplier=INITIAL_BACKOFF_SECONDS, max=MAX_BACKOFF_SECONDS),
             reraise=True,
         )
-        slots = self._failed_node_slots if attempt.error else self._handshake_slots
+        slots = self._slots_for_failed_nodes if attempt.error else self._handshake_slots
         return call_with_retries(lambda: open_connection(target, settings, hold_handshake_slot(slots)))
 
     def disconnect(self, target: Target) -> None:
@@ -194,16 +194,16 @@ def hold_handshake_slot(slots: threading.BoundedSemaphore) -> Iterator[None]:
 
 
 def map_in_parallel(
-    nodes: Iterable[Node], work: Callable[[Node], Answer], limit: int
+    nodes: Iterable[Node], work: Callable[[Node], Answer], max_threads: int
 ) -> list[tuple[Node, Answer | SageError]]:
-    """Call ``work`` for each node in up to ``limit`` threads. Return (node, result) pairs in the input order.
+    """Call ``work`` for each node in up to ``max_threads`` threads. Return (node, result) pairs in the input order.
 
     If a call raises SageError, the error becomes that node's result and the other calls continue. Any other exception
     is returned as a DefectError. Ctrl-C interrupts the wait immediately. Queued calls are then skipped, and running
     calls do not prevent the program from exiting.
     """
     node_list = list(nodes)
-    answers: dict[int, Answer | SageError] = {}
+    results_by_index: dict[int, Answer | SageError] = {}
     pending_nodes: queue.SimpleQueue[tuple[int, Node]] = queue.SimpleQueue()
     for item in enumerate(node_list):
         pending_nodes.put(item)
@@ -216,17 +216,17 @@ def map_in_parallel(
             except queue.Empty:
                 return
             try:
-                answers[index] = work(node)
+                results_by_index[index] = work(node)
             except SageError as error:
-                answers[index] = error
+                results_by_index[index] = error
             except Exception as error:  # noqa: BLE001 - a bug on one node must not hide the other nodes' results
-                answers[index] = DefectError.of(error, str(getattr(node, "name", node)))
+                results_by_index[index] = DefectError.of(error, str(getattr(node, "name", node)))
 
-    threads = [threading.Thread(target=process_queue, daemon=True) for _ in range(min(limit, len(node_list)))]
+    threads = [threading.Thread(target=process_queue, daemon=True) for _ in range(min(max_threads, len(node_list)))]
     try:
         for thread in threads:
             thread.start()
         join_threads(threads)
     finally:
         stop_event.set()
-    return [(node, answers[index]) for index, node in enumerate(node_list)]
+    return [(node, results_by_index[index]) for index, node in enumerate(node_list)]

@@ -30,9 +30,9 @@ CONNECTION_ERRORS = (
 """The exceptions that paramiko raises for a broken connection or a protocol violation."""
 
 # Silence paramiko's log, which can print gigabytes of tracebacks. Its failures are raised as exceptions anyway.
-_log = logging.getLogger("paramiko")
-if _log.level == logging.NOTSET:
-    _log.setLevel(logging.CRITICAL)
+_paramiko_log = logging.getLogger("paramiko")
+if _paramiko_log.level == logging.NOTSET:
+    _paramiko_log.setLevel(logging.CRITICAL)
 
 
 def shut_down_socket(sock: socket.socket | paramiko.Channel) -> None:
@@ -97,9 +97,9 @@ class ClientTransport(paramiko.Transport):
         """
         # During a key exchange, sending blocks until this thread has finished it, so a listener could deadlock.
         if self.listeners and self.clear_to_send.is_set():
-            seconds = min(listener() for listener in list(self.listeners.values()))
-            if seconds != self.sock.gettimeout():  # setting it is a system call
-                self.sock.settimeout(seconds)
+            seconds_until_next_call = min(listener() for listener in list(self.listeners.values()))
+            if seconds_until_next_call != self.sock.gettimeout():  # setting it is a system call
+                self.sock.settimeout(seconds_until_next_call)
 
 
 class _BufferedSocket:

@@ -20,7 +20,7 @@ CHUNK_BYTES = 65536
 log = logging.getLogger(__name__)
 
 
-class _Server(socketserver.ThreadingTCPServer):
+class _TunnelServer(socketserver.ThreadingTCPServer):
     daemon_threads = True
     allow_reuse_address = True
     request_queue_size = 64
@@ -32,12 +32,12 @@ def open_tunnel(
     target: Target,
     remote_address: tuple[str, int],
     port: int = 0,
-    answer: Callable[[bytes], bytes] = lambda _: b"",
+    make_local_reply: Callable[[bytes], bytes] = lambda _: b"",
 ) -> Iterator[int]:
     """Forward a local port to ``remote_address`` through a node, and yield the local port number.
 
-    If ``port`` is 0, a free port is chosen. ``answer`` is called with the first bytes of each connection. If it returns
-    data, that data is sent to the client and the connection is not forwarded. Raises SshError.
+    If ``port`` is 0, a free port is chosen. ``make_local_reply`` is called with the first bytes of each connection. If
+    it returns data, that data is sent to the client and the connection is not forwarded. Raises SshError.
     """
     pool.get_connection(target).open_forwarded_channel(*remote_address).close()  # fail before any client connects
 
@@ -46,17 +46,17 @@ def open_tunnel(
             try:
                 with suppress(*CONNECTION_ERRORS):
                     first_chunk = self.request.recv(CHUNK_BYTES)
-                    if local_reply := answer(first_chunk):
+                    if local_reply := make_local_reply(first_chunk):
                         self.request.sendall(local_reply)
                     elif first_chunk:
                         with closing(pool.get_connection(target).open_forwarded_channel(*remote_address)) as channel:
                             channel.sendall(first_chunk)
-                            _relay(self.request, channel)  # type: ignore[arg-type]  # a channel is used as a socket
+                            _relay_data(self.request, channel)  # type: ignore[arg-type]  # a channel is used as a socket
             except SageError as error:
                 log.warning("%s", error)
 
     try:
-        server = _Server((LOOPBACK_ADDRESS, port), Handler)
+        server = _TunnelServer((LOOPBACK_ADDRESS, port), Handler)
     except OSError as error:
         raise SshError(
             f"port {port} cannot be used: {error.strerror}", where=LOOPBACK_ADDRESS, fix="choose another with --port"
@@ -69,9 +69,12 @@ def open_tunnel(
             server.shutdown()
 
 
-def _relay(client: socket.socket, node: socket.socket) -> None:
+def _relay_data(client_socket: socket.socket, node_socket: socket.socket) -> None:
     """Copy data between two sockets in both directions until the node closes its connection."""
-    source_and_sink_by_fd = {client.fileno(): (client, node), node.fileno(): (node, client)}
+    source_and_sink_by_fd = {
+        client_socket.fileno(): (client_socket, node_socket),
+        node_socket.fileno(): (node_socket, client_socket),
+    }
     poller = select.poll()
     for descriptor in source_and_sink_by_fd:
         poller.register(descriptor, select.POLLIN)
@@ -80,8 +83,8 @@ def _relay(client: socket.socket, node: socket.socket) -> None:
             source, sink = source_and_sink_by_fd[descriptor]
             if data := source.recv(CHUNK_BYTES):
                 sink.sendall(data)
-            elif source is node:
+            elif source is node_socket:
                 return
             else:
                 poller.unregister(descriptor)
-                node.shutdown(socket.SHUT_WR)
+                node_socket.shutdown(socket.SHUT_WR)

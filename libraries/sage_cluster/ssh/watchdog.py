@@ -19,8 +19,8 @@ from functools import cache
 class Watchdog:
     """An action that runs at a deadline unless it is cancelled first."""
 
-    def __init__(self, seconds: float, action: Callable[[], object]) -> None:
-        self.deadline = time.monotonic() + seconds
+    def __init__(self, timeout_seconds: float, action: Callable[[], object]) -> None:
+        self.deadline = time.monotonic() + timeout_seconds
         self.has_fired = False
         self._action: Callable[[], object] | None = action
         self._lock = threading.Lock()
@@ -46,12 +46,12 @@ class Watchdog:
 
 
 @contextmanager
-def call_on_timeout(seconds: float, action: Callable[[], object]) -> Iterator[Watchdog]:
-    """Call ``action`` if the ``with`` block takes longer than ``seconds``.
+def call_on_timeout(timeout_seconds: float, action: Callable[[], object]) -> Iterator[Watchdog]:
+    """Call ``action`` if the ``with`` block takes longer than ``timeout_seconds``.
 
     The action runs at most once, in another thread. It must not block.
     """
-    watchdog = Watchdog(seconds, action)
+    watchdog = Watchdog(timeout_seconds, action)
     _get_watchdog_thread().add(watchdog)
     try:
         yield watchdog

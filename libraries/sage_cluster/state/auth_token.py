@@ -24,11 +24,11 @@ def read_or_create_token(path: Path, known_token: str = "") -> str:
     A new file gets ``known_token`` if that is valid, and a random token otherwise. Raises ConfigError, for example if
     other users can read the file.
     """
-    with lock_for_writing(path, LOCK_TIMEOUT_SECONDS) as target:
-        token = read_token(target)
+    with lock_for_writing(path, LOCK_TIMEOUT_SECONDS) as resolved_path:
+        token = read_token(resolved_path)
         if not token:
             token = known_token if TOKEN_PATTERN.fullmatch(known_token) else secrets.token_hex(TOKEN_LENGTH_BYTES)
-            write_text_atomically(target, token, private=True)
+            write_text_atomically(resolved_path, token, private=True)
     return token
 
 

@@ -57,11 +57,11 @@ def make_holder_from_pid(pid: int, lock_stat: os.stat_result) -> LockHolder | No
     """
     if not 0 < pid <= MAX_PID:
         return None
-    start = get_process_start_time(pid)
+    start_ticks = get_process_start_time(pid)
     return {
         "operation": "supervise",
         "pid": pid,
-        "start": start if start and _holds_lock(pid, lock_stat) else -1,
+        "start": start_ticks if start_ticks and _holds_lock(pid, lock_stat) else -1,
         "host": socket.gethostname(),
         "since": datetime.fromtimestamp(lock_stat.st_mtime, UTC).isoformat(timespec="milliseconds"),
     }
@@ -69,10 +69,12 @@ def make_holder_from_pid(pid: int, lock_stat: os.stat_result) -> LockHolder | No
 
 def _holds_lock(pid: int, lock_stat: os.stat_result) -> bool:
     with suppress(OSError):
-        for link in Path(f"/proc/{pid}/fd").iterdir():
+        for descriptor_link in Path(f"/proc/{pid}/fd").iterdir():
             with suppress(OSError):  # the descriptor may have been closed in the meantime
-                fdinfo_path = Path(f"/proc/{pid}/fdinfo/{link.name}")
-                if os.path.samestat(link.stat(), lock_stat) and " WRITE " in fdinfo_path.read_text(encoding="utf-8"):
+                fdinfo_path = Path(f"/proc/{pid}/fdinfo/{descriptor_link.name}")
+                if os.path.samestat(descriptor_link.stat(), lock_stat) and " WRITE " in fdinfo_path.read_text(
+                    encoding="utf-8"
+                ):
                     return True
     return False
 

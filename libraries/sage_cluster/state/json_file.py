@@ -59,18 +59,20 @@ class JsonFile(Generic[Value]):
             log.warning("%s: it cannot be read, %s; and %s", self.path, self._data_loss_warning, error)
             return self._empty_value
 
-    def update(self, change: Callable[[Value], Value]) -> Value:
-        """Apply ``change`` to the file's content, then store and return the result. Raises ConfigError.
+    def update(self, transform: Callable[[Value], Value]) -> Value:
+        """Apply ``transform`` to the file's content, then store and return the result. Raises ConfigError.
 
         If the result is empty, the file is removed. This works even on a full disk.
         """
-        with lock_for_writing(self.path, LOCK_TIMEOUT_SECONDS) as target:
+        with lock_for_writing(self.path, LOCK_TIMEOUT_SECONDS) as resolved_path:
             old_value = self._read_or_move_aside()
-            new_value = change(old_value)
+            new_value = transform(old_value)
             if new_value == self._empty_value:
-                remove_file_durably(target)
+                remove_file_durably(resolved_path)
             elif new_value != old_value:
-                write_text_atomically(target, json.dumps(_with_format_version(new_value), sort_keys=True), private=True)
+                write_text_atomically(
+                    resolved_path, json.dumps(_with_format_version(new_value), sort_keys=True), private=True
+                )
         return new_value
 
     def write_without_lock(self, value: Value) -> None:

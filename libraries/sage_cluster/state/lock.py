@@ -27,7 +27,7 @@ from sage_cluster.state.holder import (
 )
 from sage_cluster.waiting import POLL_SECONDS, Deadline
 
-FILE_MODE = 0o600
+PRIVATE_FILE_MODE = 0o600
 MAX_LOCK_FILE_BYTES = 1 << 16
 HOLDER_ENTRY_WAIT_SECONDS = 1.0
 """Extra time to wait for a new holder to identify itself in the lock file, so that a timeout error can name it."""
@@ -57,7 +57,7 @@ class Lock:
     def __init__(self, path: Path, *, respect_remote_holders: bool = False) -> None:
         self.path = path
         self._respect_remote_holders = respect_remote_holders
-        self._has_warned = False
+        self._has_logged_read_error = False
         self._descriptor_and_holder: tuple[int, LockHolder] | None = None
         """The file descriptor and the holder, while this object holds the lock."""
 
@@ -72,13 +72,13 @@ class Lock:
         try:
             dead_holder = _read_holder(descriptor)
             holder = make_holder_for_this_process(Operation.coerce(operation))
-            self._write(descriptor, json.dumps(holder).encode())
+            self._overwrite_content(descriptor, json.dumps(holder).encode())
             self._descriptor_and_holder = descriptor, holder
             try:
                 yield dead_holder
             finally:
                 self._descriptor_and_holder = None
-                self._write(descriptor, b"")
+                self._overwrite_content(descriptor, b"")
         finally:
             os.close(descriptor)
 
@@ -95,7 +95,7 @@ class Lock:
         entry = json.dumps({**holder, "host": socket.gethostname()}).encode()
         try:
             if os.pread(descriptor, len(entry), 0) != entry:
-                self._write(descriptor, entry)
+                self._overwrite_content(descriptor, entry)
             return _is_same_file(descriptor, self.path)
         except OSError:
             return True  # if the disk is failing, no other process can take the lock either
@@ -140,8 +140,8 @@ class Lock:
     def _is_valid_holder(self, holder: LockHolder) -> bool:
         return is_alive(holder) or (self._respect_remote_holders and not is_local_holder(holder))
 
-    def _acquire(self, wait: float) -> int:
-        deadline, holder_lookup_deadline = Deadline(wait), Deadline(wait + HOLDER_ENTRY_WAIT_SECONDS)
+    def _acquire(self, wait_seconds: float) -> int:
+        deadline, holder_lookup_deadline = Deadline(wait_seconds), Deadline(wait_seconds + HOLDER_ENTRY_WAIT_SECONDS)
         while (descriptor := self._try_acquire()) is None:
             holder = self.get_current_holder()
             # The holder's entry is briefly missing just after the lock is acquired and just before it is released.
@@ -167,7 +167,7 @@ class Lock:
             raise
         return descriptor
 
-    def _write(self, descriptor: int, text: bytes) -> None:
+    def _overwrite_content(self, descriptor: int, text: bytes) -> None:
         """Overwrite the lock file's content.
 
         The file is padded instead of truncated, so that the next holder can be recorded even on a full disk.
@@ -183,29 +183,32 @@ class Lock:
         except (FileNotFoundError, NotADirectoryError):
             return None
         except OSError as error:
-            if not self._has_warned:
-                self._has_warned = True
+            if not self._has_logged_read_error:
+                self._has_logged_read_error = True
                 log.warning("%s: it cannot be read: %s", self.path, error.strerror)
             return None
 
 
 def open_private_file(path: Path, flags: int) -> int:
     """Open or create a state file, and make it private if this user owns it. Raises OSError."""
-    descriptor = os.open(path, flags | os.O_CREAT | os.O_CLOEXEC | os.O_NONBLOCK, FILE_MODE)
+    descriptor = os.open(path, flags | os.O_CREAT | os.O_CLOEXEC | os.O_NONBLOCK, PRIVATE_FILE_MODE)
     try:
-        status = os.fstat(descriptor)
-        if status.st_uid == os.geteuid() and stat.S_IMODE(status.st_mode) != FILE_MODE:
-            os.fchmod(descriptor, FILE_MODE)
+        file_stat = os.fstat(descriptor)
+        if file_stat.st_uid == os.geteuid() and stat.S_IMODE(file_stat.st_mode) != PRIVATE_FILE_MODE:
+            os.fchmod(descriptor, PRIVATE_FILE_MODE)
     except BaseException:
         os.close(descriptor)
         raise
     return descriptor
 
 
-def make_open_error(subject: str, path: Path, error: OSError) -> SageError:
-    """Build the error for a lock file that cannot be opened. ``subject`` names the resource that the lock protects."""
+def make_open_error(resource_name: str, path: Path, error: OSError) -> SageError:
+    """Build the error for a lock file that cannot be opened.
+
+    ``resource_name`` names the resource that the lock protects.
+    """
     return SageError(
-        f"the {subject}'s lock cannot be opened: {error.strerror}",
+        f"the {resource_name}'s lock cannot be opened: {error.strerror}",
         where=str(path),
         fix=LOCKING_UNSUPPORTED_ADVICE.get(
             error.errno or 0, "give this user write access to the configuration file's directory"
@@ -216,8 +219,8 @@ def make_open_error(subject: str, path: Path, error: OSError) -> SageError:
 def _read_holder(descriptor: int) -> LockHolder | None:
     try:
         text = os.pread(descriptor, MAX_LOCK_FILE_BYTES, 0).decode("utf-8", "replace")
-        is_pid = re.fullmatch(r"[0-9]{1,7} *", text)
-        return make_holder_from_pid(int(text), os.fstat(descriptor)) if is_pid else parse_holder(text)
+        contains_only_pid = re.fullmatch(r"[0-9]{1,7} *", text)
+        return make_holder_from_pid(int(text), os.fstat(descriptor)) if contains_only_pid else parse_holder(text)
     except OSError:  # a directory or a pipe
         return None
 

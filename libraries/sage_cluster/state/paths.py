@@ -29,9 +29,12 @@ class StatePaths:
     @classmethod
     def for_config(cls, config_path: Path) -> StatePaths:
         """Return the paths of the state files for a configuration file. The configuration file need not exist."""
-        config = Path(os.path.realpath(config_path))
+        real_config_path = Path(os.path.realpath(config_path))
         # `config.yaml` and `config.yml` in the same directory are different clusters.
-        current_paths = cls._from_base_name(config, config.stem if config.suffix == ".yaml" else f".{config.name}")
+        current_paths = cls._from_base_name(
+            real_config_path,
+            real_config_path.stem if real_config_path.suffix == ".yaml" else f".{real_config_path.name}",
+        )
         # The first release named the files after the configuration file's stem, and did not follow symbolic links.
         given_path = Path(os.path.realpath(config_path.parent), config_path.name)
         legacy_paths = cls._from_base_name(given_path, given_path.stem)
@@ -46,17 +49,17 @@ class StatePaths:
         )
 
     @classmethod
-    def _from_base_name(cls, config: Path, base_name: str) -> StatePaths:
+    def _from_base_name(cls, config_path: Path, base_name: str) -> StatePaths:
         return cls(
-            journal=config.with_name(f"{base_name}.journal.jsonl"),
-            journal_lock=config.with_name(f".{config.name}.journal"),
-            wanted=config.with_name(f".{config.name}.wanted"),
-            intent=config.with_name(f".{config.name}.intent"),
-            definition=config.with_name(f".{config.name}.private") / "definition.secret",
-            operation_lock=config.with_name(f".{config.name}.operation"),
-            supervisor_lock=config.with_name(f".{config.name}.supervisor"),
-            supervisor_states=config.with_name(f"{base_name}.supervisor.json"),
-            supervisor_log=config.with_name(f"{base_name}.supervisor.log"),
+            journal=config_path.with_name(f"{base_name}.journal.jsonl"),
+            journal_lock=config_path.with_name(f".{config_path.name}.journal"),
+            wanted=config_path.with_name(f".{config_path.name}.wanted"),
+            intent=config_path.with_name(f".{config_path.name}.intent"),
+            definition=config_path.with_name(f".{config_path.name}.private") / "definition.secret",
+            operation_lock=config_path.with_name(f".{config_path.name}.operation"),
+            supervisor_lock=config_path.with_name(f".{config_path.name}.supervisor"),
+            supervisor_states=config_path.with_name(f"{base_name}.supervisor.json"),
+            supervisor_log=config_path.with_name(f"{base_name}.supervisor.log"),
         )
 
     @property

@@ -10,7 +10,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from sage_cluster.errors import ConfigBusyError, ConfigError
-from sage_cluster.state.lock import FILE_MODE, LOCKING_UNSUPPORTED_ADVICE, Lock, LockTimeoutError
+from sage_cluster.state.lock import LOCKING_UNSUPPORTED_ADVICE, PRIVATE_FILE_MODE, Lock, LockTimeoutError
 
 
 class ConcurrentWriteError(Exception):
@@ -56,20 +56,20 @@ def lock_for_writing(path: Path, timeout: float) -> Iterator[Path]:
     """
     with ExitStack() as stack:
         try:
-            target = path.resolve()
-            target.parent.mkdir(parents=True, exist_ok=True)
-            lock = Lock(get_lock_path(target))
-            stack.enter_context(lock.hold_exclusively(f"write {target.name}", timeout))
+            resolved_path = path.resolve()
+            resolved_path.parent.mkdir(parents=True, exist_ok=True)
+            lock = Lock(get_lock_path(resolved_path))
+            stack.enter_context(lock.hold_exclusively(f"write {resolved_path.name}", timeout))
         except LockTimeoutError as error:
-            holder = f"process {error.holder['pid']}" if error.holder else "process unknown"
+            holder_description = f"process {error.holder['pid']}" if error.holder else "process unknown"
             raise ConfigBusyError(
-                f"{holder} has been writing it for more than {timeout:g} s (lock {lock.path})",
+                f"{holder_description} has been writing it for more than {timeout:g} s (lock {lock.path})",
                 where=str(path),
                 fix="try again; if that does not help, check what that process is doing",
             ) from error
         except (OSError, RuntimeError) as error:
             raise make_file_error("be locked for writing", path, error) from error
-        yield target
+        yield resolved_path
 
 
 def write_text_atomically(
@@ -93,7 +93,7 @@ def write_text_atomically(
     try:
         temp_path.unlink(missing_ok=True)
         flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC | os.O_NOFOLLOW
-        with os.fdopen(os.open(temp_path, flags, FILE_MODE), "wb") as file:
+        with os.fdopen(os.open(temp_path, flags, PRIVATE_FILE_MODE), "wb") as file:
             if not private:
                 _copy_owner_and_mode(target, file.fileno())
             file.write(text.encode("utf-8"))
@@ -122,11 +122,11 @@ def remove_file_durably(target: Path) -> None:
 
 
 def _sync_directory(path: Path) -> None:
-    directory = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
-        os.fsync(directory)
+        os.fsync(descriptor)
     finally:
-        os.close(directory)
+        os.close(descriptor)
 
 
 def _copy_owner_and_mode(target: Path, descriptor: int) -> None:

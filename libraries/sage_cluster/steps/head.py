@@ -25,13 +25,13 @@ StageCallback = Callable[[str], None] | None
 class HeadStartResult:
     """The outcome of starting the head.
 
-    ``runs`` is true if Ray is running on the head, and ``is_new`` is true if it was not running before. An unresponsive
-    dashboard is reported as an error in ``result``, but ``runs`` stays true.
+    ``is_running`` is true if Ray is running on the head, and ``is_newly_started`` is true if it was not running before.
+    An unresponsive dashboard is reported as an error in ``result``, but ``is_running`` stays true.
     """
 
     result: OperationResult
-    runs: bool
-    is_new: bool
+    is_running: bool
+    is_newly_started: bool
 
 
 def start_head(context: ClusterContext, request: StartRequest, on_stage: StageCallback = None) -> HeadStartResult:
@@ -44,33 +44,40 @@ def start_head(context: ClusterContext, request: StartRequest, on_stage: StageCa
     request = replace(
         request, recover=request.recover and config.recovery.keep_workers, peer_hosts=select_peer_hosts(config)
     )
-    is_new, problem = False, ""
+    is_newly_started, dashboard_problem = False, ""
 
-    def start(head: RayNode) -> dict[str, object]:
-        nonlocal is_new, problem
+    def start_and_verify_head(head: RayNode) -> dict[str, object]:
+        nonlocal is_newly_started, dashboard_problem
         context.nodes.download_token_if_missing(head)
-        answer = _start_ray(context, head, request, on_stage)
-        is_new = not answer["already_running"]
-        if answer["node_id"] not in {row["node_id"] for row in answer["nodes"] if row["state"] == "ALIVE"}:
+        start_reply = _start_ray(context, head, request, on_stage)
+        is_newly_started = not start_reply["already_running"]
+        if start_reply["node_id"] not in {row["node_id"] for row in start_reply["nodes"] if row["state"] == "ALIVE"}:
             raise NodeError("the head started, but Ray does not call it ALIVE", where=head.name)
-        details = {key: value for key, value in answer.items() if key not in {"nodes", "dashboard"}}
-        if answer.get("has_token") is False:
-            details["warnings"] = [*answer.get("warnings", ()), format_open_ports_warning(config, context.config.path)]
-        if answer["dashboard"]:
+        details = {key: value for key, value in start_reply.items() if key not in {"nodes", "dashboard"}}
+        if start_reply.get("has_token") is False:
+            details["warnings"] = [
+                *start_reply.get("warnings", ()),
+                format_open_ports_warning(config, context.config.path),
+            ]
+        if start_reply["dashboard"]:
             try:
-                details["dashboard"] = check_dashboard(head, answer["dashboard"])["url"]
+                details["dashboard"] = check_dashboard(head, start_reply["dashboard"])["url"]
             except NodeError as error:
-                details["problem"] = problem = str(error)
-        if uses_current_settings(head, answer):
-            sections = (
+                details["problem"] = dashboard_problem = str(error)
+        if uses_current_settings(head, start_reply):
+            applied_sections = (
                 SECTIONS_AFFECTING_HEAD if config.workers else (*SECTIONS_AFFECTING_HEAD, *SECTIONS_AFFECTING_WORKERS)
             )
-            context.coordinator.record_applied_edits(lambda key: key[0] in sections and key not in VERSION_KEYS)
+            context.coordinator.record_applied_edits(lambda key: key[0] in applied_sections and key not in VERSION_KEYS)
         context.membership.mark_wanted([head.name])
         return details
 
-    (result,) = run_on_nodes(context, [get_head_node(config)], start, running_phase="starting", success_phase="running")
-    return HeadStartResult(OperationResult("start head", (result,), error=problem), result.success, is_new)
+    (result,) = run_on_nodes(
+        context, [get_head_node(config)], start_and_verify_head, running_phase="starting", success_phase="running"
+    )
+    return HeadStartResult(
+        OperationResult("start head", (result,), error=dashboard_problem), result.success, is_newly_started
+    )
 
 
 def _start_ray(

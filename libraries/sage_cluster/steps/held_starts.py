@@ -41,8 +41,8 @@ class PreparedWorkerStarts:
 
         Returns None if the command is not ready, or if it was prepared with different settings.
         """
-        prepared_node, call = self._prepared_starts.pop(node.name, (None, None))
-        return call if prepared_node == node else None
+        prepared_node, prepared_call = self._prepared_starts.pop(node.name, (None, None))
+        return prepared_call if prepared_node == node else None
 
     def close(self) -> None:
         self._is_closed = True

@@ -27,7 +27,7 @@ def run_on_nodes(
     *,
     running_phase: str,
     success_phase: str,
-    limit: int | None = None,
+    max_parallel: int | None = None,
 ) -> tuple[NodeResult, ...]:
     """Call ``work`` for all nodes in parallel, and return a result for each node.
 
@@ -35,7 +35,7 @@ def run_on_nodes(
     report on success, such as "stopped". If ``work`` raises an exception, the node gets a failed result in the
     ``running_phase`` phase.
 
-    ``limit`` is the maximum number of parallel calls, and defaults to ``ssh.max_connections``.
+    ``max_parallel`` is the maximum number of parallel calls, and defaults to ``ssh.max_connections``.
     """
 
     def run_on_node(node: Node) -> NodeResult:
@@ -52,25 +52,25 @@ def run_on_nodes(
         return NodeResult(node.name, True, success_phase, time.monotonic() - start_time, details=details)
 
     results = []
-    for _, result in map_in_parallel(nodes, run_on_node, limit or context.config.load().ssh.max_connections):
+    for _, result in map_in_parallel(nodes, run_on_node, max_parallel or context.config.load().ssh.max_connections):
         if isinstance(result, SageError):
             raise result
         results.append(result)
     return tuple(results)
 
 
-def start_with_retry(context: ClusterContext, node: RayNode, start: Callable[[float], ResultT]) -> ResultT:
+def start_with_retry(context: ClusterContext, node: RayNode, start_ray: Callable[[float], ResultT]) -> ResultT:
     """Start Ray on a node within ``cluster.start_timeout`` seconds, and retry once if `ray start` itself fails.
 
-    ``start`` is called with the remaining seconds. The retry helps because a raylet gives up if its agents take over 15
-    s, which can happen on a healthy but busy machine. Raises NodeError, SshError.
+    ``start_ray`` is called with the remaining seconds. The retry helps because a raylet gives up if its agents take
+    over 15 s, which can happen on a healthy but busy machine. Raises NodeError, SshError.
     """
     deadline = Deadline(context.config.load().cluster.start_timeout)
     try:
-        return start(max(1.0, deadline.remaining_seconds()))
+        return start_ray(max(1.0, deadline.remaining_seconds()))
     except RayStartError as error:
         if deadline.has_expired():
             raise
         context.journal.record("retry", node=node.name, error=str(error))
         context.report(node.name, "starting again")
-    return start(max(1.0, deadline.remaining_seconds()))
+    return start_ray(max(1.0, deadline.remaining_seconds()))

@@ -31,7 +31,7 @@ class DryRunPlanner:
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
         self._nodes = context.nodes
-        self._steps = WorkerSteps(context)
+        self._worker_steps = WorkerSteps(context)
 
     def plan_start(self, *, restart: bool = False) -> tuple[NodeResult, ...]:
         self._context.config.check_no_conflicts()
@@ -41,23 +41,23 @@ class DryRunPlanner:
         (head_result,) = self._plan_starts(
             [head], StartRequest(fence=restart, peer_hosts=select_peer_hosts(config)), plans
         )
-        if (plan := plans.get(head.name)) is None:
+        if (head_plan := plans.get(head.name)) is None:
             error = "it would not be started, because the head would not start"
             return (
                 head_result,
                 *(NodeResult(node.name, False, CHECKING_PHASE, error=f"{node.name}: {error}") for node in workers),
             )
-        if not plan["command"]:
+        if not head_plan["command"]:
             return (head_result, *self.plan_worker_start(workers))
         # A restart would end the present session's processes; any others belong to another cluster.
         raylet = self._nodes.probe(head, versions=False)["raylet"] if restart else None
         session = raylet["session"] if raylet else NEW_SESSION_PLACEHOLDER
-        request = StartRequest.from_head_plan(plan, fence=restart, session=session)
+        request = StartRequest.from_head_plan(head_plan, fence=restart, session=session)
         return (head_result, *self._plan_starts(workers, request, plans))
 
     def plan_reconcile(self) -> tuple[NodeResult, ...]:
         """Return the steps needed to start all configured nodes and to drain any nodes that are not configured."""
-        unknown_nodes = self._steps.find_unknown_nodes()
+        unknown_nodes = self._worker_steps.find_unknown_nodes()
         return (
             *self.plan_start(),
             *(NodeResult(node.name, True, "checked", details={"steps": ["drain it"]}) for node in unknown_nodes),
@@ -65,7 +65,7 @@ class DryRunPlanner:
 
     def plan_worker_start(self, workers: Sequence[RayNode], *, restart: bool = False) -> tuple[NodeResult, ...]:
         """Return the steps needed to start or restart the workers while the head keeps running."""
-        return self._plan_starts(workers, self._steps.build_join_request(fence=restart), {})
+        return self._plan_starts(workers, self._worker_steps.build_join_request(fence=restart), {})
 
     def plan_add(self, workers: Sequence[RayNode], configured_names: Collection[str]) -> tuple[NodeResult, ...]:
         """Return the steps that adding the workers would take.
@@ -108,14 +108,14 @@ class DryRunPlanner:
     def plan_remove(self, workers: Sequence[RayNode], configured_names: Collection[str]) -> tuple[NodeResult, ...]:
         """Plan the removal of workers. Those in ``configured_names`` would also be removed from the configuration."""
 
-        def plan(node: RayNode) -> Mapping[str, object]:
-            status, head_address = self._steps.check_removable(node, node.name in configured_names)
+        def plan_node_removal(node: RayNode) -> Mapping[str, object]:
+            status, head_address = self._worker_steps.check_removable(node, node.name in configured_names)
             steps = ["drain it"] if head_address else []
             if status.state is not NodeState.UNREACHABLE:
                 steps += _describe_stop_steps(self._nodes.plan_stop(node)["ends"])
             return {"steps": [*steps, *(["take it out of the configuration"] if node.name in configured_names else [])]}
 
-        return self._plan_on_nodes(workers, plan)
+        return self._plan_on_nodes(workers, plan_node_removal)
 
     def _plan_starts(
         self, nodes: Sequence[RayNode], request: StartRequest, plans: dict[str, StartPlan]
@@ -126,9 +126,9 @@ class DryRunPlanner:
         )
 
     def _plan_on_nodes(
-        self, nodes: Sequence[RayNode], plan: Callable[[RayNode], Mapping[str, object]]
+        self, nodes: Sequence[RayNode], plan_for_node: Callable[[RayNode], Mapping[str, object]]
     ) -> tuple[NodeResult, ...]:
-        return run_on_nodes(self._context, nodes, plan, running_phase=CHECKING_PHASE, success_phase="checked")
+        return run_on_nodes(self._context, nodes, plan_for_node, running_phase=CHECKING_PHASE, success_phase="checked")
 
 
 def _describe_start_plan(plan: StartPlan) -> dict[str, object]:

@@ -25,15 +25,15 @@ ACCESS_ERRORS = (AuthenticationError, ConnectionRefusedByHostError, HostKeyChang
 
 
 def prepare_restart(
-    context: ClusterContext, head: RayNode, workers: Sequence[RayNode], outcome: str, *, check: bool
+    context: ClusterContext, head: RayNode, workers: Sequence[RayNode], cluster_state_message: str, *, check: bool
 ) -> None:
     """Save the authentication token, and check that the nodes could start again after being stopped.
 
     The token is saved because stopping the head deletes it. The check covers the head and the running workers, and is
     skipped if ``check`` is false.
 
-    Raises ConfigError, or a NodeError that lists every problem found. The NodeError's message ends with ``outcome``, a
-    sentence that tells the user what state the cluster is in.
+    Raises ConfigError, or a NodeError that lists every problem found. The NodeError's message ends with
+    ``cluster_state_message``, a sentence that tells the user what state the cluster is in.
     """
     context.config.check_no_conflicts()
     config, nodes = context.config.load(), context.nodes
@@ -44,8 +44,10 @@ def prepare_restart(
         return
 
     if reasons := "\n".join(map(str, _find_start_errors(context, head, workers))):
-        context.coordinator.is_refused = True
-        raise NodeError(f"{reasons}\nto go ahead anyway, add --no-check (check=False in Python)\n{outcome}")
+        context.coordinator.is_operation_refused = True
+        raise NodeError(
+            f"{reasons}\nto go ahead anyway, add --no-check (check=False in Python)\n{cluster_state_message}"
+        )
 
 
 def _find_start_errors(context: ClusterContext, head: RayNode, workers: Sequence[RayNode]) -> list[SageError]:

@@ -25,7 +25,7 @@ class RollingRestart:
 
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
-        self._steps = WorkerSteps(context)
+        self._worker_steps = WorkerSteps(context)
 
     def run(
         self,
@@ -56,48 +56,52 @@ class RollingRestart:
             result = (
                 make_skipped_result(node.name, f"{failed_node_name} is away")
                 if failed_node_name
-                else self._restart(node, required_alive_names)
+                else self._restart_worker(node, required_alive_names)
             )
             results[node.name] = result
             if not result.success and not failed_node_name:
                 failed_node_name = node.name
         return tuple(results[node.name] for node in workers)
 
-    def _restart(self, node: RayNode, required_names: Collection[str]) -> NodeResult:
+    def _restart_worker(self, node: RayNode, required_names: Collection[str]) -> NodeResult:
         start_time = time.monotonic()
         stop_details: Mapping[str, Any] = {}
         try:
-            address, rows = self._query_alive_nodes()
-            rows_by_name = {row["node_name"]: row for row in rows}
-            row = rows_by_name.get(node.name)
-            if row:
-                missing_names = [name for name in required_names if name != node.name and name not in rows_by_name]
+            head_address, alive_nodes = self._query_alive_nodes()
+            alive_nodes_by_name = {ray_node_info["node_name"]: ray_node_info for ray_node_info in alive_nodes}
+            ray_node_info = alive_nodes_by_name.get(node.name)
+            if ray_node_info:
+                missing_names = [
+                    name for name in required_names if name != node.name and name not in alive_nodes_by_name
+                ]
                 if missing_names:
                     return make_skipped_result(node.name, f"{', '.join(missing_names)} is away")
                 self._context.journal.record("away", node=node.name)
-                stop = partial(self._steps.drain_and_stop, head_address=address, node_id=row["node_id"])
+                drain_and_stop = partial(
+                    self._worker_steps.drain_and_stop, head_address=head_address, node_id=ray_node_info["node_id"]
+                )
                 stop_result = run_on_nodes(
-                    self._context, [node], stop, running_phase="draining", success_phase="stopped"
+                    self._context, [node], drain_and_stop, running_phase="draining", success_phase="stopped"
                 )[0]
                 if not stop_result.success:
                     return stop_result
                 stop_details = stop_result.details
-            result = self._steps.start([node])[0]
+            result = self._worker_steps.start([node])[0]
         except SageError as error:
             result = NodeResult(node.name, False, "restarting", error=str(error))
-        elapsed = time.monotonic() - start_time
+        elapsed_seconds = time.monotonic() - start_time
         if result.success:
-            self._context.journal.record("back", node=node.name, seconds=round(elapsed, 3))
+            self._context.journal.record("back", node=node.name, seconds=round(elapsed_seconds, 3))
         details = {
             **result.details,
             "drained": stop_details.get("drained", False),
             "warnings": [*stop_details.get("warnings", ()), *result.details.get("warnings", ())],
         }
-        return replace(result, elapsed=elapsed, details=details)
+        return replace(result, elapsed=elapsed_seconds, details=details)
 
     def _query_alive_nodes(self) -> tuple[str, list[RayNodeInfo]]:
         """Return the head's address and the nodes that Ray reports as ALIVE. Raises NodeError or SshError."""
-        head_probe, raylet = self._steps.probe_running_head()
+        head_probe, raylet = self._worker_steps.probe_running_head()
         if "nodes" not in head_probe:
             raise NodeError(
                 f"Ray did not list its nodes: {head_probe.get('ray_problem', 'no GCS runs')}",

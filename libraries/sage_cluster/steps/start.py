@@ -32,8 +32,8 @@ class HeadAndWorkersStarter:
         self._config = context.config.load()
         self._workers = [node for node in get_worker_nodes(self._config) if node.name in names]
         self._prepared_starts = PreparedWorkerStarts(context)
-        self._attempts = 0
-        self._may_join = threading.Event()
+        self._head_start_attempts = 0
+        self._head_ready_or_failed = threading.Event()
         self._head_future: Future[HeadStartResult] = Future()
 
     def run(
@@ -48,28 +48,31 @@ class HeadAndWorkersStarter:
         thread = threading.Thread(target=self._start_head, name="start-head", daemon=True)
         with closing(self._prepared_starts):
             thread.start()
-            while not self._may_join.wait(SIGNAL_POLL_SECONDS):
+            while not self._head_ready_or_failed.wait(SIGNAL_POLL_SECONDS):
                 pass
-            attempts, is_head_starting = self._attempts, not self._head_future.done()
+            head_attempts_before_join, is_head_starting = self._head_start_attempts, not self._head_future.done()
             if is_head_starting:  # record the head before any worker, in case this process is killed
                 membership.mark_wanted([self._config.head.host])
             before_starting_workers()
             workers_result = (
                 self._start_workers(self._prepared_starts)
-                if is_head_starting or self._head_future.result().runs
+                if is_head_starting or self._head_future.result().is_running
                 else None
             )
             join_threads([thread])
-        head = self._head_future.result()
-        if head.runs:  # a second attempt has a new session, which the workers have to join
-            return head, workers_result if self._attempts == attempts else self._start_workers(None)
+        head_result = self._head_future.result()
+        if head_result.is_running:  # a second attempt has a new session, which the workers have to join
+            return (
+                head_result,
+                workers_result if self._head_start_attempts == head_attempts_before_join else self._start_workers(None),
+            )
         if workers_result:  # the head failed after all
             new_workers = [node for node in self._workers if node.name not in previously_wanted_names]
             membership.mark_unwanted(
                 {self._config.head.host, *(node.name for node in new_workers)} - previously_wanted_names
             )
             WorkerSteps(self._context).stop(new_workers, force=True)
-        return head, None
+        return head_result, None
 
     def interrupt(self) -> None:
         """Close the extra SSH connections that were opened to prepare the workers."""
@@ -96,11 +99,11 @@ class HeadAndWorkersStarter:
         except BaseException as error:  # noqa: BLE001 - raised in the calling thread
             self._head_future.set_exception(error)
         finally:
-            self._may_join.set()
+            self._head_ready_or_failed.set()
 
     def _on_head_start_stage(self, stage: str) -> None:
         if stage == STAGE_RAY_START_RUNNING:
-            self._attempts += 1
+            self._head_start_attempts += 1
             self._prepared_starts.prepare_in_background(self._workers[: self._config.cluster.start_concurrency])
         elif stage == STAGE_ACCEPTING_WORKERS:
-            self._may_join.set()
+            self._head_ready_or_failed.set()

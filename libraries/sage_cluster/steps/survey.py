@@ -11,14 +11,17 @@ from sage_cluster.nodes.status import ProbeResults, probe_all_nodes
 def probe_cluster(context: ClusterContext) -> ProbeResults:
     """Probe every node. If the cluster turns out to have a newer configuration, probe again with that configuration."""
     config = context.config.load()
-    probes, local_checksum = probe_all_nodes(context.nodes, config), context.config.copy.read(config.head.host).checksum
-    records = [
+    probes, local_checksum = (
+        probe_all_nodes(context.nodes, config),
+        context.config.cache.read(config.head.host).checksum,
+    )
+    witness_records = [
         (witness, probe["record"])
         for witness, probe in probes[: 1 + WITNESS_WORKER_COUNT]
         if not isinstance(probe, SageError) and "record" in probe
     ]
     context.coordinator.fetch_shared_config(
-        [node for node, record in records if record.get("definition_tag", "") not in ("", local_checksum)]
+        [node for node, record in witness_records if record.get("definition_tag", "") not in ("", local_checksum)]
     )
     new_config = context.config.load()
     return probes if new_config == config else probe_all_nodes(context.nodes, new_config)

@@ -74,10 +74,15 @@ class WorkerSteps:
             )
             return start_replies[node.name]
 
-        limit = config.cluster.start_concurrency
+        max_parallel_starts = config.cluster.start_concurrency
         try:
             results = run_on_nodes(
-                self._context, nodes, start, running_phase="starting", success_phase="running", limit=limit
+                self._context,
+                nodes,
+                start,
+                running_phase="starting",
+                success_phase="running",
+                max_parallel=max_parallel_starts,
             )
         except KeyboardInterrupt:
             self._context.membership.mark_wanted(
@@ -143,13 +148,15 @@ class WorkerSteps:
             for key, entry in self._context.config.compare().recorded_settings.items()
             if key[0] == WORKER_ENTRY_SECTION and entry.value
         }
-        members = {
+        worker_keys_to_record = {
             (WORKER_ENTRY_SECTION, node.name)
             for node in nodes
             if node.name in up_to_date_names or node.name not in recorded_names
         }
         self._context.coordinator.record_applied_edits(
-            lambda key: key in members or (bool(up_to_date_names) and key[0] in SECTIONS_AFFECTING_WORKERS)
+            lambda key: (
+                key in worker_keys_to_record or (bool(up_to_date_names) and key[0] in SECTIONS_AFFECTING_WORKERS)
+            )
         )
 
     def build_join_request(self, *, fence: bool) -> StartRequest:
@@ -194,24 +201,24 @@ class WorkerSteps:
         """
         config = self._context.config.load()
         head_probe = try_probe(self._nodes, get_head_node(config))
-        rows = [] if isinstance(head_probe, SageError) else head_probe.get("nodes", [])
-        probe = try_probe(self._nodes, node)
-        status = build_node_status(node, probe, NodeTableIndex(rows))
-        if isinstance(probe, SageError) and status.ray_state == "ALIVE":
-            raise probe
+        ray_node_table = [] if isinstance(head_probe, SageError) else head_probe.get("nodes", [])
+        worker_probe = try_probe(self._nodes, node)
+        status = build_node_status(node, worker_probe, NodeTableIndex(ray_node_table))
+        if isinstance(worker_probe, SageError) and status.ray_state == "ALIVE":
+            raise worker_probe
         if not is_configured and not status.processes:
-            detail = f", and does not answer: {probe.what}" if isinstance(probe, SageError) else ""
+            detail = f", and does not answer: {worker_probe.what}" if isinstance(worker_probe, SageError) else ""
             raise NodeError(
                 f"this worker is neither in the configuration nor in the cluster{detail}",
                 where=node.name,
                 fix=f"the workers are: {', '.join(worker.name for worker in get_worker_nodes(config)) or 'none'}",
             )
-        problem = head_probe.what if isinstance(head_probe, SageError) else head_probe.get("ray_problem")
-        if problem and isinstance(probe, SageError):
-            raise probe  # unknown whether Ray still uses the worker
-        if problem and status.node_id:
+        head_problem = head_probe.what if isinstance(head_probe, SageError) else head_probe.get("ray_problem")
+        if head_problem and isinstance(worker_probe, SageError):
+            raise worker_probe  # unknown whether Ray still uses the worker
+        if head_problem and status.node_id:
             raise NodeError(
-                f"it cannot be drained while the head does not answer: {problem}",
+                f"it cannot be drained while the head does not answer: {head_problem}",
                 where=node.name,
                 fix=f"try again when it does, or end its work first: sage-cluster worker stop {node.name}",
             )
@@ -253,8 +260,8 @@ class WorkerSteps:
 
         The result is empty if the head is not running.
         """
-        head, workers, rows = query_all_nodes(self._nodes, self._context.config.load())
-        return select_unknown_nodes(rows, [head, *workers])
+        head, workers, ray_node_table = query_all_nodes(self._nodes, self._context.config.load())
+        return select_unknown_nodes(ray_node_table, [head, *workers])
 
     def drain_unknown_node(self, node: UnknownNode) -> Mapping[str, object]:
         """Drain a worker that is not in the configuration. Only Ray is used, as the worker's SSH address is unknown.
@@ -263,14 +270,14 @@ class WorkerSteps:
         """
         config = self._context.config.load()
         head, timeout = get_head_node(config), config.cluster.drain_timeout
-        address = self.probe_running_head()[1]["address"]
-        self._nodes.drain(head, address=address, node_id=node.node_id, timeout=timeout)
+        head_address = self.probe_running_head()[1]["address"]
+        self._nodes.drain(head, address=head_address, node_id=node.node_id, timeout=timeout)
 
-        def has_left() -> bool:
-            rows = self._nodes.fetch_node_table(head, address=address)["nodes"]
+        def has_left_cluster() -> bool:
+            rows = self._nodes.fetch_node_table(head, address=head_address)["nodes"]
             return all(row["state"] != "ALIVE" for row in rows if row["node_id"] == node.node_id)
 
-        if not wait_until(has_left, timeout, interval_seconds=1.0):
+        if not wait_until(has_left_cluster, timeout, interval_seconds=1.0):
             raise NodeError(
                 f"it was drained, but still has work after {timeout:g} s",
                 where=node.name,
@@ -287,22 +294,22 @@ def get_raylet_endpoint(node: RayNode, raylet: RayletIdentity) -> RayletEndpoint
 
 def _verify_join(
     result: NodeResult,
-    answer: StartResponse | None,
-    rows: Mapping[str, RayNodeInfo],
+    start_reply: StartResponse | None,
+    ray_nodes_by_id: Mapping[str, RayNodeInfo],
     connection_errors: Mapping[str, str],
 ) -> NodeResult:
     """Return ``result``, or a failed result if the worker started but did not join the cluster.
 
     A worker has joined if the head can reach it and Ray reports it as ALIVE.
     """
-    if answer is None:
+    if start_reply is None:
         return result
-    if problem := connection_errors.get(answer["node_id"]):
+    if problem := connection_errors.get(start_reply["node_id"]):
         return _mark_join_failed(result, problem)
-    row = rows.get(answer["node_id"])
-    if row and row["state"] == "ALIVE":
+    ray_node_info = ray_nodes_by_id.get(start_reply["node_id"])
+    if ray_node_info and ray_node_info["state"] == "ALIVE":
         return result
-    ray_state = f"{row['state']}: {row['state_message']}" if row else "nothing"
+    ray_state = f"{ray_node_info['state']}: {ray_node_info['state_message']}" if ray_node_info else "nothing"
     return _mark_join_failed(result, f"its raylet started, but Ray does not call it ALIVE; Ray says {ray_state}")
 
 

@@ -27,7 +27,7 @@ class EventCommandRunner:
         self._context = context
         self._events: queue.Queue[Event] = queue.Queue(MAX_QUEUED_EVENTS)
         self._process: subprocess.Popen[bytes] | None = None
-        threading.Thread(target=self._run, name="event-command", daemon=True).start()
+        threading.Thread(target=self._process_event_queue, name="event-command", daemon=True).start()
 
     def __call__(self, event: Event) -> None:
         try:
@@ -41,17 +41,17 @@ class EventCommandRunner:
             with suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)
 
-    def _run(self) -> None:
+    def _process_event_queue(self) -> None:
         while True:
             event = self._events.get()
             try:
-                problem = self._execute(event)
+                problem = self._run_command(event)
             except (ConfigError, OSError) as error:
                 problem = str(error)
             if problem:
                 self._record_failure(event, problem)
 
-    def _execute(self, event: Event) -> str:
+    def _run_command(self, event: Event) -> str:
         settings = self._context.config.load().recovery
         if not settings.on_event:
             return ""

@@ -149,11 +149,11 @@ def assess_health(  # noqa: PLR0911, PLR0912 - one return per cause, the most se
     if record.heartbeat is None or silent_seconds > settings.suspect_after:
         return _assess_silent_node(record, ray_states, silent_seconds, settings)
     heartbeat = record.heartbeat
-    cause = " after an OOM kill" if record.oom_killed_roles - {"dashboard"} else ""
+    oom_suffix = " after an OOM kill" if record.oom_killed_roles - {"dashboard"} else ""
     if record.role == "head" and "gcs" not in heartbeat["running"]:
-        return HealthVerdict(Health.LOST, f"its GCS ended{cause}", RepairAction.START)
+        return HealthVerdict(Health.LOST, f"its GCS ended{oom_suffix}", RepairAction.START)
     if "raylet" not in heartbeat["running"]:
-        return HealthVerdict(Health.LOST, f"its raylet ended{cause}", RepairAction.START)
+        return HealthVerdict(Health.LOST, f"its raylet ended{oom_suffix}", RepairAction.START)
     if heartbeat["health"] == FILES_MISSING_STATUS:
         reason = "its sockets or logs were deleted from temp_dir"
         # A raylet that is ending removes its sockets itself.
@@ -161,13 +161,13 @@ def assess_health(  # noqa: PLR0911, PLR0912 - one return per cause, the most se
             return HealthVerdict(Health.SUSPECT, reason)
         return HealthVerdict(Health.LOST, reason, RepairAction.FENCE)
     is_rejoining = now < record.rejoin_deadline
-    stopped_roles = [role for role in heartbeat["stopped"] if role in ("raylet", "gcs")]
-    if stopped_roles or heartbeat["health"] == "hung":
-        reason = f"its {' and '.join(stopped_roles) or 'raylet'} hangs"
+    suspended_roles = [role for role in heartbeat["stopped"] if role in ("raylet", "gcs")]
+    if suspended_roles or heartbeat["health"] == "hung":
+        reason = f"its {' and '.join(suspended_roles) or 'raylet'} hangs"
         # A suspended process certainly hangs. A slow agent may only be busy, and fencing would kill running work.
-        if is_rejoining and not stopped_roles:
+        if is_rejoining and not suspended_roles:
             return HealthVerdict(Health.SUSPECT, f"{reason}: it is looking for its head")
-        timeout = settings.hung_after if stopped_roles else SLOW_AGENT_TIMEOUT_FACTOR * settings.hung_after
+        timeout = settings.hung_after if suspended_roles else SLOW_AGENT_TIMEOUT_FACTOR * settings.hung_after
         if record.unhealthy_since is None or now - record.unhealthy_since < timeout:
             return HealthVerdict(Health.SUSPECT, reason)
         return HealthVerdict(Health.LOST, reason, RepairAction.FENCE)
@@ -197,13 +197,13 @@ def _assess_silent_node(
     node_id = record.heartbeat["node_id"] if record.heartbeat else ""
     if record.sshd_refuses and ray_states is not None and ray_states.get(node_id) == "ALIVE":
         return HealthVerdict(Health.SUSPECT, "its sshd does not listen, but Ray calls it ALIVE: nothing is repaired")
-    error = f" ({record.contact_error.splitlines()[0]})" if record.contact_error else ""
+    error_suffix = f" ({record.contact_error.splitlines()[0]})" if record.contact_error else ""
     if silent_seconds < settings.silent_after:
-        return HealthVerdict(Health.SUSPECT, f"no heartbeat for {silent_seconds:.1f} s{error}")
-    return HealthVerdict(Health.LOST, f"silent{error}")
+        return HealthVerdict(Health.SUSPECT, f"no heartbeat for {silent_seconds:.1f} s{error_suffix}")
+    return HealthVerdict(Health.LOST, f"silent{error_suffix}")
 
 
-def compute_backoff(attempt: int, settings: RecoveryConfig) -> float:
+def compute_backoff_seconds(attempt: int, settings: RecoveryConfig) -> float:
     """Return the number of seconds to wait after an attempt, using exponential backoff with jitter.
 
     Attempts are numbered from 1.

@@ -21,13 +21,13 @@ log = logging.getLogger(__name__)
 class _CheckState:
     """The state of a node's health check.
 
-    ``failure_count`` is the number of consecutive failures, and ``failure`` is the latest error message.
+    ``failure_count`` is the number of consecutive failures, and ``failure_message`` is the latest error message.
     """
 
     node: RayNode
     next_run_deadline: Deadline = field(default_factory=lambda: Deadline(0))
     failure_count: int = 0
-    failure: str = ""
+    failure_message: str = ""
     has_raylet: bool = False
     is_unhealthy: bool = False
     is_reported: bool = False
@@ -49,7 +49,7 @@ class HealthCheckRunner:
 
     def __init__(self, context: ClusterContext) -> None:
         self._context = context
-        self._checks: dict[str, _CheckState] = {}
+        self._check_state_by_node: dict[str, _CheckState] = {}
         self._lock = threading.Lock()
 
     def set_nodes(self, nodes: Iterable[RayNode], started_names: Collection[str]) -> None:
@@ -60,41 +60,47 @@ class HealthCheckRunner:
         checks = {}
         for node in nodes:
             if "health_check" in node.spec:
-                existing_check = None if node.name in started_names else self._checks.get(node.name)
+                existing_check = None if node.name in started_names else self._check_state_by_node.get(node.name)
                 check = checks[node.name] = existing_check or _CheckState(node)
                 if check.node != node:
                     check.node, check.next_run_deadline = node, Deadline(0)
-        self._checks = checks
+        self._check_state_by_node = checks
 
     def get_failure_message(self, name: str) -> str:
-        return check.failure if (check := self._checks.get(name)) else ""
+        return check.failure_message if (check := self._check_state_by_node.get(name)) else ""
 
     def is_unhealthy(self, name: str) -> bool:
-        return check.is_unhealthy if (check := self._checks.get(name)) else False
+        return check.is_unhealthy if (check := self._check_state_by_node.get(name)) else False
 
     def get_unhealthy_names(self) -> set[str]:
-        return {name for name, check in self._checks.items() if check.is_unhealthy}
+        return {name for name, check in self._check_state_by_node.items() if check.is_unhealthy}
 
     def run_due_checks(self) -> list[RayNode]:
         """Run the health checks that are due, and return the unhealthy workers that need to be drained."""
-        due_checks = [check for check in self._checks.values() if check.next_run_deadline.has_expired()]
+        due_checks = [check for check in self._check_state_by_node.values() if check.next_run_deadline.has_expired()]
         self._run_and_evaluate_checks(due_checks)
         return [check.node for check in due_checks if check.is_unhealthy and check.has_raylet]
 
     def check_workers_before_repair(self, names: Collection[str]) -> None:
         self._run_and_evaluate_checks(
-            [check for name, check in self._checks.items() if name in names and check.node.role == "worker"]
+            [
+                check
+                for name, check in self._check_state_by_node.items()
+                if name in names and check.node.role == "worker"
+            ]
         )
 
     def _run_and_evaluate_checks(self, checks: list[_CheckState]) -> None:
         self._run_checks(checks)
         if not any(check.has_reached_failure_limit for check in checks):
             return
-        all_checks, checked_names = list(self._checks.values()), {check.node.name for check in checks}
+        all_checks, checked_names = list(self._check_state_by_node.values()), {check.node.name for check in checks}
         # Check the other nodes too, because a broken check or a shared outage would also affect them.
-        self._run_checks([check for check in all_checks if check.node.name not in checked_names and not check.failure])
+        self._run_checks(
+            [check for check in all_checks if check.node.name not in checked_names and not check.failure_message]
+        )
         with self._lock:
-            failed_count = sum(bool(check.failure) for check in all_checks)
+            failed_count = sum(bool(check.failure_message) for check in all_checks)
             are_most_nodes_failing = failed_count > max(1, len(all_checks) / 2)
             for check in checks:
                 if not check.has_reached_failure_limit:
@@ -113,7 +119,7 @@ class HealthCheckRunner:
     def _report_unhealthy(self, check: _CheckState, reason: str) -> None:
         if not check.is_reported:
             check.is_reported = True
-            self._context.journal.record("unhealthy", node=check.node.name, reason=reason, error=check.failure)
+            self._context.journal.record("unhealthy", node=check.node.name, reason=reason, error=check.failure_message)
 
     def _run_checks(self, checks: list[_CheckState]) -> None:
         if checks:
@@ -132,7 +138,7 @@ class HealthCheckRunner:
         finally:
             check.next_run_deadline = Deadline(spec["health_check"]["interval"])
         with self._lock:
-            check.failure, check.has_raylet = result["failure"], result["has_raylet"]
-            check.failure_count = check.failure_count + 1 if check.failure else 0
-            if not check.failure:
+            check.failure_message, check.has_raylet = result["failure"], result["has_raylet"]
+            check.failure_count = check.failure_count + 1 if check.failure_message else 0
+            if not check.failure_message:
                 check.is_unhealthy = check.is_reported = False

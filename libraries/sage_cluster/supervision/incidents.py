@@ -30,19 +30,21 @@ def find_last_incidents(events: Iterable[JournalEvent]) -> dict[str, Incident]:
     return incidents
 
 
-def _update_incident(incident: Incident, event: JournalEvent, seconds: float) -> Incident:
-    now = event["time"]
+def _update_incident(incident: Incident, event: JournalEvent, seconds_since_detection: float) -> Incident:
+    event_time = event["time"]
     match event["event"], event.get("state"):
         case "observed", "running":
-            incident = replace(incident, over=now, seconds=incident.seconds if incident.repaired else seconds)
+            incident = replace(
+                incident, over=event_time, seconds=incident.seconds if incident.repaired else seconds_since_detection
+            )
         case "observed", "lost" if not incident.decided and not incident.quarantined:
             incident = replace(incident, reason=event.get("reason", ""))
         case "decided", _ if not incident.decided:
-            incident = replace(incident, decided=now, action=event.get("action", ""))
+            incident = replace(incident, decided=event_time, action=event.get("action", ""))
         case "repaired", _:
-            incident = replace(incident, repaired=now, seconds=seconds)
+            incident = replace(incident, repaired=event_time, seconds=seconds_since_detection)
         case "let go", _:
-            incident = replace(incident, over=now)
+            incident = replace(incident, over=event_time)
         case "quarantined", _:  # a failed health check gives a reason
-            incident = replace(incident, quarantined=now, reason=event.get("reason", incident.reason))
+            incident = replace(incident, quarantined=event_time, reason=event.get("reason", incident.reason))
     return incident

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from sage_cluster.errors import NodeError, SshError
 from sage_cluster.on_node.protocol import FailedJob
-from sage_cluster.supervision.health import compute_backoff
+from sage_cluster.supervision.health import compute_backoff_seconds
 from sage_cluster.supervision.repair import Repairer
 from sage_cluster.waiting import Deadline
 from sage_cluster.work_manager import WorkManager
@@ -38,24 +38,24 @@ class JobRetrier:
         self._context = repairer.context
         self._work_manager = WorkManager(self._context)
         self._retry_deadlines: dict[str, _RetryDeadlines] = {}
-        self._next_poll = Deadline(0)
+        self._next_poll_deadline = Deadline(0)
 
     def poll_or_submit_retries(self, *, has_all_workers: bool) -> None:
         """Submit the job retries that are due. If none is due, poll for failed jobs.
 
         Raises ClusterBusyError, NodeError or SshError.
         """
-        due_runs = [
+        run_ids_to_retry = [
             run
             for run, deadlines in self._retry_deadlines.items()
             if deadlines.backoff_deadline.has_expired()
             and (has_all_workers or deadlines.worker_wait_deadline.has_expired())
         ]
-        if due_runs:
+        if run_ids_to_retry:
             with self._repairer.hold_cluster_lock("work"):
-                self._handle_failures(self._work_manager.poll_and_retry_failed_jobs(run_ids_to_retry=due_runs))
-        elif self._next_poll.has_expired():
-            self._next_poll = Deadline(POLL_SECONDS)
+                self._handle_failures(self._work_manager.poll_and_retry_failed_jobs(run_ids_to_retry=run_ids_to_retry))
+        elif self._next_poll_deadline.has_expired():
+            self._next_poll_deadline = Deadline(POLL_SECONDS)
             try:
                 self._handle_failures(self._work_manager.poll_and_retry_failed_jobs())
             except (NodeError, SshError) as error:  # the head's watcher reports an unresponsive head
@@ -66,7 +66,7 @@ class JobRetrier:
         self._retry_deadlines = {
             job["run"]: previous_deadlines.get(job["run"])
             or _RetryDeadlines(
-                Deadline(compute_backoff(job["attempt"], config.recovery)), Deadline(config.work.timeout)
+                Deadline(compute_backoff_seconds(job["attempt"], config.recovery)), Deadline(config.work.timeout)
             )
             for job in failed_jobs
             if not job["is_final"]

@@ -23,7 +23,7 @@ from sage_cluster.model import SupervisorView
 from sage_cluster.operation import Operation
 from sage_cluster.waiting import Deadline
 
-FAST_LEASE_RENEWAL_INTERVAL_SECONDS = 1.0
+FAST_RENEWAL_INTERVAL_SECONDS = 1.0
 """The lease renewal interval while repairs are blocked by another operator or by unreachable nodes."""
 MAX_PUBLISHED_NODES = 50
 MAX_REASON_LENGTH = 200
@@ -41,19 +41,19 @@ class Leadership:
         self.is_leader = False
         self.is_paused = False
         self.other_operator_is_active = False
-        self.head_missed_stop = False
+        self.head_missed_stop_command = False
         self._context = context
         self._operation = operation
         self._coordinator = context.coordinator
         self._lease = self._coordinator.create_lease(SUPERVISOR_LEASE_NAME, operation)
-        self._lease_note = ""
+        self._unhealthy_states_json = ""
         self._standby_reason = ""
         self._lock = threading.Lock()
         self._wake_event = threading.Event()
         self._is_stopping = False
 
     def start(self) -> None:
-        threading.Thread(target=self._run, name="leadership", daemon=True).start()
+        threading.Thread(target=self._run_renewal_loop, name="leadership", daemon=True).start()
 
     def stop(self) -> None:
         """Stop renewing the lease and release it, so that another supervisor can take over immediately."""
@@ -68,7 +68,7 @@ class Leadership:
         unhealthy_nodes = [(name, view) for name, view in states.items() if view["state"] != "running"][
             :MAX_PUBLISHED_NODES
         ]
-        self._lease_note = json.dumps(
+        self._unhealthy_states_json = json.dumps(
             {name: [view["state"], view["reason"][:MAX_REASON_LENGTH]] for name, view in unhealthy_nodes}
         )
 
@@ -80,35 +80,35 @@ class Leadership:
         with self._lock:
             try:
                 if not self._is_stopping:
-                    self._renew_or_acquire()
+                    self._renew_or_acquire_lease()
             except SageError as error:
                 log.debug("the supervisor's lease was not renewed: %s", error)
 
-    def _run(self) -> None:
+    def _run_renewal_loop(self) -> None:
         while not self._is_stopping:
             try:
                 self.refresh_lease()
             except Exception:  # without this thread nothing would be repaired again
                 log.exception("renewing the supervisor's lease failed and is retried")
             are_repairs_blocked = self.other_operator_is_active or not self._lease.has_majority
-            seconds = (
-                min(self._lease.renewal_interval, FAST_LEASE_RENEWAL_INTERVAL_SECONDS)
+            interval_seconds = (
+                min(self._lease.renewal_interval_seconds, FAST_RENEWAL_INTERVAL_SECONDS)
                 if are_repairs_blocked
-                else self._lease.renewal_interval
+                else self._lease.renewal_interval_seconds
             )
-            deadline = Deadline(seconds * random.uniform(0.8, 1.0))  # noqa: S311 - jitter only breaks ties
-            while not self._wake_event.wait(min(FAST_LEASE_RENEWAL_INTERVAL_SECONDS, deadline.remaining_seconds())):
-                if deadline.has_expired() or (self.is_leader and self._lease_note != self._lease.note):
+            deadline = Deadline(interval_seconds * random.uniform(0.8, 1.0))  # noqa: S311 - jitter only breaks ties
+            while not self._wake_event.wait(min(FAST_RENEWAL_INTERVAL_SECONDS, deadline.remaining_seconds())):
+                if deadline.has_expired() or (self.is_leader and self._unhealthy_states_json != self._lease.note):
                     break
             self._wake_event.clear()
 
-    def _renew_or_acquire(self) -> None:
+    def _renew_or_acquire_lease(self) -> None:
         config, lease = self._context.config.load(), self._lease
         if config.head.host != lease.config.head.host:
             lease.release()
             self._lease = (lease := self._coordinator.create_lease(SUPERVISOR_LEASE_NAME, self._operation))
             self.is_leader = False
-        lease.config, lease.note = config, self._lease_note
+        lease.config, lease.note = config, self._unhealthy_states_json
         if self.is_leader and not lease.renew(wait_for_all=True):
             self.is_leader = False
             lease.release()
@@ -118,13 +118,13 @@ class Leadership:
             self._journal_standby_change(f"{describe_holder(other_holder)} supervises" if other_holder else "")
         if self.is_leader:
             self._coordinator.update_quorum_loss_timer(lease)
-        operation_lease = find_latest_lease(lease.records.values(), OPERATION_LEASE_NAME)
+        operation_lease = find_latest_lease(lease.records_by_witness.values(), OPERATION_LEASE_NAME)
         holder = operation_lease["holder"] if operation_lease and operation_lease["is_live"] else None
         self.other_operator_is_active = bool(
             holder and holder["controller"] != lease.holder["controller"] and not has_holder_exited(holder)
         )
         self.is_paused = bool(self._coordinator.intent.value(PAUSED_KEY))
-        self.head_missed_stop = any(record["missed_stop"] for record in lease.records.values())
+        self.head_missed_stop_command = any(record["missed_stop"] for record in lease.records_by_witness.values())
 
     def _journal_standby_change(self, standby_reason: str) -> None:
         if standby_reason != self._standby_reason:

@@ -39,10 +39,10 @@ class MaintenanceTasks:
         self._context: ClusterContext = repairer.context
         self._repairer = repairer
         self._leadership = leadership
-        self._checks = checks
+        self._health_checks = checks
         self._may_repair = may_repair
         self._coordinator = self._context.coordinator
-        self._retries = JobRetrier(repairer)
+        self._job_retrier = JobRetrier(repairer)
         self.has_all_workers = False
         """False while a missing worker may still be repaired."""
         self._head_id = self._restored_head_id = ""
@@ -75,7 +75,7 @@ class MaintenanceTasks:
     def _run_task_loop(self, name: str, task: Callable[[], None], wake_event: threading.Event) -> None:
         delay_seconds, last_error = POLL_SECONDS, ""
         while not self._stop_event.is_set():
-            num_interruptions_before = self._repairer.interruptions
+            num_interruptions_before = self._repairer.interruption_count
             try:
                 if self._may_repair():
                     task()
@@ -84,7 +84,9 @@ class MaintenanceTasks:
                 delay_seconds = 2 * POLL_SECONDS  # let a waiting operator take the lock
             except Exception as error:
                 delay_seconds = min(2 * delay_seconds, 60 * POLL_SECONDS)
-                was_interrupted = self._stop_event.is_set() or self._repairer.interruptions != num_interruptions_before
+                was_interrupted = (
+                    self._stop_event.is_set() or self._repairer.interruption_count != num_interruptions_before
+                )
                 if str(error) != last_error and not was_interrupted:
                     last_error = str(error)
                     self._context.journal.record("repair failed", node=name, action="restore", error=last_error)
@@ -100,26 +102,26 @@ class MaintenanceTasks:
                 if (
                     should_head_run
                     and self._coordinator.intent.value(WORK_DIGEST_KEY)
-                    and (work := WorkManager(self._context).restore_workloads())
+                    and (restored_workloads := WorkManager(self._context).restore_workloads())
                 ):
                     self._context.journal.record(
-                        "work restored", work=[f"{status.kind} {status.name}" for status in work]
+                        "work restored", work=[f"{status.kind} {status.name}" for status in restored_workloads]
                     )
             self._restored_head_id = head_id
         elif head_id and self._coordinator.intent.value(WORK_DIGEST_KEY):
-            self._retries.poll_or_submit_retries(has_all_workers=self.has_all_workers)
+            self._job_retrier.poll_or_submit_retries(has_all_workers=self.has_all_workers)
 
     def _drain_unhealthy_workers(self) -> None:
         try:
-            nodes = self._checks.run_due_checks()
+            nodes = self._health_checks.run_due_checks()
         except ConfigError:
             return  # the supervisor has already reported the error
         if not nodes:
             return
         with self._repairer.hold_cluster_lock(", ".join(node.name for node in nodes)):
-            names = self._checks.get_unhealthy_names() & self._context.membership.read_wanted_nodes()
+            names_to_drain = self._health_checks.get_unhealthy_names() & self._context.membership.read_wanted_nodes()
             drain_worker = partial(WorkerSteps(self._context).remove, is_configured=True)
-            nodes = [node for node in nodes if node.name in names]
+            nodes = [node for node in nodes if node.name in names_to_drain]
             for result in run_on_nodes(
                 self._context, nodes, drain_worker, running_phase="draining", success_phase="stopped"
             ):
@@ -129,7 +131,7 @@ class MaintenanceTasks:
                     self._context.journal.record("drain failed", node=result.name, error=result.error)
 
     def _stop_leftover_heads(self) -> None:
-        if self._leadership.head_missed_stop:
+        if self._leadership.head_missed_stop_command:
             with self._repairer.hold_cluster_lock("stop"):
                 self._stop_head_if_requested()
             self._leadership.refresh_lease()

@@ -31,22 +31,22 @@ JOB_COUNTERS = {
 }
 
 
-class Metrics:
+class MetricsExporter:
     """A Prometheus collector for the supervisor. `prometheus_client` is imported only if metrics are enabled."""
 
     def __init__(self, context: ClusterContext, leadership: Leadership) -> None:
-        self.states: Mapping[str, SupervisorView] = {}
+        self.states_by_node: Mapping[str, SupervisorView] = {}
         self._context = context
         self._leadership = leadership
-        self._counts: Counter[tuple[str, str]] = Counter()
+        self._alert_counts: Counter[tuple[str, str]] = Counter()
         self._lock = threading.Lock()
         self._server: WSGIServer | None = None
         self._endpoint: tuple[str, int | None] | None = None
-        self._problem = ""
+        self._last_listen_error = ""
 
     def __call__(self, event: Event) -> None:
         with self._lock:
-            self._counts[event["event"], event.get("job", event["node"])] += 1
+            self._alert_counts[event["event"], event.get("job", event["node"])] += 1
 
     def serve(self, host: str, port: int | None) -> None:
         """Serve metrics at the given address, or stop serving if ``port`` is None.
@@ -66,11 +66,11 @@ class Metrics:
                 self._server, _ = start_http_server(port, host, registry)
         except OSError as error:
             problem = f"{host}:{port} cannot be used: {error.strerror}; change recovery.metrics_port or metrics_host"
-            if problem != self._problem:
-                self._problem = problem
+            if problem != self._last_listen_error:
+                self._last_listen_error = problem
                 self._context.journal.record("supervisor error", part="metrics", error=problem)
             return
-        self._endpoint, self._problem = (host, port), ""
+        self._endpoint, self._last_listen_error = (host, port), ""
 
     def stop(self) -> None:
         server, self._server, self._endpoint = self._server, None, None
@@ -81,7 +81,7 @@ class Metrics:
     def collect(self) -> Iterator[Metric]:
         from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily  # noqa: PLC0415
 
-        is_leader, is_paused, states = self._leadership.is_leader, self._leadership.is_paused, self.states
+        is_leader, is_paused, states = self._leadership.is_leader, self._leadership.is_paused, self.states_by_node
         yield GaugeMetricFamily("sage_cluster_supervisor_leader", "1 if this supervisor repairs, else 0.", is_leader)
         yield GaugeMetricFamily("sage_cluster_repairs_paused", "1 between pause and resume, else 0.", is_paused)
         gauge = GaugeMetricFamily("sage_cluster_node_state", "1 for the state of a node.", labels=["node", "state"])
@@ -90,7 +90,7 @@ class Metrics:
                 gauge.add_metric([node, state.value], view["state"] == state.value)
         yield gauge
         with self._lock:
-            counts = self._counts.copy()
+            counts = self._alert_counts.copy()
         for label, counters, label_values in (
             ("node", NODE_COUNTERS, states),
             ("job_name", JOB_COUNTERS, self._get_job_names()),

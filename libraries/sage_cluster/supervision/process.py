@@ -24,7 +24,7 @@ from sage_cluster.operations.operations import PREEMPT_SIGNAL
 from sage_cluster.ssh import key_file
 from sage_cluster.state.holder import is_alive, is_local_holder, is_running_older_version, send_signal
 from sage_cluster.state.json_file import JsonFile
-from sage_cluster.state.lock import FILE_MODE, Lock, LockTimeoutError, make_open_error
+from sage_cluster.state.lock import PRIVATE_FILE_MODE, Lock, LockTimeoutError, make_open_error
 from sage_cluster.state.paths import StatePaths
 from sage_cluster.supervision.supervisor import StatesByNode, Supervisor
 from sage_cluster.waiting import wait_until
@@ -45,7 +45,7 @@ class SupervisorProcess:
         self._config_path = config_path.absolute()
         paths = StatePaths.for_config(config_path)
         self._lock = Lock(paths.supervisor_lock)
-        self._states: JsonFile[StatesByNode] = JsonFile(
+        self._states_file: JsonFile[StatesByNode] = JsonFile(
             paths.supervisor_states, _validate_node_states, {}, "its next change is awaited"
         )
         self.log_path = paths.supervisor_log
@@ -72,7 +72,10 @@ class SupervisorProcess:
             context = ClusterContext.of(config_manager)
             try:
                 supervisor = Supervisor(
-                    context, self._states.write_without_lock, self._lock.restore_holder_entry, is_service=is_service
+                    context,
+                    self._states_file.write_without_lock,
+                    self._lock.restore_holder_entry,
+                    is_service=is_service,
                 )
             except ConfigNotFoundError:  # the file was just removed, which always makes a supervisor exit
                 return
@@ -88,7 +91,7 @@ class SupervisorProcess:
                 ) from error
             except OSError as error:
                 raise make_open_error("supervisor", self._lock.path, error) from error
-            self._states.path.unlink(missing_ok=True)  # left by a killed supervisor
+            self._states_file.path.unlink(missing_ok=True)  # left by a killed supervisor
             for signal_number in stop_signals:
                 signal.signal(signal_number, lambda *_: supervisor.stop())
             signal.signal(PREEMPT_SIGNAL, lambda *_: supervisor.yield_to_operator())
@@ -96,7 +99,7 @@ class SupervisorProcess:
             try:
                 supervisor.run()
             finally:
-                self._states.path.unlink(missing_ok=True)
+                self._states_file.path.unlink(missing_ok=True)
 
     def is_running(self) -> bool:
         return self._lock.is_held()
@@ -134,13 +137,13 @@ class SupervisorProcess:
         if self.is_running():
             return None
         argv = [sys.executable, "-P", "-m", "sage_cluster.cli", "--config", str(self._config_path), "supervise"]
-        with self._open_log() as output:
+        with self._open_log() as log_file:
             process = subprocess.Popen(
                 [*argv, KEYS_ON_STDIN_OPTION] if key_file.decrypted_keys else argv,
                 cwd=self._config_path.parent,
                 stdin=subprocess.PIPE if key_file.decrypted_keys else subprocess.DEVNULL,
-                stdout=output,
-                stderr=output,
+                stdout=log_file,
+                stderr=log_file,
                 start_new_session=True,
             )
         if process.stdin:
@@ -209,13 +212,13 @@ class SupervisorProcess:
 
         The result is empty if no supervisor is running.
         """
-        return self._states.read() if self.is_running() else {}
+        return self._states_file.read() if self.is_running() else {}
 
     def _open_log(self) -> BinaryIO:
         """Open the supervisor's log file for appending. If that fails, open the null device instead."""
         flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC
         try:
-            return os.fdopen(os.open(self.log_path, flags, FILE_MODE), "ab")
+            return os.fdopen(os.open(self.log_path, flags, PRIVATE_FILE_MODE), "ab")
         except OSError as error:
             log.warning("%s: the supervisor's output is lost: %s", self.log_path, error.strerror)
             return Path(os.devnull).open("ab")

@@ -23,10 +23,11 @@ from sage_cluster.worker_manager import WorkerManager
 class RepairOutcome:
     """The result of a repair.
 
-    ``details`` has a message for each node. ``is_deferred`` is true if an operator's command postponed the repair.
+    ``message_by_node`` has a message for each node. ``is_deferred`` is true if an operator's command postponed the
+    repair.
     """
 
-    details: dict[str, str] = field(default_factory=dict)
+    message_by_node: dict[str, str] = field(default_factory=dict)
     is_deferred: bool = False
 
 
@@ -39,11 +40,11 @@ class Repairer:
         self._membership = context.membership
         self._lock = threading.Lock()
         self._active_repair_count = 0
-        self.interruptions = 0
+        self.interruption_count = 0
         """The number of `interrupt` calls. If it changes during a repair, that repair was interrupted on purpose."""
-        self._operation_stack = ExitStack()
-        self._cluster_start: HeadAndWorkersStarter | None = None
-        self._workers = WorkerManager(context=context)
+        self._cluster_lock_exit_stack = ExitStack()
+        self._cluster_starter: HeadAndWorkersStarter | None = None
+        self._worker_manager = WorkerManager(context=context)
 
     def repair(self, due_repairs: dict[str, RepairAction], unhealthy_names: Collection[str] = ()) -> RepairOutcome:
         """Restart failed nodes, first killing their remaining Ray processes if necessary.
@@ -51,36 +52,36 @@ class Repairer:
         Repairing the head also makes the supervised workers rejoin it. The workers in ``unhealthy_names`` are skipped.
         Several threads may repair different nodes at the same time, and they share the cluster's lock.
         """
-        num_interruptions_before = self.interruptions
+        num_interruptions_before = self.interruption_count
         try:
             with self.hold_cluster_lock(", ".join(due_repairs)):
                 wanted_names = set(self._membership.read_wanted_nodes()).difference(unhealthy_names)
-                results = self._start_failed_nodes(
+                message_by_node = self._start_failed_nodes(
                     {name: action for name, action in due_repairs.items() if name in wanted_names},
                     wanted_names,
                     num_interruptions_before,
                 )
-                results |= {name: "its health check fails" for name in due_repairs if name in unhealthy_names}
+                message_by_node |= {name: "its health check fails" for name in due_repairs if name in unhealthy_names}
         except ClusterBusyError:
             return RepairOutcome(is_deferred=True)
         except SageError as error:
-            results = {name: str(error) for name in due_repairs}
-        return RepairOutcome(results, is_deferred=self.interruptions != num_interruptions_before)
+            message_by_node = {name: str(error) for name in due_repairs}
+        return RepairOutcome(message_by_node, is_deferred=self.interruption_count != num_interruptions_before)
 
     @contextmanager
-    def hold_cluster_lock(self, names: str) -> Iterator[None]:
+    def hold_cluster_lock(self, repair_label: str) -> Iterator[None]:
         """Hold the cluster's lock during the block. Concurrent repairs share the lock. Raises ClusterBusyError."""
-        with self._hold_lock_shared_by_repairs(names), self._operations.reentrant():
+        with self._hold_lock_shared_by_repairs(repair_label), self._operations.reentrant():
             yield
 
     @contextmanager
-    def _hold_lock_shared_by_repairs(self, names: str) -> Iterator[None]:
+    def _hold_lock_shared_by_repairs(self, repair_label: str) -> Iterator[None]:
         with self._lock:
             if self._active_repair_count == 0:
-                self._operation_stack.enter_context(
-                    self._operations.exclusive(Operation(Kind.REPAIR, f"repair {names}"))
+                self._cluster_lock_exit_stack.enter_context(
+                    self._operations.exclusive(Operation(Kind.REPAIR, f"repair {repair_label}"))
                 )
-                self._operation_stack.callback(self.context.close)  # a head repair connects to every node
+                self._cluster_lock_exit_stack.callback(self.context.close)  # a head repair connects to every node
             self._active_repair_count += 1
         try:
             yield
@@ -88,13 +89,13 @@ class Repairer:
             with self._lock:
                 self._active_repair_count -= 1
                 if self._active_repair_count == 0:
-                    self._operation_stack.close()
+                    self._cluster_lock_exit_stack.close()
 
     def interrupt(self) -> None:
         """Interrupt running repairs by closing their connections. Nodes finish the commands that they have begun."""
-        self.interruptions += 1
-        if self._cluster_start:
-            self._cluster_start.interrupt()
+        self.interruption_count += 1
+        if self._cluster_starter:
+            self._cluster_starter.interrupt()
         self.context.close()
 
     def _start_failed_nodes(
@@ -105,44 +106,52 @@ class Repairer:
         ``num_interruptions_before`` is the number of `interrupt` calls before this repair began. If `interrupt` has
         been called since, failures are recorded as "repair interrupted" instead of "repair failed".
         """
-        head = get_head_node(self.context.config.load()).name
+        head_name = get_head_node(self.context.config.load()).name
         for name, repair in due_repairs.items():
             self.context.journal.record("repairing", node=name, action=repair.value)
         start_time = time.monotonic()
         results: list[OperationResult] = []
-        if head in due_repairs:
-            request = StartRequest(fence=due_repairs[head] is RepairAction.FENCE, recover=True)
-            self._cluster_start = HeadAndWorkersStarter(self.context, wanted_names, request)
-            head_outcome, workers_result = self._cluster_start.run()
+        if head_name in due_repairs:
+            request = StartRequest(fence=due_repairs[head_name] is RepairAction.FENCE, recover=True)
+            self._cluster_starter = HeadAndWorkersStarter(self.context, wanted_names, request)
+            head_outcome, workers_result = self._cluster_starter.run()
             results = [head_outcome.result, *([workers_result] if workers_result else [])]
         else:
             for fence in (False, True):
                 names = [name for name, repair in due_repairs.items() if (repair is RepairAction.FENCE) is fence]
                 if names:
-                    results.append(self._workers.start_workers(names=names, fence=fence))
+                    results.append(self._worker_manager.start_workers(names=names, fence=fence))
         # An interruption breaks the connections on purpose, which must not raise an alert.
-        failure_event = "repair failed" if self.interruptions == num_interruptions_before else "repair interrupted"
+        failure_event = "repair failed" if self.interruption_count == num_interruptions_before else "repair interrupted"
         return self._record_results(due_repairs, results, time.monotonic() - start_time, failure_event)
 
     def _record_results(
-        self, due_repairs: dict[str, RepairAction], results: list[OperationResult], seconds: float, failure_event: str
+        self,
+        due_repairs: dict[str, RepairAction],
+        results: list[OperationResult],
+        elapsed_seconds: float,
+        failure_event: str,
     ) -> dict[str, str]:
         """Record each node's repair result in the journal, and return a message for each node.
 
         ``failure_event`` is the event name to use for nodes that did not start.
         """
-        outcomes = {name: result.error for result in results for name in due_repairs if result.error}
+        message_by_node = {name: result.error for result in results for name in due_repairs if result.error}
         for result in results:
             for node in result.nodes:
-                outcomes[node.name] = "started" if node.success else node.error
+                message_by_node[node.name] = "started" if node.success else node.error
                 event = "repaired" if node.success else failure_event
                 if node.name not in due_repairs and node.details.get("already_running"):
                     event = "kept"
                 action = due_repairs[node.name].value if node.name in due_repairs else "rejoin"
                 details = {} if node.success else {"error": node.error}
-                self.context.journal.record(event, node=node.name, action=action, seconds=round(seconds, 3), **details)
+                self.context.journal.record(
+                    event, node=node.name, action=action, seconds=round(elapsed_seconds, 3), **details
+                )
         recorded_names = {node.name for result in results for node in result.nodes}
         for name, repair in due_repairs.items():
             if name not in recorded_names:
-                self.context.journal.record(failure_event, node=name, action=repair.value, error=outcomes.get(name, ""))
-        return outcomes
+                self.context.journal.record(
+                    failure_event, node=name, action=repair.value, error=message_by_node.get(name, "")
+                )
+        return message_by_node

@@ -51,18 +51,27 @@ class LocalService:
 
     def __init__(self, context: ClusterContext) -> None:
         self._config = context.config
-        path = context.config.path.resolve()
+        config_path = context.config.path.resolve()
         # systemd's own PATH lacks ~/.local/bin and the like, where a ProxyCommand or an on_event program may be.
-        paths = [f"{name}={os.environ[name]}" for name in ("PATH", "PYTHONPATH") if os.environ.get(name)]
-        self._command = ["env", *paths, sys.executable, "-P", "-m", "sage_cluster.cli", "--config", str(path)]
-        self._unit = _make_systemd_unit_name(path.stem, str(path))
+        env_assignments = [f"{name}={os.environ[name]}" for name in ("PATH", "PYTHONPATH") if os.environ.get(name)]
+        self._base_command = [
+            "env",
+            *env_assignments,
+            sys.executable,
+            "-P",
+            "-m",
+            "sage_cluster.cli",
+            "--config",
+            str(config_path),
+        ]
+        self._systemd_unit_name = _make_systemd_unit_name(config_path.stem, str(config_path))
 
     def install(self) -> list[NodeResult]:
         """Install and start the service. Raises NodeError."""
         start_time, process = time.monotonic(), SupervisorProcess(self._config.path)
         _call_translating_errors(systemd.ensure_services_start_at_boot)
         environ = {name: value for name, value in os.environ.items() if name != "SSH_AUTH_SOCK"}
-        argv = [*self._command, "status", "--json"]
+        argv = [*self._base_command, "status", "--json"]
         result = subprocess.run(
             argv, env=environ, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
         )
@@ -74,7 +83,7 @@ class LocalService:
             [self._config.load().head.host],
         )
         view_logs_command = _call_translating_errors(
-            lambda: systemd.install_unit(self._unit, [*self._command, "supervise", "--service"])
+            lambda: systemd.install_unit(self._systemd_unit_name, [*self._base_command, "supervise", "--service"])
         )
         if not process.is_service():
             process.end()
@@ -90,7 +99,7 @@ class LocalService:
                 True,
                 "installed",
                 time.monotonic() - start_time,
-                details={"unit": self._unit, "log": view_logs_command},
+                details={"unit": self._systemd_unit_name, "log": view_logs_command},
             )
         ]
 
@@ -98,7 +107,7 @@ class LocalService:
         """Remove the systemd service. Return an empty list if it was not installed. Raises NodeError."""
         return (
             [NodeResult(LOCAL_MACHINE_LABEL, True, "uninstalled")]
-            if _call_translating_errors(lambda: systemd.remove_unit(self._unit))
+            if _call_translating_errors(lambda: systemd.remove_unit(self._systemd_unit_name))
             else []
         )
 
@@ -161,10 +170,10 @@ class HeadService:
             running_phase="uninstalling",
             success_phase="uninstalled",
         )
-        head, *workers = self.revoke_key([self._head, *get_worker_nodes(config)])
+        head_result, *worker_results = self.revoke_key([self._head, *get_worker_nodes(config)])
         if removal_results[0].success:
             self._coordinator.record_intent({SUPERVISOR_CONFIG_DIGEST_KEY: ""})
-        return [removal_results[0] if head.success else head, *workers]
+        return [removal_results[0] if head_result.success else head_result, *worker_results]
 
     @property
     def _head(self) -> RayNode:
@@ -178,14 +187,14 @@ class HeadService:
         return self._nodes.call(head, command, spec, 2 * systemd.COMMAND_TIMEOUT_SECONDS + head.spec["answer_timeout"])
 
     def _deploy_supervisor(self, directory: str) -> None:
-        head, settings, nodes = self._head, self._context.config.load().deploy, NodeDeployer(self._context.pool)
+        head, settings, deployer = self._head, self._context.config.load().deploy, NodeDeployer(self._context.pool)
         self._context.report(head.name, "packaging the supervisor")
-        package = build_sage_cluster_package(NodePlatform.of(nodes.query_python_info(head)), settings)
+        package = build_sage_cluster_package(NodePlatform.of(deployer.query_python_info(head)), settings)
         target_node = replace(head, spec={**head.spec, "sage_home": directory})
-        with nodes.open_session(
+        with deployer.open_session(
             target_node, releases_to_keep=SUPERVISOR_RELEASES_TO_KEEP, timeout=settings.timeout
         ) as session:
-            nodes.deploy(
+            deployer.deploy(
                 session, package, timeout=settings.timeout, report=lambda text: self._context.report(head.name, text)
             )
 
@@ -195,18 +204,21 @@ class HeadService:
         results = self._update_authorized_keys(nodes, service["key"], "authorising its key", "key authorised")
         if not results[0].success:
             raise NodeError(results[0].error)
-        content = self._build_config_data()
+        config_data = self._build_config_data()
         ssh_paths = {
             "key_path": f"{directory}/{home.SSH_KEY_FILE_NAME}",
             "known_hosts": f"{directory}/{home.KNOWN_HOSTS_FILE_NAME}",
         }
         user = self._context.pool.get_connection(self._head.target).user
-        content["ssh"] = {"user": user, **(content.get("ssh") or {}), **ssh_paths, "host_keys": "strict"}
+        config_data["ssh"] = {"user": user, **(config_data.get("ssh") or {}), **ssh_paths, "host_keys": "strict"}
         if config.cluster.auth_token_path:
-            content["cluster"] = {**content["cluster"], "auth_token_path": f"{directory}/{home.TOKEN_FILE_NAME}"}
+            config_data["cluster"] = {
+                **config_data["cluster"],
+                "auth_token_path": f"{directory}/{home.TOKEN_FILE_NAME}",
+            }
         host_keys = "".join(result.details["known_host"] for result in results if result.success)
         files = {
-            home.CONFIG_FILE_NAME: yaml.safe_dump(content, sort_keys=False),
+            home.CONFIG_FILE_NAME: yaml.safe_dump(config_data, sort_keys=False),
             home.KNOWN_HOSTS_FILE_NAME: host_keys,
             home.TOKEN_FILE_NAME: self._get_token(),
         }
@@ -258,10 +270,13 @@ class HeadService:
 
     def _build_config_data(self) -> dict[str, Any]:
         shared_config = self._context.config
-        content = remove_local_paths(shared_config.load_as_dict())
+        config_data = remove_local_paths(shared_config.load_as_dict())
         if shared_config.load().work.has_apps_or_jobs:
-            content["work"] = {**load_declared_workloads(shared_config), "timeout": shared_config.load().work.timeout}
-        return content
+            config_data["work"] = {
+                **load_declared_workloads(shared_config),
+                "timeout": shared_config.load().work.timeout,
+            }
+        return config_data
 
     def _get_token(self) -> str:
         head = self._head
@@ -292,7 +307,7 @@ def _call_translating_errors(work: Callable[[], ResultT]) -> ResultT:
         raise NodeError(str(error), where=LOCAL_MACHINE_LABEL) from error
 
 
-def _check_nodes_reachable(output: str, error_output: str, where: str, fix: str, nodes: Iterable[str]) -> None:
+def _check_nodes_reachable(output: str, error_output: str, where: str, fix: str, node_names: Iterable[str]) -> None:
     """Raise NodeError unless the service can reach the given nodes.
 
     ``output`` and ``error_output`` come from running `status --json` in the service's environment.
@@ -307,5 +322,5 @@ def _check_nodes_reachable(output: str, error_output: str, where: str, fix: str,
     except (ValueError, KeyError, TypeError) as error:
         reason = (error_output or output).strip()[-1000:]
         raise NodeError(f"sage-cluster does not work as a service: {reason}", where=where, fix=fix) from error
-    if problem := next((problem_by_node[name] for name in nodes if name in problem_by_node), ""):
+    if problem := next((problem_by_node[name] for name in node_names if name in problem_by_node), ""):
         raise NodeError(f"the service would not reach {problem.splitlines()[0]}", where=where, fix=fix)

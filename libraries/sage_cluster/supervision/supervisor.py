@@ -31,7 +31,7 @@ from sage_cluster.supervision.health import (
     NodeRecord,
     RepairAction,
     assess_health,
-    compute_backoff,
+    compute_backoff_seconds,
     get_ray_node_states,
 )
 from sage_cluster.supervision.health_checks import HealthCheckRunner
@@ -85,21 +85,21 @@ class Supervisor:
         self._journal = context.journal
         self._nodes = self._context.nodes
         self._repairer = Repairer(context.with_new_ssh_pool())
-        self._checks = HealthCheckRunner(self._context)
+        self._health_checks = HealthCheckRunner(self._context)
         self._publish = publish
         self._event_queue = NodeEventQueue()
-        self._records: dict[str, NodeRecord] = {}
+        self._records_by_node: dict[str, NodeRecord] = {}
         self._watchers: dict[str, NodeWatcher] = {}
         self._executor = ThreadPoolExecutor(max_workers=MAX_PARALLEL_REPAIRS, thread_name_prefix="repair")
-        self._repairs: list[tuple[dict[str, RepairAction], Future[RepairOutcome]]] = []
+        self._running_repairs: list[tuple[dict[str, RepairAction], Future[RepairOutcome]]] = []
         self._recovering_names: set[str] = set()
-        self._last_starts: dict[str, NodeStartRecord] = {}
+        self._last_start_by_node: dict[str, NodeStartRecord] = {}
         self._config: Config | None = None
         self._configured_nodes: tuple[RayNode, ...] = ()
         self._settings = context.config.load().recovery
-        self._next_config_check, self._rest = Deadline(0), Deadline(0)
-        self._yield_deadline = Deadline(0)
-        self._was_operator_active = self._needs_publish = False
+        self._next_config_check, self._next_full_assessment = Deadline(0), Deadline(0)
+        self._operator_priority_deadline = Deadline(0)
+        self._was_operator_active = self._has_unpublished_changes = False
         self._config_error = ""
         self._missing_config_deadline: Deadline | None = None
         self._last_awake_time = 0.0
@@ -114,7 +114,7 @@ class Supervisor:
 
     def yield_to_operator(self) -> None:
         """Interrupt running repairs and postpone new ones, so that an operator's command can take the lock."""
-        self._yield_deadline = Deadline(PREEMPT_TIMEOUT_SECONDS)
+        self._operator_priority_deadline = Deadline(PREEMPT_TIMEOUT_SECONDS)
 
     def run(self) -> None:
         """Run the supervisor loop until `stop` is called or the configuration file is removed.
@@ -124,14 +124,14 @@ class Supervisor:
         self._last_awake_time = time.clock_gettime(time.CLOCK_BOOTTIME)
         self._journal.record("supervisor started")
         sys.setswitchinterval(THREAD_SWITCH_INTERVAL_SECONDS)
-        self._components.start(self._repairer, self._checks)
+        self._components.start(self._repairer, self._health_checks)
         while not (reason := self._get_exit_reason()):
-            if not self._run_step_catching_errors("a cycle", self._tick):
+            if not self._run_step_catching_errors("a cycle", self._run_cycle):
                 self._stop_event.wait(TICK_SECONDS)
         for watcher in self._watchers.values():
             watcher.stop()
         self._executor.shutdown(wait=False, cancel_futures=True)
-        while any(not repair_future.done() for _, repair_future in self._repairs):
+        while any(not repair_future.done() for _, repair_future in self._running_repairs):
             self._repairer.interrupt()
             time.sleep(TICK_SECONDS)
         self._components.stop()
@@ -156,18 +156,18 @@ class Supervisor:
             else ""
         )
 
-    def _tick(self) -> None:
+    def _run_cycle(self) -> None:
         """Run one cycle of the supervisor loop.
 
         A cycle applies node events, reloads the configuration, assesses the nodes and publishes their states. An error
         in one step does not prevent the others.
         """
         self._detect_suspension()
-        nodes_with_process_exits = self._event_queue.wait_and_apply_events(self._records, TICK_SECONDS)
+        nodes_with_process_exits = self._event_queue.wait_and_apply_events(self._records_by_node, TICK_SECONDS)
         is_operator_active, was_operator_active = self._is_operator_command_running(), self._was_operator_active
         if is_operator_active:
-            self._yield_deadline = Deadline(0)
-        elif not self._yield_deadline.has_expired():
+            self._operator_priority_deadline = Deadline(0)
+        elif not self._operator_priority_deadline.has_expired():
             is_operator_active = True
             self._repairer.interrupt()
         self._was_operator_active = is_operator_active
@@ -178,12 +178,12 @@ class Supervisor:
         # Skip one cycle after an operation, so that a waiting operator gets the lock before a repair does.
         may_assess = not is_operator_active and not was_operator_active
         # Assess nodes with a process exit or a repair at once. Assessing all nodes each time would take quadratic time.
-        if may_assess and self._rest.has_expired():
+        if may_assess and self._next_full_assessment.has_expired():
             cpu_seconds_before = time.thread_time()
             self._run_step_catching_errors(
-                "judging", lambda: self._assess_nodes(list(self._records.values()), self._settings)
+                "judging", lambda: self._assess_nodes(list(self._records_by_node.values()), self._settings)
             )
-            self._rest = Deadline(
+            self._next_full_assessment = Deadline(
                 min(
                     MAX_ASSESSMENT_PAUSE_SECONDS,
                     max(TICK_SECONDS, ASSESSMENT_PAUSE_CPU_TIME_MULTIPLIER * (time.thread_time() - cpu_seconds_before)),
@@ -191,20 +191,20 @@ class Supervisor:
             )
         elif may_assess and (urgent_node_names := nodes_with_process_exits | self._recovering_names):
             names = {*urgent_node_names, head.name} if (head := self._get_head_record()) else urgent_node_names
-            records = [record for name in names if (record := self._records.get(name))]
+            records = [record for name in names if (record := self._records_by_node.get(name))]
             self._run_step_catching_errors("judging", lambda: self._assess_nodes(records, self._settings))
         self._components.set_head_id(self._get_head_id_if_healthy() if may_assess else "")
-        if self._needs_publish:
+        if self._has_unpublished_changes:
             self._run_step_catching_errors("publishing", self._publish_states)
 
-    def _run_step_catching_errors(self, step_name: str, work: Callable[[], None]) -> bool:
+    def _run_step_catching_errors(self, step_name: str, run_step: Callable[[], None]) -> bool:
         """Run one step of the supervisor loop, and return whether it succeeded.
 
         All exceptions are caught, because the supervisor must keep running. Each error is reported once, and the next
         cycle retries the step.
         """
         try:
-            work()
+            run_step()
         except Exception as error:  # noqa: BLE001 - see above
             self._report_error(step_name, f"{type(error).__name__}: {error}", error)
             return False
@@ -228,7 +228,7 @@ class Supervisor:
             return
         self._journal.record("paused", seconds=round(seconds_since_last_awake, 3))
         self._last_awake_time = time.clock_gettime(time.CLOCK_BOOTTIME)  # a slow journal write is not another pause
-        for record in self._records.values():
+        for record in self._records_by_node.values():
             record.discard_heartbeat(time.monotonic() + RESUME_GRACE_SECONDS)
 
     def _sync_watchers(self) -> None:
@@ -261,20 +261,20 @@ class Supervisor:
         removed_names = set(self._watchers) - set(nodes)
         for name in removed_names:
             self._watchers.pop(name).stop()
-            del self._records[name]
+            del self._records_by_node[name]
             self._recovering_names.discard(name)
             self._journal.record("let go", node=name)
         if removed_names:
-            self._needs_publish = True
+            self._has_unpublished_changes = True
         started_names = {
             name
             for name, start in last_start_by_node.items()
-            if start != self._last_starts.get(name) and start.pid != os.getpid()
+            if start != self._last_start_by_node.get(name) and start.pid != os.getpid()
         }
-        self._checks.set_nodes(nodes.values(), started_names)
+        self._health_checks.set_nodes(nodes.values(), started_names)
         for node in nodes.values():
             self._run_step_catching_errors(f"watching {node.name}", partial(self._ensure_watched, node, started_names))
-        self._last_starts = last_start_by_node
+        self._last_start_by_node = last_start_by_node
 
     def _ensure_watched(self, node: RayNode, started_names: Collection[str]) -> None:
         """Ensure that the node has a running watcher with the current settings.
@@ -288,7 +288,7 @@ class Supervisor:
             self._restart_watcher(node, "its configuration changed")
         elif not watcher.is_alive():
             self._restart_watcher(node, "its watch had ended")
-        record = self._records[node.name]
+        record = self._records_by_node[node.name]
         if record.watch_error:
             self._report_error(f"the watch of {node.name}", record.watch_error)
             record.watch_error = ""
@@ -300,7 +300,7 @@ class Supervisor:
 
     def _start_watcher(self, record: NodeRecord, node: RayNode) -> None:
         on_event = partial(self._event_queue.put, record)
-        self._records[node.name] = record
+        self._records_by_node[node.name] = record
         interval = self._settings.heartbeat_interval
         self._watchers[node.name] = NodeWatcher(node, self._nodes, interval, on_event, len(self._configured_nodes))
         self._watchers[node.name].start()
@@ -309,7 +309,7 @@ class Supervisor:
         """Replace the node's watcher. Events from the old watcher are dropped, as they may describe another machine."""
         self._watchers[node.name].stop(node)
         self._journal.record("watched anew", node=node.name, reason=reason)
-        record = replace(self._records[node.name], role=node.role)
+        record = replace(self._records_by_node[node.name], role=node.role)
         record.discard_heartbeat(time.monotonic())
         self._start_watcher(record, node)
 
@@ -318,7 +318,7 @@ class Supervisor:
         record.reset_repair_history(time.monotonic())
         if record.state is Health.QUARANTINED:
             self._set_state(record, Health.SUSPECT, "an operator started it or its head again")
-        self._needs_publish = True
+        self._has_unpublished_changes = True
 
     def _is_operator_command_running(self) -> bool:
         """Return whether an operator's command is running. Ray processes are expected to exit during such a command."""
@@ -328,7 +328,7 @@ class Supervisor:
     def _assess_nodes(self, records: list[NodeRecord], settings: RecoveryConfig) -> None:
         self._collect_finished_repairs(settings)
         self._detect_suspension()  # a suspension is most likely during the wait for events
-        names_under_repair = {name for names, _ in self._repairs for name in names}
+        names_under_repair = {name for names, _ in self._running_repairs for name in names}
         now = time.monotonic()
         ray_states = get_ray_node_states(self._get_head_record(), now, settings)
         is_head_down = self._is_head_down()
@@ -358,18 +358,23 @@ class Supervisor:
             return
         if self._config_error:
             return  # every repair reads the configuration, and would fail until that is corrected
-        head = next((name for name in due_repairs if self._records[name].role == "head"), None)
-        if head and self._repairs:
+        failed_head_name = next((name for name in due_repairs if self._records_by_node[name].role == "head"), None)
+        if failed_head_name and self._running_repairs:
             self._repairer.interrupt()  # worker repairs cannot succeed without the head, and would delay its repair
-        elif head:
-            self._begin_repair({head: due_repairs[head]}, settings)  # a head repair also restarts the workers
+        elif failed_head_name:
+            self._begin_repair(
+                {failed_head_name: due_repairs[failed_head_name]}, settings
+            )  # a head repair also restarts the workers
         elif due_repairs and not self._is_head_down():
             self._begin_repair(due_repairs, settings)
 
     def _update_health_check_quarantine(self, record: NodeRecord, now: float) -> None:
         """Quarantine a worker that fails its health check, and lift the quarantine once the worker is healthy."""
-        failure, is_unhealthy = self._checks.get_failure_message(record.name), self._checks.is_unhealthy(record.name)
-        self._needs_publish |= failure != record.health_check_error
+        failure, is_unhealthy = (
+            self._health_checks.get_failure_message(record.name),
+            self._health_checks.is_unhealthy(record.name),
+        )
+        self._has_unpublished_changes |= failure != record.health_check_error
         was_unhealthy, record.is_quarantined_by_check, record.health_check_error = (
             record.is_quarantined_by_check,
             is_unhealthy,
@@ -406,7 +411,7 @@ class Supervisor:
 
     def _get_head_id_if_healthy(self) -> str:
         """Return the head's Ray node id, or an empty string if the head is not running or any repair is in progress."""
-        head = None if self._repairs else self._get_head_record()
+        head = None if self._running_repairs else self._get_head_record()
         return head.heartbeat.get("node_id", "") if head and head.heartbeat and head.state is Health.RUNNING else ""
 
     def _get_head_record(self) -> NodeRecord | None:
@@ -414,7 +419,7 @@ class Supervisor:
 
         The linear search is fast, because the head is nearly always the first record.
         """
-        return next((record for record in self._records.values() if record.role == "head"), None)
+        return next((record for record in self._records_by_node.values() if record.role == "head"), None)
 
     def _record_verdict(self, record: NodeRecord, verdict: HealthVerdict, now: float, settings: RecoveryConfig) -> None:
         """Update a node's record with its assessed health, and write any change of state to the journal."""
@@ -422,7 +427,7 @@ class Supervisor:
             record.unhealthy_since = None
             record.running_since = record.running_since or now
             if now - record.running_since >= settings.stable_after:
-                self._needs_publish |= bool(record.attempted_repairs)
+                self._has_unpublished_changes |= bool(record.attempted_repairs)
                 record.attempts, record.dashboard_restart_count, record.attempted_repairs = 0, 0, []
         else:
             record.running_since = None
@@ -436,20 +441,20 @@ class Supervisor:
         if has_changed:
             self._recovering_names.discard(record.name)
             self._journal.record("observed", node=record.name, state=state.value, reason=reason)
-            self._needs_publish = True
+            self._has_unpublished_changes = True
 
     def _publish_states(self) -> None:
-        assessed_records = [record for record in self._records.values() if record.state]
+        assessed_records = [record for record in self._records_by_node.values() if record.state]
         states: StatesByNode = {record.name: record.operator_view for record in assessed_records}
         self._components.publish_states(
-            states, has_all_workers=all(record.state in SETTLED_STATES for record in self._records.values())
+            states, has_all_workers=all(record.state in SETTLED_STATES for record in self._records_by_node.values())
         )
         self._publish(states)
-        self._needs_publish = False  # cleared last, so that a failed write is retried
+        self._has_unpublished_changes = False  # cleared last, so that a failed write is retried
 
     def _begin_repair(self, due_repairs: dict[str, RepairAction], settings: RecoveryConfig) -> None:
         for name, repair in list(due_repairs.items()):
-            record = self._records[name]
+            record = self._records_by_node[name]
             if record.attempts >= settings.attempts:
                 del due_repairs[name]
                 self._journal.record("quarantined", node=name, tried=record.attempted_repairs)
@@ -463,13 +468,13 @@ class Supervisor:
         if not due_repairs:
             return
         for name in due_repairs:
-            self._set_state(self._records[name], Health.RECOVERING, "being repaired")
+            self._set_state(self._records_by_node[name], Health.RECOVERING, "being repaired")
         self._recovering_names.update(due_repairs)
-        self._repairs.append((due_repairs, self._executor.submit(self._repair, due_repairs)))
+        self._running_repairs.append((due_repairs, self._executor.submit(self._check_and_repair_nodes, due_repairs)))
 
-    def _repair(self, due_repairs: dict[str, RepairAction]) -> RepairOutcome:
-        self._checks.check_workers_before_repair(due_repairs)
-        return self._repairer.repair(due_repairs, self._checks.get_unhealthy_names())
+    def _check_and_repair_nodes(self, due_repairs: dict[str, RepairAction]) -> RepairOutcome:
+        self._health_checks.check_workers_before_repair(due_repairs)
+        return self._repairer.repair(due_repairs, self._health_checks.get_unhealthy_names())
 
     def _respawn_dashboard(self, record: NodeRecord, now: float, settings: RecoveryConfig) -> None:
         """Restart the dashboard, up to the configured number of attempts.
@@ -488,21 +493,21 @@ class Supervisor:
                 "given up", node=record.name, action=RepairAction.DASHBOARD.value, reason=record.reason
             )
             return
-        record.next_dashboard_restart_time = now + compute_backoff(record.dashboard_restart_count, settings)
+        record.next_dashboard_restart_time = now + compute_backoff_seconds(record.dashboard_restart_count, settings)
         self._journal.record("decided", node=record.name, action=RepairAction.DASHBOARD.value, reason=record.reason)
         self._watchers[record.name].queue_request("respawn dashboard")
         self._journal.record("repairing", node=record.name, action=RepairAction.DASHBOARD.value)
 
     def _collect_finished_repairs(self, settings: RecoveryConfig) -> None:
-        for repair_by_node, repair in [entry for entry in self._repairs if entry[1].done()]:
-            self._repairs.remove((repair_by_node, repair))
-            error = repair.exception()
+        for repair_by_node, repair_future in [entry for entry in self._running_repairs if entry[1].done()]:
+            self._running_repairs.remove((repair_by_node, repair_future))
+            error = repair_future.exception()
             if error:
                 problem = f"{type(error).__name__}: {error}"
                 self._journal.record("supervisor error", part=f"repairing {', '.join(repair_by_node)}", error=problem)
             self._apply_repair_outcome(
                 repair_by_node,
-                RepairOutcome(dict.fromkeys(repair_by_node, problem)) if error else repair.result(),
+                RepairOutcome(dict.fromkeys(repair_by_node, problem)) if error else repair_future.result(),
                 settings,
             )
 
@@ -512,17 +517,19 @@ class Supervisor:
         now = time.monotonic()
         if outcome.is_deferred:
             self._components.on_repair_deferred()
-        for name in (outcome.details.keys() & self._records.keys()) - actions.keys():  # restarted with their head
-            self._records[name].discard_heartbeat(now)
+        for name in (
+            outcome.message_by_node.keys() & self._records_by_node.keys()
+        ) - actions.keys():  # restarted with their head
+            self._records_by_node[name].discard_heartbeat(now)
         for name, action in actions.items():
-            record = self._records.get(name)
+            record = self._records_by_node.get(name)
             if record is None:
                 continue
             if outcome.is_deferred:
                 record.attempts = max(0, record.attempts - 1)  # an operator's start may have reset the count
                 record.next_repair_time = now + settings.backoff
             else:
-                result = outcome.details.get(name, "not wanted any more")
+                result = outcome.message_by_node.get(name, "not wanted any more")
                 record.attempted_repairs.append(f"{action.value}: {result.splitlines()[0]}")
-                record.next_repair_time = now + compute_backoff(record.attempts, settings)
+                record.next_repair_time = now + compute_backoff_seconds(record.attempts, settings)
             record.discard_heartbeat(now)

@@ -15,7 +15,7 @@ from sage_cluster.supervision.event_command import EventCommandRunner
 from sage_cluster.supervision.health_checks import HealthCheckRunner
 from sage_cluster.supervision.leadership import Leadership
 from sage_cluster.supervision.maintenance import MaintenanceTasks
-from sage_cluster.supervision.metrics import Metrics
+from sage_cluster.supervision.metrics import MetricsExporter
 from sage_cluster.supervision.repair import Repairer
 
 
@@ -30,35 +30,41 @@ class SupervisorComponents:
         self._context = context
         self._coordinator = context.coordinator
         self._leadership = Leadership(context, SUPERVISE_SERVICE_OPERATION if is_service else SUPERVISE_OPERATION)
-        self._metrics = Metrics(context, self._leadership)
-        self._command = EventCommandRunner(context)
-        self._alerts = AlertDispatcher(context, self._leadership, [self._metrics, self._command])
+        self._metrics = MetricsExporter(context, self._leadership)
+        self._event_command_runner = EventCommandRunner(context)
+        self._alert_dispatcher = AlertDispatcher(context, self._leadership, [self._metrics, self._event_command_runner])
         self._maintenance: MaintenanceTasks | None = None
         self._initial_stop_entry = self._coordinator.intent.entries.get(ALL_NODES_KEY)
-        self._is_enabled = True
+        self._are_repairs_enabled = True
 
     def start(self, repairer: Repairer, checks: HealthCheckRunner) -> None:
         self._coordinator.yield_to_operator = repairer.interrupt
         self._maintenance = MaintenanceTasks(repairer, self._leadership, checks, self._may_run_maintenance)
-        for component in (self._leadership, self._alerts, self._maintenance):
+        for component in (self._leadership, self._alert_dispatcher, self._maintenance):
             component.start()
 
     def stop(self) -> None:
-        for component in (self._maintenance, self._alerts, self._command, self._leadership, self._metrics):
+        for component in (
+            self._maintenance,
+            self._alert_dispatcher,
+            self._event_command_runner,
+            self._leadership,
+            self._metrics,
+        ):
             if component:
                 component.stop()
 
     def publish_states(self, states: Mapping[str, SupervisorView], *, has_all_workers: bool) -> None:
         if self._maintenance:
             self._maintenance.has_all_workers = has_all_workers
-        self._metrics.states = states
+        self._metrics.states_by_node = states
         self._leadership.publish_states(states)
 
     def apply_settings_and_check_exit(self, settings: RecoveryConfig) -> str:
         """Apply the recovery settings. Return the reason why the supervisor should exit, or an empty string."""
         self._metrics.serve(settings.metrics_host, settings.metrics_port)
-        self._is_enabled = settings.enabled or not self.is_service
-        if self.is_service or self._leadership.head_missed_stop or self._context.membership.read_wanted_nodes():
+        self._are_repairs_enabled = settings.enabled or not self.is_service
+        if self.is_service or self._leadership.head_missed_stop_command or self._context.membership.read_wanted_nodes():
             return ""
         intent = self._coordinator.intent
         if new_head_host := intent.value(NEW_HEAD_KEY):
@@ -77,7 +83,7 @@ class SupervisorComponents:
         self._leadership.refresh_lease_soon()
 
     def may_repair(self) -> bool:
-        return self._is_enabled and self._leadership.is_leader and not self._leadership.is_paused
+        return self._are_repairs_enabled and self._leadership.is_leader and not self._leadership.is_paused
 
     def other_operator_is_active(self) -> bool:
         return self._leadership.other_operator_is_active

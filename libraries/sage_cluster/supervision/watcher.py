@@ -43,24 +43,24 @@ class NodeWatcher:
     def __init__(
         self, node: RayNode, nodes: RayNodes, heartbeat_seconds: float, on_event: EventCallback, cluster_size: int = 1
     ) -> None:
-        self._sshd_check_seconds = max(SSHD_CHECK_INTERVAL_SECONDS, cluster_size / MAX_SSHD_CHECKS_PER_SECOND)
+        self._sshd_check_interval_seconds = max(SSHD_CHECK_INTERVAL_SECONDS, cluster_size / MAX_SSHD_CHECKS_PER_SECOND)
         self._node = node
         self._nodes = nodes
         self._heartbeat_seconds = heartbeat_seconds
         self._on_event = on_event
         self._stop_event = threading.Event()
-        self._keeps_connection = False
-        self._requests: list[str] = []
+        self._should_keep_connection = False
+        self._queued_requests: list[str] = []
         self._thread = threading.Thread()
         self._lock = threading.Lock()
-        self._last_message_at = self._last_ping_at = self._next_sshd_check = 0.0
-        self._sshd_refused = False
-        self._is_new = True
+        self._last_message_at = self._last_ping_at = self._next_sshd_check_at = 0.0
+        self._sshd_refused_last_check = False
+        self._is_first_attempt = True
 
-    def start(self, delay: float = 0.0) -> None:
-        """Start monitoring the node after ``delay`` seconds."""
+    def start(self, delay_seconds: float = 0.0) -> None:
+        """Start monitoring the node after ``delay_seconds`` seconds."""
         with self._lock:
-            self._thread = threading.Timer(delay, self._start_watch)
+            self._thread = threading.Timer(delay_seconds, self._start_watch)
             self._thread.name, self._thread.daemon = f"watch-{self._node.name}", True
             self._thread.start()
 
@@ -70,7 +70,7 @@ class NodeWatcher:
         If a new watcher will replace this one, pass its node as ``replacement_node``. The SSH connection is then left
         open for the new watcher, provided that both nodes have the same SSH target.
         """
-        self._keeps_connection = replacement_node is not None and replacement_node.target == self._node.target
+        self._should_keep_connection = replacement_node is not None and replacement_node.target == self._node.target
         self._stop_event.set()
 
     def is_alive(self) -> bool:
@@ -83,10 +83,10 @@ class NodeWatcher:
 
     def queue_request(self, line: str) -> None:
         """Queue a request, such as "respawn dashboard", to be sent to the node with the next ping."""
-        self._requests.append(line)
+        self._queued_requests.append(line)
 
     def _start_watch(self) -> None:
-        is_first_attempt, self._is_new = self._is_new, False
+        is_first_attempt, self._is_first_attempt = self._is_first_attempt, False
         with hold_handshake_slot(WATCHER_START_SEMAPHORE) if is_first_attempt else nullcontext():
             if not self._stop_event.is_set():
                 self._try_start_watch()
@@ -95,7 +95,10 @@ class NodeWatcher:
         try:
             stream = self._nodes.open_watch_stream(self._node)
             self._on_event({"sshd_refuses": False})  # sshd has just accepted a login
-            self._next_sshd_check, self._sshd_refused = time.monotonic() + self._sshd_check_seconds, False
+            self._next_sshd_check_at, self._sshd_refused_last_check = (
+                time.monotonic() + self._sshd_check_interval_seconds,
+                False,
+            )
             self._forward_messages(stream)  # the first message has already arrived
         except Exception as error:  # noqa: BLE001 - the error is reported, and monitoring restarts
             is_refused = isinstance(error, ConnectionRefusedByHostError)
@@ -130,28 +133,28 @@ class NodeWatcher:
             self._last_message_at = now
         overdue_threshold_seconds = HEARTBEAT_OVERDUE_FACTOR * self._heartbeat_seconds
         if (
-            self._requests
+            self._queued_requests
             or now - self._last_ping_at >= PING_INTERVAL_SECONDS
             or now - max(self._last_message_at, self._last_ping_at) >= overdue_threshold_seconds
         ):
-            requests, self._requests = self._requests, []
+            requests, self._queued_requests = self._queued_requests, []
             stream.send("".join(f"{request}\n" for request in requests) or "ping\n")
             self._last_ping_at = now
-        if now >= self._next_sshd_check:
-            was_refused, self._sshd_refused = (
-                self._sshd_refused,
+        if now >= self._next_sshd_check_at:
+            was_refused, self._sshd_refused_last_check = (
+                self._sshd_refused_last_check,
                 self._nodes.sshd_refuses_connections(self._node, SSHD_CHECK_TIMEOUT_SECONDS),
             )
-            self._on_event({"sshd_refuses": was_refused and self._sshd_refused})
-            self._next_sshd_check = now + (
-                SSHD_RECHECK_DELAY_SECONDS if self._sshd_refused else self._sshd_check_seconds
+            self._on_event({"sshd_refuses": was_refused and self._sshd_refused_last_check})
+            self._next_sshd_check_at = now + (
+                SSHD_RECHECK_DELAY_SECONDS if self._sshd_refused_last_check else self._sshd_check_interval_seconds
             )
         return min(POLL_SECONDS, overdue_threshold_seconds)
 
     def _handle_watch_end(self, reason: ConnectionStatus) -> None:
         """Report why monitoring ended, and schedule a reconnect unless `stop` was called."""
         self._on_event(reason)
-        if not self._keeps_connection:
+        if not self._should_keep_connection:
             self._nodes.disconnect(self._node)
         if not self._stop_event.is_set():
             self.start(WATCH_RETRY_DELAY_SECONDS)

@@ -76,18 +76,18 @@ def inject_command(
     from sage_lab.faults.options import parse_duration, parse_options
     from sage_lab.lab import Lab
 
-    duration = parse_duration(how_long)
+    duration_seconds = parse_duration(how_long)
     lab = Lab.attach(name)
     fault_options: dict[str, Any] = {**parse_options(options)}
     if reserved_names := {"duration", "lease"} & set(fault_options):
         raise click.UsageError(f"{reserved_names.pop()} is not an option of a fault: use --for")
     previous_handler = signal.signal(signal.SIGTERM, signal.default_int_handler)
     click.get_current_context().call_on_close(lambda: signal.signal(signal.SIGTERM, previous_handler))
-    with inject(lab, kind, *nodes, duration=duration, **fault_options) as fault:
+    with inject(lab, kind, *nodes, duration=duration_seconds, **fault_options) as fault:
         targets = ", ".join(fault.targets)
         try:  # includes the message, because a script may send its signal as soon as it reads it
-            click.echo(f"{fault.kind} ({fault.id}) took effect on {targets}; healing in {duration:g} s")
-            wait_while(lambda: fault.active, Deadline(duration), interval_seconds=0.2)
+            click.echo(f"{fault.kind} ({fault.id}) took effect on {targets}; healing in {duration_seconds:g} s")
+            wait_while(lambda: fault.active, Deadline(duration_seconds), interval_seconds=0.2)
         except KeyboardInterrupt:
             click.echo("interrupted: healing now", err=True)
         heal_seconds = fault.heal()
@@ -190,8 +190,8 @@ def matrix_command(name: str | None) -> None:
     print_table(("FAULT", *(lab.upper() for lab in PROVIDER_CLASS_PATHS), "WHY NOT"), rows, text=True)
 
 
-def _format_reasons(reasons: dict[str, str]) -> str:
-    return "\n".join(f"{lab}: {reason}" for lab, reason in reasons.items() if reason)
+def _format_reasons(reason_by_provider: dict[str, str]) -> str:
+    return "\n".join(f"{provider}: {reason}" for provider, reason in reason_by_provider.items() if reason)
 
 
 def _fault_kind_to_json(kind: Kind) -> dict[str, Any]:

@@ -77,9 +77,9 @@ def ssh(name: str | None, node: str, command: tuple[str, ...]) -> None:
     from sage_lab.lab import Lab
 
     lab = Lab.attach(name)
-    target = lab.node(node).name
+    node_name = lab.node(node).name
     lab.enter()
-    _exec_command(["ssh", "-F", str(lab.ssh_config_path), target, *build_remote_command(command)])
+    _exec_command(["ssh", "-F", str(lab.ssh_config_path), node_name, *build_remote_command(command)])
 
 
 @main.command("exec", context_settings=PASSTHROUGH_CONTEXT_SETTINGS)
@@ -281,10 +281,10 @@ def _exec_command(argv: list[str]) -> NoReturn:
     """Replace this process with the command, so that signals and the exit status need no forwarding."""
     import shutil
 
-    path = shutil.which(argv[0])
-    if path is None:
+    executable_path = shutil.which(argv[0])
+    if executable_path is None:
         existing_file = shutil.which(argv[0], mode=os.F_OK)
         click.echo(f"{argv[0]}: {'not executable' if existing_file else 'command not found'}", err=True)
         sys.exit(EXIT_NOT_EXECUTABLE if existing_file else EXIT_COMMAND_NOT_FOUND)
     sys.stdout.flush()
-    os.execv(path, argv)  # noqa: S606 - without a shell on purpose
+    os.execv(executable_path, argv)  # noqa: S606 - without a shell on purpose

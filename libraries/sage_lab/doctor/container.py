@@ -24,8 +24,8 @@ REQUIRED_DISK_BYTES = 200 * MIB
 
 def check_requirements(topology: Topology) -> list[Finding]:
     """Check that this host can run a container lab of the given topology. Nothing is changed."""
-    findings = [_check_root()]
-    findings += [_check_program(program, package) for program, package in commands.PACKAGE_BY_PROGRAM.items()]
+    findings = [_check_running_as_root()]
+    findings += [_check_program_installed(program, package) for program, package in commands.PACKAGE_BY_PROGRAM.items()]
     if findings[0].good:
         findings += [
             _check_kernel_feature("overlay file system", _try_mounting_overlayfs, "modprobe overlay"),
@@ -52,16 +52,16 @@ def can_run_lab(findings: Sequence[Finding]) -> bool:
     return all(finding.good for finding in findings if finding.group == findings[0].group)
 
 
-def _make_finding(check: str, is_ok: bool, detail: str, fix: str) -> Finding:
-    return Finding("container lab", check, is_ok, detail, "" if is_ok else fix)
+def _make_finding(check_name: str, is_ok: bool, detail: str, fix: str) -> Finding:
+    return Finding("container lab", check_name, is_ok, detail, "" if is_ok else fix)
 
 
-def _check_root() -> Finding:
+def _check_running_as_root() -> Finding:
     uid = os.geteuid()
     return _make_finding("root", uid == 0, f"user {uid}", "run the lab's commands with sudo")
 
 
-def _check_program(program: str, package: str) -> Finding:
+def _check_program_installed(program: str, package: str) -> Finding:
     try:
         detail, is_installed = commands.find_program(program), True
     except MissingProgramError:
@@ -69,8 +69,8 @@ def _check_program(program: str, package: str) -> Finding:
     return _make_finding(program, is_installed, detail, f"apt-get install {package}")
 
 
-def _check_kernel_feature(check: str, attempt: Callable[[], None], fix: str) -> Finding:
-    """Test a kernel feature by calling ``attempt``, and return the outcome as a Finding.
+def _check_kernel_feature(check_name: str, try_feature: Callable[[], None], fix: str) -> Finding:
+    """Test a kernel feature by calling ``try_feature``, and return the outcome as a Finding.
 
     The call runs in a temporary mount namespace and a temporary network namespace.
     """
@@ -81,10 +81,10 @@ def _check_kernel_feature(check: str, attempt: Callable[[], None], fix: str) -> 
         kernel.unshare(kernel.CLONE_NEWNET)
 
     try:
-        namespaces.call_in_thread(enter_new_namespaces, attempt)
+        namespaces.call_in_thread(enter_new_namespaces, try_feature)
     except (OSError, LabError) as error:
-        return _make_finding(check, False, str(error), fix)
-    return _make_finding(check, True, "tried, works", fix)
+        return _make_finding(check_name, False, str(error), fix)
+    return _make_finding(check_name, True, "tried, works", fix)
 
 
 def _try_mounting_overlayfs() -> None:
@@ -137,14 +137,14 @@ def check_memory(
     worker_bytes: int = WORKER_MEMORY_BYTES,
 ) -> Finding:
     """Check that the available memory is enough for all nodes. All sizes are in bytes."""
-    workers = topology.workers + len(topology.spares)  # a spare may become a worker
-    needed_bytes = head_bytes + workers * worker_bytes
+    worker_count = topology.workers + len(topology.spares)  # a spare may become a worker
+    needed_bytes = head_bytes + worker_count * worker_bytes
     max_workers = max(0, (available_bytes - head_bytes) // worker_bytes)
     return _make_finding(
         "memory",
         available_bytes >= needed_bytes,
         f"{available_bytes / GIB:.1f} GiB available, {needed_bytes / GIB:.1f} GiB needed "
-        f"for {workers} workers and spares",
+        f"for {worker_count} workers and spares",
         f"end other programs, or use fewer workers and spares: at most {max_workers} together",
     )
 

@@ -196,8 +196,10 @@ def _get_libvirt_plugin_install_advice() -> str:
 def _is_available_from_apt(package: str) -> bool:
     """Return whether apt can install the package. Returns True if apt has not downloaded its package lists yet."""
     has_package_lists = search_command_output(["apt-cache", "policy", "libvirt-clients"], "Candidate:")[0]
-    is_listed, candidate = search_command_output(["apt-cache", "policy", package], "Candidate:")
-    return (is_listed and "(none)" not in candidate) or (not has_package_lists and bool(shutil.which("apt-get")))
+    is_listed, candidate_version_line = search_command_output(["apt-cache", "policy", package], "Candidate:")
+    return (is_listed and "(none)" not in candidate_version_line) or (
+        not has_package_lists and bool(shutil.which("apt-get"))
+    )
 
 
 def check_vagrant_box() -> Finding:
@@ -220,9 +222,9 @@ def check_kvm() -> Finding:
 def check_user_mode_linux() -> Finding:
     """Check that the User Mode Linux kernel boots and that its disk image exists."""
     is_usable, detail = try_booting_kernel()
-    disk = get_image_cache_directory() / DISK_IMAGE_NAME
-    if is_usable and not disk.exists():
-        is_usable, detail = False, f"{detail} boots; there is no {disk}"
+    disk_image_path = get_image_cache_directory() / DISK_IMAGE_NAME
+    if is_usable and not disk_image_path.exists():
+        is_usable, detail = False, f"{detail} boots; there is no {disk_image_path}"
     return _make_finding("User Mode Linux", is_usable, detail, get_kernel_setup_advice())
 
 
@@ -268,9 +270,9 @@ def check_libvirtd() -> Finding:
     return _make_finding("libvirtd", has_access, f"{LIBVIRT_SOCKET} answers" if has_access else detail, fix)
 
 
-def _check_free_disk_space(workers: int) -> Finding:
+def _check_free_disk_space(worker_count: int) -> Finding:
     free_bytes = shutil.disk_usage("/var/lib").free
-    needed_bytes = (1 + workers) * DISK_BYTES_PER_NODE
+    needed_bytes = (1 + worker_count) * DISK_BYTES_PER_NODE
     return _make_finding(
         "disk",
         free_bytes >= needed_bytes,
@@ -279,5 +281,5 @@ def _check_free_disk_space(workers: int) -> Finding:
     )
 
 
-def _make_finding(check: str, is_ok: bool, detail: str, fix: str) -> Finding:
-    return Finding("VM lab", check, is_ok, detail, "" if is_ok else fix)
+def _make_finding(check_name: str, is_ok: bool, detail: str, fix: str) -> Finding:
+    return Finding("VM lab", check_name, is_ok, detail, "" if is_ok else fix)

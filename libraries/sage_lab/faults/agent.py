@@ -106,7 +106,7 @@ def _make_kernel_support_checker(feature: str) -> Callable[[Lab], str]:
     """
     error_by_lab_name: dict[str, str] = {}
 
-    def check(lab: Lab) -> str:
+    def check_kernel_support(lab: Lab) -> str:
         if lab.name not in error_by_lab_name:
             running_node = next((node.name for node in lab.nodes if node.health().state == "running"), "")
             if not running_node:
@@ -116,7 +116,7 @@ def _make_kernel_support_checker(feature: str) -> Callable[[Lab], str]:
             )["refused"]
         return f"this kernel has no {feature} ({error_by_lab_name[lab.name]})" if error_by_lab_name[lab.name] else ""
 
-    return check
+    return check_kernel_support
 
 
 check_netem_support = _make_kernel_support_checker("netem")

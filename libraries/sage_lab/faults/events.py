@@ -16,7 +16,7 @@ EVENT_LOG_FILE_NAME = "faults.jsonl"
 
 
 def append_fault_event(
-    directory: Path, event: Event, fault: str, kind: str, targets: tuple[str, ...], **extra_fields: object
+    directory: Path, event: Event, fault_id: str, kind: str, targets: tuple[str, ...], **extra_fields: object
 ) -> float:
     """Append an event to the fault log, and return the event's ``time.monotonic()`` timestamp.
 
@@ -29,11 +29,11 @@ def append_fault_event(
     - ``acted``: the old name of ``injected_at``.
     """
     now = time.monotonic()
-    line = {
+    log_entry = {
         "time": datetime.now(UTC).isoformat(timespec="milliseconds"),
         "monotonic": now,
         "event": event,
-        "fault": fault,
+        "fault": fault_id,
         "kind": kind,
         "targets": list(targets),
         **extra_fields,
@@ -42,7 +42,7 @@ def append_fault_event(
     # A single write in append mode keeps the lines of concurrent writers from interleaving.
     descriptor = os.open(directory / EVENT_LOG_FILE_NAME, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
-        os.write(descriptor, (json.dumps(line) + "\n").encode())
+        os.write(descriptor, (json.dumps(log_entry) + "\n").encode())
     finally:
         os.close(descriptor)
     return now

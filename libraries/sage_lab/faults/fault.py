@@ -159,11 +159,11 @@ class Fault(DeprecatedFaultMixin):
                 fix="inject another one",
             )
         started_at = self._log_event("inject")
-        injector, plans, lease = self._injector, self.record.plans, self.record.lease
+        injector, plans, lease_seconds = self._injector, self.record.plans, self.record.lease
         self._state = FaultState.INJECTED
         try:
             injection_times = run_in_parallel(
-                self.targets, lambda node: injector.inject(self.lab, node, self.id, plans[node], lease)
+                self.targets, lambda node: injector.inject(self.lab, node, self.id, plans[node], lease_seconds)
             )
             self.injected_at = dict(zip(self.targets, injection_times, strict=True))
             memory_fill_seconds = (
@@ -211,12 +211,12 @@ class Fault(DeprecatedFaultMixin):
         started_at = self._log_event("heal")
         deadline = Deadline(timeout * self.lab.slowdown)
         run_in_parallel(self.targets, lambda node: self._heal_node(node, deadline))
-        seconds = time.monotonic() - started_at
+        heal_seconds = time.monotonic() - started_at
         if self.active:
-            self._log_event("healed", seconds=seconds)
+            self._log_event("healed", seconds=heal_seconds)
         record.remove(self.lab.directory, self.id)
         cancel_heal_timer(self.lab.directory, self.id)
-        return seconds
+        return heal_seconds
 
     def undo(self) -> None:
         """Undo the fault without checking that its targets recover. It is safe to call this more than once."""
@@ -299,11 +299,11 @@ def wait_until_probe_succeeds(
     OSError. If it still fails at the deadline, this function raises the FaultError ``make_error(message)``.
     """
 
-    def check() -> str:
+    def run_probe_catching_errors() -> str:
         try:
             return probe()
         except (LabError, OSError) as error:
             return str(error)
 
-    if problem := wait_while(check, deadline, interval_seconds=_POLL_SECONDS):
+    if problem := wait_while(run_probe_catching_errors, deadline, interval_seconds=_POLL_SECONDS):
         raise make_error(problem)

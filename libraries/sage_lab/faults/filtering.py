@@ -29,8 +29,8 @@ ProbeParametersFactory = Callable[[Lab, tuple[str, ...], Options], Plan]
 class PacketFilterInjector(OnNodeInjector):
     """Injects a network fault by adding an nftables table, a tc queueing discipline, or both to each target node."""
 
-    effect: type[Effect] = PacketFilterEffect
-    rules: FilterFactory = lambda _lab, _targets, _options: PacketFilter()
+    effect_class: type[Effect] = PacketFilterEffect
+    make_filter: FilterFactory = lambda _lab, _targets, _options: PacketFilter()
     make_qdisc: QdiscFactory = lambda _options: ""
     make_probe_parameters: ProbeParametersFactory = lambda _lab, _targets, _options: {}
 
@@ -38,32 +38,34 @@ class PacketFilterInjector(OnNodeInjector):
         self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options
     ) -> Plan:
         del node
-        name, rules = make_table_name(fault), self.rules(lab, targets, options)
+        table_name, rules = make_table_name(fault), self.make_filter(lab, targets, options)
         return {
-            "table": name,
-            "rules": rules.render_node_table(name) if any(rules) else "",
+            "table": table_name,
+            "rules": rules.render_node_table(table_name) if any(rules) else "",
             "queue": self.make_qdisc(options).split(),
             **self.make_probe_parameters(lab, targets, options),
         }
 
 
-def make_bridge_injector(injector: PacketFilterInjector, rules: FilterFactory) -> OffNodeInjector:
+def make_bridge_injector(injector: PacketFilterInjector, make_filter: FilterFactory) -> OffNodeInjector:
     """Return a variant of ``injector`` that filters packets on the lab's network bridge instead of on the node."""
 
     def prepare_bridge_rules(lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:
-        name = f"{make_table_name(fault)}_{lab.node(node).number}"
-        text = rules(lab, targets, options).render_bridge_table(name, lab.node(node).filtered_at)
-        return {"table": name, "rules": text, **injector.make_probe_parameters(lab, targets, options)}
+        table_name = f"{make_table_name(fault)}_{lab.node(node).number}"
+        nft_script = make_filter(lab, targets, options).render_bridge_table(table_name, lab.node(node).filtered_at)
+        return {"table": table_name, "rules": nft_script, **injector.make_probe_parameters(lab, targets, options)}
 
     return OffNodeInjector(
-        begin=lambda lab, _, plan: _run_nft(lab, plan["rules"]),
+        inject_hook=lambda lab, _, plan: _run_nft(lab, plan["rules"]),
         # Declare the table first, so that the deletion succeeds even if it was missing.
-        end=lambda lab, _, plan: _run_nft(lab, f"table bridge {plan['table']}\ndelete table bridge {plan['table']}\n"),
+        heal_hook=lambda lab, _, plan: _run_nft(
+            lab, f"table bridge {plan['table']}\ndelete table bridge {plan['table']}\n"
+        ),
         effective_probe=injector.effective_probe,
         recovered_probe=injector.recovered_probe,
-        before=prepare_bridge_rules,
+        prepare_hook=prepare_bridge_rules,
     )
 
 
-def _run_nft(lab: Lab, text: str) -> None:
-    lab.inside(lambda: commands.run(["nft", "-f", "-"], stdin=text))
+def _run_nft(lab: Lab, script: str) -> None:
+    lab.inside(lambda: commands.run(["nft", "-f", "-"], stdin=script))

@@ -40,7 +40,7 @@ def cancel_heal_timer(directory: Path, fault: str) -> None:
 
     If the watcher itself calls this function, it is left to exit normally.
     """
-    for entry in Ledger(directory).entries():
+    for entry in Ledger(directory).read_entries():
         watches_this_fault = entry.kind == LEDGER_KIND and entry.target.endswith(f" {fault}")
         if watches_this_fault and int(entry.target.split()[0]) != os.getpid():
             kill_heal_timer_process(entry.target)
@@ -60,9 +60,9 @@ def kill_heal_timer_process(target: str) -> bool:
     return was_running
 
 
-def _spawn_heal_timer_process(directory: Path, fault: str, seconds: float) -> None:
-    argv = [sys.executable, "-m", "sage_lab.faults.lease_process", directory.name, fault, str(seconds)]
-    with (directory / record.RECORD_DIRECTORY_NAME / LOG_FILE_NAME).open("ab") as log:
+def _spawn_heal_timer_process(lab_directory: Path, fault_id: str, seconds: float) -> None:
+    argv = [sys.executable, "-m", "sage_lab.faults.lease_process", lab_directory.name, fault_id, str(seconds)]
+    with (lab_directory / record.RECORD_DIRECTORY_NAME / LOG_FILE_NAME).open("ab") as log:
         # setsid forks, so this process need not reap the watcher.
         setsid_process = subprocess.Popen(
             commands.wrap_with_default_signal_handlers([commands.find_program("setsid"), "--fork", *argv]),
@@ -71,17 +71,17 @@ def _spawn_heal_timer_process(directory: Path, fault: str, seconds: float) -> No
             stderr=log,
             text=True,
             cwd="/",
-            env={**os.environ, "SAGE_LAB_HOME": str(directory.parent)},
+            env={**os.environ, "SAGE_LAB_HOME": str(lab_directory.parent)},
         )
     with setsid_process:
         if setsid_process.stdin is None or setsid_process.stdout is None:
-            raise FaultError("the lease has no pipes", where=str(directory))
+            raise FaultError("the lease has no pipes", where=str(lab_directory))
         pid = setsid_process.stdout.readline().strip()
         if not pid.isdigit():
             raise FaultError(
                 "the lease of the fault did not start",
-                where=str(directory / record.RECORD_DIRECTORY_NAME / LOG_FILE_NAME),
+                where=str(lab_directory / record.RECORD_DIRECTORY_NAME / LOG_FILE_NAME),
                 fix="see that file for the reason",
             )
-        Ledger(directory).record(LEDGER_KIND, f"{pid} {processes.read_start_time(int(pid))} {fault}")
+        Ledger(lab_directory).record(LEDGER_KIND, f"{pid} {processes.read_start_time(int(pid))} {fault_id}")
         setsid_process.stdin.write(START_TIMER_MESSAGE)

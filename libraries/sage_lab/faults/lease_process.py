@@ -18,17 +18,17 @@ from sage_lab.faults.lease import START_TIMER_MESSAGE
 from sage_lab.lab import Lab
 
 
-def main(lab: str, fault: str, seconds: float) -> None:
-    """Wait for ``seconds``, then heal the fault if it is still active."""
-    deadline = Deadline(seconds)
+def main(lab_name: str, fault_id: str, lease_seconds: float) -> None:
+    """Wait for ``lease_seconds``, then heal the fault if it is still active."""
+    deadline = Deadline(lease_seconds)
     sys.stdout.write(f"{os.getpid()}\n")
     sys.stdout.flush()
     if sys.stdin.readline() != START_TIMER_MESSAGE:
         return
     time.sleep(deadline.remaining_seconds())  # a timer: there is no condition to poll
-    attached_lab = Lab.attach(lab)
-    if record.is_active(attached_lab.directory, fault):
-        find(attached_lab, fault).heal()
+    attached_lab = Lab.attach(lab_name)
+    if record.is_active(attached_lab.directory, fault_id):
+        find(attached_lab, fault_id).heal()
 
 
 if __name__ == "__main__":

@@ -29,7 +29,7 @@ class OnNodeInjector:
     machine. Recovery is verified in the same way, with ``recovered_probe``.
     """
 
-    effect: type[Effect]
+    effect_class: type[Effect]
     fixed_parameters: Plan = field(default_factory=dict)
     effective_probe: Probe = lambda _lab, _node, _plan: ""
     recovered_probe: Probe = lambda _lab, _node, _plan: ""
@@ -63,18 +63,18 @@ class OnNodeInjector:
         lab: Lab,
         node: str,
         function: Callable[[EffectRequest], Response],
-        fault: str,
+        fault_id: str,
         plan: Plan,
-        lease: float = 0.0,
+        lease_seconds: float = 0.0,
     ) -> Response:
-        module = self.effect.__module__
+        module_name = self.effect_class.__module__
         request: EffectRequest = {
-            "effect": (module, self.effect.__name__),
-            "fault": fault,
+            "effect": (module_name, self.effect_class.__name__),
+            "fault": fault_id,
             "plan": plan,
-            "lease": lease,
+            "lease": lease_seconds,
         }
-        return call_on_node(lab, node, function, request, extra_module=module)
+        return call_on_node(lab, node, function, request, extra_module=module_name)
 
     def _get_extra_parameters(
         self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options
@@ -94,27 +94,27 @@ class OffNodeInjector:
     When the fault's time limit expires, a process on this machine heals it.
     """
 
-    begin: Callable[[Lab, str, Plan], None]
-    end: Callable[[Lab, str, Plan], None]
+    inject_hook: Callable[[Lab, str, Plan], None]
+    heal_hook: Callable[[Lab, str, Plan], None]
     effective_probe: Probe
     recovered_probe: Probe
-    before: PrepareHook = lambda _lab, _node, _fault, _targets, _options: {}
+    prepare_hook: PrepareHook = lambda _lab, _node, _fault, _targets, _options: {}
     lasts: bool = True
     on_node: bool = False
 
     def prepare(self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:
         lab.run(node, ["true"])
-        return {**options, **self.before(lab, node, fault, targets, options)}
+        return {**options, **self.prepare_hook(lab, node, fault, targets, options)}
 
     def inject(self, lab: Lab, node: str, fault: str, plan: Plan, lease: float) -> float:
         del fault, lease
         injected_at = time.monotonic()
-        self.begin(lab, node, plan)
+        self.inject_hook(lab, node, plan)
         return injected_at
 
     def heal(self, lab: Lab, node: str, fault: str, plan: Plan) -> None:
         del fault
-        self.end(lab, node, plan)
+        self.heal_hook(lab, node, plan)
 
     def effective(self, lab: Lab, node: str, fault: str, plan: Plan) -> str:
         del fault

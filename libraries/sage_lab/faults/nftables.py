@@ -10,9 +10,9 @@ from sage_lab.faults.on_node.network_faults import CLUSTER_INTERFACE
 _TOTAL_LOSS_BASIS_POINTS = 10_000
 
 
-def make_table_name(fault: str) -> str:
+def make_table_name(fault_id: str) -> str:
     """Return the name of the nftables table that holds a fault's rules. The name is the same on every target."""
-    return f"sage_fault_{fault}"
+    return f"sage_fault_{fault_id}"
 
 
 class PacketFilter(NamedTuple):
@@ -24,18 +24,18 @@ class PacketFilter(NamedTuple):
     input_rules: Sequence[str] = ()
     output_rules: Sequence[str] = ()
 
-    def render_node_table(self, table: str) -> str:
+    def render_node_table(self, table_name: str) -> str:
         """Render the rules as an nftables table to be loaded on the node."""
         chains = [("into", "input", "iifname", self.input_rules), ("out", "output", "oifname", self.output_rules)]
-        return _render_table("inet", table, chains, CLUSTER_INTERFACE)
+        return _render_table("inet", table_name, chains, CLUSTER_INTERFACE)
 
-    def render_bridge_table(self, table: str, port: str) -> str:
+    def render_bridge_table(self, table_name: str, bridge_port: str) -> str:
         """Render the rules as an nftables table that filters one port of the lab's network bridge."""
         chains = [
             ("into", "postrouting", "oifname", self.input_rules),
             ("out", "prerouting", "iifname", self.output_rules),
         ]
-        return _render_table("bridge", table, chains, port)
+        return _render_table("bridge", table_name, chains, bridge_port)
 
 
 def _render_table(family: str, name: str, chains: Iterable[tuple[str, str, str, Sequence[str]]], interface: str) -> str:

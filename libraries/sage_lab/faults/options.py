@@ -59,10 +59,10 @@ def parse_duration(text: str) -> float:
     return _validate_duration(sum(float(number) * _SECONDS_PER_UNIT[unit] for number, unit in parts), text)
 
 
-def _validate_duration(value: float, text: str) -> float:
-    if not 0 <= value < float("inf"):
+def _validate_duration(seconds: float, text: str) -> float:
+    if not 0 <= seconds < float("inf"):
         raise FaultOptionError(f"{text!r} is not a duration", where="time", fix="write for example 30s")
-    return value
+    return seconds
 
 
 def _convert_value(kind: Kind, option: Option, raw_value: object) -> int | float | str:

@@ -51,14 +51,14 @@ def measure_traffic(
     *,
     port: int = 0,
     seconds: float = _DEFAULT_MEASUREMENT_SECONDS,
-    size: int = 64,
+    packet_bytes: int = 64,
     packets_per_burst: int = 1,
 ) -> TrafficCounts:
     """Exchange UDP datagrams between a node and a peer, and return the packet counts.
 
     ``peer`` is the name of another node, or "controller" for this machine. Both sides use ``port``, or random ports if
-    ``port`` is 0. Each sends ``packets_per_burst`` datagrams of ``size`` bytes every 10 ms. Raises FaultError if this
-    machine cannot send.
+    ``port`` is 0. Each sends ``packets_per_burst`` datagrams of ``packet_bytes`` bytes every 10 ms. Raises FaultError
+    if this machine cannot send.
     """
     node_address = (lab.node(node).cluster_address, port or random.choice(_RANDOM_PORT_RANGE))  # noqa: S311 - no secret
     peer_address = (_get_peer_address(lab, peer), port or random.choice(_RANDOM_PORT_RANGE))  # noqa: S311
@@ -66,7 +66,7 @@ def measure_traffic(
         "local": node_address,
         "peer": peer_address,
         "token": secrets.token_hex(8),
-        "size": size,
+        "size": packet_bytes,
         "burst": packets_per_burst,
         "seconds": seconds,
     }

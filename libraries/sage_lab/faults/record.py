@@ -37,35 +37,35 @@ class FaultRecord:
     plans: dict[str, Plan] = field(default_factory=dict)
 
 
-def write(directory: Path, record: FaultRecord) -> None:
+def write(lab_directory: Path, record: FaultRecord) -> None:
     """Save a fault's record, and add the file to the lab's ledger for cleanup. Call this before changing any node."""
-    path = get_record_path(directory, record.id)
+    path = get_record_path(lab_directory, record.id)
     path.parent.mkdir(mode=0o700, exist_ok=True)
-    Ledger(directory).record(LEDGER_KIND, path)
+    Ledger(lab_directory).record(LEDGER_KIND, path)
     write_json_atomically(path, {**asdict(record), **FORMAT_VERSION_ENTRY})
 
 
-def remove(directory: Path, fault: str) -> None:
+def remove(lab_directory: Path, fault_id: str) -> None:
     """Delete the record of a fault that has been healed."""
-    get_record_path(directory, fault).unlink(missing_ok=True)
+    get_record_path(lab_directory, fault_id).unlink(missing_ok=True)
 
 
-def is_active(directory: Path, fault: str) -> bool:
-    return get_record_path(directory, fault).exists()
+def is_active(lab_directory: Path, fault_id: str) -> bool:
+    return get_record_path(lab_directory, fault_id).exists()
 
 
-def read_all(directory: Path) -> list[FaultRecord]:
+def read_all(lab_directory: Path) -> list[FaultRecord]:
     """Return the records of all active faults, oldest first."""
     records: list[FaultRecord] = []
-    for entry in Ledger(directory).entries():
+    for entry in Ledger(lab_directory).read_entries():
         if entry.kind == LEDGER_KIND and (record := _read_record(Path(entry.target))) is not None:
             records.append(record)
     return records
 
 
-def get_record_path(directory: Path, fault: str) -> Path:
+def get_record_path(lab_directory: Path, fault_id: str) -> Path:
     """Return the path of the file that stores a fault's record."""
-    return directory / RECORD_DIRECTORY_NAME / f"{fault}.json"
+    return lab_directory / RECORD_DIRECTORY_NAME / f"{fault_id}.json"
 
 
 def _read_record(path: Path) -> FaultRecord | None:

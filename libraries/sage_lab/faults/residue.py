@@ -164,14 +164,14 @@ def _find_node_leaks(
     return changes
 
 
-def _determine_leak_origin(item: str) -> Origin:
+def _determine_leak_origin(leak_description: str) -> Origin:
     """Return the origin of a firewall table, mount or process that was left behind on a node.
 
-    Faults put a marker in the name of everything that they create. Returns ``Origin.LAB`` if ``item`` contains the
-    marker, and ``Origin.UNKNOWN`` otherwise. The cluster is never blamed, because it lacks the privileges to create
-    such items.
+    Faults put a marker in the name of everything that they create. Returns ``Origin.LAB`` if ``leak_description``
+    contains the marker, and ``Origin.UNKNOWN`` otherwise. The cluster is never blamed, because it lacks the privileges
+    to create such items.
     """
-    return Origin.LAB if _FAULT_MARKER_PATTERN.search(item) else Origin.UNKNOWN
+    return Origin.LAB if _FAULT_MARKER_PATTERN.search(leak_description) else Origin.UNKNOWN
 
 
 def _find_new_processes(processes_before: dict[str, str], processes_after: dict[str, str]) -> list[str]:

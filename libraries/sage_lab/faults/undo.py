@@ -40,15 +40,17 @@ def discard_fault(target: str) -> bool | NotCleanedUpMessage:
     return leftover_message or True
 
 
-def _heal_fault_on_reachable_nodes(path: Path) -> NotCleanedUpMessage | None:
-    """Heal a fault on each of its target nodes that is reachable. ``path`` is the fault's record file.
+def _heal_fault_on_reachable_nodes(record_path: Path) -> NotCleanedUpMessage | None:
+    """Heal a fault on each of its target nodes that is reachable. ``record_path`` is the fault's record file.
 
     Returns a message if any target is unreachable, and None otherwise. Raises SweepError if healing fails.
     """
     try:
-        fault = next(candidate for candidate in record.read_all(path.parent.parent) if candidate.id == path.stem)
+        fault = next(
+            candidate for candidate in record.read_all(record_path.parent.parent) if candidate.id == record_path.stem
+        )
         try:
-            lab = Lab.attach(path.parent.parent.name)
+            lab = Lab.attach(record_path.parent.parent.name)
         except MachineError as error:  # a machine's name no longer resolves
             return NotCleanedUpMessage(f"'{fault.kind}' on {', '.join(fault.targets)}: {error.where}: {error.what}")
         unreachable_nodes = [node for node in fault.targets if not _is_reachable(lab, node)]
@@ -56,7 +58,7 @@ def _heal_fault_on_reachable_nodes(path: Path) -> NotCleanedUpMessage | None:
             Fault(lab, replace(fault, targets=reachable_nodes)).heal()
         cancel_heal_timer(lab.directory, fault.id)
     except LabError as error:
-        raise SweepError(f"the fault is not healed: {error}", where=str(path), fix="heal it by hand") from error
+        raise SweepError(f"the fault is not healed: {error}", where=str(record_path), fix="heal it by hand") from error
     return (
         NotCleanedUpMessage(f"'{fault.kind}' on {', '.join(unreachable_nodes)}: the machine does not answer")
         if unreachable_nodes

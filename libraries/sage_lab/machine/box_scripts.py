@@ -12,11 +12,11 @@ from sage_lab.machine import commands
 from sage_lab.progress import ProgressCallback
 
 
-def run(script: Path, *arguments: str, directory: Path, report: ProgressCallback, fix: str) -> None:
+def run(script: Path, *arguments: str, directory: Path, report: ProgressCallback, failure_advice: str) -> None:
     """Run a script that builds an image in ``directory``, and pass each line of its output to ``report``.
 
     The script inherits this process's environment, including proxy and package index settings. If the script fails,
-    raises HostCommandError with the end of the output and with ``fix`` as advice.
+    raises HostCommandError with the end of the output and with ``failure_advice`` as advice.
     """
     lines: list[str] = []
     with subprocess.Popen(
@@ -32,4 +32,6 @@ def run(script: Path, *arguments: str, directory: Path, report: ProgressCallback
             lines.append(line.rstrip())
             report(lines[-1])
     if process.returncode:
-        raise HostCommandError("the box was not built:\n  " + "\n  ".join(lines[-10:]), where=str(script), fix=fix)
+        raise HostCommandError(
+            "the box was not built:\n  " + "\n  ".join(lines[-10:]), where=str(script), fix=failure_advice
+        )

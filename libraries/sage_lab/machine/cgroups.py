@@ -20,7 +20,7 @@ CPU_SHARES_PER_PROCESS = 1024
 DEFAULT_CPU_WEIGHT_BY_FILE = {"cpu.shares": CPU_SHARES_PER_PROCESS, "cpu.weight": 100}
 """Maps the name of the CPU weight file in cgroup v1 and v2 to the value that equals one normal process."""
 MAX_CPU_SHARES = 100 * CPU_SHARES_PER_PROCESS
-_REMOVAL_TIMEOUT = 10.0
+_REMOVAL_TIMEOUT_SECONDS = 10.0
 
 
 def list_hierarchies(mountinfo_path: Path = Path("/proc/thread-self/mountinfo")) -> list[Path]:
@@ -68,26 +68,26 @@ def remove(name: str) -> bool:
 
     Returns whether the cgroup existed. Raises SweepError with the PIDs of any processes that do not exit in time.
     """
-    groups = [hierarchy / name for hierarchy in list_hierarchies() if (hierarchy / name).is_dir()]
-    deadline = Deadline(_REMOVAL_TIMEOUT)
+    cgroup_paths = [hierarchy / name for hierarchy in list_hierarchies() if (hierarchy / name).is_dir()]
+    deadline = Deadline(_REMOVAL_TIMEOUT_SECONDS)
 
     def kill_remaining_processes() -> set[int]:
-        remaining_pids = _list_pids(groups)
+        remaining_pids = _list_pids(cgroup_paths)
         for pid in remaining_pids:
             _kill_if_in_cgroup(pid, name)
         if remaining_pids:
-            _thaw_cgroups(groups)
+            _thaw_cgroups(cgroup_paths)
         return remaining_pids
 
     if remaining_pids := wait_while(kill_remaining_processes, deadline):
         raise SweepError(f"processes {sorted(remaining_pids)} do not end", where=name, fix="see their state in ps")
-    for path in _walk_cgroups(groups):
+    for path in _walk_cgroups(cgroup_paths):
         with contextlib.suppress(FileNotFoundError):
             retry_while_busy(path.rmdir, deadline)  # briefly busy after its last process exits
     with lock.hold_host_lock():
         _remove_parent_cgroup_if_empty()
         _update_parent_cpu_shares()
-    return bool(groups)
+    return bool(cgroup_paths)
 
 
 def kill_process_group(pid: int, name: str) -> None:
@@ -112,14 +112,14 @@ def disable_swap(name: str) -> None:
     under cgroup v1, but a v2 cgroup can still swap.
     """
     for hierarchy in list_hierarchies():
-        group = hierarchy / name
-        values = {"memory.swap.max": "0", "memory.swappiness": "0"}
-        if (limit_file := group / "memory.limit_in_bytes").exists():
+        cgroup_path = hierarchy / name
+        value_by_file_name = {"memory.swap.max": "0", "memory.swappiness": "0"}
+        if (limit_file := cgroup_path / "memory.limit_in_bytes").exists():
             # In cgroup v1, this limit applies to the sum of memory and swap.
-            values["memory.memsw.limit_in_bytes"] = limit_file.read_text(encoding="utf-8").strip()
-        for file, value in values.items():
-            if (group / file).exists():
-                (group / file).write_text(f"{value}\n", encoding="utf-8")
+            value_by_file_name["memory.memsw.limit_in_bytes"] = limit_file.read_text(encoding="utf-8").strip()
+        for file, value in value_by_file_name.items():
+            if (cgroup_path / file).exists():
+                (cgroup_path / file).write_text(f"{value}\n", encoding="utf-8")
 
 
 def set_cpu_shares(name: str, shares: int) -> None:
@@ -136,26 +136,26 @@ def _update_parent_cpu_shares() -> None:
     All labs together then have the CPU weight of a single lab, so that they cannot starve other programs.
     """
     for hierarchy in list_hierarchies():
-        groups = [path for path in (hierarchy / PARENT_CGROUP).glob("*") if path.is_dir()]
-        if groups:
-            _write_cpu_shares(hierarchy / PARENT_CGROUP, max(map(_read_cpu_shares, groups)))
+        lab_cgroup_paths = [path for path in (hierarchy / PARENT_CGROUP).glob("*") if path.is_dir()]
+        if lab_cgroup_paths:
+            _write_cpu_shares(hierarchy / PARENT_CGROUP, max(map(_read_cpu_shares, lab_cgroup_paths)))
 
 
-def _read_cpu_shares(group: Path) -> int:
+def _read_cpu_shares(cgroup_path: Path) -> int:
     for file, default_weight in DEFAULT_CPU_WEIGHT_BY_FILE.items():
         with contextlib.suppress(OSError):  # this cgroup version lacks the file, or the lab was just removed
-            return int((group / file).read_text(encoding="utf-8")) * CPU_SHARES_PER_PROCESS // default_weight
+            return int((cgroup_path / file).read_text(encoding="utf-8")) * CPU_SHARES_PER_PROCESS // default_weight
     return 0
 
 
-def _write_cpu_shares(group: Path, shares: int) -> None:
+def _write_cpu_shares(cgroup_path: Path, shares: int) -> None:
     for file, default_weight in DEFAULT_CPU_WEIGHT_BY_FILE.items():
-        if (group / file).exists():
-            value = min(
+        if (cgroup_path / file).exists():
+            cpu_weight = min(
                 max(shares * default_weight // CPU_SHARES_PER_PROCESS, 2),
                 MAX_CPU_SHARES * default_weight // CPU_SHARES_PER_PROCESS,
             )
-            (group / file).write_text(f"{value}\n", encoding="utf-8")
+            (cgroup_path / file).write_text(f"{cpu_weight}\n", encoding="utf-8")
 
 
 def get_memory_cgroup(pid: int) -> str:
@@ -164,9 +164,12 @@ def get_memory_cgroup(pid: int) -> str:
         lines = Path(f"/proc/{pid}/cgroup").read_text(encoding="utf-8").splitlines()
     except (FileNotFoundError, ProcessLookupError):
         return ""
-    groups = {controllers: path.lstrip("/") for _, controllers, path in (line.split(":", 2) for line in lines)}
+    cgroup_by_controllers = {
+        controllers: path.lstrip("/") for _, controllers, path in (line.split(":", 2) for line in lines)
+    }
     return next(
-        (path for controllers, path in groups.items() if "memory" in controllers.split(",")), groups.get("", "")
+        (path for controllers, path in cgroup_by_controllers.items() if "memory" in controllers.split(",")),
+        cgroup_by_controllers.get("", ""),
     )
 
 
@@ -177,10 +180,10 @@ def read_memory_usage_and_limit(name: str) -> tuple[int, int]:
             ("memory.usage_in_bytes", "memory.limit_in_bytes"),
             ("memory.current", "memory.max"),
         ):
-            group = hierarchy / name
-            if (group / usage_file).exists():
-                limit_text = (group / limit_file).read_text(encoding="utf-8").strip()
-                return int((group / usage_file).read_text(encoding="utf-8")), 0 if limit_text == "max" else int(
+            cgroup_path = hierarchy / name
+            if (cgroup_path / usage_file).exists():
+                limit_text = (cgroup_path / limit_file).read_text(encoding="utf-8").strip()
+                return int((cgroup_path / usage_file).read_text(encoding="utf-8")), 0 if limit_text == "max" else int(
                     limit_text
                 )
     return 0, 0
@@ -200,34 +203,34 @@ def read_cpu_stall_seconds(name: str) -> float:
     return 0.0
 
 
-def _walk_cgroups(groups: list[Path]) -> list[Path]:
+def _walk_cgroups(cgroup_paths: list[Path]) -> list[Path]:
     """Return the given cgroups and all their descendants, deepest first."""
-    return [Path(path) for group in groups for path, _, _ in os.walk(group, topdown=False)]
+    return [Path(path) for group in cgroup_paths for path, _, _ in os.walk(group, topdown=False)]
 
 
-def _kill_if_in_cgroup(pid: int, name: str) -> None:
+def _kill_if_in_cgroup(pid: int, cgroup_name: str) -> None:
     """Kill a process if it is still in the named cgroup. The check is needed because the PID may have been reused."""
     with contextlib.suppress(ProcessLookupError, FileNotFoundError):
-        if _is_in_cgroup(pid, name):
+        if _is_in_cgroup(pid, cgroup_name):
             os.kill(pid, signal.SIGKILL)
 
 
-def _is_in_cgroup(pid: int, name: str) -> bool:
+def _is_in_cgroup(pid: int, cgroup_name: str) -> bool:
     """Return whether a process is in the named cgroup or one of its descendants."""
     lines = Path(f"/proc/{pid}/cgroup").read_text(encoding="utf-8").splitlines()
-    return any(f"/{name}/" in f"{line}/" for line in lines)
+    return any(f"/{cgroup_name}/" in f"{line}/" for line in lines)
 
 
-def _list_pids(groups: list[Path]) -> set[int]:
+def _list_pids(cgroup_paths: list[Path]) -> set[int]:
     pids: set[int] = set()
-    for path in _walk_cgroups(groups):
+    for path in _walk_cgroups(cgroup_paths):
         with contextlib.suppress(FileNotFoundError):
             pids.update(int(line) for line in (path / "cgroup.procs").read_text().split())
     return pids
 
 
-def _thaw_cgroups(groups: list[Path]) -> None:
-    for path in _walk_cgroups(groups):
+def _thaw_cgroups(cgroup_paths: list[Path]) -> None:
+    for path in _walk_cgroups(cgroup_paths):
         for file, value in (("freezer.state", "THAWED"), ("cgroup.freeze", "0")):
             if (path / file).exists():
                 (path / file).write_text(value, encoding="utf-8")

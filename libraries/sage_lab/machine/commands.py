@@ -87,7 +87,7 @@ def try_run(
     *,
     stdin: str | None = None,
     timeout: float = 60.0,
-    console: Path | None = None,
+    output_path: Path | None = None,
     on_timeout: Callable[[], None] | None = None,
     inherit_locks: bool = True,
     environment: Mapping[str, str] | None = None,
@@ -95,8 +95,8 @@ def try_run(
     """Run a command to completion, and return its output and exit status.
 
     Output is captured in files rather than pipes, so the call returns even if the command leaves background processes
-    running. If ``console`` is given, stdout and stderr are both saved to that file. The command gets a fixed PATH, a
-    fixed locale and the variables in ``environment``.
+    running. If ``output_path`` is given, stdout and stderr are both saved to that file. The command gets a fixed PATH,
+    a fixed locale and the variables in ``environment``.
 
     After ``timeout`` seconds, kills the command, calls ``on_timeout`` and raises CommandTimeoutError.
 
@@ -109,10 +109,10 @@ def try_run(
         stdin_file = exit_stack.enter_context(tempfile.TemporaryFile())
         stdin_file.write((stdin or "").encode())
         stdin_file.seek(0)
-        if console is None:
+        if output_path is None:
             stdout_file, stderr_file = (exit_stack.enter_context(tempfile.TemporaryFile()) for _ in range(2))
         else:
-            stdout_file = stderr_file = exit_stack.enter_context(console.open("w+b"))
+            stdout_file = stderr_file = exit_stack.enter_context(output_path.open("w+b"))
         process = subprocess.Popen(
             wrapped_argv,
             stdin=stdin_file,
@@ -136,7 +136,7 @@ def try_run(
                 process.wait()
                 if on_timeout is not None:
                     on_timeout()
-        outputs = [_read_text(stdout_file)] if console else [_read_text(stdout_file), _read_text(stderr_file)]
+        outputs = [_read_text(stdout_file)] if output_path else [_read_text(stdout_file), _read_text(stderr_file)]
     log.debug("%s ended with %d after %.2f s", shlex.join(argv), returncode, time.monotonic() - started_at)
     return Completed(tuple(argv), returncode, outputs[0], outputs[-1])
 
@@ -151,10 +151,10 @@ def run(
     *,
     stdin: str | None = None,
     timeout: float = 60.0,
-    console: Path | None = None,
+    output_path: Path | None = None,
 ) -> Completed:
     """Run a command and return its result. Raises HostCommandError with the output if the exit status is not 0."""
-    result = try_run(argv, stdin=stdin, timeout=timeout, console=console)
+    result = try_run(argv, stdin=stdin, timeout=timeout, output_path=output_path)
     if result.returncode != 0:
         output = (result.stderr.strip() or result.stdout.strip() or "no output")[-2000:]
         raise HostCommandError(

@@ -19,15 +19,16 @@ _START_OR_EXIT_TIMEOUT = 10.0
 _WRITE_PID_AND_EXEC_SCRIPT = 'echo $$ >"$0" && exec "$@"'
 
 
-def start(argv: Sequence[str], file: Path, output: Path = Path(os.devnull)) -> None:
-    """Start a process in a new session. Its PID is written to ``file`` and its output to ``output``.
+def start(argv: Sequence[str], pid_path: Path, output_path: Path = Path(os.devnull)) -> None:
+    """Start a process in a new session. Its PID is written to ``pid_path`` and its output to ``output_path``.
 
-    ``file`` stays locked for as long as the process or any of its children runs. Raises OSError or MissingProgramError.
+    ``pid_path`` stays locked for as long as the process or any of its children runs. Raises OSError or
+    MissingProgramError.
     """
-    with file.open("w") as pid_file, output.open("w+b") as log:
+    with pid_path.open("w") as pid_file, output_path.open("w+b") as log:
         fcntl.flock(pid_file, fcntl.LOCK_EX)
         subprocess.run(
-            [commands.find_program("setsid"), "--fork", "sh", "-c", _WRITE_PID_AND_EXEC_SCRIPT, str(file), *argv],
+            [commands.find_program("setsid"), "--fork", "sh", "-c", _WRITE_PID_AND_EXEC_SCRIPT, str(pid_path), *argv],
             stdin=subprocess.DEVNULL,
             stdout=log,
             stderr=log,
@@ -39,11 +40,13 @@ def start(argv: Sequence[str], file: Path, output: Path = Path(os.devnull)) -> N
         )
 
 
-def read_running_pid(file: Path) -> int:
+def read_running_pid(pid_path: Path) -> int:
     """Return the PID stored in a PID file, or 0 if the process has exited."""
     # The file is locked but empty until the new process writes its pid.
-    wait_while(lambda: lock.is_held(file) and not file.read_text(encoding="utf-8"), Deadline(_START_OR_EXIT_TIMEOUT))
-    return int(file.read_text(encoding="utf-8") or 0) if lock.is_held(file) else 0
+    wait_while(
+        lambda: lock.is_held(pid_path) and not pid_path.read_text(encoding="utf-8"), Deadline(_START_OR_EXIT_TIMEOUT)
+    )
+    return int(pid_path.read_text(encoding="utf-8") or 0) if lock.is_held(pid_path) else 0
 
 
 @register_undo_handler(

@@ -18,17 +18,17 @@ MNT_DETACH = 2
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
-def mount(source: str, target: Path, kind: str = "", flags: int = 0, options: str = "") -> None:
+def mount(source: str, target: Path, filesystem_type: str = "", flags: int = 0, options: str = "") -> None:
     """Mount a file system with mount(2). Raises OSError on failure."""
     _raise_on_error(
         _libc.mount(
             source.encode(),
             os.fsencode(target),
-            kind.encode() or None,
+            filesystem_type.encode() or None,
             ctypes.c_ulong(flags),
             options.encode() or None,
         ),
-        f"mount {kind or source}",
+        f"mount {filesystem_type or source}",
         target,
     )
 
@@ -38,14 +38,14 @@ def umount(target: Path, flags: int = 0) -> None:
     _raise_on_error(_libc.umount2(os.fsencode(target), flags), "unmount", target)
 
 
-def setns(descriptor: int, kind: int) -> None:
+def setns(descriptor: int, namespace_type: int) -> None:
     """Move the calling thread into the namespace that a file descriptor refers to. Raises OSError on failure."""
-    _raise_on_error(_libc.setns(descriptor, kind), "enter the namespace", Path(f"/proc/self/fd/{descriptor}"))
+    _raise_on_error(_libc.setns(descriptor, namespace_type), "enter the namespace", Path(f"/proc/self/fd/{descriptor}"))
 
 
-def unshare(kind: int) -> None:
+def unshare(clone_flags: int) -> None:
     """Move the calling thread into new namespaces with unshare(2). Raises OSError on failure."""
-    _raise_on_error(_libc.unshare(kind), "leave the namespace", Path("/proc/thread-self/ns"))
+    _raise_on_error(_libc.unshare(clone_flags), "leave the namespace", Path("/proc/thread-self/ns"))
 
 
 def list_mount_points() -> list[Path]:
@@ -60,7 +60,7 @@ def _unescape_mount_path(field: str) -> str:
     return field
 
 
-def _raise_on_error(result: int, action: str, target: Path) -> None:
-    if result != 0:
+def _raise_on_error(return_code: int, action: str, target: Path) -> None:
+    if return_code != 0:
         error_number = ctypes.get_errno()
         raise OSError(error_number, f"{action}: {os.strerror(error_number)}", str(target))

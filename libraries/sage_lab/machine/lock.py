@@ -39,14 +39,14 @@ def is_held(path: Path) -> bool:
 
 
 @contextlib.contextmanager
-def hold_file_lock(path: Path, *, deadline: float = 60.0) -> Iterator[None]:
+def hold_file_lock(path: Path, *, timeout_seconds: float = 60.0) -> Iterator[None]:
     """Lock a file exclusively for the duration of a ``with`` block.
 
-    Raises LabBusyError if another process still holds the lock after ``deadline`` seconds.
+    Raises LabBusyError if another process still holds the lock after ``timeout_seconds`` seconds.
     """
-    if wait_while(lambda: not _try_acquire(path), Deadline(deadline)):
+    if wait_while(lambda: not _try_acquire(path), Deadline(timeout_seconds)):
         raise LabBusyError(
-            f"{_describe_lock_holder(path)} is still working on this lab after {deadline:g} s",
+            f"{_describe_lock_holder(path)} is still working on this lab after {timeout_seconds:g} s",
             where=str(path),
             fix="wait for it, or end it, then try again",
         )

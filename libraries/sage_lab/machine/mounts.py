@@ -9,7 +9,7 @@ from sage_lab.ledger import register_undo_handler
 from sage_lab.machine import kernel
 from sage_lab.waiting import retry_while_busy
 
-_UNMOUNT_TIMEOUT = 5.0
+_UNMOUNT_TIMEOUT_SECONDS = 5.0
 
 
 @register_undo_handler(
@@ -24,5 +24,5 @@ def unmount(target: str) -> bool:
         while mount_point in kernel.list_mount_points():
             kernel.umount(mount_point)
 
-    retry_while_busy(unmount_all, Deadline(_UNMOUNT_TIMEOUT))
+    retry_while_busy(unmount_all, Deadline(_UNMOUNT_TIMEOUT_SECONDS))
     return was_mounted

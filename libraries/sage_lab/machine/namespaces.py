@@ -34,8 +34,8 @@ The presence of this mount shows that a process is inside a lab.
 class NamespaceDescriptors:
     """File descriptors of the host's namespaces. A process that enters a lab keeps them in order to switch back."""
 
-    mount: int
-    network: int
+    mount_fd: int
+    network_fd: int
 
 
 class _SavedNamespaces:
@@ -52,10 +52,10 @@ def require_root(action: str) -> None:
         )
 
 
-def enter_lab_namespaces(network: Path | None, hosts_file: Path, labs_directory: Path) -> None:
+def enter_lab_namespaces(netns_path: Path | None, hosts_file: Path, labs_directory: Path) -> None:
     """Move the calling thread into a lab's namespaces. Repeated calls are harmless.
 
-    ``network`` is the network namespace to join, if any. ``hosts_file`` is the file to mount as /etc/hosts.
+    ``netns_path`` is the network namespace to join, if any. ``hosts_file`` is the file to mount as /etc/hosts.
     The labs' disks below ``labs_directory`` are unmounted in the thread's new mount namespace, so that the thread does
     not keep the disks busy.
 
@@ -68,9 +68,9 @@ def enter_lab_namespaces(network: Path | None, hosts_file: Path, labs_directory:
             where="/etc/hosts",
             fix="echo 127.0.0.1 localhost | sudo tee /etc/hosts",
         )
-    if network is not None and is_in_network_namespace(network):
+    if netns_path is not None and is_in_network_namespace(netns_path):
         return
-    host = _get_host_namespaces() or _open_namespaces("thread-self")
+    host_namespaces = _get_host_namespaces() or _open_namespaces("thread-self")
     kernel.unshare(kernel.CLONE_NEWNS)
     kernel.mount("none", Path("/"), flags=kernel.MS_REC | kernel.MS_SLAVE)
     for mount_point in reversed(kernel.list_mount_points()):
@@ -80,9 +80,9 @@ def enter_lab_namespaces(network: Path | None, hosts_file: Path, labs_directory:
         # The previous lab's file may have been deleted, and nothing can be mounted on a deleted file.
         kernel.umount(Path("/etc/hosts"), kernel.MNT_DETACH)
     kernel.mount(str(hosts_file), Path("/etc/hosts"), flags=kernel.MS_BIND)
-    _SavedNamespaces.host = host
-    if network is not None:
-        _join_network_namespace(network)
+    _SavedNamespaces.host = host_namespaces
+    if netns_path is not None:
+        _join_network_namespace(netns_path)
 
 
 @contextlib.contextmanager
@@ -93,74 +93,77 @@ def preserve_namespaces() -> Iterator[None]:
         yield
     finally:
         try:
-            if not _is_current_namespace(previous_namespaces.mount, "mnt"):
+            if not _is_current_namespace(previous_namespaces.mount_fd, "mnt"):
                 working_directory = Path.cwd()
                 kernel.unshare(kernel.CLONE_FS)
-                kernel.setns(previous_namespaces.mount, kernel.CLONE_NEWNS)
+                kernel.setns(previous_namespaces.mount_fd, kernel.CLONE_NEWNS)
                 os.chdir(working_directory)
-            if not _is_current_namespace(previous_namespaces.network, "net"):
-                kernel.setns(previous_namespaces.network, kernel.CLONE_NEWNET)
+            if not _is_current_namespace(previous_namespaces.network_fd, "net"):
+                kernel.setns(previous_namespaces.network_fd, kernel.CLONE_NEWNET)
         finally:
-            os.close(previous_namespaces.mount)
-            os.close(previous_namespaces.network)
+            os.close(previous_namespaces.mount_fd)
+            os.close(previous_namespaces.network_fd)
 
 
-def is_hosts_file_mounted(hosts: Path) -> bool:
+def is_hosts_file_mounted(hosts_file: Path) -> bool:
     """Return whether the given file is mounted on /etc/hosts for the calling thread."""
-    return hosts.exists() and Path("/etc/hosts").exists() and hosts.samefile("/etc/hosts")
+    return hosts_file.exists() and Path("/etc/hosts").exists() and hosts_file.samefile("/etc/hosts")
 
 
-def is_in_network_namespace(network: Path) -> bool:
+def is_in_network_namespace(netns_path: Path) -> bool:
     current_namespace = Path("/proc/thread-self/ns/net").stat()
     try:
-        target_namespace = call_on_host(network.stat)
+        target_namespace = call_on_host(netns_path.stat)
     except FileNotFoundError:
         return False
     return os.path.samestat(current_namespace, target_namespace)
 
 
-def call_on_host(work: Callable[[], Result]) -> Result:
-    """Call ``work`` in the host's namespaces, and return its result."""
-    host = _get_host_namespaces()
-    if host is None:
-        return work()
+def call_on_host(function: Callable[[], Result]) -> Result:
+    """Call ``function`` in the host's namespaces, and return its result."""
+    host_namespaces = _get_host_namespaces()
+    if host_namespaces is None:
+        return function()
 
     def enter_host_namespaces() -> None:
         kernel.unshare(kernel.CLONE_FS)
-        kernel.setns(host.mount, kernel.CLONE_NEWNS)
+        kernel.setns(host_namespaces.mount_fd, kernel.CLONE_NEWNS)
         # A rootless lab cannot rejoin the host's network; code that needs that network must keep a thread in it.
         if user_namespace.is_real_root():
-            kernel.setns(host.network, kernel.CLONE_NEWNET)
+            kernel.setns(host_namespaces.network_fd, kernel.CLONE_NEWNET)
 
-    return call_in_thread(enter_host_namespaces, work)
+    return call_in_thread(enter_host_namespaces, function)
 
 
-def runs_in_host_namespaces(work: Callable[Parameters, Result]) -> Callable[Parameters, Result]:
+def runs_in_host_namespaces(function: Callable[Parameters, Result]) -> Callable[Parameters, Result]:
     """Decorate a function so that it always runs in the host's namespaces."""
 
-    @functools.wraps(work)
+    @functools.wraps(function)
     def wrapper(*args: Parameters.args, **kwargs: Parameters.kwargs) -> Result:
-        return call_on_host(lambda: work(*args, **kwargs))
+        return call_on_host(lambda: function(*args, **kwargs))
 
     return wrapper
 
 
-def call_in_network_namespace(network: Path, work: Callable[[], Result]) -> Result:
-    """Call ``work`` in a network namespace, and return its result. The mount namespace is not changed."""
-    if is_in_network_namespace(network):
-        return work()
-    return call_in_thread(lambda: _join_network_namespace(network), work)
+def call_in_network_namespace(netns_path: Path, function: Callable[[], Result]) -> Result:
+    """Call ``function`` in a network namespace, and return its result. The mount namespace is not changed."""
+    if is_in_network_namespace(netns_path):
+        return function()
+    return call_in_thread(lambda: _join_network_namespace(netns_path), function)
 
 
-def call_in_thread(prepare: Callable[[], None], work: Callable[[], Result]) -> Result:
-    """Call ``work`` in a new thread, and return its result. The thread first calls ``prepare`` to switch namespaces."""
+def call_in_thread(switch_namespaces: Callable[[], None], function: Callable[[], Result]) -> Result:
+    """Call ``function`` in a new thread, and return its result.
+
+    The thread first calls ``switch_namespaces`` to switch namespaces.
+    """
     results: list[Result] = []
     errors: list[BaseException] = []
 
     def run_thread() -> None:
         try:
-            prepare()
-            results.append(work())
+            switch_namespaces()
+            results.append(function())
         except BaseException as error:  # noqa: BLE001 - raised in the calling thread
             errors.append(error)
 
@@ -172,26 +175,26 @@ def call_in_thread(prepare: Callable[[], None], work: Callable[[], Result]) -> R
     return results[0]
 
 
-def _join_network_namespace(network: Path) -> None:
-    descriptor = call_on_host(lambda: os.open(network, os.O_RDONLY | os.O_CLOEXEC))
+def _join_network_namespace(netns_path: Path) -> None:
+    descriptor = call_on_host(lambda: os.open(netns_path, os.O_RDONLY | os.O_CLOEXEC))
     try:
         kernel.setns(descriptor, kernel.CLONE_NEWNET)
     finally:
         os.close(descriptor)
 
 
-def _is_current_namespace(descriptor: int, kind: str) -> bool:
-    return os.path.samestat(os.fstat(descriptor), Path("/proc/thread-self/ns", kind).stat())
+def _is_current_namespace(descriptor: int, namespace_type: str) -> bool:
+    return os.path.samestat(os.fstat(descriptor), Path("/proc/thread-self/ns", namespace_type).stat())
 
 
-def _open_namespaces(process: str) -> NamespaceDescriptors:
+def _open_namespaces(proc_entry: str) -> NamespaceDescriptors:
     flags = os.O_RDONLY | os.O_CLOEXEC
-    directory = f"/proc/{process}/ns"
-    mount = os.open(f"{directory}/mnt", flags)
+    directory = f"/proc/{proc_entry}/ns"
+    mount_fd = os.open(f"{directory}/mnt", flags)
     try:
-        return NamespaceDescriptors(mount, os.open(f"{directory}/net", flags))
+        return NamespaceDescriptors(mount_fd, os.open(f"{directory}/net", flags))
     except OSError:
-        os.close(mount)
+        os.close(mount_fd)
         raise
 
 
@@ -214,10 +217,10 @@ def _get_host_namespaces() -> NamespaceDescriptors | None:
     return _SavedNamespaces.host
 
 
-def _is_in_lab_mount_namespace(process: str) -> bool:
-    lines = Path(f"/proc/{process}/mountinfo").read_text(encoding="utf-8", errors="surrogateescape").splitlines()
-    fields = [line.split() for line in lines]
-    return any(mount[4] == "/etc/hosts" and f"/{CONTROLLER_HOSTS_FILE_NAME}" in mount[3] for mount in fields)
+def _is_in_lab_mount_namespace(proc_entry: str) -> bool:
+    lines = Path(f"/proc/{proc_entry}/mountinfo").read_text(encoding="utf-8", errors="surrogateescape").splitlines()
+    mount_entries = [line.split() for line in lines]
+    return any(mount[4] == "/etc/hosts" and f"/{CONTROLLER_HOSTS_FILE_NAME}" in mount[3] for mount in mount_entries)
 
 
 def _find_ancestor_outside_lab() -> int:

@@ -13,7 +13,7 @@ from sage_lab.machine import commands, lock
 
 RAY_CACHE_DIRECTORY = Path("/var/cache/sage-lab")
 _INSTALLED_MARKER_FILE_NAME = "complete"
-_INSTALL_TIMEOUT = 900.0
+_INSTALL_TIMEOUT_SECONDS = 900.0
 
 
 def get_python_environment_path(release: str) -> str:
@@ -36,12 +36,12 @@ def install(release: str) -> None:
     if directory == Path(sys.prefix):
         return
     RAY_CACHE_DIRECTORY.mkdir(mode=0o755, parents=True, exist_ok=True)
-    with lock.hold_file_lock(directory.with_name(f"{directory.name}.lock"), deadline=_INSTALL_TIMEOUT):
+    with lock.hold_file_lock(directory.with_name(f"{directory.name}.lock"), timeout_seconds=_INSTALL_TIMEOUT_SECONDS):
         if (directory / _INSTALLED_MARKER_FILE_NAME).exists():
             return
         commands.run([sys.executable, "-m", "venv", "--clear", str(directory)])
         argv = [f"{directory}/bin/pip", "install", "--quiet", "--disable-pip-version-check", f"ray[default]=={release}"]
-        result = commands.try_run(argv, timeout=_INSTALL_TIMEOUT, environment=os.environ)
+        result = commands.try_run(argv, timeout=_INSTALL_TIMEOUT_SECONDS, environment=os.environ)
         if result.returncode != 0:
             shutil.rmtree(directory)
             raise LabError(

@@ -33,7 +33,7 @@ USER_NAMESPACE_SYSCTLS = {
 }
 """The sysctls that can disable unprivileged user namespaces. Each maps to (disabling value, enabling value)."""
 _SYSCTL_FILE = "/etc/sysctl.d/99-sage-lab.conf"
-_THREAD_EXIT_TIMEOUT = 1.0
+_THREAD_EXIT_TIMEOUT_SECONDS = 1.0
 
 
 def is_real_root() -> bool:
@@ -126,19 +126,19 @@ def _has_labs(labs_directory: Path) -> bool:
     )
 
 
-def _switch_namespaces_once_single_threaded(work: Callable[[], None]) -> None:
-    """Wait for all other threads to exit, then call ``work`` to switch namespaces.
+def _switch_namespaces_once_single_threaded(switch_namespaces: Callable[[], None]) -> None:
+    """Wait for all other threads to exit, then call ``switch_namespaces`` to switch namespaces.
 
     The kernel only lets a single-threaded process enter a user namespace.
     """
-    if wait_while(lambda: len(list(Path("/proc/self/task").iterdir())) > 1, Deadline(_THREAD_EXIT_TIMEOUT)):
+    if wait_while(lambda: len(list(Path("/proc/self/task").iterdir())) > 1, Deadline(_THREAD_EXIT_TIMEOUT_SECONDS)):
         raise LabError(
             "a process that has threads cannot enter a user namespace",
             where=f"process {os.getpid()}",
             fix="run 'sage-lab up', then start the program with 'sage-lab exec -- PROGRAM'",
         )
     try:
-        work()
+        switch_namespaces()
     except OSError as error:
         raise LabError(
             f"no rootless lab is possible here: {error.strerror}",

@@ -21,7 +21,7 @@ from sage_lab.progress import ProgressCallback
 from sage_lab.topology import Topology
 
 Result = TypeVar("Result")
-_SSH_BANNER_TIMEOUT = 2.0
+_SSH_BANNER_TIMEOUT_SECONDS = 2.0
 
 
 class Capability(StrEnum):
@@ -219,22 +219,25 @@ class Provider(ABC):
 
     def get_ssh_banner_timeout(self) -> float:
         """Return the number of seconds to wait for a machine's SSH banner."""
-        return self.scale_timeout(_SSH_BANNER_TIMEOUT)
+        return self.scale_timeout(_SSH_BANNER_TIMEOUT_SECONDS)
 
     def estimate_cpu_contention(self) -> float:
         """Return the factor by which the machines slow each other down by sharing this host's CPUs, at least 1."""
-        cpus = os.cpu_count() or 1
-        if cpus == 1:
+        cpu_count = os.cpu_count() or 1
+        if cpu_count == 1:
             return len(self.machines)
-        return max(1.0, len(self.machines) / (cpus * self.machines_per_cpu))
+        return max(1.0, len(self.machines) / (cpu_count * self.machines_per_cpu))
 
     def get_advice_for_adding_nodes(self, topology: Topology, nodes: Sequence[str]) -> str:
         """Return the command that a user can run to add ``nodes`` to the lab.
 
         ``topology`` describes the lab as it will be with the new nodes.
         """
-        spares = "".join(f" --spare {spare}" for spare in topology.spares)
-        return f"sage-lab up --replace --name {self.lab} --provider {self.name} --workers {topology.workers}{spares}"
+        spare_options = "".join(f" --spare {spare}" for spare in topology.spares)
+        return (
+            f"sage-lab up --replace --name {self.lab} --provider {self.name} --workers "
+            f"{topology.workers}{spare_options}"
+        )
 
     def get_start_command(self) -> str:
         """Return the command that a user can run to start all machines again."""

@@ -65,9 +65,9 @@ def choose_subnets(
 
 def _parse_routed_networks(routes_json: str) -> Iterable[ipaddress.IPv4Network]:
     for route in json.loads(routes_json):
-        target = route["dst"]
-        if target != "default" and ":" not in target:
-            network = ipaddress.IPv4Network(target, strict=False)
+        destination = route["dst"]
+        if destination != "default" and ":" not in destination:
+            network = ipaddress.IPv4Network(destination, strict=False)
             if network.prefixlen > _VPN_ROUTE_PREFIX_LENGTH:
                 yield network
 
@@ -83,8 +83,8 @@ def _read_lab_networks(labs_directory: Path) -> Iterable[ipaddress.IPv4Network]:
         # An unreadable file can be ignored. Either it is being rewritten and its networks already exist, or its lab has
         # been removed.
         with contextlib.suppress(ValueError, KeyError):
-            choices = load_saved_settings(path)
-            yield from (ipaddress.IPv4Network(f"{choices[link]}.0/24") for link in ("control", "cluster"))
+            settings = load_saved_settings(path)
+            yield from (ipaddress.IPv4Network(f"{settings[link]}.0/24") for link in ("control", "cluster"))
 
 
 def load_saved_settings(path: Path) -> dict[str, Any]:
@@ -93,7 +93,7 @@ def load_saved_settings(path: Path) -> dict[str, Any]:
     Returns an empty dict if the file does not exist.
     """
     try:
-        choices: dict[str, Any] = json.loads(path.read_text(encoding="utf-8"))
+        settings: dict[str, Any] = json.loads(path.read_text(encoding="utf-8"))
     except FileNotFoundError:
         return {}
-    return choices
+    return settings

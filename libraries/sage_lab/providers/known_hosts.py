@@ -17,7 +17,7 @@ def format_host_and_port(address: str, port: int) -> str:
     return address if port == _SSH_PORT else f"[{address}]:{port}"
 
 
-def look_up_host_keys(path: Path, name: str) -> dict[str, paramiko.PKey]:
+def look_up_host_keys(path: Path, host_name: str) -> dict[str, paramiko.PKey]:
     """Return a host's keys from a known_hosts file, keyed by key type.
 
     The file is cached until it changes. Raises OSError if it cannot be read.
@@ -28,7 +28,7 @@ def look_up_host_keys(path: Path, name: str) -> dict[str, paramiko.PKey]:
         host_keys = _read_host_keys(
             path, (file_stat.st_ino, file_stat.st_size, file_stat.st_mtime_ns, file_stat.st_ctime_ns)
         )
-    return dict(host_keys.lookup(name) or {})
+    return dict(host_keys.lookup(host_name) or {})
 
 
 @lru_cache(maxsize=8)

@@ -27,10 +27,10 @@ NODE_STATE_BY_CONTAINER_STATUS: Mapping[str, State] = {"running": "running", "pa
 
 
 class User(NamedTuple):
-    """A user account on a node; ``number`` is the uid."""
+    """A user account on a node; ``uid`` is the uid."""
 
     name: str
-    number: int
+    uid: int
     home: str
 
     @property
@@ -38,13 +38,13 @@ class User(NamedTuple):
         """The command-line options that make runc or Docker run a command as this user."""
         environment = {"HOME": self.home, "USER": self.name, "LOGNAME": self.name}
         env_options = [argument for name, value in environment.items() for argument in ("--env", f"{name}={value}")]
-        return ["--user", f"{self.number}:{self.number}", *env_options]
+        return ["--user", f"{self.uid}:{self.uid}", *env_options]
 
 
 USERS_BY_NAME = {user.name: user for user in (User("root", 0, "/root"), User("sage", 2000, "/home/sage"))}
 
 
-class Runtime(Protocol):
+class ContainerRuntime(Protocol):
     """The interface of a container runtime. Containers are identified by node name."""
 
     def get_state_and_pid(self, node: str) -> tuple[State, int]:
@@ -76,7 +76,7 @@ class BaseContainerProvider(Provider):
         Capability.OWN_DISK: "containers share the disk of this machine; this needs a virtual machine per node",
         Capability.SNAPSHOT: "containers do not support snapshots; this needs a virtual machine per node",
     }
-    runtime: Runtime
+    runtime: ContainerRuntime
     boot_timeout: ClassVar[float] = 30.0
     """The number of seconds to wait for a node's SSH server after power-on."""
 
@@ -85,7 +85,7 @@ class BaseContainerProvider(Provider):
         self.topology = topology
         self.ledger = Ledger(directory)
         self.layers = FileSystemLayers(directory, self.ledger)
-        self.ray_home = other_ray.get_python_environment_path(topology.ray) if topology.ray else sys.prefix
+        self.ray_environment_path = other_ray.get_python_environment_path(topology.ray) if topology.ray else sys.prefix
         """The path of the Python environment from which the nodes run Ray.
 
         The lab's helper programs on the nodes use this process's environment instead.

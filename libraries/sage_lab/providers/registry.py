@@ -37,8 +37,8 @@ def get_default_provider(name: str | None = None) -> str:
 
 
 def load_provider_class(name: str) -> type[Provider]:
-    provider: type[Provider] = resolve_name(PROVIDER_CLASS_PATHS[name])
-    return provider
+    provider_class: type[Provider] = resolve_name(PROVIDER_CLASS_PATHS[name])
+    return provider_class
 
 
 @dataclass(frozen=True)
@@ -109,5 +109,5 @@ class Choice:
             from sage_lab.providers.vagrant.adopted import ExistingVagrantProvider  # noqa: PLC0415 - as above
 
             return ExistingVagrantProvider(lab, directory, self.topology, self.vagrant_project)
-        constructor: Callable[[str, Path, Topology | Inventory], Provider] = load_provider_class(self.provider)
-        return constructor(lab, directory, self.inventory or self.topology)
+        provider_class: Callable[[str, Path, Topology | Inventory], Provider] = load_provider_class(self.provider)
+        return provider_class(lab, directory, self.inventory or self.topology)

@@ -28,7 +28,7 @@ from sage_lab.providers.ssh_tunnel import wrap_channel_in_socket
 ChannelT = TypeVar("ChannelT")
 
 _TIMEOUT_MARGIN_SECONDS = 5.0
-_SIGKILL_STATUS = 137
+_SIGKILL_EXIT_STATUS = 137
 _FORWARD_EXIT_STATUS_SCRIPT = 'exec 3>&2 2>/dev/null; "$@" 2>&3 3>&-; exit $?'
 """A shell script that runs a command and exits with its status. Shell messages such as "Killed" are suppressed."""
 _RESOURCE_USAGE_SCRIPT = "cat /proc/meminfo; df --block-size=1 --output=used,size /"
@@ -52,7 +52,7 @@ class SshLoginSettings:
     become: BecomeMethod = "sudo"
     timeout: float = 10.0
     """Seconds that each step of a login may take."""
-    root_prefix: tuple[str, ...] = ()
+    root_command_prefix: tuple[str, ...] = ()
     """A prefix, such as ``nice``, for every command that runs as root."""
 
 
@@ -60,11 +60,11 @@ class MachineSshClient:
     """A thread-safe SSH connection to one machine."""
 
     def __init__(self, login_settings: SshLoginSettings) -> None:
-        self.access = login_settings
+        self.login_settings = login_settings
         self._lock = threading.Lock()
         self._tunnel_lock = threading.Lock()
         self._session_semaphore = threading.Semaphore(_MAX_SESSIONS)
-        self._clients: dict[str, paramiko.SSHClient] = {}
+        self._client_by_user: dict[str, paramiko.SSHClient] = {}
 
     def run(
         self, argv: Sequence[str], *, root: bool = False, timeout: float = 30.0, stdin: str | None = None
@@ -75,13 +75,13 @@ class MachineSshClient:
         NodeStateError if the machine does not answer, MachineError if it refuses the login, and UnsupportedError if
         root is not available.
         """
-        if root and self.access.become == "none":
+        if root and self.login_settings.become == "none":
             raise UnsupportedError(
                 "cannot run a command as root: the inventory says 'become: none'",
-                where=self.access.node,
+                where=self.login_settings.node,
                 fix="allow the user sudo without a password there, and write 'become: sudo'",
             )
-        user = "root" if root and self.access.become == "login" else self.access.user
+        user = "root" if root and self.login_settings.become == "login" else self.login_settings.user
         command_line = shlex.join(self._wrap_with_timeout_and_sudo(argv, root=root, user=user, timeout=timeout))
         with self._session_semaphore:
             return self._execute(user, command_line, argv, timeout, stdin)
@@ -96,35 +96,35 @@ class MachineSshClient:
         def open_forwarding_channel(transport: paramiko.Transport) -> paramiko.Channel | paramiko.ChannelException:
             try:
                 return transport.open_channel(
-                    "direct-tcpip", (host, port), (LOOPBACK_ADDRESS, 0), timeout=self.access.timeout
+                    "direct-tcpip", (host, port), (LOOPBACK_ADDRESS, 0), timeout=self.login_settings.timeout
                 )
             except paramiko.ChannelException as refusal:
                 return refusal  # the server answered, so keep the connection
 
         # paramiko stores only one refusal per connection, so a concurrent second refusal would look like a broken link.
         with self._tunnel_lock:
-            channel_or_error = self._open_channel(self.access.user, open_forwarding_channel)
+            channel_or_error = self._open_channel(self.login_settings.user, open_forwarding_channel)
         if isinstance(channel_or_error, paramiko.Channel):
             return wrap_channel_in_socket(channel_or_error)
         if channel_or_error.code == OPEN_FAILED_ADMINISTRATIVELY_PROHIBITED:
             raise UnsupportedError(
                 f"its SSH server does not forward connections to {host}:{port}",
-                where=self.access.node,
-                fix=f"set 'AllowTcpForwarding local' for {self.access.user} in its sshd_config, and check "
+                where=self.login_settings.node,
+                fix=f"set 'AllowTcpForwarding local' for {self.login_settings.user} in its sshd_config, and check "
                 "DisableForwarding, PermitOpen and the key's options in authorized_keys",
             )
-        raise ConnectionRefusedError(f"{self.access.node} cannot connect to {host}:{port}")
+        raise ConnectionRefusedError(f"{self.login_settings.node} cannot connect to {host}:{port}")
 
     def close(self) -> None:
         """Close the connections; the next command opens them again."""
         with self._lock:
-            for client in self._clients.values():
+            for client in self._client_by_user.values():
                 client.close()
-            self._clients.clear()
+            self._client_by_user.clear()
 
     def _wrap_with_timeout_and_sudo(self, argv: Sequence[str], *, root: bool, user: str, timeout: float) -> list[str]:
         # The machine itself enforces the timeout, even when the connection is gone.
-        program = [*self.access.root_prefix, *argv] if root else argv
+        program = [*self.login_settings.root_command_prefix, *argv] if root else argv
         command = [
             "env",
             f"PATH={commands.SYSTEM_PATH}",
@@ -142,7 +142,9 @@ class MachineSshClient:
         self, user: str, command_line: str, argv: Sequence[str], timeout: float, stdin: str | None
     ) -> Completed:
         started_at, deadline = time.monotonic(), Deadline(timeout + _TIMEOUT_MARGIN_SECONDS)
-        channel = self._open_channel(user, lambda transport: transport.open_session(timeout=self.access.timeout))
+        channel = self._open_channel(
+            user, lambda transport: transport.open_session(timeout=self.login_settings.timeout)
+        )
         try:
             with ThreadPoolExecutor(max_workers=2) as pool:
                 try:
@@ -158,14 +160,14 @@ class MachineSshClient:
         # Keep the connection, since other threads may be using it. The next command replaces a dead connection.
         except (FutureTimeoutError, TimeoutError) as error:
             raise CommandTimeoutError.on(
-                self.access.node, argv, timeout, unsure="; the machine did not confirm it"
+                self.login_settings.node, argv, timeout, unsure="; the machine did not confirm it"
             ) from error
         except (OSError, EOFError, paramiko.SSHException) as error:
             raise self._make_unreachable_error(error) from error
         if exit_status == -1:
             raise self._make_unreachable_error(ConnectionError("the connection closed before the command finished"))
-        if exit_status == _SIGKILL_STATUS and time.monotonic() - started_at >= timeout:
-            raise CommandTimeoutError.on(self.access.node, argv, timeout)
+        if exit_status == _SIGKILL_EXIT_STATUS and time.monotonic() - started_at >= timeout:
+            raise CommandTimeoutError.on(self.login_settings.node, argv, timeout)
         return Completed(tuple(argv), exit_status, outputs[0], outputs[1])
 
     def read_memory_and_disk_usage(self, *, timeout: float = 10.0) -> dict[str, tuple[int, int]]:
@@ -214,28 +216,28 @@ class MachineSshClient:
             except (OSError, EOFError, paramiko.SSHException):
                 client.close()
             with self._lock:
-                if self._clients.get(user) is client:
-                    del self._clients[user]
+                if self._client_by_user.get(user) is client:
+                    del self._client_by_user[user]
         raise self._make_unreachable_error(
             ConnectionError("two connections in a row broke before a command could be sent")
         )
 
     def _get_client(self, user: str) -> paramiko.SSHClient:
         with self._lock:
-            client = self._clients.get(user)
+            client = self._client_by_user.get(user)
             transport = client.get_transport() if client else None
             if client is None or transport is None or not transport.is_active():
-                client = self._clients[user] = self._connect(user)
+                client = self._client_by_user[user] = self._connect(user)
             return client
 
     def _connect(self, user: str) -> paramiko.SSHClient:
-        login_settings = self.access
+        login_settings = self.login_settings
         client = paramiko.SSHClient()
         try:
             client.set_log_channel(_TRANSPORT_LOG.name)
-            name = format_host_and_port(login_settings.address, login_settings.port)
-            for key_type, key in look_up_host_keys(Path(login_settings.known_hosts), name).items():
-                client.get_host_keys().add(name, key_type, key)
+            known_hosts_name = format_host_and_port(login_settings.address, login_settings.port)
+            for key_type, key in look_up_host_keys(Path(login_settings.known_hosts), known_hosts_name).items():
+                client.get_host_keys().add(known_hosts_name, key_type, key)
             client.set_missing_host_key_policy(paramiko.RejectPolicy())
             client.connect(
                 login_settings.address,
@@ -257,17 +259,17 @@ class MachineSshClient:
         return client
 
     def _make_login_error(self, error: Exception, user: str) -> LabError:
-        access = self.access
-        location = f"{access.node}, {access.address}:{access.port}"
+        settings = self.login_settings
+        location = f"{settings.node}, {settings.address}:{settings.port}"
         if isinstance(error, paramiko.BadHostKeyException):
             return MachineError(
                 "its host key differs from the one in known_hosts",
                 where=location,
-                fix=f"find out why; if the change is legitimate, correct {access.known_hosts}",
+                fix=f"find out why; if the change is legitimate, correct {settings.known_hosts}",
             )
         if isinstance(error, paramiko.AuthenticationException):
             return MachineError(
-                f"user {user} is not accepted with {access.key}",
+                f"user {user} is not accepted with {settings.key}",
                 where=location,
                 fix=f"add its public key to ~{user}/.ssh/authorized_keys there, check that sshd lets {user} log in "
                 "(PermitRootLogin, AllowUsers), or correct the inventory",
@@ -275,11 +277,12 @@ class MachineSshClient:
         if "not found in known_hosts" in str(error):
             return MachineError(
                 "its host key is not known",
-                where=f"{location}, {access.known_hosts}",
-                fix=f"compare the fingerprint, then: ssh-keyscan -p {access.port} {access.address} >> the file above",
+                where=f"{location}, {settings.known_hosts}",
+                fix="compare the fingerprint, then: "
+                f"ssh-keyscan -p {settings.port} {settings.address} >> the file above",
             )
         if isinstance(error, FileNotFoundError | PermissionError):
-            missing_files = [path for path in (access.key, access.known_hosts) if not Path(path).is_file()]
+            missing_files = [path for path in (settings.key, settings.known_hosts) if not Path(path).is_file()]
             return MachineError(
                 f"cannot read {', '.join(missing_files) or error}", where=location, fix="correct the inventory"
             )
@@ -292,6 +295,6 @@ class MachineSshClient:
     def _make_unreachable_error(self, error: Exception) -> NodeStateError:
         return NodeStateError(
             f"does not answer over SSH: {str(error) or type(error).__name__}",
-            where=f"{self.access.node}, {self.access.address}:{self.access.port}",
+            where=f"{self.login_settings.node}, {self.login_settings.address}:{self.login_settings.port}",
             fix="check that it is on, and that its SSH server listens there",
         )

@@ -39,10 +39,10 @@ def wait_until_reachable(
 ) -> None:
     """Wait until every node sends its SSH banner. Raises NodeNotReadyError with the last connection error."""
     shared_deadline = Deadline(deadline)
-    cancelled = threading.Event()
+    cancel_event = threading.Event()
 
     def probe_node(node: LabNode) -> OSError | None:
-        if cancelled.is_set():
+        if cancel_event.is_set():
             return None
         try:
             read_banner(node.control_address, max(0.1, shared_deadline.remaining_seconds()), node.port)
@@ -65,4 +65,4 @@ def wait_until_reachable(
     try:
         call_in_lab_network(wait_for_all_nodes)
     finally:
-        cancelled.set()  # after Ctrl-C, the probing threads would keep the process alive until the deadline
+        cancel_event.set()  # after Ctrl-C, the probing threads would keep the process alive until the deadline

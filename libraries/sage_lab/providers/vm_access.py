@@ -15,29 +15,29 @@ MANAGEMENT_SSH_PORT = 9922
 
 The port is unusual so that it does not collide with servers started by test suites.
 """
-_COMMAND_TIMEOUT = 120.0
-_LOGIN_TIMEOUT = 60.0
+_COMMAND_TIMEOUT_SECONDS = 120.0
+_LOGIN_TIMEOUT_SECONDS = 60.0
 
 
 class VmConnectionPool:
     """The SSH connections to all virtual machines of a lab.
 
     ``root_login`` is a dictionary with the SSH ``user`` and ``key`` that give root access. If the machines run a second
-    SSH server for management, ``port`` is its port. ``root_command_prefix`` is prepended to every command that runs as
-    root.
+    SSH server for management, ``management_port`` is its port. ``root_command_prefix`` is prepended to every command
+    that runs as root.
     """
 
     def __init__(
         self,
-        directory: Path,
+        lab_directory: Path,
         root_login: Mapping[str, str],
-        port: int | None = None,
+        management_port: int | None = None,
         root_command_prefix: tuple[str, ...] = (),
     ) -> None:
-        self._directory = directory
-        self._login = root_login
-        self._port = port
-        self._root_prefix = root_command_prefix
+        self._lab_directory = lab_directory
+        self._root_login = root_login
+        self._management_port = management_port
+        self._root_command_prefix = root_command_prefix
         self._connections: dict[tuple[str, str], MachineSshClient] = {}
 
     def get_connection(self, node: LabNode, user: str) -> MachineSshClient:
@@ -50,13 +50,13 @@ class VmConnectionPool:
                 SshLoginSettings(
                     node=node.name,
                     address=node.control_address,
-                    port=self._port or node.port,
-                    user=self._login["user"] if is_root else files.CLUSTER_USER,
-                    key=self._login["key"] if is_root else str(self._directory / "keys" / files.CLUSTER_USER),
-                    known_hosts=str(self._directory / "known_hosts"),
+                    port=self._management_port or node.port,
+                    user=self._root_login["user"] if is_root else files.CLUSTER_USER,
+                    key=self._root_login["key"] if is_root else str(self._lab_directory / "keys" / files.CLUSTER_USER),
+                    known_hosts=str(self._lab_directory / "known_hosts"),
                     become="sudo" if is_root else "none",
-                    timeout=_LOGIN_TIMEOUT,
-                    root_prefix=self._root_prefix,
+                    timeout=_LOGIN_TIMEOUT_SECONDS,
+                    root_command_prefix=self._root_command_prefix,
                 )
             )
         return self._connections[node.name, user]
@@ -66,9 +66,9 @@ class VmConnectionPool:
 
         Each key belongs to the SSH server through which the lab manages that node.
         """
-        with (self._directory / "known_hosts").open("a", encoding="utf-8") as known_hosts:
+        with (self._lab_directory / "known_hosts").open("a", encoding="utf-8") as known_hosts:
             for node, key in zip(nodes, host_keys, strict=True):
-                known_hosts.write(f"[{node.control_address}]:{self._port} {' '.join(key.split()[:2])}\n")
+                known_hosts.write(f"[{node.control_address}]:{self._management_port} {' '.join(key.split()[:2])}\n")
 
     def close(self) -> None:
         """Close all connections; the next command opens them again."""
@@ -81,10 +81,12 @@ class VmConnectionPool:
         Raises ProvisionError if a command runs as the wrong user. Errors from ``MachineSshClient.run`` are propagated.
         """
         for user in ("root", files.CLUSTER_USER):
-            result = self.get_connection(node, user).run(["id", "-un"], root=user == "root", timeout=_COMMAND_TIMEOUT)
+            result = self.get_connection(node, user).run(
+                ["id", "-un"], root=user == "root", timeout=_COMMAND_TIMEOUT_SECONDS
+            )
             if result.stdout.strip() != user:
                 raise ProvisionError(
                     f"a command of {user} runs as {result.stdout.strip()!r}: {result.stderr.strip()}",
                     where=node.name,
-                    fix=f"see {self._directory / 'vagrant.log'}",
+                    fix=f"see {self._lab_directory / 'vagrant.log'}",
                 )

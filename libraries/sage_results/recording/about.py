@@ -25,7 +25,7 @@ def collect_run_metadata() -> dict[str, str]:
     program = Path(sys.argv[0])
     memory_gib = psutil.virtual_memory().total / 2**30
     branch = _run_git("branch", "--show-current")
-    details = {
+    metadata = {
         "Commit": _run_git("describe", "--always", "--dirty", "--exclude=*") + (f" on {branch}" if branch else ""),
         "Ray": version("ray"),
         "Python": platform.python_version(),
@@ -38,7 +38,7 @@ def collect_run_metadata() -> dict[str, str]:
         ),
         "Run by": _get_user_name(),
     }
-    return {name: value for name, value in details.items() if value}
+    return {name: value for name, value in metadata.items() if value}
 
 
 def _run_git(*arguments: str) -> str:

@@ -48,7 +48,7 @@ class NodeTimings:
 
 
 @dataclass(frozen=True)
-class Figures:
+class FaultTimings:
     """The detection and repair times of one fault, in seconds after its injection.
 
     ``number`` is the fault's position in the recording, starting at 1. ``watched`` is how long the fault was observed.
@@ -78,7 +78,7 @@ class Figures:
         affected_node_timings = [
             timings for timings in self.nodes.values() if self.fault.is_unsupervised or timings.noticed is not None
         ]
-        repair_times = [times.repaired for times in affected_node_timings]
+        repair_times = [node_timings.repaired for node_timings in affected_node_timings]
         recorded_times = [repair_time for repair_time in repair_times if repair_time is not None]
         return max(recorded_times) if recorded_times and len(recorded_times) == len(repair_times) else None
 
@@ -99,7 +99,9 @@ class Figures:
 
         The limit is measured from the end of the fault.
         """
-        return self._compare_with_limit(self.repaired_after, self.repaired_limit, self.watched - self._fault_duration)
+        return self._compare_with_limit(
+            self.repaired_after, self.repaired_limit, self.watched - self._fault_duration_seconds
+        )
 
     @property
     def repaired_after(self) -> float | None:
@@ -108,7 +110,7 @@ class Figures:
         A test's recovery limit is measured in the same way. The result is 0 if the nodes recovered before the fault
         ended, and None if they did not recover.
         """
-        return None if self.repaired is None else max(self.repaired - self._fault_duration, 0.0)
+        return None if self.repaired is None else max(self.repaired - self._fault_duration_seconds, 0.0)
 
     @property
     def noticed_limit(self) -> float | None:
@@ -157,7 +159,7 @@ class Figures:
         }
 
     @property
-    def _fault_duration(self) -> float:
+    def _fault_duration_seconds(self) -> float:
         return 0.0 if self.fault.healed is None else self.fault.healed - self.fault.injected
 
     def _compare_with_limit(self, seconds: float | None, limit: float | None, observed_seconds: float) -> BudgetVerdict:
@@ -170,9 +172,9 @@ class Figures:
         return BudgetVerdict.WITHIN_BUDGET if seconds <= limit else BudgetVerdict.OVER_BUDGET
 
 
-def measure(recording: Recording) -> list[Figures]:
+def measure_fault_timings(recording: Recording) -> list[FaultTimings]:
     """Compute the detection and repair times of every fault in a recording, in the order of injection."""
-    fault_timings: list[Figures] = []
+    fault_timings: list[FaultTimings] = []
     faults = sorted(recording.faults, key=lambda fault: fault.injected)
     for number, fault in enumerate(faults, start=1):
         later_injection_times = (
@@ -180,18 +182,18 @@ def measure(recording: Recording) -> list[Figures]:
         )
         end_time = min(later_injection_times, default=recording.end)
         if fault.is_unsupervised:
-            times_by_node = {
+            timings_by_node = {
                 node: _measure_timings_without_supervisor(node, fault, recording.observations, end_time)
                 for node in fault.targets
             }
         else:
-            times_by_node = {
+            timings_by_node = {
                 node: _measure_timings_with_supervisor(
                     node, _find_state_before_fault(node, fault, recording), fault, recording.journal, end_time
                 )
                 for node in fault.targets
             }
-        fault_timings.append(Figures(number, fault, end_time - fault.injected, times_by_node))
+        fault_timings.append(FaultTimings(number, fault, end_time - fault.injected, timings_by_node))
     return fault_timings
 
 
@@ -213,7 +215,7 @@ def _measure_timings_with_supervisor(
     for event in journal:
         if event.node != node or not injection_time <= event.at < end_time:
             continue
-        elapsed = round(event.at - injection_time, 3)
+        seconds_since_injection = round(event.at - injection_time, 3)
         if event.name == "observed":
             previous_state, state = state, event.details["state"]
             # If the node was already lost, its change from lost to recovering does not count as a detection.
@@ -222,14 +224,14 @@ def _measure_timings_with_supervisor(
                 and state != RUNNING_STATE
                 and previous_state in {UNSUPERVISED_STATE, RUNNING_STATE}
             ):
-                detection_time = elapsed
+                detection_time = seconds_since_injection
         has_recovered = event.name == "repaired" or (event.name == "observed" and state == RUNNING_STATE)
         if event.name == "decided" and decision_time is None:
-            decision_time = elapsed
+            decision_time = seconds_since_injection
         elif event.name == "quarantined" and quarantine_time is None:
-            quarantine_time = elapsed
+            quarantine_time = seconds_since_injection
         elif detection_time is not None and repair_time is None and has_recovered:
-            repair_time = elapsed
+            repair_time = seconds_since_injection
     return NodeTimings(initial_state, detection_time, decision_time, repair_time, quarantine_time)
 
 
@@ -270,8 +272,10 @@ def measure_ray_detection_time(
     if fault.ineffective:
         return None
     other_faults = [other_fault for other_fault in faults if other_fault.id != fault.id and not other_fault.ineffective]
-    times = [_measure_ray_detection_on_node(fault, node, other_faults, observations) for node in fault.targets]
-    return min((time for time in times if time is not None), default=None)
+    detection_times = [
+        _measure_ray_detection_on_node(fault, node, other_faults, observations) for node in fault.targets
+    ]
+    return min((time for time in detection_times if time is not None), default=None)
 
 
 def _measure_ray_detection_on_node(
@@ -280,13 +284,17 @@ def _measure_ray_detection_on_node(
     injection_time = fault.get_injection_time(node)
     node_reports = [report for report in observations if report.node == node]
     earlier_reports = [report for report in node_reports if report.at <= injection_time]
-    dead_ids = {report.ident for report in earlier_reports if report.state == DEAD}
-    alive_ids = [report.ident for report in earlier_reports if report.state == ALIVE and report.ident not in dead_ids]
-    if not alive_ids:
+    dead_raylet_ids = {report.ident for report in earlier_reports if report.state == DEAD}
+    alive_raylet_ids = [
+        report.ident for report in earlier_reports if report.state == ALIVE and report.ident not in dead_raylet_ids
+    ]
+    if not alive_raylet_ids:
         return None
     stop_times = [report.at for report in node_reports if report.state == STOPPED and report.at > injection_time]
-    death_times = [report.at for report in node_reports if report.ident == alive_ids[-1] and report.state == DEAD]
-    if not death_times or any(stop <= death_times[0] for stop in stop_times):
+    death_times = [
+        report.at for report in node_reports if report.ident == alive_raylet_ids[-1] and report.state == DEAD
+    ]
+    if not death_times or any(stop_time <= death_times[0] for stop_time in stop_times):
         return None
     intervening_faults = (
         other_fault
@@ -295,7 +303,7 @@ def _measure_ray_detection_on_node(
     )
     # A raylet that was already replaced cannot die of a later fault.
     replacement_times = [
-        report.at for report in node_reports if report.ident != alive_ids[-1] and report.at > injection_time
+        report.at for report in node_reports if report.ident != alive_raylet_ids[-1] and report.at > injection_time
     ]
     if any(
         not replacement_times or other_fault.get_injection_time(node) < replacement_times[0]

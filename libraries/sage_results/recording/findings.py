@@ -63,8 +63,10 @@ class Finding:
         name = NO_FAULTS_FINDING_NAME if is_setup_failure else name
         if INTERRUPTED_MESSAGE in message or NOT_RUN_MESSAGE_PATTERN.match(message):
             return cls(number, name, outcome, "The run was interrupted.")
-        text = _ERROR_PREFIX_PATTERN.sub("", split_failures(message.partition(EVIDENCE_HEADING)[0])[0], count=1)
-        effect, *lines = to_plain_text_lines(text) if text else ["no message"]
+        first_failure = _ERROR_PREFIX_PATTERN.sub(
+            "", split_failures(message.partition(EVIDENCE_HEADING)[0])[0], count=1
+        )
+        effect, *lines = to_plain_text_lines(first_failure) if first_failure else ["no message"]
         if outcome is Outcome.PASSED:
             effect = effect.split(": ", 1)[-1]  # keep only the text after the fault's name
         advice = [
@@ -72,7 +74,7 @@ class Finding:
             for line in lines
             if line.lstrip().startswith(ADVICE_PREFIX.lstrip())
         ]
-        coverage = [
+        coverage_lines = [
             line.strip().removeprefix(SEARCH_SUMMARY_PREFIX)
             for line in lines
             if line.lstrip().startswith((HIT_COMPONENTS_PREFIX, MISSED_COMPONENTS_PREFIX, SEARCH_SUMMARY_PREFIX))
@@ -90,7 +92,7 @@ class Finding:
             outcome,
             _capitalize_and_punctuate(effect),
             tuple(details[-MAX_DETAIL_LINES:] if is_setup_failure else details[: effect.endswith(":")]),
-            tuple(map(_capitalize_and_punctuate, coverage)),
+            tuple(map(_capitalize_and_punctuate, coverage_lines)),
             tuple(_capitalize_and_punctuate(rewrite_arguments_as_cli_options(hint)) for hint in advice),
         )
 

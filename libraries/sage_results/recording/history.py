@@ -24,15 +24,15 @@ def append_run_summary(path: Path, summary: dict[str, Any]) -> None:
 
     The line is written in a single call, so that the lines of parallel runs cannot interleave.
     """
-    if problem := next(filter(None, map(describe_unsupported_format, _read_run_summaries(path))), ""):
-        log.warning("%s: this run is not added, as %s; %s", path, problem, UPGRADE_ADVICE)
+    if format_problem := next(filter(None, map(describe_unsupported_format, _read_run_summaries(path))), ""):
+        log.warning("%s: this run is not added, as %s; %s", path, format_problem, UPGRADE_ADVICE)
         return
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         with path.open("ab") as file:
             # A writer that was killed may have left half a line; this run gets a line of its own.
-            at_line_start = not file.tell() or path.read_bytes().endswith(b"\n")
-            file.write((b"" if at_line_start else b"\n") + json.dumps(summary).encode() + b"\n")
+            is_at_line_start = not file.tell() or path.read_bytes().endswith(b"\n")
+            file.write((b"" if is_at_line_start else b"\n") + json.dumps(summary).encode() + b"\n")
     except OSError as error:
         log.warning("%s: this run cannot be added: %s", path, error.strerror)
 
@@ -44,10 +44,10 @@ def read_past_runs(path: Path, suite: str) -> list[dict[str, Any]]:
     ]
 
 
-def compute_pass_percentage(run: dict[str, Any]) -> float | None:
+def compute_pass_percentage(run_summary: dict[str, Any]) -> float | None:
     """Return the percentage of executed tests that passed, or None if all tests were skipped."""
-    executed_count = run["tests"] - run["skipped"]
-    return 100.0 * run["passed"] / executed_count if executed_count else None
+    executed_count = run_summary["tests"] - run_summary["skipped"]
+    return 100.0 * run_summary["passed"] / executed_count if executed_count else None
 
 
 def is_count_or_duration(value: object) -> bool:

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from typing import Any
 
-from sage_results.recording.figures import BudgetVerdict, Figures, NodeTimings
+from sage_results.recording.figures import BudgetVerdict, FaultTimings, NodeTimings
 from sage_results.recording.recording import Fault, FaultTimeLimits, Observation, Operation, Recording
 
 JsonObject = dict[str, Any]
 
 
-def convert_legacy_test(test: JsonObject, start_time: float) -> tuple[Recording, list[Figures]]:
+def convert_legacy_test(test: JsonObject, start_time: float) -> tuple[Recording, list[FaultTimings]]:
     """Convert a test from the first release's format to a `Recording` and a list of fault timings.
 
     The old format stores times relative to the start of the test, so ``start_time`` is added to them.
     """
 
-    def observations(key: str) -> tuple[Observation, ...]:
+    def convert_observations(key: str) -> tuple[Observation, ...]:
         return tuple(
             Observation(observation["node"], observation["state"], start_time + observation["at"])
             for observation in test[key]
@@ -28,8 +28,8 @@ def convert_legacy_test(test: JsonObject, start_time: float) -> tuple[Recording,
     recording = Recording(
         start_time,
         start_time + test["seconds"],
-        observations("states"),
-        observations("supervisor"),
+        convert_observations("states"),
+        convert_observations("supervisor"),
         operations=tuple(
             Operation(entry["operation"], start_time + entry["begin"], _offset_to_timestamp(start_time, entry["end"]))
             for entry in test["operations"]
@@ -40,7 +40,7 @@ def convert_legacy_test(test: JsonObject, start_time: float) -> tuple[Recording,
     return recording, fault_timings
 
 
-def _convert_legacy_fault(number: int, fault_data: JsonObject, start_time: float) -> Figures:
+def _convert_legacy_fault(number: int, fault_data: JsonObject, start_time: float) -> FaultTimings:
     injection_time = start_time + fault_data["injected"]
     has_exceeded_limit = BudgetVerdict.OVER_BUDGET.value in (fault_data["noticed_kept"], fault_data["repaired_kept"])
     has_limits = fault_data["repaired_budget"] is not None and fault_data["noticed_budget"] is not None
@@ -58,8 +58,12 @@ def _convert_legacy_fault(number: int, fault_data: JsonObject, start_time: float
         else None,
     )
     # The old format stores these timings once per fault, not once per target node.
-    times = NodeTimings("running", *(fault_data[key] for key in ("noticed", "decided", "repaired", "quarantined")))
-    return Figures(number, fault, fault_data["watched"], dict.fromkeys(fault.targets, times), fault_data["ray_noticed"])
+    node_timings = NodeTimings(
+        "running", *(fault_data[key] for key in ("noticed", "decided", "repaired", "quarantined"))
+    )
+    return FaultTimings(
+        number, fault, fault_data["watched"], dict.fromkeys(fault.targets, node_timings), fault_data["ray_noticed"]
+    )
 
 
 def _offset_to_timestamp(base_time: float, seconds: float | None) -> float | None:

@@ -14,6 +14,6 @@ FINAL_STEP_PATTERN = re.compile(
 """Matches an operation's last progress message about a node."""
 
 
-def is_progress_message(state: str) -> bool:
+def is_progress_message(message: str) -> bool:
     """Return whether a message reports an operation's progress or result, rather than a node's new state."""
-    return bool(ONGOING_STEP_PATTERN.fullmatch(state) or FINAL_STEP_PATTERN.fullmatch(state))
+    return bool(ONGOING_STEP_PATTERN.fullmatch(message) or FINAL_STEP_PATTERN.fullmatch(message))

@@ -161,7 +161,7 @@ def build_recording(
         for fault in _extract_faults(fault_event_file.events if fault_event_file else ())
         if fault.injected <= end
         and (fault.healed is None or fault.healed >= begin)
-        and not _is_ineffective_and_injected_before(fault, begin)
+        and not _is_earlier_ineffective_fault(fault, begin)
     ]
     journal_start_time = min([begin, *(fault.injected for fault in active_faults)])
     return Recording(
@@ -169,7 +169,7 @@ def build_recording(
         end,
         observations=_select_state_changes(observations, begin, end),
         supervisor_view=_select_state_changes(_extract_supervisor_states(events), begin, end),
-        ray=_select_state_changes(_convert_ray_to_node_states(ray), begin, end),
+        ray=_select_state_changes(_convert_ray_observations(ray), begin, end),
         marks=tuple(mark for mark in marks if begin <= mark.at <= end),
         operations=tuple(
             operation
@@ -184,29 +184,31 @@ def build_recording(
     )
 
 
-def _select_state_changes(observations: Iterable[Observation], begin: float, end: float) -> tuple[Observation, ...]:
-    """Return the node observations that describe the period from ``begin`` to ``end``.
+def _select_state_changes(
+    observations: Iterable[Observation], start_time: float, end_time: float
+) -> tuple[Observation, ...]:
+    """Return the node observations that describe the period from ``start_time`` to ``end_time``.
 
-    The result starts with the state that each node had at ``begin``. It continues with the state changes and progress
-    messages that occurred during the period.
+    The result starts with the state that each node had at ``start_time``. It continues with the state changes and
+    progress messages that occurred during the period.
     """
     changes: list[Observation] = []
     latest_states: dict[str, str] = {}
     initial_states: dict[str, str] = {}
     for observation in sorted(observations, key=lambda entry: entry.at):
         if is_progress_message(observation.state):
-            if begin <= observation.at <= end:
+            if start_time <= observation.at <= end_time:
                 latest_states[observation.node] = observation.state
                 changes.append(observation)
-        elif observation.at <= begin:
+        elif observation.at <= start_time:
             initial_states[observation.node] = observation.state
         elif (
-            observation.at <= end
+            observation.at <= end_time
             and latest_states.get(observation.node, initial_states.get(observation.node)) != observation.state
         ):
             latest_states[observation.node] = observation.state
             changes.append(observation)
-    return (*(Observation(node, state, begin) for node, state in initial_states.items()), *changes)
+    return (*(Observation(node, state, start_time) for node, state in initial_states.items()), *changes)
 
 
 def _extract_supervisor_states(journal: Iterable[Event]) -> list[Observation]:
@@ -223,21 +225,21 @@ def _extract_supervisor_states(journal: Iterable[Event]) -> list[Observation]:
     return observations
 
 
-def _convert_ray_to_node_states(observations: Iterable[RayObservation]) -> list[Observation]:
+def _convert_ray_observations(observations: Iterable[RayObservation]) -> list[Observation]:
     """Convert Ray's ALIVE and DEAD reports to "running" and "dead" observations.
 
     Only the newest raylet of each node is considered, because Ray may declare an old raylet dead long after it has been
     replaced.
     """
-    newest_ids: dict[str, str] = {}
+    newest_raylet_id_by_node: dict[str, str] = {}
     states: list[Observation] = []
     for observation in observations:
         if observation.state == ALIVE:
-            newest_ids[observation.node] = observation.ident
+            newest_raylet_id_by_node[observation.node] = observation.ident
             states.append(Observation(observation.node, "running", observation.at))
         elif observation.state == STOPPED:
-            newest_ids.pop(observation.node, None)
-        elif newest_ids.get(observation.node) == observation.ident:
+            newest_raylet_id_by_node.pop(observation.node, None)
+        elif newest_raylet_id_by_node.get(observation.node) == observation.ident:
             states.append(Observation(observation.node, "dead", observation.at))
     return states
 
@@ -274,6 +276,9 @@ def _extract_faults(events: Iterable[Event]) -> list[Fault]:
     return list(faults.values())
 
 
-def _is_ineffective_and_injected_before(fault: Fault, begin: float) -> bool:
-    """Return whether a fault was injected before the time ``begin`` and had no effect. Such a fault can be ignored."""
-    return fault.ineffective and fault.injected < begin
+def _is_earlier_ineffective_fault(fault: Fault, start_time: float) -> bool:
+    """Return whether a fault was injected before the time ``start_time`` and had no effect.
+
+    Such a fault can be ignored.
+    """
+    return fault.ineffective and fault.injected < start_time

@@ -26,23 +26,27 @@ def split_failures(message: str) -> list[str]:
     ]
 
 
-def format_row_label(source: str, line: int, arguments: Sequence[str]) -> str:
+def format_row_label(suite_path: str, line_number: int, arguments: Sequence[str]) -> str:
     """Format a label for a row of a test table, such as "robot/failure.robot:37 raylet killed, worker-2, 0 s"."""
-    cells = ", ".join(" ".join(argument.replace(": ", ":").split()) for argument in arguments)
-    return f"{source}:{line} {cells[:MAX_LABEL_CHARACTERS]}".strip()
+    arguments_text = ", ".join(" ".join(argument.replace(": ", ":").split()) for argument in arguments)
+    return f"{suite_path}:{line_number} {arguments_text[:MAX_LABEL_CHARACTERS]}".strip()
 
 
-def add_row_labels(message: str, rows: Sequence[tuple[str, str]]) -> str:
+def add_row_labels(message: str, failed_rows: Sequence[tuple[str, str]]) -> str:
     """Prefix each failure in a test's message with the label of the table row that caused it.
 
-    ``rows`` holds a (label, failure message) pair for each failed row. ``message`` is returned unchanged unless it
-    consists of exactly the failure messages in ``rows``.
+    ``failed_rows`` holds a (label, failure message) pair for each failed row. ``message`` is returned unchanged unless
+    it consists of exactly the failure messages in ``failed_rows``.
     """
-    row_failures = [(name, failure) for name, message in rows for failure in split_failures(message)]
+    row_failures = [(row_label, failure) for row_label, message in failed_rows for failure in split_failures(message)]
     test_message, separator, teardown_message = message.partition(TEARDOWN_FAILURE_HEADING)
     if test_message.strip() != _join_failures([failure for _, failure in row_failures]):
         return message
-    return _join_failures([f"{name}: {failure}" for name, failure in row_failures]) + separator + teardown_message
+    return (
+        _join_failures([f"{row_label}: {failure}" for row_label, failure in row_failures])
+        + separator
+        + teardown_message
+    )
 
 
 def _join_failures(failures: Sequence[str]) -> str:

@@ -12,7 +12,7 @@ from typing import Any
 from pydantic import TypeAdapter
 
 from sage_cli.formats import FORMAT_VERSION_ENTRY, UPGRADE_ADVICE, describe_unsupported_format
-from sage_results.recording.figures import Figures, measure, measure_ray_detection_time
+from sage_results.recording.figures import FaultTimings, measure_fault_timings, measure_ray_detection_time
 from sage_results.recording.migration import convert_legacy_test
 from sage_results.recording.output import ApplicationOutput
 from sage_results.recording.recording import RayObservation, Recording
@@ -44,7 +44,7 @@ class RecordedTest:
     outcome: Outcome
     message: str
     recording: Recording
-    figures: list[Figures]
+    figures: list[FaultTimings]
     source: str = "robot"
     line: int = 0
     step: str = ""
@@ -59,7 +59,7 @@ class RecordedTest:
         cls, name: str, suite: str, outcome: Outcome, message: str, recording: Recording
     ) -> RecordedTest:
         """Create a recorded test, and compute its fault timings from the recording."""
-        return cls(name, suite, outcome, message, recording, measure(recording))
+        return cls(name, suite, outcome, message, recording, measure_fault_timings(recording))
 
     @property
     def full_name(self) -> str:
@@ -106,7 +106,7 @@ class Run:
         return sum(1 for test in self.tests if test.outcome is outcome)
 
     @property
-    def fault_timings_with_tests(self) -> list[tuple[RecordedTest, Figures]]:
+    def fault_timings_with_tests(self) -> list[tuple[RecordedTest, FaultTimings]]:
         return [(test, timings) for test in self.tests for timings in test.figures]
 
     def add_ray_detection_times(self, observations: Sequence[RayObservation]) -> None:
@@ -171,9 +171,9 @@ class Run:
         """
         if not (directory / RUN_FILE_NAME).exists():
             return _read_legacy_run(directory / RECORDINGS_FILE_NAME)
-        text = (directory / RUN_FILE_NAME).read_bytes()
-        _reject_newer_format(directory / RUN_FILE_NAME, json.loads(text))
-        return TypeAdapter(Run).validate_json(text)
+        json_bytes = (directory / RUN_FILE_NAME).read_bytes()
+        _reject_newer_format(directory / RUN_FILE_NAME, json.loads(json_bytes))
+        return TypeAdapter(Run).validate_json(json_bytes)
 
 
 def _read_legacy_run(path: Path) -> Run:

@@ -30,10 +30,10 @@ def main(output: Path, markdown: Path | None, json_file: Path | None) -> None:
     from sage_results.report.summary import (
         FinishedTest,
         explain_overall_verdict,
-        format_as_json,
-        format_as_markdown,
         format_github_annotations,
         format_outcome_counts,
+        format_results_as_json,
+        format_results_as_markdown,
         read_robot_output,
     )
 
@@ -52,9 +52,9 @@ def main(output: Path, markdown: Path | None, json_file: Path | None) -> None:
     if os.environ.get("GITHUB_ACTIONS") == "true":
         click.echo("\n".join(format_github_annotations(tests)))
     if markdown:
-        markdown.write_text(format_as_markdown(tests, result.suite.name), encoding="utf-8")
+        markdown.write_text(format_results_as_markdown(tests, result.suite.name), encoding="utf-8")
     if json_file:
-        json_file.write_text(format_as_json(tests), encoding="utf-8")
+        json_file.write_text(format_results_as_json(tests), encoding="utf-8")
     sys.exit(EXIT_STATUS_BY_OUTCOME[verdict])
 
 

@@ -11,7 +11,7 @@ from sage_results.report.failures import NON_WORD_PATTERN
 from sage_results.report.moments import LogMessage
 
 BASELINES_DIRECTORY = "baselines"
-RERUN_OR_PABOT_DIRECTORY_PATTERN = re.compile(r"/(attempt-\d+|pabot_results/[^/]+)$")
+SUBRUN_DIRECTORY_PATTERN = re.compile(r"/(attempt-\d+|pabot_results/[^/]+)$")
 """Matches the output subdirectory of a rerun or a parallel suite. These use the baselines of the parent directory."""
 SPECIAL_CHARACTER_DIRECTORY_NAMES = ("a b", "A+b=c,d@e~f", "a-b_c.d")
 """The directory names that randomized configurations use for Ray's files.
@@ -25,12 +25,12 @@ VARYING_TEXT_PATTERN = re.compile(
 """Matches the parts of a log message that vary between runs: directory names, hexadecimal IDs and numbers."""
 
 
-def save_baseline(results: Path, test: str, messages: Iterable[LogMessage]) -> None:
+def save_baseline(results_directory: Path, test_name: str, messages: Iterable[LogMessage]) -> None:
     """Save a baseline for a test that passed. The baseline holds a checksum of each log message.
 
     If the test fails later, its messages are compared with the baseline.
     """
-    path = _get_baseline_path(results, test)
+    path = _get_baseline_path(results_directory, test_name)
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text("\n".join(sorted({_compute_checksum(message) for message in messages})), encoding="utf-8")
 
@@ -52,7 +52,7 @@ def get_run_directory(results_directory: Path) -> Path:
 
     ``results_directory`` is either that directory itself or the subdirectory of a rerun or a parallel suite.
     """
-    return Path(RERUN_OR_PABOT_DIRECTORY_PATTERN.sub("", str(results_directory)))
+    return Path(SUBRUN_DIRECTORY_PATTERN.sub("", str(results_directory)))
 
 
 def _get_baseline_path(results_directory: Path, test_name: str) -> Path:

@@ -19,21 +19,21 @@ def format_comparison_table(runs: Mapping[str, Sequence[FinishedTest]]) -> str:
     A cell shows the test's duration if it passed, and its outcome otherwise. The reasons for all failures are listed
     below the table.
     """
-    tests_by_run = {run: {test.name: test for test in tests} for run, tests in runs.items()}
-    names = dict.fromkeys(name for tests in tests_by_run.values() for name in tests)
+    tests_by_run = {run_name: {test.name: test for test in tests} for run_name, tests in runs.items()}
+    test_names = dict.fromkeys(name for tests in tests_by_run.values() for name in tests)
     lines = [_format_row(FIRST_COLUMN_TITLE, *map(escape_markdown, runs)), _format_row("---", *["---"] * len(runs))]
     lines += [
         _format_row(escape_markdown(name), *(_format_cell(tests.get(name)) for tests in tests_by_run.values()))
-        for name in names
+        for name in test_names
     ]
-    reasons = [
-        f"- {escape_markdown(run)}, {escape_markdown(name)}: "
+    failure_reasons = [
+        f"- {escape_markdown(run_name)}, {escape_markdown(name)}: "
         f"{escape_markdown(test.failure_summary[:MAX_REASON_LENGTH])}"
-        for name in names
-        for run, tests in tests_by_run.items()
+        for name in test_names
+        for run_name, tests in tests_by_run.items()
         if (test := tests.get(name)) and test.outcome in UNSUCCESSFUL_OUTCOMES
     ]
-    return "\n".join([*lines, "", *reasons])
+    return "\n".join([*lines, "", *failure_reasons])
 
 
 def compute_wilson_interval(passed_count: int, total_count: int) -> tuple[float, float]:

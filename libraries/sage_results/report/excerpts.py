@@ -52,10 +52,10 @@ def _split_into_excerpts(
         visible_indexes.update(range(index - LINES_BEFORE_EXCEPTION, index + LINES_AFTER_EXCEPTION + 1))
     excerpts: list[Excerpt] = []
     for is_shown, indexes in groupby(range(len(lines)), visible_indexes.__contains__):
-        group = [lines[index] for index in indexes]
-        is_folded = not is_shown and len(group) >= MIN_LINES_TO_COLLAPSE
-        if excerpts and not is_folded and not excerpts[-1].folded:
-            excerpts[-1].lines.extend(group)
+        excerpt_lines = [lines[index] for index in indexes]
+        is_collapsed = not is_shown and len(excerpt_lines) >= MIN_LINES_TO_COLLAPSE
+        if excerpts and not is_collapsed and not excerpts[-1].folded:
+            excerpts[-1].lines.extend(excerpt_lines)
         else:
-            excerpts.append(Excerpt(group, is_folded))
+            excerpts.append(Excerpt(excerpt_lines, is_collapsed))
     return excerpts

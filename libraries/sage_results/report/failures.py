@@ -20,7 +20,7 @@ from sage_results.recording.run import RecordedTest
 from sage_results.recording.text import to_plain_text_lines
 from sage_results.report import wording
 from sage_results.report.frame import render_template
-from sage_results.report.levels import ERROR_PATTERN, LogLevel, classify_lines, detect_log_level
+from sage_results.report.levels import ERROR_PATTERN, LogLevel, detect_log_level, pair_lines_with_levels
 from sage_results.report.tracebacks import TRACEBACK_HEADER, find_exception_line_indexes
 
 if TYPE_CHECKING:
@@ -65,16 +65,17 @@ def get_evidence_path(full_name: str) -> str:
     return f"{EVIDENCE_DIRECTORY}/{NON_WORD_PATTERN.sub('_', full_name)}"
 
 
-def find_first_error_per_node(directory: Path) -> dict[str, str]:
+def find_first_error_per_node(evidence_directory: Path) -> dict[str, str]:
     """Return the first error that each node logged during a test, keyed by node name.
 
-    ``directory`` holds the logs that were collected for the test. Each error is prefixed with the name of its log file.
+    ``evidence_directory`` holds the logs that were collected for the test. Each error is prefixed with the name of its
+    log file.
     """
-    errors = {}
-    for file in sorted(directory.glob(f"*/{RAY_LOGS_FILE_NAME}")):
+    error_by_node = {}
+    for file in sorted(evidence_directory.glob(f"*/{RAY_LOGS_FILE_NAME}")):
         if error := _find_first_error(read_logs_since_test_start(file)):
-            errors[file.parent.name] = error[:MAX_ERROR_CHARACTERS]
-    return errors
+            error_by_node[file.parent.name] = error[:MAX_ERROR_CHARACTERS]
+    return error_by_node
 
 
 def _find_first_error(log_lines: Iterator[tuple[str, str]]) -> str:
@@ -83,19 +84,21 @@ def _find_first_error(log_lines: Iterator[tuple[str, str]]) -> str:
     A traceback is summarised by its exception line, and an event by its message. Return an empty string if there is no
     error.
     """
-    log, line = next((entry for entry in log_lines if ERROR_PATTERN.search(entry[1])), ("", ""))
+    log_name, line = next((entry for entry in log_lines if ERROR_PATTERN.search(entry[1])), ("", ""))
     if not line:
         return ""
-    if log.startswith(EVENT_LOG_PREFIX):
+    if log_name.startswith(EVENT_LOG_PREFIX):
         with suppress(ValueError, LookupError, TypeError):  # an incomplete or unknown event is quoted as it is
-            return " ".join([f"{log}:", *str(json.loads(line)["message"]).split()])
-    continuation_lines = takewhile(lambda entry: entry[0] == log and not TIMESTAMP_PATTERN.match(entry[1]), log_lines)
+            return " ".join([f"{log_name}:", *str(json.loads(line)["message"]).split()])
+    continuation_lines = takewhile(
+        lambda entry: entry[0] == log_name and not TIMESTAMP_PATTERN.match(entry[1]), log_lines
+    )
     lines = to_plain_text_lines("\n".join([line, *(text for _, text in continuation_lines)]))
     exception_indexes = find_exception_line_indexes(lines)
     if not exception_indexes:
-        return f"{log}: {lines[0].strip()}"
+        return f"{log_name}: {lines[0].strip()}"
     truncated_first_line = lines[0].replace(TRACEBACK_HEADER, "")[: MAX_ERROR_CHARACTERS // 2].strip()
-    return " ".join(filter(None, (f"{log}:", truncated_first_line, lines[exception_indexes[0]].strip())))
+    return " ".join(filter(None, (f"{log_name}:", truncated_first_line, lines[exception_indexes[0]].strip())))
 
 
 def read_logs_since_test_start(ray_logs_path: Path) -> Iterator[tuple[str, str]]:
@@ -117,8 +120,8 @@ def read_logs_since_test_start(ray_logs_path: Path) -> Iterator[tuple[str, str]]
             test_start_unix_time = line.removeprefix(UNIX_TIME_HEADER_PREFIX)
         elif line.startswith(LOG_HEADER_PREFIX):
             log_name = text.rpartition("/")[2]
-        elif log_name.startswith(EVENT_LOG_PREFIX) and (event := EVENT_TIME_PATTERN.search(line)):
-            if event[1] >= test_start_unix_time:
+        elif log_name.startswith(EVENT_LOG_PREFIX) and (event_time_match := EVENT_TIME_PATTERN.search(line)):
+            if event_time_match[1] >= test_start_unix_time:
                 yield log_name, line
         elif timestamp >= test_start_time and STATE_DUMP_MARKER not in line:
             yield log_name, line
@@ -126,10 +129,10 @@ def read_logs_since_test_start(ray_logs_path: Path) -> Iterator[tuple[str, str]]
 
 def write_evidence_page(
     directory: Path,
-    test: str,
+    test_name: str,
     log_messages: Sequence[LogMessage] = (),
     *,
-    failed: RecordedTest | None = None,
+    failed_test: RecordedTest | None = None,
     test_start_time: datetime | None = None,
     report_path: Path | None = None,
 ) -> None:
@@ -137,7 +140,7 @@ def write_evidence_page(
 
     The page shows the test's failure message and application output, the log messages, and the files in the directory.
 
-    ``failed`` is the record of the test. ``test_start_time`` is its start time, from which all displayed times are
+    ``failed_test`` is the record of the test. ``test_start_time`` is its start time, from which all displayed times are
     measured. ``report_path`` is the path of the main report, which the page links to.
     """
     files_by_node = _read_evidence_files(directory)
@@ -145,16 +148,18 @@ def write_evidence_page(
         (
             message,
             detect_log_level(message.text),
-            wording.format_elapsed(message.time.timestamp(), test_start_time.timestamp()) if test_start_time else "",
+            wording.format_elapsed_seconds(message.time.timestamp(), test_start_time.timestamp())
+            if test_start_time
+            else "",
         )
         for message in (message._replace(text="\n".join(to_plain_text_lines(message.text))) for message in log_messages)
     ]
     page = render_template(
         "evidence",
-        test=test,
-        failed=failed,
+        test=test_name,
+        failed=failed_test,
         errors=find_first_error_per_node(directory),
-        back=f"{quote(os.path.relpath(report_path, directory))}#{quote(get_evidence_path(test))}"
+        back=f"{quote(os.path.relpath(report_path, directory))}#{quote(get_evidence_path(test_name))}"
         if report_path
         else "",
         moments=message_rows,
@@ -179,27 +184,34 @@ def _read_evidence_files(directory: Path) -> dict[str, dict[str, list[tuple[str,
     files_by_node: dict[str, dict[str, str]] = {}
     for file in sorted(files, key=lambda file: (file.parent != directory, file)):
         if file.name == RAY_LOGS_FILE_NAME:
-            lines: dict[str, list[str]] = {}
-            for log, line in read_logs_since_test_start(file):
-                lines.setdefault(log or "Ray's logs", []).append(line)
-            texts = {log: "\n".join(content) for log, content in lines.items()}
+            lines_by_log: dict[str, list[str]] = {}
+            for log_name, line in read_logs_since_test_start(file):
+                lines_by_log.setdefault(log_name or "Ray's logs", []).append(line)
+            text_by_file_name = {log_name: "\n".join(content) for log_name, content in lines_by_log.items()}
         else:
-            texts = {file.stem: file.read_text(encoding="utf-8", errors="replace").strip()}
-        files_by_node.setdefault("Cluster" if file.parent == directory else file.parent.name, {}).update(texts)
+            text_by_file_name = {file.stem: file.read_text(encoding="utf-8", errors="replace").strip()}
+        files_by_node.setdefault("Cluster" if file.parent == directory else file.parent.name, {}).update(
+            text_by_file_name
+        )
     return {
-        node: {name: classify_lines(to_plain_text_lines(text)) if text else [] for name, text in texts.items()}
-        for node, texts in files_by_node.items()
+        node: {
+            name: pair_lines_with_levels(to_plain_text_lines(text)) if text else []
+            for name, text in text_by_file_name.items()
+        }
+        for node, text_by_file_name in files_by_node.items()
     }
 
 
 def build_rerun_command(test: RecordedTest) -> str:
     """Return a shell command that reruns only this test, with the same lab settings and Robot variables."""
-    environ = [
+    env_assignments = [
         f"{name}={shlex.quote(os.environ[name])}" for name in RERUN_ENVIRONMENT_VARIABLES if os.environ.get(name)
     ]
     program = ["sage-test", "run"] if GENERATED_TEST_NAME_PATTERN.search(test.name) else ["robot"]
-    assignments = [value for option, value in pairwise(sys.argv) if option in {"--variable", "-v"}]
-    variables = [
-        argument for value in assignments for argument in ("--variable", CREDENTIAL_PATTERN.sub(r"\1...", value))
+    variable_assignments = [value for option, value in pairwise(sys.argv) if option in {"--variable", "-v"}]
+    variable_options = [
+        argument
+        for value in variable_assignments
+        for argument in ("--variable", CREDENTIAL_PATTERN.sub(r"\1...", value))
     ]
-    return " ".join([*environ, shlex.join([*program, *variables, "--test", test.name, test.source])])
+    return " ".join([*env_assignments, shlex.join([*program, *variable_options, "--test", test.name, test.source])])

@@ -31,15 +31,15 @@ _jinja_environment.filters.update(
     detected=wording.format_detection_time, repaired=wording.format_repair_time, verdict=wording.describe_fault_verdict
 )
 _jinja_environment.filters.update(
-    since=wording.format_elapsed,
+    since=wording.format_elapsed_seconds,
     message_excerpts=excerpts.split_message_into_excerpts,
     output_excerpts=excerpts.split_output_into_excerpts,
 )
 
 
-def render_template(template: str, **values: object) -> str:
+def render_template(template_name: str, **values: object) -> str:
     """Render the named template with the given variables.
 
     Raises jinja2.UndefinedError if the template uses a variable that was not given.
     """
-    return str(_jinja_environment.get_template(f"{template}.html.j2").render(values))
+    return str(_jinja_environment.get_template(f"{template_name}.html.j2").render(values))

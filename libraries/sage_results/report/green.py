@@ -64,7 +64,7 @@ def load_last_passing_run(directory: Path, suite: str) -> PassingRun | None:
     )
 
 
-def describe_differences(run: Run, passing_run: PassingRun) -> list[str]:
+def describe_run_differences(run: Run, passing_run: PassingRun) -> list[str]:
     """Return sentences that describe how ``run`` differs from ``passing_run``, the last fully passing run."""
     old_durations: dict[str, float] = passing_run["seconds"]
     current_tests = {_make_test_key(test): test for test in run.tests}

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from sage_results.recording.figures import Figures, measure
+from sage_results.recording.figures import FaultTimings, measure_fault_timings
 from sage_results.recording.progress import FINAL_STEP_PATTERN, is_progress_message
 from sage_results.recording.recording import UNSUPERVISED_STATE, Observation, Recording
 from sage_results.recording.work import WorkloadStatistics
@@ -35,15 +35,18 @@ class TimeAxis:
 
     def format_elapsed_time(self, timestamp: float) -> str:
         """Format a monotonic time as the number of seconds since the start of the axis."""
-        return wording.format_elapsed(timestamp, self.start_time)
+        return wording.format_elapsed_seconds(timestamp, self.start_time)
 
     @property
     def ticks(self) -> list[tuple[float, str]]:
         """Return the (position, label) of each tick on the time axis. Ticks are placed at round times."""
-        span = self.end_time - self.start_time
-        step = next((step for step in TICK_INTERVALS_SECONDS if span / step <= MAX_TICKS), span / MAX_TICKS)
-        times = [number * step for number in range(int(span / step + 1e-9) + 1)]
-        return [(self.get_position_percent(self.start_time + time), f"{time:g} s") for time in times]
+        span_seconds = self.end_time - self.start_time
+        tick_interval = next(
+            (tick_interval for tick_interval in TICK_INTERVALS_SECONDS if span_seconds / tick_interval <= MAX_TICKS),
+            span_seconds / MAX_TICKS,
+        )
+        tick_times = [number * tick_interval for number in range(int(span_seconds / tick_interval + 1e-9) + 1)]
+        return [(self.get_position_percent(self.start_time + time), f"{time:g} s") for time in tick_times]
 
 
 @dataclass(frozen=True)
@@ -96,7 +99,7 @@ class TimelineLayout:
     lanes: list[NodeLane]
     marks: list[tuple[float, str]]
     states: dict[str, str]
-    faults: Sequence[Figures]
+    faults: Sequence[FaultTimings]
     curves: list[ThroughputChart]
 
     @property
@@ -106,24 +109,24 @@ class TimelineLayout:
 
 def render_timeline(recording: Recording, title: str = "States of the nodes over time") -> str:
     """Render a timeline chart as HTML and CSS for Robot's log. Return an empty string if there is nothing to draw."""
-    layout = compute_layout(recording, title)
+    layout = compute_timeline_layout(recording, title)
     return render_template("timeline_in_log", picture=layout) if layout else ""
 
 
-def compute_layout(
-    recording: Recording, title: str, fault_timings: Sequence[Figures] | None = None
+def compute_timeline_layout(
+    recording: Recording, title: str, fault_timings: Sequence[FaultTimings] | None = None
 ) -> TimelineLayout | None:
     """Compute the layout of a timeline chart. Return None if the recording has no nodes or workloads.
 
     If ``fault_timings`` is not given, the timings are computed from the recording.
     """
     axis = TimeAxis(recording.begin, recording.end)
-    fault_timings = measure(recording) if fault_timings is None else fault_timings
+    fault_timings = measure_fault_timings(recording) if fault_timings is None else fault_timings
     all_lanes = (_build_lane(node, recording, fault_timings, axis) for node in recording.nodes)
     lanes = [lane for lane in all_lanes if lane.steps or lane.faults or not _is_node_absent(lane)]
     if not lanes and not recording.work:
         return None
-    operations = [
+    operation_bars = [
         _build_bar(
             axis,
             operation.begin,
@@ -133,7 +136,7 @@ def compute_layout(
         )
         for operation in recording.operations
     ]
-    states = {bar.label: bar.kind for lane in lanes for bar in lane.states}
+    category_by_state = {bar.label: bar.kind for lane in lanes for bar in lane.states}
     event_markers = [
         (axis.get_position_percent(mark.at), f"{mark.text}, at {axis.format_elapsed_time(mark.at)}")
         for mark in recording.marks
@@ -141,20 +144,20 @@ def compute_layout(
     return TimelineLayout(
         title,
         axis,
-        operations,
+        operation_bars,
         lanes,
         event_markers,
-        states,
+        category_by_state,
         fault_timings,
         _build_throughput_charts(recording.work, axis),
     )
 
 
-def _build_lane(node: str, recording: Recording, fault_timings: Sequence[Figures], axis: TimeAxis) -> NodeLane:
+def _build_lane(node: str, recording: Recording, fault_timings: Sequence[FaultTimings], axis: TimeAxis) -> NodeLane:
     node_fault_timings = [timings for timings in fault_timings if node in timings.nodes]
-    changes = _merge_node_observations(node, recording)
-    end_times = [*(observation.at for observation, _ in changes), recording.end][1:]
-    states = [
+    state_changes = _merge_node_observations(node, recording)
+    end_times = [*(observation.at for observation, _ in state_changes), recording.end][1:]
+    state_bars = [
         _build_bar(
             axis,
             observation.at,
@@ -163,14 +166,14 @@ def _build_lane(node: str, recording: Recording, fault_timings: Sequence[Figures
             f"{node}: {description}",
             _get_state_category(observation.state),
         )
-        for (observation, description), end in zip(changes, end_times, strict=True)
+        for (observation, description), end in zip(state_changes, end_times, strict=True)
     ]
-    steps = _build_step_bars(node, recording, axis)
-    if not node_fault_timings and all(observation.state == UNSUPERVISED_STATE for observation, _ in changes):
-        states = []  # the controller, for example, has steps but no state
+    step_bars = _build_step_bars(node, recording, axis)
+    if not node_fault_timings and all(observation.state == UNSUPERVISED_STATE for observation, _ in state_changes):
+        state_bars = []  # the controller, for example, has steps but no state
     event_markers = [marker for timings in node_fault_timings for marker in _build_event_markers(timings, node, axis)]
     return NodeLane(
-        node, states, [_build_fault_bar(timings, axis) for timings in node_fault_timings], event_markers, steps
+        node, state_bars, [_build_fault_bar(timings, axis) for timings in node_fault_timings], event_markers, step_bars
     )
 
 
@@ -184,22 +187,26 @@ def _build_step_bars(node: str, recording: Recording, axis: TimeAxis) -> list[Ti
 
     A bar ends at the next message about the node or at the end of the operation, whichever comes first.
     """
-    messages = [observation for observation in recording.observations if observation.node == node]
+    node_observations = [observation for observation in recording.observations if observation.node == node]
     bars = []
     for step, next_time in zip(
-        messages, [*(observation.at for observation in messages), recording.end][1:], strict=True
+        node_observations, [*(observation.at for observation in node_observations), recording.end][1:], strict=True
     ):
         if not is_progress_message(step.state):
             continue
-        end = _find_running_operation_end_time(step.at, recording)
-        if end is None:
-            end = step.at if FINAL_STEP_PATTERN.fullmatch(step.state) or step is messages[-1] else next_time
-        kind = "bad" if step.state.endswith(" failed") else "step"
-        bars.append(_build_bar(axis, step.at, min(end, next_time), step.state, f"{node}: {step.state}", kind))
+        end_time = _find_operation_end_time(step.at, recording)
+        if end_time is None:
+            end_time = (
+                step.at if FINAL_STEP_PATTERN.fullmatch(step.state) or step is node_observations[-1] else next_time
+            )
+        colour_category = "bad" if step.state.endswith(" failed") else "step"
+        bars.append(
+            _build_bar(axis, step.at, min(end_time, next_time), step.state, f"{node}: {step.state}", colour_category)
+        )
     return bars
 
 
-def _find_running_operation_end_time(timestamp: float, recording: Recording) -> float | None:
+def _find_operation_end_time(timestamp: float, recording: Recording) -> float | None:
     """Return the end time of the operation that was running at ``timestamp``, or None if none was running."""
     spans = (
         (operation.begin, recording.end if operation.end is None else operation.end)
@@ -209,35 +216,46 @@ def _find_running_operation_end_time(timestamp: float, recording: Recording) -> 
 
 
 def _build_throughput_charts(workloads: Sequence[WorkloadStatistics], axis: TimeAxis) -> list[ThroughputChart]:
-    curves = []
-    for name in dict.fromkeys(work.name for work in workloads):
-        runs = [work for work in workloads if work.name == name]
-        max_rate = max((rate for work in runs for rate in work.rates), default=0)
-        stalls = [_build_stall_bar(work, axis) for work in runs if work.stall]
-        curves.append(
+    charts = []
+    for name in dict.fromkeys(workload.name for workload in workloads):
+        workload_runs = [workload for workload in workloads if workload.name == name]
+        max_rate = max((rate for workload in workload_runs for rate in workload.rates), default=0)
+        stall_bars = [_build_stall_bar(workload, axis) for workload in workload_runs if workload.stall]
+        charts.append(
             ThroughputChart(
-                name, [_compute_throughput_polygon(work, max(max_rate, 1), axis) for work in runs], max_rate, stalls
+                name,
+                [_compute_throughput_polygon(workload, max(max_rate, 1), axis) for workload in workload_runs],
+                max_rate,
+                stall_bars,
             )
         )
-    return curves
+    return charts
 
 
-def _build_stall_bar(work: WorkloadStatistics, axis: TimeAxis) -> TimeSpanBar:
-    length = wording.format_seconds(work.stall)
-    return _build_bar(axis, work.stalled, work.stalled + work.stall, length, f"{work.name}: longest wait {length}")
+def _build_stall_bar(workload: WorkloadStatistics, axis: TimeAxis) -> TimeSpanBar:
+    duration_text = wording.format_seconds(workload.stall)
+    return _build_bar(
+        axis,
+        workload.stalled,
+        workload.stalled + workload.stall,
+        duration_text,
+        f"{workload.name}: longest wait {duration_text}",
+    )
 
 
-def _compute_throughput_polygon(work: WorkloadStatistics, max_rate: int, axis: TimeAxis) -> list[tuple[float, float]]:
+def _compute_throughput_polygon(
+    workload: WorkloadStatistics, max_rate: int, axis: TimeAxis
+) -> list[tuple[float, float]]:
     """Return the corners of the polygon that shows a workload's throughput, in answers per second.
 
     The outline is a step curve, because each rate covers a whole second.
     """
-    corners = [(axis.get_position_percent(work.begin), 100.0)]
-    for elapsed_seconds, rate in enumerate(work.rates):
+    corners = [(axis.get_position_percent(workload.begin), 100.0)]
+    for elapsed_seconds, rate in enumerate(workload.rates):
         y_percent = 100 - 100 * rate / max_rate
         corners += [
-            (axis.get_position_percent(work.begin + elapsed_seconds), y_percent),
-            (axis.get_position_percent(work.begin + elapsed_seconds + 1), y_percent),
+            (axis.get_position_percent(workload.begin + elapsed_seconds), y_percent),
+            (axis.get_position_percent(workload.begin + elapsed_seconds + 1), y_percent),
         ]
     return [*corners, (corners[-1][0], 100.0)]
 
@@ -255,9 +273,9 @@ def _merge_node_observations(node: str, recording: Recording) -> list[tuple[Obse
     ]
     for observer, observations in (("the supervisor", recording.supervisor_view), ("Ray", recording.ray)):
         labelled_observations += [
-            (view, f"{observer} says {wording.format_state(view.state)}")
-            for view in observations
-            if view.state != UNSUPERVISED_STATE
+            (reported_observation, f"{observer} says {wording.format_state(reported_observation.state)}")
+            for reported_observation in observations
+            if reported_observation.state != UNSUPERVISED_STATE
         ]
     changes = [(Observation(node, UNSUPERVISED_STATE, recording.begin), "not observed")]
     for observation, label in sorted(
@@ -275,40 +293,40 @@ def _get_state_category(state: str) -> str:
 
 
 def _build_bar(
-    axis: TimeAxis, start_time: float, end_time: float, label: str, hint: str, kind: str = ""
+    axis: TimeAxis, start_time: float, end_time: float, label: str, tooltip: str, colour_category: str = ""
 ) -> TimeSpanBar:
     left_percent = axis.get_position_percent(start_time)
     return TimeSpanBar(
         left_percent,
         axis.get_position_percent(end_time) - left_percent,
         label,
-        f"{hint}, {axis.format_elapsed_time(start_time)} to {axis.format_elapsed_time(end_time)}",
-        kind,
+        f"{tooltip}, {axis.format_elapsed_time(start_time)} to {axis.format_elapsed_time(end_time)}",
+        colour_category,
     )
 
 
-def _build_fault_bar(timings: Figures, axis: TimeAxis) -> TimeSpanBar:
+def _build_fault_bar(timings: FaultTimings, axis: TimeAxis) -> TimeSpanBar:
     fault = timings.fault
-    hint = f"{fault.kind} on {', '.join(fault.targets)}{' (no effect)' * fault.ineffective}"
+    tooltip = f"{fault.kind} on {', '.join(fault.targets)}{' (no effect)' * fault.ineffective}"
     return _build_bar(
-        axis, fault.injected, axis.end_time if fault.healed is None else fault.healed, str(timings.number), hint
+        axis, fault.injected, axis.end_time if fault.healed is None else fault.healed, str(timings.number), tooltip
     )
 
 
-def _build_event_markers(timings: Figures, node: str, axis: TimeAxis) -> list[tuple[str, float, str]]:
-    injection_time, times = timings.fault.get_injection_time(node), timings.nodes[node]
-    events = (
-        ("detected", times.noticed),
-        ("decided", times.decided),
-        ("repaired", times.repaired),
-        ("quarantined", times.quarantined),
+def _build_event_markers(timings: FaultTimings, node: str, axis: TimeAxis) -> list[tuple[str, float, str]]:
+    injection_time, node_timings = timings.fault.get_injection_time(node), timings.nodes[node]
+    event_delays = (
+        ("detected", node_timings.noticed),
+        ("decided", node_timings.decided),
+        ("repaired", node_timings.repaired),
+        ("quarantined", node_timings.quarantined),
     )
     return [
         (
             kind,
-            axis.get_position_percent(injection_time + delay),
-            f"fault {timings.number} {kind} after {wording.format_seconds(delay)}",
+            axis.get_position_percent(injection_time + delay_seconds),
+            f"fault {timings.number} {kind} after {wording.format_seconds(delay_seconds)}",
         )
-        for kind, delay in events
-        if delay is not None and injection_time + delay >= axis.start_time
+        for kind, delay_seconds in event_delays
+        if delay_seconds is not None and injection_time + delay_seconds >= axis.start_time
     ]

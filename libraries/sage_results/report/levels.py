@@ -37,7 +37,7 @@ def detect_log_level(message: str) -> LogLevel:
     return LogLevel.HEALTH_POLL if re.search(HEALTH_POLL_PATTERN, message) else LogLevel.INFO
 
 
-def classify_lines(lines: Iterable[str]) -> list[tuple[str, LogLevel]]:
+def pair_lines_with_levels(lines: Iterable[str]) -> list[tuple[str, LogLevel]]:
     """Pair each log line with its level. All lines of a traceback, including the exception, are errors."""
     classified_lines = []
     in_traceback = False

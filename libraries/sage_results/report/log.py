@@ -22,9 +22,10 @@ def render_workload_table(workloads: Iterable[WorkloadStatistics], test_start_ti
     return render_template("work_in_log", works=list(workloads), zero=test_start_time)
 
 
-def render_links(text: str, files: Mapping[str, str]) -> str:
+def render_links(text: str, path_by_label: Mapping[str, str]) -> str:
     """Render ``text`` as HTML, followed by a link to each file.
 
-    ``files`` maps the label of each link to the file's path. Paths are relative to the directory of Robot's log.
+    ``path_by_label`` maps the label of each link to the file's path. Paths are relative to the directory of Robot's
+    log.
     """
-    return render_template("links", text=text, files=files)
+    return render_template("links", text=text, files=path_by_label)

@@ -20,46 +20,49 @@ from sage_results.report.summary import FinishedTest
 ROBOT_LOG_FILE_NAME = "log.html"
 
 
-def write_parallel_run_report(output: Path, suite_directories: Iterable[Path]) -> None:
+def write_parallel_run_report(merged_output_path: Path, suite_directories: Iterable[Path]) -> None:
     """Write one HTML report for suites that ran in parallel.
 
-    ``output`` is the merged output.xml, and the report is written next to it. ``suite_directories`` are the output
-    directories of the individual suites.
+    ``merged_output_path`` is the merged output.xml, and the report is written next to it. ``suite_directories`` are the
+    output directories of the individual suites.
     """
-    runs = [_read_run(part, output.parent) for part in sorted(suite_directories)]
-    save_run_and_write_report(_merge_runs(output, [(output, runs)]), output.parent)
+    runs = [_read_run(suite_directory, merged_output_path.parent) for suite_directory in sorted(suite_directories)]
+    save_run_and_write_report(_merge_runs(merged_output_path, [(merged_output_path, runs)]), merged_output_path.parent)
 
 
-def write_report_with_reruns(output: Path, attempts: Sequence[Path]) -> None:
+def write_report_with_reruns(merged_output_path: Path, attempt_output_paths: Sequence[Path]) -> None:
     """Write one HTML report for a test run and its reruns.
 
-    ``output`` is the merged output.xml, and the report is written next to it. ``attempts`` lists the output.xml of each
-    attempt, oldest first.
+    ``merged_output_path`` is the merged output.xml, and the report is written next to it. ``attempt_output_paths``
+    lists the output.xml of each attempt, oldest first.
 
-    The recorded events of the first attempt are read from the directory of ``output``. The recorded events of a rerun
-    are read from the directory of that rerun's output.xml.
+    The recorded events of the first attempt are read from the directory of ``merged_output_path``. The recorded events
+    of a rerun are read from the directory of that rerun's output.xml.
     """
-    directories = [output.parent, *(attempt.parent for attempt in attempts[1:])]
-    runs = [
-        (attempt, [_read_run(directory, output.parent)])
-        for attempt, directory in zip(attempts, directories, strict=True)
+    directories = [
+        merged_output_path.parent,
+        *(attempt_output_path.parent for attempt_output_path in attempt_output_paths[1:]),
     ]
-    write_report_html(_merge_runs(output, runs), output.parent)
+    runs = [
+        (attempt_output_path, [_read_run(directory, merged_output_path.parent)])
+        for attempt_output_path, directory in zip(attempt_output_paths, directories, strict=True)
+    ]
+    write_report_html(_merge_runs(merged_output_path, runs), merged_output_path.parent)
 
 
-def _merge_runs(output: Path, attempts: Iterable[tuple[Path, list[Run]]]) -> Run:
+def _merge_runs(merged_output_path: Path, attempts: Iterable[tuple[Path, list[Run]]]) -> Run:
     attempts_by_test: dict[str, list[RecordedTest]] = {}
     partial_runs: list[Run] = []
     for attempt_output, runs in attempts:
         partial_runs += runs
         recorded_tests = {test.full_name: test for run in runs for test in run.tests}
-        log_path = os.path.relpath(attempt_output.with_name(ROBOT_LOG_FILE_NAME), output.parent)
+        log_path = os.path.relpath(attempt_output.with_name(ROBOT_LOG_FILE_NAME), merged_output_path.parent)
         for test in ExecutionResult(attempt_output).suite.all_tests:
             attempt = recorded_tests.get(test.full_name) or _build_placeholder_test(
                 FinishedTest.from_robot_test(test), test.parent.full_name
             )
             attempts_by_test.setdefault(test.full_name, []).append(replace(attempt, log=f"{log_path}#{test.id}"))
-    suite = ExecutionResult(output).suite
+    suite = ExecutionResult(merged_output_path).suite
     tests = []
     for result in map(FinishedTest.from_robot_test, suite.all_tests):
         test_attempts = attempts_by_test[result.name]
@@ -76,25 +79,29 @@ def _merge_runs(output: Path, attempts: Iterable[tuple[Path, list[Run]]]) -> Run
     }
     durations_by_label: dict[str, list[float]] = {}
     for run in partial_runs:
-        for name, seconds in run.measures.items():
-            durations_by_label.setdefault(name, []).extend(seconds)
+        for name, durations in run.measures.items():
+            durations_by_label.setdefault(name, []).extend(durations)
     return Run(
         suite.name,
         min((run.time for run in partial_runs if run.time), default=""),
         tests,
         measures=durations_by_label,
         about=collect_run_metadata() | {key: "; ".join(values) for key, values in metadata_values.items() if values},
-        lasted=_compute_wall_seconds(partial_runs),
+        lasted=_compute_wall_clock_seconds(partial_runs),
     )
 
 
-def _compute_wall_seconds(runs: Iterable[Run]) -> float | None:
+def _compute_wall_clock_seconds(runs: Iterable[Run]) -> float | None:
     """Return the wall-clock seconds from the earliest start to the latest end of these runs.
 
     Return None if no run has a start time.
     """
-    times = [(datetime.fromisoformat(run.time).timestamp(), run.seconds) for run in runs if run.time]
-    return max(start_time + seconds for start_time, seconds in times) - min(times)[0] if times else None
+    starts_and_durations = [(datetime.fromisoformat(run.time).timestamp(), run.seconds) for run in runs if run.time]
+    return (
+        max(start_time + seconds for start_time, seconds in starts_and_durations) - min(starts_and_durations)[0]
+        if starts_and_durations
+        else None
+    )
 
 
 def _read_run(directory: Path, results_directory: Path) -> Run:

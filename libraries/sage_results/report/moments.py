@@ -48,9 +48,11 @@ def read_evidence_log_messages(
     for log_path in directory.glob(f"*/{RAY_LOGS_FILE_NAME}"):
         messages += _read_log_messages(log_path, start_time)
     recent_messages = sorted((entry for entry in messages if entry.time >= start_time), key=lambda entry: entry.time)
-    pattern = re.compile("|".join(map(re.escape, sorted(names_by_address, key=len, reverse=True))) or "$^")
+    address_pattern = re.compile("|".join(map(re.escape, sorted(names_by_address, key=len, reverse=True))) or "$^")
     return [
-        message._replace(text=pattern.sub(lambda address: names_by_address[address[0]], message.text))
+        message._replace(
+            text=address_pattern.sub(lambda address_match: names_by_address[address_match[0]], message.text)
+        )
         for message in recent_messages
     ]
 
@@ -76,18 +78,18 @@ def _format_event(event: Mapping[str, Any]) -> str:
 
 def _read_log_messages(log_path: Path, start_time: datetime) -> Iterator[LogMessage]:
     """Yield the messages in a node's log. A line without a timestamp is appended to the previous message."""
-    offset = _compute_clock_offset(log_path, start_time)
+    clock_offset = _compute_clock_offset(log_path, start_time)
     message: LogMessage | None = None
-    for log, line in read_logs_since_test_start(log_path):
+    for log_name, line in read_logs_since_test_start(log_path):
         if match := TIMESTAMP_PATTERN.match(line):
             if message:
                 yield message
             message = None
             if line.endswith(RAY_STATISTICS_DUMP_MARKER):
                 continue
-            time = datetime.fromisoformat(f"{match[1]}.{match[2] or '000'}").replace(tzinfo=UTC) - offset
-            message = LogMessage(time, f"{log_path.parent.name} {log}", line[match.end() :].strip(" ]"))
-        elif message and message.source == f"{log_path.parent.name} {log}":
+            time = datetime.fromisoformat(f"{match[1]}.{match[2] or '000'}").replace(tzinfo=UTC) - clock_offset
+            message = LogMessage(time, f"{log_path.parent.name} {log_name}", line[match.end() :].strip(" ]"))
+        elif message and message.source == f"{log_path.parent.name} {log_name}":
             message = message._replace(text=f"{message.text}\n{line}")
     if message:
         yield message
@@ -98,10 +100,14 @@ def _compute_clock_offset(log_path: Path, start_time: datetime) -> timedelta:
 
     The result includes any time zone offset.
     """
-    start_line = re.search(
+    test_start_match = re.search(
         rf"^{LOG_HEADER_PREFIX}(.+) {TEST_START_MARKER}$",
         log_path.read_text(encoding="utf-8", errors="replace"),
         re.MULTILINE,
     )
-    offset = datetime.fromisoformat(start_line[1]).replace(tzinfo=UTC) - start_time if start_line else timedelta()
+    offset = (
+        datetime.fromisoformat(test_start_match[1]).replace(tzinfo=UTC) - start_time
+        if test_start_match
+        else timedelta()
+    )
     return offset if abs(offset) > CLOCK_TOLERANCE else timedelta()

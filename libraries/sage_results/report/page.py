@@ -23,7 +23,7 @@ from sage_results.recording.verdict import (
 from sage_results.report import green, trend, wording
 from sage_results.report.failures import build_rerun_command, find_first_error_per_node, get_evidence_path
 from sage_results.report.frame import render_template
-from sage_results.report.lanes import TimelineLayout, compute_layout
+from sage_results.report.lanes import TimelineLayout, compute_timeline_layout
 
 REPORT_FILE_NAME = "run.html"
 SUITE_FAILURE_PREFIX = "Parent suite "
@@ -31,7 +31,7 @@ SUITE_FAILURE_PREFIX = "Parent suite "
 
 
 @dataclass(frozen=True)
-class Attempt:
+class AttemptReport:
     """The report data for one execution of a test.
 
     ``picture`` is the timeline chart. If the test failed, ``errors`` maps each node to the first error that it logged,
@@ -45,16 +45,16 @@ class Attempt:
     evidence: str
 
     @classmethod
-    def from_recorded_test(cls, test: RecordedTest, results: Path) -> Attempt:
-        evidence = str(Path(test.home) / get_evidence_path(test.full_name))
-        has_evidence = (results / evidence).is_dir()
-        timeline = compute_layout(test.recording, f"States of the nodes in {test.name}", test.figures)
+    def from_recorded_test(cls, test: RecordedTest, results_directory: Path) -> AttemptReport:
+        evidence_path = str(Path(test.home) / get_evidence_path(test.full_name))
+        has_evidence = (results_directory / evidence_path).is_dir()
+        timeline = compute_timeline_layout(test.recording, f"States of the nodes in {test.name}", test.figures)
         return cls(
             test,
             timeline,
             test.message_without_evidence_path,
-            find_first_error_per_node(results / evidence),
-            evidence if has_evidence else "",
+            find_first_error_per_node(results_directory / evidence_path),
+            evidence_path if has_evidence else "",
         )
 
 
@@ -64,7 +64,7 @@ class ReportEntry:
 
     number: int
     test: RecordedTest
-    attempts: list[Attempt]
+    attempts: list[AttemptReport]
     replay: str
 
 
@@ -115,26 +115,26 @@ def render_report(
         ReportEntry(
             number,
             test,
-            [Attempt.from_recorded_test(attempt, results_directory) for attempt in test.attempts or (test,)],
+            [AttemptReport.from_recorded_test(attempt, results_directory) for attempt in test.attempts or (test,)],
             build_rerun_command(test),
         )
         for number, test in enumerate(run.tests)
     ]
-    faults = [(timings, entry) for entry in entries for timings in entry.test.figures]
+    timings_with_entries = [(timings, entry) for entry in entries for timings in entry.test.figures]
     executed_entries = [entry for entry in entries if entry.test.outcome is not Outcome.SKIPPED]
     skipped_entries = [entry for entry in entries if entry.test.outcome is Outcome.SKIPPED]
     application = run.about.get(APPLICATION_METADATA_KEY, "")
     findings = build_findings((test.name, test.outcome, test.message) for test in run.tests) if application else []
-    has_baseline_failed = bool(findings) and findings[0].name == NO_FAULTS_FINDING_NAME
+    has_failed_without_faults = bool(findings) and findings[0].name == NO_FAULTS_FINDING_NAME
     return render_template(
         "run",
         run=run,
         verdict=(verdict := compute_overall_verdict(test.outcome for test in run.tests)),
         meaning=explain_verdict(verdict, [test.message for test in run.tests if test.outcome is Outcome.FAILED]),
-        headline="no fault was injected" if has_baseline_failed else format_headline(run, last_passing_run),
+        headline="no fault was injected" if has_failed_without_faults else format_headline(run, last_passing_run),
         application=application,
         findings=findings,
-        never_started=has_baseline_failed,
+        never_started=has_failed_without_faults,
         entries=entries,
         anchors=_build_anchors(entries),
         wrong=_group_failed_and_flaky_tests(entries),
@@ -142,10 +142,10 @@ def render_report(
         skipped=_group_entries(skipped_entries, lambda entry: entry.attempts[-1].reason or "no reason was given"),
         tags=sorted({tag for test in run.tests for tag in test.tags}),
         speeds=summarise_fault_timings(run),
-        faults=sorted(faults, key=lambda fault: wording.describe_fault_verdict(fault[0])[1]),
-        works=[(work, entry) for entry in entries for work in entry.test.recording.work],
+        faults=sorted(timings_with_entries, key=lambda fault: wording.describe_fault_verdict(fault[0])[1]),
+        works=[(workload, entry) for entry in entries for workload in entry.test.recording.work],
         green=last_passing_run,
-        differences=green.describe_differences(run, last_passing_run) if last_passing_run else [],
+        differences=green.describe_run_differences(run, last_passing_run) if last_passing_run else [],
         charts=trend.build_charts(past_runs),
         past=len(past_runs),
     )
@@ -159,13 +159,13 @@ def format_headline(run: Run, last_passing_run: green.PassingRun | None = None) 
     outcomes = [outcome for outcome in (*OUTCOMES_BY_SEVERITY, Outcome.SKIPPED) if run.count_tests(outcome)]
     if set(outcomes) <= {Outcome.SKIPPED}:
         return "no test was run"
-    counts = ", ".join(f"{run.count_tests(outcome)} {outcome.value}" for outcome in outcomes)
+    counts_text = ", ".join(f"{run.count_tests(outcome)} {outcome.value}" for outcome in outcomes)
     seconds_saved = green.compute_speedup_seconds(run, last_passing_run) if last_passing_run else 0.0
-    comparison = (
+    duration_comparison = (
         f", {wording.format_duration(abs(seconds_saved))} "
         f"{'faster' if seconds_saved > 0 else 'slower'} than the last green run"
     )
-    return f"{counts} in {wording.format_duration(run.seconds)}{comparison * (abs(seconds_saved) >= 1)}"
+    return f"{counts_text} in {wording.format_duration(run.seconds)}{duration_comparison * (abs(seconds_saved) >= 1)}"
 
 
 def summarise_fault_timings(run: Run) -> list[TimingSummary]:
@@ -183,14 +183,14 @@ def summarise_fault_timings(run: Run) -> list[TimingSummary]:
 
 
 def _build_timing_summary(
-    label: str, times: Sequence[tuple[float | None, float | None, BudgetVerdict]]
+    label: str, timing_results: Sequence[tuple[float | None, float | None, BudgetVerdict]]
 ) -> list[TimingSummary]:
-    durations = [seconds for seconds, _, _ in times if seconds is not None]
-    limits = [limit for _, limit, _ in times if limit is not None]
+    durations = [seconds for seconds, _, _ in timing_results if seconds is not None]
+    limits = [limit for _, limit, _ in timing_results if limit is not None]
     if not durations:
         return []
-    late_count = sum(verdict is BudgetVerdict.OVER_BUDGET for _, _, verdict in times)
-    return [TimingSummary(label, median(durations), max(durations), (min(limits), max(limits)), late_count)]
+    over_budget_count = sum(verdict is BudgetVerdict.OVER_BUDGET for _, _, verdict in timing_results)
+    return [TimingSummary(label, median(durations), max(durations), (min(limits), max(limits)), over_budget_count)]
 
 
 def _build_anchors(entries: Sequence[ReportEntry]) -> dict[int, str]:
@@ -199,8 +199,10 @@ def _build_anchors(entries: Sequence[ReportEntry]) -> dict[int, str]:
     Anchors are based on test names, because the numbers change when runs are merged.
     """
     entries_with_evidence = [entry for entry in entries if any(attempt.evidence for attempt in entry.attempts)]
-    test_number_by_anchor = {get_evidence_path(entry.test.full_name): entry.number for entry in entries_with_evidence}
-    return {number: name for name, number in test_number_by_anchor.items()}
+    test_number_by_evidence_path = {
+        get_evidence_path(entry.test.full_name): entry.number for entry in entries_with_evidence
+    }
+    return {number: evidence_path for evidence_path, number in test_number_by_evidence_path.items()}
 
 
 def _group_failed_and_flaky_tests(entries: Sequence[ReportEntry]) -> list[list[ReportEntry]]:
@@ -213,13 +215,13 @@ def _group_failed_and_flaky_tests(entries: Sequence[ReportEntry]) -> list[list[R
         reason = entry.attempts[-1].reason
         return reason if reason.startswith(SUITE_FAILURE_PREFIX) else str(entry.number)
 
-    problems = [
+    failed_or_flaky_entries = [
         entry
         for outcome in (*UNSUCCESSFUL_OUTCOMES, Outcome.FLAKY)
         for entry in entries
         if entry.test.outcome is outcome
     ]
-    return list(_group_entries(problems, get_group_key).values())
+    return list(_group_entries(failed_or_flaky_entries, get_group_key).values())
 
 
 def _group_entries(

@@ -73,12 +73,12 @@ class FinishedTest:
         return f"{summary} (and {len(other_failures)} more)" if other_failures else summary
 
 
-def read_robot_output(output: Path) -> Result:
+def read_robot_output(output_path: Path) -> Result:
     """Read Robot's output.xml. Raises click.UsageError if the file is not a run's result."""
     try:
-        return ExecutionResult(str(output))
+        return ExecutionResult(str(output_path))
     except DataError as error:
-        raise click.UsageError(f"{output} is not a result of a run: {str(error).splitlines()[0]}") from error
+        raise click.UsageError(f"{output_path} is not a result of a run: {str(error).splitlines()[0]}") from error
 
 
 def format_outcome_counts(tests: Sequence[FinishedTest]) -> str:
@@ -93,7 +93,7 @@ def explain_overall_verdict(tests: Sequence[FinishedTest]) -> str:
     return explain_verdict(compute_overall_verdict(test.outcome for test in tests), failure_messages)
 
 
-def format_as_json(tests: Sequence[FinishedTest]) -> str:
+def format_results_as_json(tests: Sequence[FinishedTest]) -> str:
     """Format test results as a JSON object.
 
     The object has the keys ``verdict``, ``status`` (the exit status), ``counts`` (tests per outcome) and ``tests``.
@@ -109,7 +109,7 @@ def format_as_json(tests: Sequence[FinishedTest]) -> str:
     return json.dumps(content, indent=1) + "\n"
 
 
-def format_as_markdown(tests: Sequence[FinishedTest], title: str) -> str:
+def format_results_as_markdown(tests: Sequence[FinishedTest], title: str) -> str:
     """Format test results as Markdown.
 
     The text gives the verdict and the test counts, followed by a table of the unsuccessful and flaky tests.
@@ -120,10 +120,10 @@ def format_as_markdown(tests: Sequence[FinishedTest], title: str) -> str:
         "",
         f"{explain_overall_verdict(tests).capitalize()}. {format_outcome_counts(tests)}.",
     ]
-    rows = [test for test in tests if test.outcome in UNSUCCESSFUL_OUTCOMES or test.flaky]
-    if rows:
+    failed_or_flaky_tests = [test for test in tests if test.outcome in UNSUCCESSFUL_OUTCOMES or test.flaky]
+    if failed_or_flaky_tests:
         lines += ["", "| test | outcome | seconds | why |", "|---|---|---|---|"]
-    for test in rows:
+    for test in failed_or_flaky_tests:
         outcome = "flaky" if test.flaky else test.outcome.value
         reason = (
             test.failure_summary[:MAX_REASON_LENGTH]
@@ -143,14 +143,14 @@ def format_github_annotations(tests: Sequence[FinishedTest]) -> Iterator[str]:
     """
     for test in tests:
         for failure in split_failures(test.message) if test.outcome in UNSUCCESSFUL_OUTCOMES else ():
-            row = re.match(ROW_LABEL_REGEX, failure)
-            row_location = FILE_AND_LINE_PATTERN.match(row[0]) if row else None
+            row_label_match = re.match(ROW_LABEL_REGEX, failure)
+            row_location = FILE_AND_LINE_PATTERN.match(row_label_match[0]) if row_label_match else None
             file, line = row_location.groups() if row_location else test.place.rpartition(":")[::2]
             properties = {"file": file, "line": line, "title": test.name}
             formatted_properties = ",".join(
                 f"{name}={_escape_annotation_property(value)}" for name, value in properties.items() if value
             )
-            message = "\n".join(to_plain_text_lines(failure[row.end() :] if row else failure))
+            message = "\n".join(to_plain_text_lines(failure[row_label_match.end() :] if row_label_match else failure))
             yield f"::error {formatted_properties}::{_escape_annotation_message(message)}"
 
 

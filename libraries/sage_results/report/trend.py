@@ -42,18 +42,18 @@ class TrendChart:
         """
         axis_max = fixed_axis_max or max(value for _, value in points) or 1.0
         point_spacing = (CHART_WIDTH - LEFT_MARGIN - RIGHT_MARGIN) / max(len(points) - 1, 1)
-        dots = [
+        plotted_points = [
             (
-                LEFT_MARGIN + point_spacing * number,
+                LEFT_MARGIN + point_spacing * point_index,
                 TOP_MARGIN + (CHART_HEIGHT - TOP_MARGIN - BOTTOM_MARGIN) * (1 - min(value / axis_max, 1.0)),
                 f"{label}: {value:.3g}{unit}",
             )
-            for number, (label, value) in enumerate(points)
+            for point_index, (label, value) in enumerate(points)
         ]
-        return cls(title, f"{axis_max:.3g}{unit}", f"0{unit}", dots, f"{points[-1][1]:.3g}{unit}")
+        return cls(title, f"{axis_max:.3g}{unit}", f"0{unit}", plotted_points, f"{points[-1][1]:.3g}{unit}")
 
 
-def build_charts(runs: list[dict[str, Any]]) -> list[TrendChart]:
+def build_charts(run_summaries: list[dict[str, Any]]) -> list[TrendChart]:
     """Build a trend chart for each metric that was recorded in at least two runs. The oldest run is on the left."""
     metrics: list[tuple[str, Callable[[dict[str, Any]], float | None], str, float | None]] = [
         ("Tests passed", compute_pass_percentage, "%", 100.0),
@@ -61,10 +61,12 @@ def build_charts(runs: list[dict[str, Any]]) -> list[TrendChart]:
         ("Repaired, median of all faults", lambda run: run.get("repaired"), " s", None),
     ]
     trend_charts = []
-    for title, get_value, unit, axis_limit in metrics:
-        points = [(str(run["time"]), number) for run in runs if (number := get_value(run)) is not None]
+    for title, get_value, unit, fixed_axis_max in metrics:
+        points = [
+            (str(run["time"]), metric_value) for run in run_summaries if (metric_value := get_value(run)) is not None
+        ]
         if len(points) > 1:
-            trend_charts.append(TrendChart.from_points(title, points, unit, axis_limit))
+            trend_charts.append(TrendChart.from_points(title, points, unit, fixed_axis_max))
     return trend_charts
 
 

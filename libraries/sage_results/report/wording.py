@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from sage_results.recording.figures import RUNNING_STATE, BudgetVerdict, Figures, NodeTimings
+from sage_results.recording.figures import RUNNING_STATE, BudgetVerdict, FaultTimings, NodeTimings
 from sage_results.recording.recording import UNSUPERVISED_STATE
 
 
-def format_seconds(value: float | None) -> str:
+def format_seconds(seconds: float | None) -> str:
     """Format a number of seconds, such as "0.05 s" or "12.3 s". Return a dash for None."""
-    if value is None:
+    if seconds is None:
         return "\N{EN DASH}"
-    return f"{value:.2f} s" if value < 10 else f"{value:.1f} s"  # noqa: PLR2004
+    return f"{seconds:.2f} s" if seconds < 10 else f"{seconds:.1f} s"  # noqa: PLR2004
 
 
-def format_elapsed(timestamp: float, start_time: float) -> str:
+def format_elapsed_seconds(timestamp: float, start_time: float) -> str:
     """Format the seconds between the monotonic times ``start_time`` and ``timestamp``, such as "12.3 s"."""
     return f"{timestamp - start_time:z.1f} s"
 
@@ -33,26 +33,28 @@ def format_timestamp(text: str) -> str:
         return text
 
 
-def format_duration(value: float) -> str:
+def format_duration(seconds: float) -> str:
     """Format a duration: "0.4 s", "42 s", "14:19 min"."""
-    if value < 60:  # noqa: PLR2004
-        return f"{value:.1f} s" if value < 10 else f"{value:.0f} s"  # noqa: PLR2004
-    return f"{int(value) // 60}:{int(value) % 60:02d} min"
+    if seconds < 60:  # noqa: PLR2004
+        return f"{seconds:.1f} s" if seconds < 10 else f"{seconds:.0f} s"  # noqa: PLR2004
+    return f"{int(seconds) // 60}:{int(seconds) % 60:02d} min"
 
 
-def format_detection_time(fault_timings: Figures) -> str:
+def format_detection_time(fault_timings: FaultTimings) -> str:
     """Format the time that it took to detect a fault. If the fault was not detected, return the reason instead."""
     if fault_timings.noticed is not None:
         return format_seconds(fault_timings.noticed)
     return (
         "; ".join(
-            dict.fromkeys(_explain_undetected_fault(fault_timings, times) for times in fault_timings.nodes.values())
+            dict.fromkeys(
+                _explain_undetected_fault(fault_timings, node_timings) for node_timings in fault_timings.nodes.values()
+            )
         )
         or "no target"
     )
 
 
-def format_repair_time(fault_timings: Figures) -> str:
+def format_repair_time(fault_timings: FaultTimings) -> str:
     """Format the time from the end of a fault until recovery. If the nodes did not recover, describe what happened."""
     if fault_timings.repaired_after is not None:
         return format_seconds(fault_timings.repaired_after)
@@ -62,7 +64,7 @@ def format_repair_time(fault_timings: Figures) -> str:
     return f"not repaired in {format_seconds(fault_timings.watched)}" if is_repair_expected else format_seconds(None)
 
 
-def describe_fault_verdict(fault_timings: Figures) -> tuple[str, bool]:
+def describe_fault_verdict(fault_timings: FaultTimings) -> tuple[str, bool]:
     """Describe how well the cluster handled a fault, as a (label, ok) pair.
 
     ``ok`` is false for three labels: "no effect", "too late" (detection or repair exceeded its time limit) and "failed"
@@ -79,13 +81,13 @@ def describe_fault_verdict(fault_timings: Figures) -> tuple[str, bool]:
     return ("in time" if fault_timings.fault.limits else ""), True
 
 
-def _explain_undetected_fault(fault_timings: Figures, times: NodeTimings) -> str:
+def _explain_undetected_fault(fault_timings: FaultTimings, node_timings: NodeTimings) -> str:
     if fault_timings.fault.ineffective:
         return "did not take effect"
-    if times.before == UNSUPERVISED_STATE:
+    if node_timings.before == UNSUPERVISED_STATE:
         return "no supervisor ran"
-    if times.before != RUNNING_STATE:
-        return f"was {times.before} already"
+    if node_timings.before != RUNNING_STATE:
+        return f"was {node_timings.before} already"
     if fault_timings.noticed_limit is None:
         return f"no alarm in {format_seconds(fault_timings.watched)}"
     return f"not detected in {format_seconds(fault_timings.watched)}"

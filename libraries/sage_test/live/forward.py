@@ -13,7 +13,7 @@ CHUNK_BYTES = 65536
 
 
 class PortForwarder(socketserver.ThreadingTCPServer):
-    """A TCP proxy that listens on ``127.0.0.1`` and forwards each connection to a socket opened by ``connect``.
+    """A TCP proxy on ``127.0.0.1`` that forwards each connection to a socket opened by ``connect_upstream``.
 
     If ``port`` is 0, a free port is chosen. The property `port` returns the port in use.
     """
@@ -21,8 +21,8 @@ class PortForwarder(socketserver.ThreadingTCPServer):
     daemon_threads = True
     allow_reuse_address = True
 
-    def __init__(self, port: int, connect: Callable[[], socket.socket]) -> None:
-        self.connect = connect
+    def __init__(self, port: int, connect_upstream: Callable[[], socket.socket]) -> None:
+        self.connect_upstream = connect_upstream
         super().__init__(("127.0.0.1", port), _RelayHandler)
 
     @property
@@ -42,17 +42,17 @@ class _RelayHandler(socketserver.BaseRequestHandler):
         If the node does not answer, the client's connection is closed.
         """
         try:
-            upstream_socket = self.server.connect()
+            upstream_socket = self.server.connect_upstream()
         except OSError:
             return
         with upstream_socket:
-            reply_thread = threading.Thread(target=_relay, args=(upstream_socket, self.request), daemon=True)
+            reply_thread = threading.Thread(target=_relay_bytes, args=(upstream_socket, self.request), daemon=True)
             reply_thread.start()
-            _relay(self.request, upstream_socket)
+            _relay_bytes(self.request, upstream_socket)
             reply_thread.join()
 
 
-def _relay(source: socket.socket, target: socket.socket) -> None:
+def _relay_bytes(source: socket.socket, target: socket.socket) -> None:
     """Copy data until the source closes or either socket fails, then send EOF to the target."""
     with suppress(OSError):
         while chunk := source.recv(CHUNK_BYTES):

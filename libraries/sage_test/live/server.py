@@ -37,11 +37,11 @@ class StatusPageServer(ThreadingHTTPServer):
 
     daemon_threads = True
 
-    def __init__(self, port: int, snapshot: Callable[[], dict[str, Any]], dashboard: str = "") -> None:
-        super().__init__(("127.0.0.1", port), _Handler)
-        self.snapshot = snapshot
-        self.dashboard = dashboard
-        self.page = render_template("live").encode()
+    def __init__(self, port: int, take_snapshot: Callable[[], dict[str, Any]], dashboard_url: str = "") -> None:
+        super().__init__(("127.0.0.1", port), _StatusPageHandler)
+        self.take_snapshot = take_snapshot
+        self.dashboard = dashboard_url
+        self.page_html = render_template("live").encode()
 
     @property
     def url(self) -> str:
@@ -55,16 +55,16 @@ class StatusPageServer(ThreadingHTTPServer):
         return host in {f"{name}:{self.server_address[1]}" for name in ("127.0.0.1", "localhost")}
 
 
-class _Handler(BaseHTTPRequestHandler):
+class _StatusPageHandler(BaseHTTPRequestHandler):
     server: StatusPageServer
 
     def do_GET(self) -> None:
         if not self.server.is_valid_host_header(self.headers.get("Host", "")):
             self.send_error(HTTPStatus.FORBIDDEN, "use the address 127.0.0.1")
         elif self.path == "/":
-            self._send_body("text/html; charset=utf-8", self.server.page)
+            self._send_body("text/html; charset=utf-8", self.server.page_html)
         elif self.path == "/state.json":
-            state = {**self.server.snapshot(), "dashboard": self.server.dashboard}
+            state = {**self.server.take_snapshot(), "dashboard": self.server.dashboard}
             self._send_body("application/json", json.dumps(state).encode())
         else:
             self.send_error(HTTPStatus.NOT_FOUND)
@@ -90,7 +90,7 @@ def serve_status_page(lab: Lab, port: int) -> None:
     status_collector = LabStatusCollector(lab)
     with _create_dashboard_proxy(lab) as dashboard_proxy:
         try:
-            server = StatusPageServer(port, status_collector.snapshot, f"http://127.0.0.1:{dashboard_proxy.port}/")
+            server = StatusPageServer(port, status_collector.take_snapshot, f"http://127.0.0.1:{dashboard_proxy.port}/")
         except OSError as error:
             raise LabError(
                 f"port {port} cannot be used: {error.strerror}", where="127.0.0.1", fix="choose another --port"
@@ -109,7 +109,7 @@ def serve_status_page(lab: Lab, port: int) -> None:
 
 
 def _create_dashboard_proxy(lab: Lab) -> PortForwarder:
-    def connect() -> socket.socket:
+    def open_dashboard_socket() -> socket.socket:
         try:
             connection = connect_to_dashboard(lab, ConfigManager(lab.config_path), CONNECT_TIMEOUT_SECONDS)
         except (ConfigError, LabError) as error:
@@ -118,6 +118,6 @@ def _create_dashboard_proxy(lab: Lab) -> PortForwarder:
         return connection
 
     try:
-        return PortForwarder(DASHBOARD_PORT, connect)
+        return PortForwarder(DASHBOARD_PORT, open_dashboard_socket)
     except OSError:
-        return PortForwarder(0, connect)
+        return PortForwarder(0, open_dashboard_socket)

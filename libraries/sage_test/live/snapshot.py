@@ -18,7 +18,7 @@ from sage_lab.faults import Family, active, kind_of
 from sage_lab.faults import events as fault_events
 from sage_lab.lab import Lab
 from sage_results.recording.events import PROGRESS_FILE_NAME, read_events
-from sage_results.recording.figures import measure
+from sage_results.recording.figures import measure_fault_timings
 from sage_results.recording.recording import build_recording
 
 TEMPLATE_BY_JOURNAL_EVENT = {
@@ -44,27 +44,27 @@ MAX_EVENTS = 40
 class LabStatusCollector:
     """Collects the data for a lab's live status page.
 
-    A background thread polls the nodes every two seconds, so `snapshot` never has to wait for a node.
+    A background thread polls the nodes every two seconds, so `take_snapshot` never has to wait for a node.
     """
 
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
         self._journal = Journal(lab.config_path)
         self._supervisor = SupervisorProcess(lab.config_path)
-        self._nodes: list[dict[str, object]] = []
-        self._problem = "the nodes have not been polled yet"
+        self._node_statuses: list[dict[str, object]] = []
+        self._poll_problem = "the nodes have not been polled yet"
         self._last_snapshot: dict[str, Any] = {}
         self._stop_requested = threading.Event()
-        self._thread = threading.Thread(target=self._poll_loop, name="watch", daemon=True)
+        self._poll_thread = threading.Thread(target=self._poll_nodes_until_stopped, name="watch", daemon=True)
 
     def start(self) -> None:
-        self._thread.start()
+        self._poll_thread.start()
 
     def stop(self) -> None:
         self._stop_requested.set()
-        self._thread.join()
+        self._poll_thread.join()
 
-    def snapshot(self) -> dict[str, Any]:
+    def take_snapshot(self) -> dict[str, Any]:
         """Return the data for the live status page. After the lab is taken down, return the last known values.
 
         The keys are ``lab``, ``nodes``, ``problem``, ``supervisor``, ``faults``, ``run`` and ``events``. ``nodes``
@@ -82,8 +82,8 @@ class LabStatusCollector:
             }
         self._last_snapshot = {
             "lab": self._lab.name,
-            "nodes": self._nodes,
-            "problem": self._problem,
+            "nodes": self._node_statuses,
+            "problem": self._poll_problem,
             "supervisor": self._supervisor.states(),
             "faults": self._describe_faults(),
             "run": _read_run_progress(directory) or self._last_snapshot.get("run", {}),
@@ -106,15 +106,19 @@ class LabStatusCollector:
         recording = build_recording(
             now, now, journal=self._journal.path, faults=self._lab.directory / fault_events.EVENT_LOG_FILE_NAME
         )
-        timings = {timing.fault.id: timing for timing in measure(recording)}
+        timings_by_fault_id = {timing.fault.id: timing for timing in measure_fault_timings(recording)}
         return [
             {
                 "kind": fault.kind.value,
                 "targets": list(fault.targets),
                 "on_link": kind_of(fault.kind).family in {Family.PARTITION, Family.LINK},
-                "since": (age_seconds := now - timings[fault.id].fault.injected if fault.id in timings else 0),
+                "since": (
+                    age_seconds := now - timings_by_fault_id[fault.id].fault.injected
+                    if fault.id in timings_by_fault_id
+                    else 0
+                ),
                 "left": fault.record.lease - age_seconds,
-                "detected": timings[fault.id].noticed if fault.id in timings else None,
+                "detected": timings_by_fault_id[fault.id].noticed if fault.id in timings_by_fault_id else None,
             }
             for fault in faults
         ]
@@ -135,12 +139,12 @@ class LabStatusCollector:
         ]
         return sorted(events, key=lambda event: event["time"], reverse=True)[:MAX_EVENTS]
 
-    def _poll_loop(self) -> None:
+    def _poll_nodes_until_stopped(self) -> None:
         while True:
             try:
-                self._nodes, self._problem = [asdict(node) for node in self._lab.status()], ""
+                self._node_statuses, self._poll_problem = [asdict(node) for node in self._lab.status()], ""
             except (LabError, OSError) as error:
-                self._problem = str(error)
+                self._poll_problem = str(error)
             if self._stop_requested.wait(POLL_SECONDS):
                 return
 
@@ -150,8 +154,15 @@ def _read_run_progress(directory: Path) -> dict[str, Any]:
 
     In the result, ``killed`` is true if the run's process exited before the run had finished.
     """
-    run = _read_json(directory / PROGRESS_FILE_NAME)
-    return {**run, "killed": not run["ended"] and not _is_process_running(run["pid"], run["began"])} if run else {}
+    run_progress = _read_json(directory / PROGRESS_FILE_NAME)
+    return (
+        {
+            **run_progress,
+            "killed": not run_progress["ended"] and not _is_process_running(run_progress["pid"], run_progress["began"]),
+        }
+        if run_progress
+        else {}
+    )
 
 
 def _is_process_running(pid: int, start_time: float) -> bool:

@@ -20,11 +20,11 @@ _TEMPLATES_BY_PATH = {
 def render_project_files() -> dict[str, str]:
     """Return the text of each file in a new project, keyed by the file's relative path."""
     copied_paths = ("robot/lifecycle.robot", "resources/topologies/default.yaml")
-    sources = {path: get_bundled_path(path) for path in copied_paths} | {
+    source_file_by_path = {path: get_bundled_path(path) for path in copied_paths} | {
         path: TEMPLATE_DIRECTORY / template_name for path, template_name in _TEMPLATES_BY_PATH.items()
     }
-    texts = {path: source.read_text(encoding="utf-8") for path, source in sources.items()}
-    return {path: text.replace("../resources/cluster.", "SageLibrary/cluster.") for path, text in texts.items()}
+    text_by_path = {path: source.read_text(encoding="utf-8") for path, source in source_file_by_path.items()}
+    return {path: text.replace("../resources/cluster.", "SageLibrary/cluster.") for path, text in text_by_path.items()}
 
 
 def write_missing_project_files(directory: Path) -> dict[str, bool]:
@@ -32,7 +32,7 @@ def write_missing_project_files(directory: Path) -> dict[str, bool]:
 
     Returns a dictionary that maps each file name to whether the file was written. Raises OSError if writing fails.
     """
-    is_new_by_file_name = {}
+    was_created_by_path = {}
     for name, text in render_project_files().items():
         path = directory / name
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -40,7 +40,7 @@ def write_missing_project_files(directory: Path) -> dict[str, bool]:
             with path.open("x", encoding="utf-8") as file:
                 file.write(text)
         except FileExistsError:
-            is_new_by_file_name[name] = False
+            was_created_by_path[name] = False
         else:
-            is_new_by_file_name[name] = True
-    return is_new_by_file_name
+            was_created_by_path[name] = True
+    return was_created_by_path

@@ -27,8 +27,8 @@ def lab_name() -> str | None:
     """Return the name of the lab to use, or None for the default lab. Each pytest-xdist worker gets its own lab."""
     from sage_lab.state import default_name
 
-    worker = os.environ.get("PYTEST_XDIST_WORKER")
-    return f"{default_name()[:26]}-{worker}" if worker else None
+    xdist_worker_id = os.environ.get("PYTEST_XDIST_WORKER")
+    return f"{default_name()[:26]}-{xdist_worker_id}" if xdist_worker_id else None
 
 
 @pytest.fixture(scope="session")
@@ -48,7 +48,9 @@ def lab(request: pytest.FixtureRequest, lab_topology: Topology, lab_name: str | 
     """Provide the lab that is already running, or build one for this session. Faults are healed after each test."""
     from sage_test.pytest_plugin.session import open_session_lab
 
-    with open_session_lab(lab_topology, lab_name, has_failed=lambda: bool(request.session.testsfailed)) as session_lab:
+    with open_session_lab(
+        lab_topology, lab_name, has_any_test_failed=lambda: bool(request.session.testsfailed)
+    ) as session_lab:
         request.config.stash[_LAB_STASH_KEY] = session_lab
         yield session_lab
 

@@ -43,11 +43,11 @@ def preserve_configuration(lab: Lab) -> Iterator[ConfigManager]:
     original_content, original_workers = lab.config_path.read_bytes(), config.get_workers_ssh_hosts()
     try:
         yield config
-        nodes = {node.name for node in lab.nodes}
+        node_names = {node.name for node in lab.nodes}
         added_workers = [
             host
             for host, port in config.get_workers_ssh_hosts()
-            if (host, port) not in original_workers and host in nodes
+            if (host, port) not in original_workers and host in node_names
         ]
         if added_workers:
             with open_cluster_manager(lab, config) as cluster:
@@ -65,7 +65,7 @@ def assert_success(result: OperationResult) -> None:
 
 
 def _wrap_to_run_in_lab_network(lab: Lab, method: Callable[..., object]) -> Callable[..., object]:
-    def call(*args: object, **kwargs: object) -> object:
+    def call_in_lab_network(*args: object, **kwargs: object) -> object:
         return lab.inside(lambda: method(*args, **kwargs), resolve_names=True)
 
-    return call
+    return call_in_lab_network

@@ -12,7 +12,9 @@ from SageLibrary import keep_lab, lab_choice
 
 
 @contextmanager
-def open_session_lab(topology: Topology, name: str | None, has_failed: Callable[[], bool]) -> Iterator[Lab]:
+def open_session_lab(
+    topology: Topology, lab_name: str | None, has_any_test_failed: Callable[[], bool]
+) -> Iterator[Lab]:
     """Yield the lab for a pytest session. The lab is chosen in the same way as for Robot suites.
 
     On exit, the cluster is stopped, and the lab is removed if this session built it. The environment variable KEEP_LAB
@@ -22,11 +24,11 @@ def open_session_lab(topology: Topology, name: str | None, has_failed: Callable[
     cannot be stopped.
     """
     keep_lab.read_keep_lab_mode()
-    lab, owns_lab = lab_choice.attach_or_build_lab(topology, name)
+    lab, owns_lab = lab_choice.attach_or_build_lab(topology, lab_name)
     try:
         yield lab
     finally:
-        if not keep_lab.should_keep_lab(failed=has_failed()):
+        if not keep_lab.should_keep_lab(has_failed=has_any_test_failed()):
             try:
                 with open_cluster_manager(lab, ConfigManager(lab.config_path)) as cluster:
                     assert_success(cluster.stop_cluster(wait=REPAIR_TIMEOUT_SECONDS * lab.slowdown))

@@ -45,7 +45,7 @@ def vocabulary(query: tuple[str, ...], *, chinese: bool) -> None:
     if wants_json():
         print_json(list(map(asdict, entries)))
     elif entries:
-        _print_entries(entries, chinese=chinese or not search_text.isascii())
+        _print_entries(entries, show_chinese=chinese or not search_text.isascii())
     if not entries:
         raise click.ClickException(f"nothing matches '{search_text}'; 'sage-lab vocabulary' shows all")
 
@@ -72,9 +72,13 @@ def search_entries(query: str, entries: Iterable[ReferenceEntry]) -> list[Refere
     search_terms = query.lower().split()
     scored_entries = []
     for entry in entries:
-        name = f"{entry.word} {entry.kind} {entry.chinese}"
+        searchable_name = f"{entry.word} {entry.kind} {entry.chinese}"
         scored_entries.append(
-            (_score_entry_match(search_terms, name, f"{' '.join(entry.arguments)} {entry.meaning}"), -len(name), entry)
+            (
+                _score_entry_match(search_terms, searchable_name, f"{' '.join(entry.arguments)} {entry.meaning}"),
+                -len(searchable_name),
+                entry,
+            )
         )
     scored_entries.sort(key=lambda item: item[:2], reverse=True)  # on equal scores, the shorter name first
     return [entry for score, _, entry in scored_entries if score > 0]
@@ -109,7 +113,7 @@ def _score_search_term_match(term: str, text: str) -> float:
     return 0.35 if difflib.get_close_matches(term, tokens, n=1, cutoff=FUZZY_MATCH_CUTOFF) else 0.0
 
 
-def _print_entries(entries: list[ReferenceEntry], *, chinese: bool) -> None:
+def _print_entries(entries: list[ReferenceEntry], *, show_chinese: bool) -> None:
     from rich import box
     from rich.console import Console
     from rich.table import Table
@@ -117,10 +121,10 @@ def _print_entries(entries: list[ReferenceEntry], *, chinese: bool) -> None:
     table = Table(box=box.SIMPLE_HEAD, expand=False)
     table.add_column("kind", no_wrap=True)
     table.add_column("name    and its arguments")
-    if chinese:
+    if show_chinese:
         table.add_column("Chinese", no_wrap=True)
     table.add_column("meaning")
     for entry in entries:
         signature = "    ".join([entry.word, *entry.arguments])  # separated like the cells of a Robot table
-        table.add_row(entry.kind, signature, *([entry.chinese] if chinese else []), entry.meaning)
+        table.add_row(entry.kind, signature, *([entry.chinese] if show_chinese else []), entry.meaning)
     Console(file=sys.stdout, width=None if sys.stdout.isatty() else PIPED_OUTPUT_WIDTH, markup=False).print(table)

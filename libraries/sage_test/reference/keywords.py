@@ -83,14 +83,14 @@ def load_keywords() -> list[Keyword]:
     group_by_keyword = map_keywords_to_groups()
     chinese_names = {english_name: name for english_name, (name, _) in load_translations().keywords.items()}
     library_keywords = _load_keyword_docs("SageLibrary")
-    entries = [_make_keyword(doc, group_by_keyword[doc.name], chinese_names) for doc in library_keywords]
+    all_keywords = [_make_keyword(doc, group_by_keyword[doc.name], chinese_names) for doc in library_keywords]
     group_order = list(dict.fromkeys(group_by_keyword.values()))
-    entries.sort(key=lambda keyword: (group_order.index(keyword.group), keyword.name))
+    all_keywords.sort(key=lambda keyword: (group_order.index(keyword.group), keyword.name))
     for path in list_resource_files():
         group, chinese_names = str(path.relative_to(DATA_DIRECTORY)), load_resource_translations(path.name)
         resource_keywords = [_make_keyword(doc, group, chinese_names) for doc in _load_keyword_docs(path)]
-        entries += sorted(resource_keywords, key=lambda keyword: keyword.name)
-    return sorted(entries, key=lambda keyword: keyword.group in SELF_TEST_GROUPS)
+        all_keywords += sorted(resource_keywords, key=lambda keyword: keyword.name)
+    return sorted(all_keywords, key=lambda keyword: keyword.group in SELF_TEST_GROUPS)
 
 
 def load_ssh_library_keywords() -> list[Keyword]:
@@ -139,15 +139,15 @@ def write_html_reference(path: Path) -> None:
     group_by_keyword = map_keywords_to_groups()
     for keyword in library_doc.keywords:
         keyword.tags.add([group_by_keyword[keyword.name]])
-    entries = [keyword for keyword in library_doc.keywords if not keyword.deprecated]
+    keyword_docs = [keyword for keyword in library_doc.keywords if not keyword.deprecated]
     for resource in list_resource_files():
         resource_keywords = _load_keyword_docs(resource)
         for keyword in resource_keywords:
             keyword.tags.add([f"resources/{resource.name}"])
-        entries += resource_keywords
-    for keyword in entries:
+        keyword_docs += resource_keywords
+    for keyword in keyword_docs:
         keyword.source = None
-    library_doc.keywords = sorted(entries, key=lambda keyword: str(keyword.name))
+    library_doc.keywords = sorted(keyword_docs, key=lambda keyword: str(keyword.name))
     library_doc.source = None
     path.parent.mkdir(parents=True, exist_ok=True)
     library_doc.save(str(path), "HTML")

@@ -58,7 +58,7 @@ SECTION_TITLES_BY_KIND = {
 
 def render_markdown_page() -> str:
     keywords_by_name = {entry.name: entry for entry in load_keywords()}
-    groups = {
+    keywords_by_group = {
         group: list(entries) for group, entries in groupby(keywords_by_name.values(), key=lambda entry: entry.group)
     }
     value_entries_by_section = {
@@ -78,7 +78,7 @@ def render_markdown_page() -> str:
         CONVENTIONS_SECTION,
         "## Contents",
     ]
-    general_groups = [group for group in groups if group not in SELF_TEST_GROUPS]
+    general_groups = [group for group in keywords_by_group if group not in SELF_TEST_GROUPS]
     for label, titles in (
         ("Keywords", general_groups),
         ("Values", value_entries_by_section),
@@ -91,7 +91,7 @@ def render_markdown_page() -> str:
         return [
             f"## {group}",
             _convert_doc_to_markdown(introductions_by_group[group], keywords_by_name),
-            *(_render_keyword(entry, keywords_by_name) for entry in groups[group]),
+            *(_render_keyword(entry, keywords_by_name) for entry in keywords_by_group[group]),
         ]
 
     parts += [part for group in general_groups for part in render_section(group)]
@@ -100,11 +100,11 @@ def render_markdown_page() -> str:
     return "\n\n".join(part.strip("\n") for part in parts if part) + "\n"
 
 
-def _render_keyword(keyword: Keyword, names: Collection[str]) -> str:
+def _render_keyword(keyword: Keyword, keyword_names: Collection[str]) -> str:
     signature_parts = [", ".join(f"`{argument}`" for argument in keyword.arguments), keyword.chinese]
     prose = "\n".join(line for line in keyword.doc.splitlines() if not line.startswith("| "))
     text = _convert_doc_to_markdown(
-        prose.strip().replace("\n\n", " ", 1), names
+        prose.strip().replace("\n\n", " ", 1), keyword_names
     )  # the summary opens the first paragraph
     example_lines = ["```robotframework", *("    ".join(cells) for cells in keyword.examples), "```"]
     return "\n".join(
@@ -112,8 +112,8 @@ def _render_keyword(keyword: Keyword, names: Collection[str]) -> str:
     )
 
 
-def _get_section_title(value: ReferenceEntry) -> str:
-    return SECTION_TITLES_BY_KIND.get(value.kind, FAULTS_SECTION_TITLE)
+def _get_section_title(entry: ReferenceEntry) -> str:
+    return SECTION_TITLES_BY_KIND.get(entry.kind, FAULTS_SECTION_TITLE)
 
 
 def _render_value_section(title: str, entries: list[ReferenceEntry]) -> str:
@@ -134,19 +134,21 @@ def _render_table(headers: list[str], rows: Sequence[Sequence[str]]) -> str:
     return "\n".join(f"| {' | '.join(row)} |" for row in escaped_rows)
 
 
-def _convert_doc_to_markdown(doc: str, names: Collection[str]) -> str:
+def _convert_doc_to_markdown(doc: str, keyword_names: Collection[str]) -> str:
     """Convert Robot's documentation markup to Markdown.
 
     Each paragraph or list item becomes one line, and keyword names become links.
     """
     parts = re.sub(r"(?<!\n)\n(?!\n|- ) *", " ", doc).split("``")  # the parts at odd indexes are inline code
-    for number in range(0, len(parts), 2):
-        parts[number] = re.sub(r"`([^`]+)`", lambda match: _render_link_if_known(match[1], names), parts[number])
+    for part_index in range(0, len(parts), 2):
+        parts[part_index] = re.sub(
+            r"`([^`]+)`", lambda match: _render_link_if_known(match[1], keyword_names), parts[part_index]
+        )
     return "`".join(parts)
 
 
-def _render_link_if_known(name: str, names: Collection[str]) -> str:
-    return f"[{name}](#{_make_anchor(name)})" if name in names else f"`{name}`"
+def _render_link_if_known(name: str, known_names: Collection[str]) -> str:
+    return f"[{name}](#{_make_anchor(name)})" if name in known_names else f"`{name}`"
 
 
 def _make_anchor(title: str) -> str:

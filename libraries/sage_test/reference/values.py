@@ -118,10 +118,12 @@ class ReferenceEntry:
 def list_argument_value_entries() -> list[ReferenceEntry]:
     chinese_translations = load_translations()
     entries = []
-    for kind in catalogue():
-        options = "".join(_describe_option(kind, option) for option in kind.options)
-        term = chinese_translations.faults.get(normalise_name(kind.name), "")
-        entries.append(ReferenceEntry(f"{kind.family.value} fault", kind.name, kind.does + options, term))
+    for fault_kind in catalogue():
+        options_text = "".join(_describe_option(fault_kind, option) for option in fault_kind.options)
+        term = chinese_translations.faults.get(normalise_name(fault_kind.name), "")
+        entries.append(
+            ReferenceEntry(f"{fault_kind.family.value} fault", fault_kind.name, fault_kind.does + options_text, term)
+        )
     restart_description = "Drains and restarts the target workers one at a time. Only for workloads, jobs and services."
     entries.append(
         ReferenceEntry(
@@ -156,12 +158,12 @@ def list_argument_value_entries() -> list[ReferenceEntry]:
         ReferenceEntry("moment", term, explanation, chinese_translations.moments.get(term, ""))
         for term, explanation in FAULT_TRIGGER_DESCRIPTIONS.items()
     ]
-    for name, members, translations in (
+    for name, description_by_member, translations in (
         ("state", NODE_STATE_DESCRIPTIONS, chinese_translations.states),
         ("supervised state", HEALTH_DESCRIPTIONS, chinese_translations.supervised_states),
         ("problem of SSH", SSH_PROBLEM_DESCRIPTIONS, chinese_translations.problems),
     ):
-        for member, explanation in members.items():
+        for member, explanation in description_by_member.items():
             entries.append(
                 ReferenceEntry(
                     name, format_enum_member(member), explanation, translations.get(format_enum_member(member), "")

@@ -107,17 +107,17 @@ def rerun_failed_tests(directory: Path, options: Sequence[str], suites: Sequence
 
     Returns robot's exit status, which is the number of tests that still fail unless robot was aborted.
     """
-    status = 0
+    exit_status = 0
     for _ in range(max_reruns):
         previous_suite_result = ExecutionResult(directory / OUTPUT_FILE_NAME).suite
         failed_test_names = [test.name for test in previous_suite_result.all_tests if test.failed]
         if not failed_test_names:
             break
-        number = len(_find_attempt_outputs(directory)) or 1
-        attempt_directory = directory / f"attempt-{number + 1}"
+        attempt_count = len(_find_attempt_outputs(directory)) or 1
+        attempt_directory = directory / f"attempt-{attempt_count + 1}"
         # Robot selects failed tests by full name, so keep the root suite's name, which pabot sets in a parallel run.
         rerun_options = ["--rerunfailed", str(directory / OUTPUT_FILE_NAME), "--name", previous_suite_result.name]
-        status = run_robot(
+        exit_status = run_robot(
             [
                 "--outputdir",
                 str(attempt_directory),
@@ -129,22 +129,22 @@ def rerun_failed_tests(directory: Path, options: Sequence[str], suites: Sequence
             ]
         )
         if (
-            not 0 <= status < USAGE_ERROR_EXIT_CODE or not (attempt_directory / OUTPUT_FILE_NAME).exists()
+            not 0 <= exit_status < USAGE_ERROR_EXIT_CODE or not (attempt_directory / OUTPUT_FILE_NAME).exists()
         ):  # the status is negative if robot was killed
-            return status
-        if number == 1:
+            return exit_status
+        if attempt_count == 1:
             _archive_first_attempt(directory)
-        outputs = _find_attempt_outputs(directory)
-        merge_output_files(outputs, directory)
-        write_report_with_reruns(directory / OUTPUT_FILE_NAME, outputs)
-    return status
+        output_paths = _find_attempt_outputs(directory)
+        merge_output_files(output_paths, directory)
+        write_report_with_reruns(directory / OUTPUT_FILE_NAME, output_paths)
+    return exit_status
 
 
-def merge_output_files(outputs: Sequence[Path], directory: Path) -> None:
-    """Merge several Robot output files into one output.xml, log and report. ``outputs`` must be oldest first."""
-    rebot(*outputs, merge=True, output=OUTPUT_FILE_NAME, log=None, report=None, outputdir=directory, stdout=None)
+def merge_output_files(output_paths: Sequence[Path], directory: Path) -> None:
+    """Merge several Robot output files into one output.xml, log and report. ``output_paths`` must be oldest first."""
+    rebot(*output_paths, merge=True, output=OUTPUT_FILE_NAME, log=None, report=None, outputdir=directory, stdout=None)
     merged_result = ExecutionResult(directory / OUTPUT_FILE_NAME)
-    merged_result.visit(_AttemptSummarizer(_read_attempts(outputs, directory)))
+    merged_result.visit(_AttemptSummarizer(_read_attempts(output_paths, directory)))
     merged_result.save(directory / OUTPUT_FILE_NAME)
     rebot(directory / OUTPUT_FILE_NAME, outputdir=directory, output=None, stdout=None)
 
@@ -160,21 +160,21 @@ def _find_attempt_outputs(directory: Path) -> list[Path]:
 
 
 def _archive_first_attempt(directory: Path) -> None:
-    archive = directory / "attempt-1"
-    archive.mkdir(exist_ok=True)
+    archive_directory = directory / "attempt-1"
+    archive_directory.mkdir(exist_ok=True)
     for name in (LOG_FILE_NAME, REPORT_FILE_NAME, OUTPUT_FILE_NAME):
         if (directory / name).exists():
-            (directory / name).replace(archive / name)
+            (directory / name).replace(archive_directory / name)
 
 
-def _read_attempts(outputs: Sequence[Path], directory: Path) -> dict[str, list[Attempt]]:
-    attempts: dict[str, list[Attempt]] = {}
-    for number, output in enumerate(outputs, start=1):
-        log = os.path.relpath(output.with_name(LOG_FILE_NAME), directory)
-        for test in ExecutionResult(output).suite.all_tests:
-            attempt = Attempt(number, determine_test_outcome(test.status, test.message), test.message.strip(), log)
-            attempts.setdefault(test.full_name, []).append(attempt)
-    return attempts
+def _read_attempts(output_paths: Sequence[Path], directory: Path) -> dict[str, list[Attempt]]:
+    attempts_by_test: dict[str, list[Attempt]] = {}
+    for number, output_path in enumerate(output_paths, start=1):
+        log_path = os.path.relpath(output_path.with_name(LOG_FILE_NAME), directory)
+        for test in ExecutionResult(output_path).suite.all_tests:
+            attempt = Attempt(number, determine_test_outcome(test.status, test.message), test.message.strip(), log_path)
+            attempts_by_test.setdefault(test.full_name, []).append(attempt)
+    return attempts_by_test
 
 
 class _AttemptSummarizer(ResultVisitor):  # type: ignore[misc]  # it has no type hints
@@ -183,11 +183,11 @@ class _AttemptSummarizer(ResultVisitor):  # type: ignore[misc]  # it has no type
     This plain-text message replaces the HTML message that Robot generates when it merges results.
     """
 
-    def __init__(self, attempts: dict[str, list[Attempt]]) -> None:
-        self._attempts = attempts
+    def __init__(self, attempts_by_test: dict[str, list[Attempt]]) -> None:
+        self._attempts_by_test = attempts_by_test
 
     def visit_test(self, test: TestCase) -> None:
-        attempts = self._attempts[test.full_name]
+        attempts = self._attempts_by_test[test.full_name]
         if len(attempts) == 1:
             test.message = attempts[0].message  # rebot prepends HTML if the test is missing from the first output
             return

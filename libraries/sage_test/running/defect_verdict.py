@@ -43,14 +43,16 @@ class DefectVerdict(StrEnum):
     CONTROL_RUN_FAILED = "control failed"
 
 
-def determine_defect_verdict(output: Path) -> tuple[DefectVerdict, str]:
+def determine_defect_verdict(output_path: Path) -> tuple[DefectVerdict, str]:
     """Decide from a run's output.xml whether the tests detected a defect. Return the verdict and an explanation."""
     try:
-        result = ExecutionResult(output)
+        result = ExecutionResult(output_path)
     except DataError:
-        return DefectVerdict.NOT_RUN, f"robot wrote no results, see {output.parent}"
-    if errors := [error.message for error in result.errors.messages if error.message.startswith(IMPORT_ERROR_PREFIX)]:
-        return DefectVerdict.NOT_RUN, errors[0]
+        return DefectVerdict.NOT_RUN, f"robot wrote no results, see {output_path.parent}"
+    if import_errors := [
+        error.message for error in result.errors.messages if error.message.startswith(IMPORT_ERROR_PREFIX)
+    ]:
+        return DefectVerdict.NOT_RUN, import_errors[0]
     verdicts = [(_classify_test(test), test.message) for test in result.suite.all_tests]
     verdict_order = list(DefectVerdict)
     return min(
@@ -77,7 +79,7 @@ def _classify_failure(test: TestCase) -> DefectVerdict:
         step.failed for step in steps[:setup_step_count]
     ):
         return DefectVerdict.SETUP_FAILED
-    if any(map(_failed_outside_teardown, steps)):
+    if any(map(_has_failed_outside_teardown, steps)):
         return DefectVerdict.CAUGHT
     if any(
         test_or_suite.teardown.failed for test_or_suite in test_and_parent_suites if test_or_suite.has_teardown
@@ -96,19 +98,19 @@ def _count_setup_steps(steps: list[StatusMixin]) -> int:
     Setup steps are variable assignments, and all steps from a Given step up to the first When or Then step.
     """
     is_in_given_section = False
-    for number, step in enumerate(steps):
+    for step_index, step in enumerate(steps):
         prefix = (step.name or "").partition(" ")[0].lower() if isinstance(step, Keyword) else ""
         is_in_given_section |= prefix in GIVEN_STEP_PREFIXES
         is_assignment = isinstance(step, Var) or (isinstance(step, Keyword) and bool(step.assign))
         if prefix in WHEN_THEN_STEP_PREFIXES or not (is_in_given_section or is_assignment):
-            return number
+            return step_index
     return len(steps)
 
 
-def _failed_outside_teardown(step: StatusMixin) -> bool:
+def _has_failed_outside_teardown(step: StatusMixin) -> bool:
     """Return whether a step failed, ignoring failures in the teardown of the step or of any nested keyword."""
     if not step.failed:
         return False
     if failed_children := [child for child in _list_steps(step) if child.failed]:
-        return any(map(_failed_outside_teardown, failed_children))
+        return any(map(_has_failed_outside_teardown, failed_children))
     return not (isinstance(step, Keyword) and step.has_teardown and step.teardown.failed)

@@ -105,22 +105,22 @@ def environment_with_defect(defect: Defect) -> Iterator[dict[str, str]]:
             CLUSTER_PACKAGE_DIRECTORY, package_copy, ignore=shutil.ignore_patterns("*.pyc.*")
         )  # skip Python's temporary bytecode files
         defect.apply_to(package_copy)
-        paths = filter(None, [directory, os.environ.get("PYTHONPATH")])
-        yield {**os.environ, "PYTHONPATH": os.pathsep.join(paths)}
+        import_paths = filter(None, [directory, os.environ.get("PYTHONPATH")])
+        yield {**os.environ, "PYTHONPATH": os.pathsep.join(import_paths)}
 
 
 def run_test_with_defect(
-    defect: Defect, lab: str, results_directory: Path, *, whole_suite: bool = False
+    defect: Defect, lab_name: str, results_directory: Path, *, run_whole_suite: bool = False
 ) -> DefectResult:
-    """Apply a defect and run the test that should detect it. The lab named ``lab`` is removed afterwards.
+    """Apply a defect and run the test that should detect it. The lab named ``lab_name`` is removed afterwards.
 
-    If ``whole_suite`` is true, all tests in that test's suite are run.
+    If ``run_whole_suite`` is true, all tests in that test's suite are run.
     """
     suite, _, test = defect.caught_by.partition(" / ")
-    test_filter_options = [] if whole_suite else ["--test", test]
+    test_filter_options = [] if run_whole_suite else ["--test", test]
     start_time = time.monotonic()
     with environment_with_defect(defect) as environ:
-        environ |= {"SAGE_LAB": lab}
+        environ |= {"SAGE_LAB": lab_name}
         environ.pop("ROBOT_OPTIONS", None)
         argv = [
             sys.executable,
@@ -135,14 +135,14 @@ def run_test_with_defect(
         results_directory.mkdir(parents=True, exist_ok=True)
         (results_directory / "output.xml").unlink(missing_ok=True)  # remove the result of an earlier run
         try:
-            with (results_directory / "robot.txt").open("wb") as output:
+            with (results_directory / "robot.txt").open("wb") as console_log:
                 command = [*argv, str(PROJECT_ROOT / f"robot/{suite}.robot")]
                 subprocess.run(
                     command,
                     cwd=PROJECT_ROOT,
                     env=environ,
-                    stdout=output,
-                    stderr=output,
+                    stdout=console_log,
+                    stderr=console_log,
                     timeout=ROBOT_RUN_TIMEOUT_SECONDS,
                     check=False,
                 )
@@ -150,7 +150,7 @@ def run_test_with_defect(
             message = f"robot had not ended after {ROBOT_RUN_TIMEOUT_SECONDS} s, see {results_directory}"
             return DefectResult(defect.name, DefectVerdict.TIMED_OUT, ROBOT_RUN_TIMEOUT_SECONDS, message)
         finally:
-            sweep(lab)
+            sweep(lab_name)
     verdict, message = determine_defect_verdict(results_directory / "output.xml")
     return DefectResult(defect.name, verdict, round(time.monotonic() - start_time, 1), message)
 
@@ -169,14 +169,14 @@ def run_mutation_tests(defects: dict[int, Defect], max_parallel_runs: int, direc
 
     def run_mutation_test(number: int, whole_suite: bool) -> None:
         results_directory = directory.absolute() / f"{number:03}{'-whole-suite' if whole_suite else ''}"
-        defect, lab = defects[number], f"defect-{os.getpid()}-{number}"
-        defect_result = run_test_with_defect(defect, lab, results_directory, whole_suite=whole_suite)
+        defect, lab_name = defects[number], f"defect-{os.getpid()}-{number}"
+        defect_result = run_test_with_defect(defect, lab_name, results_directory, run_whole_suite=whole_suite)
         if defect_result.verdict is DefectVerdict.CAUGHT:
             suite_or_test_name = defect.caught_by.partition(" / ")[0] if whole_suite else defect.caught_by
             if suite_or_test_name not in control_results:
                 no_op_defect = replace(defect, put=defect.find)
                 control_results[suite_or_test_name] = run_test_with_defect(
-                    no_op_defect, lab, Path(f"{results_directory}-control"), whole_suite=whole_suite
+                    no_op_defect, lab_name, Path(f"{results_directory}-control"), run_whole_suite=whole_suite
                 )
             if control_results[suite_or_test_name].verdict is not DefectVerdict.SURVIVED:
                 defect_result = replace(
@@ -198,6 +198,6 @@ def run_mutation_tests(defects: dict[int, Defect], max_parallel_runs: int, direc
                 list(pool.map(run_mutation_test, pending_defect_numbers, repeat(whole_suite)))
     finally:
         ordered_results = [results_by_number[number] for number in defects if number in results_by_number]
-        text = json.dumps([asdict(trial) for trial in ordered_results], indent=2, ensure_ascii=False)
+        text = json.dumps([asdict(result) for result in ordered_results], indent=2, ensure_ascii=False)
         (directory / "trials.json").write_text(text, encoding="utf-8")
     return ordered_results

@@ -62,46 +62,58 @@ def discover_application(
         # The placeholder requirement allows modules from outside the project. The dry run checks them later, when the
         # real requirements are known.
         service = Service.from_arguments(name, working_dir=working_dir, requirements="ray")
-        root = service.sources.path
-        entry_points = [resolve_module_path(root, item["import_path"]) for item in service.config["applications"]]
-    elif (index := _find_script_index(argv)) is not None:
-        entry = locate_path(argv[index], "script", *([locate_working_directory(working_dir)] if working_dir else []))
-        root = (
+        project_root = service.sources.path
+        entry_points = [
+            resolve_module_path(project_root, item["import_path"]) for item in service.config["applications"]
+        ]
+    elif (script_index := _find_script_index(argv)) is not None:
+        script_path = locate_path(
+            argv[script_index], "script", *([locate_working_directory(working_dir)] if working_dir else [])
+        )
+        project_root = (
             locate_working_directory(working_dir)
             if working_dir
-            else _choose_working_directory(entry, argv[index + 1 :])
+            else _choose_working_directory(script_path, argv[script_index + 1 :])
         )
-        entry_points = [entry]
-        script = Script(entry)
-        may_be_service = is_service or (is_service is None and index == 0)
+        entry_points = [script_path]
+        script = Script(script_path)
+        may_be_service = is_service or (is_service is None and script_index == 0)
         app_variable_name = "" if script.calls_serve_run or not may_be_service else script.serve_app_variable_name
         is_service = bool(
             may_be_service
-            and (app_variable_name or any(item.calls_serve_run for item in _collect_scripts(root, entry_points)))
+            and (
+                app_variable_name or any(item.calls_serve_run for item in _collect_scripts(project_root, entry_points))
+            )
         )
-        if not working_dir and (app_variable_name or _script_needs_local_files(root, entry, argv[index + 1 :])):
-            working_dir, argv[index] = os.path.relpath(root), os.path.relpath(entry, root)
-        module = ".".join(Path(argv[index]).with_suffix("").parts)
+        if not working_dir and (
+            app_variable_name or _script_needs_local_files(project_root, script_path, argv[script_index + 1 :])
+        ):
+            working_dir, argv[script_index] = os.path.relpath(project_root), os.path.relpath(script_path, project_root)
+        module = ".".join(Path(argv[script_index]).with_suffix("").parts)
         name = (
             f"{module}:{app_variable_name}"
             if app_variable_name
-            else _build_shell_command(argv[index:] if is_service else argv)
+            else _build_shell_command(argv[script_index:] if is_service else argv)
         )
     else:
         name, is_service, working_dir = _build_shell_command(argv), False, working_dir or "."
-        root = locate_working_directory(working_dir)
+        project_root = locate_working_directory(working_dir)
         modules = argv[2:3] if argv[1:2] == ["-m"] else []
         entry_points = [
-            resolve_module_path(root, f"{module}{suffix}:_") for module in modules for suffix in ("", ".__main__")
+            resolve_module_path(project_root, f"{module}{suffix}:_")
+            for module in modules
+            for suffix in ("", ".__main__")
         ]
-    imports = {
-        ".".join(name.split(".")[:2]) for script in _collect_scripts(root, entry_points) for name in script.imports
+    imported_modules = {
+        ".".join(name.split(".")[:2])
+        for script in _collect_scripts(project_root, entry_points)
+        for name in script.imports
     }
-    extras = ",".join(extra_name for extra_name in RAY_EXTRAS if f"ray.{extra_name}" in imports)
-    packages = sorted({PACKAGE_BY_IMPORT_NAME.get(name.partition(".")[0], "") for name in imports} - {""})
+    ray_extras = ",".join(extra_name for extra_name in RAY_EXTRAS if f"ray.{extra_name}" in imported_modules)
+    packages = sorted({PACKAGE_BY_IMPORT_NAME.get(name.partition(".")[0], "") for name in imported_modules} - {""})
     dependencies = [
-        *(requirements or _find_dependency_file(root, entry_points) or packages),
-        *([f"ray[{extras}]"] if extras else []),
+        *(requirements or _find_dependency_file(project_root, entry_points) or packages),
+        *([f"ray[{ray_extras}]"] if ray_extras else []),
     ]
     return Application(name, is_service, working_dir, tuple(dict.fromkeys(dependencies)))
 
@@ -140,7 +152,7 @@ def _script_needs_local_files(root: Path, script: Path, arguments: Sequence[str]
 
 def _contains_script_input_files(directory: Path, script: Path, arguments: Sequence[str]) -> bool:
     possible_paths = {*Script(script).possible_input_paths, *(argument.rpartition("=")[2] for argument in arguments)}
-    names = {entry.name for entry in directory.iterdir()} - {"results"}
+    file_names = {entry.name for entry in directory.iterdir()} - {"results"}
     # A path may be put together from pieces: dirname(__file__) + "/data/", "*.csv", f"{day}.csv".
     path_fragments = {re.sub(r"^[./]*/", "", text).partition("/")[0] for text in possible_paths}
     patterns = {
@@ -148,7 +160,7 @@ def _contains_script_input_files(directory: Path, script: Path, arguments: Seque
         for fragment in path_fragments
         if re.fullmatch(r"[\w*-]*\.\w+", fragment)
     }
-    return bool(path_fragments & names) or any(fnmatch.filter(names, pattern) for pattern in patterns)
+    return bool(path_fragments & file_names) or any(fnmatch.filter(file_names, pattern) for pattern in patterns)
 
 
 def _collect_scripts(root: Path, entry_points: Sequence[Path]) -> list[Script]:
@@ -161,19 +173,19 @@ def _collect_scripts(root: Path, entry_points: Sequence[Path]) -> list[Script]:
         scripts[path] = Script(path)
         for name in scripts[path].imports:
             parts = name.strip(".").split(".")
-            folders = (root, path.parent.parent if name.startswith("..") else path.parent)
+            search_directories = (root, path.parent.parent if name.startswith("..") else path.parent)
             pending_paths += [
-                resolve_module_path(folder, f"{'.'.join(parts[: end + 1])}:_")
-                for folder in folders
-                for end in range(len(parts))
+                resolve_module_path(folder, f"{'.'.join(parts[: last_part_index + 1])}:_")
+                for folder in search_directories
+                for last_part_index in range(len(parts))
             ]
     return list(scripts.values())
 
 
 def _find_dependency_file(root: Path, entry_points: Sequence[Path]) -> list[str]:
-    folders = [folder for entry in entry_points[:1] for folder in entry.parents if folder.is_relative_to(root)] or [
-        root
-    ]
+    folders = [
+        folder for entry_point in entry_points[:1] for folder in entry_point.parents if folder.is_relative_to(root)
+    ] or [root]
     for path in (folder / name for folder in folders for name in DEPENDENCY_FILES):
         if _is_app_dependency_file(path) and read_requirements(resolve_requirements([str(path)])).specifiers:
             return [os.path.relpath(path)]

@@ -15,8 +15,8 @@ class MessagePrinter:
 
     def __init__(self) -> None:
         self.has_errors = False
-        self._printed: set[str] = set()
-        self._parsed_at = datetime.min
+        self._printed_messages: set[str] = set()
+        self._suites_parsed_at = datetime.min
 
     def mark_suites_parsed(self) -> None:
         """Record that Robot has finished parsing the suites, so that earlier messages are not printed.
@@ -24,13 +24,13 @@ class MessagePrinter:
         Robot prints parsing errors itself, and later sends them to this listener too. They would otherwise appear
         twice.
         """
-        self._parsed_at = datetime.now()
+        self._suites_parsed_at = datetime.now()
 
     def message(self, message: result.Message) -> None:
         self.has_errors |= message.level == "ERROR"
-        is_new = message.message not in self._printed and not (
-            message.timestamp and message.timestamp < self._parsed_at
+        is_new = message.message not in self._printed_messages and not (
+            message.timestamp and message.timestamp < self._suites_parsed_at
         )
         if message.level in {"ERROR", "WARN"} and is_new:
-            self._printed.add(message.message)
+            self._printed_messages.add(message.message)
             click.echo(f"[ {message.level} ] {message.message}", err=True)

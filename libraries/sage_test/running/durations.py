@@ -23,7 +23,7 @@ from sage_results.recording.verdict import Outcome
 BUNDLED_DURATIONS_FILE = Path(__file__).with_name("measured-seconds.json")
 ESTIMATED_SECONDS_BY_TAG = {"quick": 5.0, "slow": 600.0}
 DEFAULT_TEST_SECONDS = 40.0
-Durations = dict[tuple[str, str], float]
+DurationsByTest = dict[tuple[str, str], float]
 """Test durations in seconds. Each key consists of the suite's short name and the test's name."""
 
 
@@ -45,13 +45,13 @@ def find_recording_files(directory: Path) -> list[Path]:
     return [*directory.rglob(RECORDINGS_FILE_NAME), *directory.resolve().parent.glob(f"*/{RECORDINGS_FILE_NAME}")]
 
 
-def read_recorded_durations(files: Iterable[Path]) -> Durations:
+def read_recorded_durations(files: Iterable[Path]) -> DurationsByTest:
     """Return the most recent duration of each test in the given recordings of earlier runs.
 
     Runs in which the test passed are preferred. Malformed files are skipped.
     """
-    passed_test_durations: Durations = {}
-    fallback_durations: Durations = {}
+    passed_test_durations: DurationsByTest = {}
+    fallback_durations: DurationsByTest = {}
     for path in sorted(set(files), key=lambda path: path.stat().st_mtime):
         try:
             for test in json.loads(path.read_text(encoding="utf-8"))["results"]:
@@ -62,12 +62,12 @@ def read_recorded_durations(files: Iterable[Path]) -> Durations:
     return fallback_durations | passed_test_durations
 
 
-def estimate_duration(durations: Durations, test: TestCase) -> DurationEstimate:
+def estimate_duration(durations: DurationsByTest, test: TestCase) -> DurationEstimate:
     key = (test.parent.full_name.rpartition(".")[2] if test.parent else "", test.name)
     if key in durations:
         return DurationEstimate(durations[key], known=True)
-    if key in (defaults := read_bundled_durations()):
-        return DurationEstimate(defaults[key], known=False)
+    if key in (bundled_durations := read_bundled_durations()):
+        return DurationEstimate(bundled_durations[key], known=False)
     return DurationEstimate(
         next(
             (ESTIMATED_SECONDS_BY_TAG[tag] for tag in ESTIMATED_SECONDS_BY_TAG if tag in test.tags),
@@ -79,17 +79,19 @@ def estimate_duration(durations: Durations, test: TestCase) -> DurationEstimate:
 
 
 @cache
-def read_bundled_durations() -> Durations:
+def read_bundled_durations() -> DurationsByTest:
     durations_by_suite = json.loads(BUNDLED_DURATIONS_FILE.read_text(encoding="utf-8"))
     return {(suite, test): seconds for suite, tests in durations_by_suite.items() for test, seconds in tests.items()}
 
 
-def update_bundled_durations(durations: Durations) -> None:
+def update_bundled_durations(durations: DurationsByTest) -> None:
     """Save test durations in the file that is bundled with the package. The entries of other tests are kept."""
-    suites: dict[str, dict[str, float]] = {}
+    durations_by_suite: dict[str, dict[str, float]] = {}
     for (suite, test), seconds in sorted({**read_bundled_durations(), **durations}.items()):
-        suites.setdefault(suite, {})[test] = round(seconds)
-    BUNDLED_DURATIONS_FILE.write_text(json.dumps(suites, indent=1, ensure_ascii=False) + "\n", encoding="utf-8")
+        durations_by_suite.setdefault(suite, {})[test] = round(seconds)
+    BUNDLED_DURATIONS_FILE.write_text(
+        json.dumps(durations_by_suite, indent=1, ensure_ascii=False) + "\n", encoding="utf-8"
+    )
 
 
 def format_test_count(count: int) -> str:

@@ -31,12 +31,13 @@ CLUSTER_PACKAGE_PATH = "libraries/sage_cluster"
 class RerunVariant:
     """A setup for rerunning a failed test. For example, a variant may use an older Ray release.
 
-    ``root`` is the directory that contains the suites, and ``environ`` holds additional environment variables.
+    ``project_root`` is the directory that contains the suites, and ``extra_environment`` holds additional environment
+    variables.
     """
 
     name: str
-    root: Path
-    environ: Mapping[str, str] = field(default_factory=dict)
+    project_root: Path
+    extra_environment: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -51,59 +52,73 @@ class FailureRate:
 
 
 def investigate_failure(
-    test: FinishedTest, last_passing_run: PassingRun, repetitions: int, root: Path, results_directory: Path
+    test: FinishedTest, last_passing_run: PassingRun, repetitions: int, project_root: Path, results_directory: Path
 ) -> dict[str, FailureRate]:
     """Rerun a failed test in several setups to find out which change broke it. Print and return the failure counts.
 
     The test first runs unchanged. Then the suites, the `sage_cluster` code and Ray are reverted, one at a time, to
-    their versions in ``last_passing_run``. ``root`` is the project's directory.
+    their versions in ``last_passing_run``. ``project_root`` is the project's directory.
     """
-    counts_by_variant = {}
+    failure_rate_by_variant = {}
     with TemporaryDirectory(prefix="sage-green-") as directory:
-        for variant in _generate_rerun_variants(last_passing_run, root, Path(directory)):
-            counts_by_variant[variant.name] = _run_variant(
+        for variant in _generate_rerun_variants(last_passing_run, project_root, Path(directory)):
+            failure_rate_by_variant[variant.name] = _run_variant(
                 test, variant, repetitions, results_directory / variant.name.replace(" ", "-")
             )
-            click.echo(f"  {variant.name}: {counts_by_variant[variant.name]}")
-    return counts_by_variant
+            click.echo(f"  {variant.name}: {failure_rate_by_variant[variant.name]}")
+    return failure_rate_by_variant
 
 
-def describe_likely_cause(counts_by_variant: Mapping[str, FailureRate]) -> str:
+def describe_likely_cause(failure_rate_by_variant: Mapping[str, FailureRate]) -> str:
     """Return a sentence that states the likely cause of a failure.
 
     The cause is inferred from the rerun variants in which the test passed.
     """
-    baseline = counts_by_variant[BASELINE_VARIANT_NAME]
-    if baseline.failure_count < baseline.run_count:
-        return f"intermittent, or this machine was busy at the time: it {baseline}"
+    baseline_failure_rate = failure_rate_by_variant[BASELINE_VARIANT_NAME]
+    if baseline_failure_rate.failure_count < baseline_failure_rate.run_count:
+        return f"intermittent, or this machine was busy at the time: it {baseline_failure_rate}"
     passing_variants = [
-        name for name, counts in counts_by_variant.items() if counts.run_count and not counts.failure_count
+        name
+        for name, failure_rate in failure_rate_by_variant.items()
+        if failure_rate.run_count and not failure_rate.failure_count
     ]
     if passing_variants:
         return f"it passes with {' or '.join(passing_variants)}: check what has changed since"
     return "the suites, managers and Ray of the last green run do not fix it: suspect this machine or its software"
 
 
-def _generate_rerun_variants(last_passing_run: PassingRun, root: Path, directory: Path) -> Iterator[RerunVariant]:
-    yield RerunVariant(BASELINE_VARIANT_NAME, root)
+def _generate_rerun_variants(
+    last_passing_run: PassingRun, project_root: Path, temporary_directory: Path
+) -> Iterator[RerunVariant]:
+    yield RerunVariant(BASELINE_VARIANT_NAME, project_root)
     commit = last_passing_run.get("commit", "").removesuffix("-dirty")
     if commit:
-        old_checkout = directory / "project"
-        archive = subprocess.run(["git", "archive", commit], cwd=root, capture_output=True, check=False)
-        if archive.returncode:
-            raise click.ClickException(f"git does not have commit {commit}: {archive.stderr.decode().strip()}")
+        old_checkout = temporary_directory / "project"
+        git_archive_result = subprocess.run(
+            ["git", "archive", commit], cwd=project_root, capture_output=True, check=False
+        )
+        if git_archive_result.returncode:
+            raise click.ClickException(
+                f"git does not have commit {commit}: {git_archive_result.stderr.decode().strip()}"
+            )
         old_checkout.mkdir()
-        subprocess.run(["tar", "--extract", "--directory", str(old_checkout)], input=archive.stdout, check=True)
+        subprocess.run(
+            ["tar", "--extract", "--directory", str(old_checkout)], input=git_archive_result.stdout, check=True
+        )
         yield RerunVariant(f"the suites of {commit}", old_checkout)
-        (directory / "managers").mkdir()
-        (directory / "managers/sage_cluster").symlink_to(old_checkout / CLUSTER_PACKAGE_PATH)
-        yield RerunVariant(f"the managers of {commit}", root, {"PYTHONPATH": str(directory / "managers")})
+        (temporary_directory / "managers").mkdir()
+        (temporary_directory / "managers/sage_cluster").symlink_to(old_checkout / CLUSTER_PACKAGE_PATH)
+        yield RerunVariant(
+            f"the managers of {commit}", project_root, {"PYTHONPATH": str(temporary_directory / "managers")}
+        )
     if last_passing_run.get("ray") not in {None, "", version("ray")}:
-        yield RerunVariant(f"Ray {last_passing_run['ray']}", root, {RAY_RELEASE_ENV_VAR: last_passing_run["ray"]})
+        yield RerunVariant(
+            f"Ray {last_passing_run['ray']}", project_root, {RAY_RELEASE_ENV_VAR: last_passing_run["ray"]}
+        )
 
 
 def _run_variant(test: FinishedTest, variant: RerunVariant, repetitions: int, results_directory: Path) -> FailureRate:
-    suite, name = variant.root / test.place.rpartition(":")[0], test.name.rpartition(".")[2]
+    suite, name = variant.project_root / test.place.rpartition(":")[0], test.name.rpartition(".")[2]
     if not suite.exists():
         return FailureRate(0, 0)
     argv = [
@@ -114,7 +129,7 @@ def _run_variant(test: FinishedTest, variant: RerunVariant, repetitions: int, re
         *make_repeat_options(name, repetitions),
         str(suite),
     ]
-    if run_robot(argv, {**os.environ, **variant.environ}) >= USAGE_ERROR_EXIT_CODE:
+    if run_robot(argv, {**os.environ, **variant.extra_environment}) >= USAGE_ERROR_EXIT_CODE:
         return FailureRate(0, 0)
     runs = [run for run in read_finished_tests(results_directory) if run.outcome in {Outcome.PASSED, Outcome.FAILED}]
     return FailureRate(sum(run.outcome is Outcome.FAILED for run in runs), len(runs))

@@ -20,28 +20,28 @@ PABOT_CACHE_FILE = Path(".pabotsuitenames")
 POOL_ID_PATTERN = re.compile(r"PABOTEXECUTIONPOOLID:(\d+)")
 
 
-def run_suites_in_parallel(directory: Path, options: Sequence[str], suites: Sequence[str], processes: int) -> int:
+def run_suites_in_parallel(directory: Path, options: Sequence[str], suites: Sequence[str], process_count: int) -> int:
     """Run suites in parallel processes, each with its own lab, and merge the results in ``directory``.
 
     Returns robot's exit status. Unless KEEP_LAB is set, the labs are removed afterwards, even if the run fails.
     """
     keep_lab_mode = keep_lab.read_keep_lab_mode()
-    prefix = default_name()[:29]  # a lab's name has at most 32 characters
+    lab_name_prefix = default_name()[:29]  # a lab's name has at most 32 characters
     argv = [
-        *("--no-pabotlib", "--processes", str(processes)),
+        *("--no-pabotlib", "--processes", str(process_count)),
         *("--command", sys.executable, "-m", __name__, "--end-command"),
         *("--outputdir", str(directory), *options, *suites),
     ]
     try:
-        status = run_robot(argv, {**os.environ, LAB_PREFIX_ENV_VAR: prefix}, program="pabot.pabot")
+        exit_status = run_robot(argv, {**os.environ, LAB_PREFIX_ENV_VAR: lab_name_prefix}, runner_module="pabot.pabot")
         if (directory / OUTPUT_FILE_NAME).exists():
             write_parallel_run_report(directory / OUTPUT_FILE_NAME, (directory / PABOT_RESULTS_DIRECTORY).glob("*/"))
-        return status
+        return exit_status
     finally:
         PABOT_CACHE_FILE.unlink(missing_ok=True)  # pabot's cache of suite names, which goes stale when suites change
         if not keep_lab_mode:
-            for number in range(processes):
-                sweep(f"{prefix}-{number}")
+            for number in range(process_count):
+                sweep(f"{lab_name_prefix}-{number}")
 
 
 def main() -> NoReturn:

@@ -17,7 +17,7 @@ from sage_lab.faults import FaultKind
 from sage_test.running.dry_run_messages import MessagePrinter
 from sage_test.running.durations import (
     DurationEstimate,
-    Durations,
+    DurationsByTest,
     estimate_duration,
     format_duration,
     format_test_count,
@@ -55,7 +55,7 @@ class PlannedTest:
 
 def plan_tests(
     paths: Sequence[str | Path],
-    durations: Durations,
+    durations: DurationsByTest,
     *,
     include: Sequence[str] = (),
     exclude: Sequence[str] = (),
@@ -71,15 +71,15 @@ def plan_tests(
     suite = running.TestSuite.from_file_system(*paths)
     suite.visit(TemplateRowSelector(*tests))
     suite.configure(include_tags=include or None, exclude_tags=exclude or None, include_tests=tests or None)
-    listener = _ArgumentCollector()
-    listeners: list[object] = [listener]
+    argument_collector = _ArgumentCollector()
+    listeners: list[object] = [argument_collector]
     if printer:
         printer.mark_suites_parsed()
         listeners.append(printer)
-    dry_run = suite.run(
+    dry_run_result = suite.run(
         dryrun=True, output=None, log=None, report=None, console="none", listener=listeners, variable=variables
     )
-    return [_make_planned_test(test, listener, durations) for test in dry_run.suite.all_tests]
+    return [_make_planned_test(test, argument_collector, durations) for test in dry_run_result.suite.all_tests]
 
 
 def list_invalid_character_errors(paths: Sequence[str | Path]) -> list[str]:
@@ -99,8 +99,8 @@ class _ArgumentCollector:
     ROBOT_LISTENER_API_VERSION = 3
 
     def __init__(self) -> None:
-        self.arguments: dict[str, list[str]] = defaultdict(list)
-        self.declared_faults: dict[str, list[str]] = defaultdict(list)
+        self.arguments_by_test: dict[str, list[str]] = defaultdict(list)
+        self.declared_faults_by_test: dict[str, list[str]] = defaultdict(list)
         self.fault_workload_pairs: dict[str, list[tuple[str, str]]] = defaultdict(list)
         self._workload_names = list_workload_names()
         self._current_test = ""  # setups and teardowns of suites belong to no test
@@ -113,30 +113,30 @@ class _ArgumentCollector:
         self._current_test = ""
 
     def start_library_keyword(self, data: running.Keyword, keyword: running.LibraryKeyword, _: result.Keyword) -> None:
-        self.declared_faults[self._current_test] += extract_fault_names(keyword.tags)
-        self._collect_arguments(data)
+        self.declared_faults_by_test[self._current_test] += extract_fault_names(keyword.tags)
+        self._record_keyword_arguments(data)
 
     def start_user_keyword(self, data: running.Keyword, _: running.UserKeyword, __: result.Keyword) -> None:
-        self._collect_arguments(data)
+        self._record_keyword_arguments(data)
 
-    def _collect_arguments(self, data: running.Keyword) -> None:
-        values: list[str] = []
-        for argument in data.args:
+    def _record_keyword_arguments(self, keyword_call: running.Keyword) -> None:
+        argument_values: list[str] = []
+        for argument in keyword_call.args:
             try:
                 value = BuiltIn().replace_variables(argument)
             except DataError:  # the variable has a value only in a real run
                 continue
-            values += map(str, value) if isinstance(value, list) else [str(value)]
-        self.arguments[self._current_test] += values
+            argument_values += map(str, value) if isinstance(value, list) else [str(value)]
+        self.arguments_by_test[self._current_test] += argument_values
         workload_names = [
             workload
-            for text in values
+            for text in argument_values
             for workload in map(normalise_name, text.split(","))
             if workload in self._workload_names
         ]
         faults = [
             fault
-            for cell in values
+            for cell in argument_values
             for fault in map(_normalize_case_and_spaces, cell.split(AND))
             if fault in FAULT_NAMES
         ]
@@ -145,24 +145,31 @@ class _ArgumentCollector:
         ]
 
 
-def _make_planned_test(test: result.TestCase, listener: _ArgumentCollector, durations: Durations) -> PlannedTest:
-    values = dict.fromkeys(
-        _normalize_case_and_spaces(part) for cell in listener.arguments[test.full_name] for part in cell.split(AND)
+def _make_planned_test(
+    test: result.TestCase, argument_collector: _ArgumentCollector, durations: DurationsByTest
+) -> PlannedTest:
+    argument_values = dict.fromkeys(
+        _normalize_case_and_spaces(part)
+        for cell in argument_collector.arguments_by_test[test.full_name]
+        for part in cell.split(AND)
     )
     suite = test.parent.full_name if test.parent else ""
     return PlannedTest(
         suite,
         test.name,
         tuple(test.tags),
-        tuple(text for text in values if text in WORDS or is_valid_node_name(text)),
+        tuple(text for text in argument_values if text in WORDS or is_valid_node_name(text)),
         tuple(
             dict.fromkeys(
-                [*(text for text in values if text in FAULT_NAMES), *listener.declared_faults[test.full_name]]
+                [
+                    *(text for text in argument_values if text in FAULT_NAMES),
+                    *argument_collector.declared_faults_by_test[test.full_name],
+                ]
             )
         ),
         estimate_duration(durations, test),
         "" if test.passed or test.skipped else test.message,
-        tuple(dict.fromkeys(listener.fault_workload_pairs[test.full_name])),
+        tuple(dict.fromkeys(argument_collector.fault_workload_pairs[test.full_name])),
     )
 
 
@@ -192,7 +199,7 @@ def format_plan_as_text(planned_tests: Sequence[PlannedTest]) -> str:
                 lines.append(f"           {label}: {', '.join(names)}")
         if test.problem:
             lines += textwrap.indent(f"CANNOT RUN: {test.problem}", " " * 11).splitlines()
-    seconds = sum(test.expected.seconds for test in planned_tests)
+    total_seconds = sum(test.expected.seconds for test in planned_tests)
     unmeasured_count = sum(1 for test in planned_tests if not test.expected.known)
     unmeasured_note = f"; {unmeasured_count} never ran here, their times (~) are a guess" if unmeasured_count else ""
     lines += _format_coverage_table(planned_tests)
@@ -202,7 +209,7 @@ def format_plan_as_text(planned_tests: Sequence[PlannedTest]) -> str:
             "",
             (
                 f"{format_test_count(len(planned_tests))}, "
-                f"{_format_duration_estimate(seconds, is_measured_locally=not unmeasured_count)} "
+                f"{_format_duration_estimate(total_seconds, is_measured_locally=not unmeasured_count)} "
                 f"minutes{unmeasured_note}"
             ),
         ]
@@ -219,11 +226,11 @@ def _format_coverage_table(planned_tests: Sequence[PlannedTest]) -> list[str]:
         return []
     workload_names = list_workload_names()
     faults = sorted({fault for fault, _ in fault_workload_pairs})
-    width = max(map(len, faults))
+    fault_column_width = max(map(len, faults))
     rows = [
         "  ".join(
             [
-                f"  {fault:{width}}",
+                f"  {fault:{fault_column_width}}",
                 *(
                     ("x" if (fault, workload) in fault_workload_pairs else ".").center(len(workload))
                     for workload in workload_names
@@ -235,7 +242,7 @@ def _format_coverage_table(planned_tests: Sequence[PlannedTest]) -> list[str]:
     return [
         "",
         "faults that meet work",
-        f"  {'':{width}}  {'  '.join(workload_names)}",
+        f"  {'':{fault_column_width}}  {'  '.join(workload_names)}",
         *(row.rstrip() for row in rows),
     ]
 
@@ -245,8 +252,8 @@ def format_plan_as_json(planned_tests: Sequence[PlannedTest]) -> str:
 
     The estimate for each test includes the keys ``seconds`` and ``known``.
     """
-    seconds = sum(test.expected.seconds for test in planned_tests)
-    return json.dumps({"seconds": seconds, "tests": [asdict(test) for test in planned_tests]}, indent=1)
+    total_seconds = sum(test.expected.seconds for test in planned_tests)
+    return json.dumps({"seconds": total_seconds, "tests": [asdict(test) for test in planned_tests]}, indent=1)
 
 
 def _format_duration_estimate(seconds: float, *, is_measured_locally: bool) -> str:

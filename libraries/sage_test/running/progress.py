@@ -47,17 +47,21 @@ class ProgressTracker:
     compared with the tests.
     """
 
-    def __init__(self, tests: Iterable[running.TestCase], results: Path | None, elapsed: float = 0.0) -> None:
-        durations = read_recorded_durations(find_recording_files(results) if results else [])
+    def __init__(
+        self, tests: Iterable[running.TestCase], results_directory: Path | None, elapsed_seconds: float = 0.0
+    ) -> None:
+        durations = read_recorded_durations(find_recording_files(results_directory) if results_directory else [])
         estimates = {test.full_name: estimate_duration(durations, test) for test in tests}
-        self._pending_durations = {name: estimate.seconds for name, estimate in estimates.items()}
+        self._pending_test_durations = {name: estimate.seconds for name, estimate in estimates.items()}
         """The estimated duration of each test that has not started yet."""
         unmeasured_count = sum(not estimate.known for estimate in estimates.values())
-        self._guess_note = f" ({unmeasured_count} of them never ran here, a guess)" if unmeasured_count else ""
+        self._unmeasured_tests_note = (
+            f" ({unmeasured_count} of them never ran here, a guess)" if unmeasured_count else ""
+        )
         self._has_measurements = any(estimate.measured for estimate in estimates.values())
-        self._test_count = len(self._pending_durations)
-        self._start_time = time.monotonic() - elapsed
-        self._expected_end = 0.0
+        self._test_count = len(self._pending_test_durations)
+        self._start_time = time.monotonic() - elapsed_seconds
+        self._expected_test_end_time = 0.0
         """The monotonic time at which the running test is expected to end."""
         self._finished_count = self._failed_count = 0
 
@@ -68,28 +72,30 @@ class ProgressTracker:
             return f"{format_test_count(self._test_count)}; no time estimate until they have run here once"
         return (
             f"{format_test_count(self._test_count)}, "
-            f"about {format_duration(sum(self._pending_durations.values()))} minutes{self._guess_note}"
+            f"about {format_duration(sum(self._pending_test_durations.values()))} minutes{self._unmeasured_tests_note}"
         )
 
     @property
-    def elapsed_text(self) -> str:
+    def elapsed_time_text(self) -> str:
         return format_duration(time.monotonic() - self._start_time)
 
     def record_test_start(self, test: running.TestCase) -> None:
-        self._expected_end = time.monotonic() + self._pending_durations.pop(test.full_name, 0.0)
+        self._expected_test_end_time = time.monotonic() + self._pending_test_durations.pop(test.full_name, 0.0)
 
     def record_test_end(self, *, has_failed: bool) -> None:
-        self._expected_end = 0.0
+        self._expected_test_end_time = 0.0
         self._finished_count += 1
         self._failed_count += has_failed
 
     def format_status_line(self) -> str:
         failure_note = f", {self._failed_count} failed" if self._failed_count else ""
-        text = f"{self._finished_count} of {self._test_count} tests over{failure_note}; {self.elapsed_text} so far"
+        text = f"{self._finished_count} of {self._test_count} tests over{failure_note}; {self.elapsed_time_text} so far"
         if not self._has_measurements:
             return text
-        seconds_left = max(0.0, self._expected_end - time.monotonic()) + sum(self._pending_durations.values())
-        return f"{text}, about {format_duration(seconds_left)} to go{self._guess_note}"
+        seconds_left = max(0.0, self._expected_test_end_time - time.monotonic()) + sum(
+            self._pending_test_durations.values()
+        )
+        return f"{text}, about {format_duration(seconds_left)} to go{self._unmeasured_tests_note}"
 
 
 class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
@@ -104,26 +110,26 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
     def __init__(self) -> None:
         super().__init__()
         self._rich_console = Console(file=sys.__stdout__, highlight=False, markup=False, emoji=False, soft_wrap=True)
-        self._live: Live | None = None
+        self._live_display: Live | None = None
         self._timeline: Timeline | None = None
         self._tracker: ProgressTracker
-        self._current_test = self._current_row = ""
+        self._current_test = self._live_step_text = ""
         self._test_start_time = 0.0
         self._keyword_depth = 0
-        self._durations: list[tuple[float, str]] = []
+        self._test_durations: list[tuple[float, str]] = []
 
     def start_suite(self, data: running.TestSuite, result: result.TestSuite) -> None:
         """Print a heading if the suite directly contains tests. For the root suite, also start tracking progress."""
         if result.parent is None:
-            results = str(BuiltIn().get_variable_value("${OUTPUT DIR}", "results"))
+            results_directory = str(BuiltIn().get_variable_value("${OUTPUT DIR}", "results"))
             startup_seconds = time.time() - result.start_time.timestamp() if result.start_time else 0.0
             self._tracker = ProgressTracker(
-                data.all_tests, Path(results) if self.shows_time_estimate else None, startup_seconds
+                data.all_tests, Path(results_directory) if self.shows_time_estimate else None, startup_seconds
             )
             if self.shows_time_estimate:
                 self._print(Text(self._tracker.time_estimate_text, style="dim"))
             if self._rich_console.is_terminal and not self._rich_console.is_dumb_terminal:
-                self._live = Live(
+                self._live_display = Live(
                     get_renderable=self._render_status,
                     console=self._rich_console,
                     refresh_per_second=REFRESHES_PER_SECOND,
@@ -132,7 +138,7 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
                     redirect_stderr=False,
                     vertical_overflow="crop",
                 )
-                self._live.start()
+                self._live_display.start()
         if data.tests:
             self._print(Text(f"\n{data.full_name}", style="bold"))
 
@@ -143,10 +149,10 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
 
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:
         """Print the status, duration and name, followed by the reason for a failure or skip."""
-        self._current_test = self._current_row = ""
+        self._current_test = self._live_step_text = ""
         self._tracker.record_test_end(has_failed=result.failed)
         seconds = time.monotonic() - self._test_start_time
-        self._durations.append((seconds, data.name))
+        self._test_durations.append((seconds, data.name))
         line = Text.assemble(
             (f"{result.status:4}", STYLES_BY_STATUS.get(result.status, "")), f" {seconds:6.1f} s  {data.name}"
         )
@@ -168,35 +174,35 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
         self._keyword_depth += 1
         if self._keyword_depth == 1:
             self._timeline = self._timeline or _get_timeline()
-            self._current_row = "  ".join([data.name or "", *map(str, data.args)])
+            self._live_step_text = "  ".join([data.name or "", *map(str, data.args)])
 
     def end_keyword(self, data: running.Keyword, result: result.Keyword) -> None:
         del data, result
         self._keyword_depth -= 1
         if self._keyword_depth == 0:
-            self._current_row = ""
+            self._live_step_text = ""
 
     def end_suite(self, data: running.TestSuite, result: result.TestSuite) -> None:
         """Report a failed suite setup or teardown. After the root suite, stop the live display and print totals."""
         if result.message:
             self._print(Text(f"{data.full_name}: {result.message.strip()}", style="bold red"))
         if result.parent is None:
-            if self._live:
-                self._live.stop()
-                self._live = None
+            if self._live_display:
+                self._live_display.stop()
+                self._live_display = None
             counts = result.statistics
             totals_text = f"{counts.passed} passed, {counts.failed} failed, {counts.skipped} skipped"
-            self._print(Text(f"\n{totals_text}, in {self._tracker.elapsed_text}"))
-            if len(self._durations) > LARGE_RUN_TEST_THRESHOLD:
+            self._print(Text(f"\n{totals_text}, in {self._tracker.elapsed_time_text}"))
+            if len(self._test_durations) > LARGE_RUN_TEST_THRESHOLD:
                 slowest_tests = (
                     f"{seconds:.0f} s {name}"
-                    for seconds, name in sorted(self._durations, reverse=True)[:MAX_SLOW_TESTS_SHOWN]
+                    for seconds, name in sorted(self._test_durations, reverse=True)[:MAX_SLOW_TESTS_SHOWN]
                 )
                 self._print(Text(f"slowest: {'; '.join(slowest_tests)}", style="dim"))
 
     def message(self, msg: Message) -> None:
         """Print warnings and errors on separate lines."""
-        if self._live and msg.level in {"WARN", "ERROR"} and msg.console and msg.message is not None:
+        if self._live_display and msg.level in {"WARN", "ERROR"} and msg.console and msg.message is not None:
             self._print(Text(f"[ {msg.level} ] {msg.message}", style="yellow"))
         else:
             super().message(msg)
@@ -208,18 +214,18 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
 
     def _render_status(self) -> RenderableType:
         lines = [Text(self._tracker.format_status_line(), no_wrap=True, overflow="ellipsis")]
-        if self._current_row:
+        if self._live_step_text:
             prefix = (
                 f"{self._current_test}  {int(time.monotonic() - self._test_start_time)} s  "
                 if self._current_test
                 else ""
             )
-            lines.append(Text(prefix + self._current_row, no_wrap=True, overflow="ellipsis"))
-        parts: list[str | tuple[str, str]] = []
-        for node, state in (self._timeline.states() if self._timeline else {}).items():
-            parts += [f"{node} ", (state, get_state_colour(state)), "  "]
-        if parts:
-            lines.append(Text.assemble(*parts, no_wrap=True, overflow="ellipsis"))
+            lines.append(Text(prefix + self._live_step_text, no_wrap=True, overflow="ellipsis"))
+        node_state_parts: list[str | tuple[str, str]] = []
+        for node, state in (self._timeline.get_latest_states() if self._timeline else {}).items():
+            node_state_parts += [f"{node} ", (state, get_state_colour(state)), "  "]
+        if node_state_parts:
+            lines.append(Text.assemble(*node_state_parts, no_wrap=True, overflow="ellipsis"))
         return Group(*lines)
 
 

@@ -32,7 +32,7 @@ def run_robot(
     arguments: Sequence[str],
     environ: Mapping[str, str] | None = None,
     *,
-    program: str = "robot",
+    runner_module: str = "robot",
     forward_stdin: bool = False,
 ) -> int:
     """Run robot, or a wrapper such as pabot, and return its exit status.
@@ -45,7 +45,7 @@ def run_robot(
     If ``forward_stdin`` is true, this process passes keyboard input on to Robot. Robot cannot read the terminal itself,
     because a process in a background group is suspended when it tries to.
     """
-    command = [sys.executable, "-m", program, *arguments]
+    command = [sys.executable, "-m", runner_module, *arguments]
     with subprocess.Popen(
         command, env=environ, process_group=0, stdin=subprocess.PIPE if forward_stdin else None
     ) as process:
@@ -69,8 +69,8 @@ def run_robot(
                 signal.signal(signal_number, handler)
 
 
-def _forward_input(target: IO[bytes]) -> None:
+def _forward_input(robot_stdin: IO[bytes]) -> None:
     with suppress(BrokenPipeError, ValueError):  # Robot has exited
         while data := os.read(sys.stdin.fileno(), 4096):
-            target.write(data)
-            target.flush()
+            robot_stdin.write(data)
+            robot_stdin.flush()

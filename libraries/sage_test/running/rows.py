@@ -23,30 +23,30 @@ class TemplateRowSelector(SuiteVisitor):  # type: ignore[misc]  # it has no type
     keeping only the rows that start with "raylet killed". The copy is inserted after the original test.
     """
 
-    def __init__(self, *names: str) -> None:
-        self._names = names
+    def __init__(self, *row_selectors: str) -> None:
+        self._row_selectors = row_selectors
 
     def start_suite(self, suite: TestSuite) -> None:
         suite.tests = [variant for test in suite.tests for variant in (test, *self._generate_row_tests(test))]
 
-    def _generate_row_tests(self, table: TestCase) -> Iterator[TestCase]:
-        for name in self._names:
-            test, _, row = name.partition(": ")
-            prefix = _split_into_words([row])
+    def _generate_row_tests(self, templated_test: TestCase) -> Iterator[TestCase]:
+        for row_selector in self._row_selectors:
+            test_name, _, row_prefix = row_selector.partition(": ")
+            prefix_words = _split_into_words([row_prefix])
             matching_rows = [
                 step
-                for step in table.body
-                if isinstance(step, Keyword) and _split_into_words(step.args)[: len(prefix)] == prefix
+                for step in templated_test.body
+                if isinstance(step, Keyword) and _split_into_words(step.args)[: len(prefix_words)] == prefix_words
             ]
-            if table.template and test.lower() == table.name.lower() and matching_rows:
-                yield table.deepcopy(name=name, body=matching_rows)
+            if templated_test.template and test_name.lower() == templated_test.name.lower() and matching_rows:
+                yield templated_test.deepcopy(name=row_selector, body=matching_rows)
 
 
 class RepeatModifier(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
     """Repeats each test a given number of times."""
 
-    def __init__(self, times: str) -> None:
-        self._repeat_count = int(times)
+    def __init__(self, repeat_count: str) -> None:
+        self._repeat_count = int(repeat_count)
 
     def start_suite(self, suite: TestSuite) -> None:
         suite.tests = [
@@ -56,13 +56,16 @@ class RepeatModifier(SuiteVisitor):  # type: ignore[misc]  # it has no type hint
         ]
 
 
-def make_row_and_repeat_options(names: Sequence[str], times: int = 1) -> list[str]:
+def make_row_and_repeat_options(test_names: Sequence[str], repetitions: int = 1) -> list[str]:
     """Return the robot options that turn the named table rows into separate tests, and that repeat tests."""
     modifiers = []
-    if rows := dict.fromkeys(name.partition(REPETITION_SEPARATOR)[0] for name in names if ": " in name):
-        modifiers.append(";".join([f"{__name__}.{TemplateRowSelector.__name__}", *rows]))
+    if row_selectors := dict.fromkeys(name.partition(REPETITION_SEPARATOR)[0] for name in test_names if ": " in name):
+        modifiers.append(";".join([f"{__name__}.{TemplateRowSelector.__name__}", *row_selectors]))
     repeat_count = max(
-        [times, *(int(match[1]) for name in names if (match := re.search(rf"{REPETITION_SEPARATOR}(\d+)$", name)))]
+        [
+            repetitions,
+            *(int(match[1]) for name in test_names if (match := re.search(rf"{REPETITION_SEPARATOR}(\d+)$", name))),
+        ]
     )
     if repeat_count > 1:
         modifiers.append(f"{__name__}.{RepeatModifier.__name__}:{repeat_count}")

@@ -18,22 +18,22 @@ from sage_test.running.robot_process import CONSOLE_OPTIONS, USAGE_ERROR_EXIT_CO
 from SageLibrary.keep_lab import PAUSE_ON_FAIL_VARIABLE
 
 
-def run_suites(directory: Path, options: Sequence[str], suites: Sequence[str], processes: int = 1) -> int:
+def run_suites(directory: Path, options: Sequence[str], suites: Sequence[str], process_count: int = 1) -> int:
     """Run Robot suites, write their results to ``directory``, and return robot's exit status.
 
     The results of an earlier run in the directory are removed. Exits the program if robot leaves no complete results.
     """
     options = [*CONSOLE_OPTIONS, *_make_suite_name_option(suites), *options]
     with set_aside_old_results(directory) as restore_results:
-        if processes > 1:
-            status = run_suites_in_parallel(directory, options, suites, processes)
+        if process_count > 1:
+            exit_status = run_suites_in_parallel(directory, options, suites, process_count)
         else:
             is_interactive = bool(os.environ.get(PAUSE_ON_FAIL_VARIABLE))
-            status = run_robot(["--outputdir", str(directory), *options, *suites], forward_stdin=is_interactive)
-        if status == USAGE_ERROR_EXIT_CODE:
+            exit_status = run_robot(["--outputdir", str(directory), *options, *suites], forward_stdin=is_interactive)
+        if exit_status == USAGE_ERROR_EXIT_CODE:
             restore_results()
-    exit_if_no_results(status, directory)
-    return status
+    exit_if_no_results(exit_status, directory)
+    return exit_status
 
 
 def _make_suite_name_option(suites: Sequence[str]) -> list[str]:
@@ -47,18 +47,19 @@ def _make_suite_name_option(suites: Sequence[str]) -> list[str]:
     return ["--name", " & ".join(names)] if len(names) > 1 and not name_option_match else []
 
 
-def exit_if_no_results(status: int, directory: Path) -> None:
+def exit_if_no_results(robot_exit_status: int, directory: Path) -> None:
     """Exit the program if robot left no complete results.
 
     This happens if robot was given invalid options or ended early.
     """
-    if status == USAGE_ERROR_EXIT_CODE:
+    if robot_exit_status == USAGE_ERROR_EXIT_CODE:
         sys.exit(2)
-    output = directory / OUTPUT_FILE_NAME
+    output_path = directory / OUTPUT_FILE_NAME
     # Robot writes the file while suites run, so a killed run leaves it incomplete.
-    if not output.exists() or not output.read_bytes().rstrip().endswith(b"</robot>"):
+    if not output_path.exists() or not output_path.read_bytes().rstrip().endswith(b"</robot>"):
         click.echo(
-            f"robot ended with status {status} and left no complete {OUTPUT_FILE_NAME}: there is no verdict", err=True
+            f"robot ended with status {robot_exit_status} and left no complete {OUTPUT_FILE_NAME}: there is no verdict",
+            err=True,
         )
         sys.exit(4)
 

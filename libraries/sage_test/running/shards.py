@@ -27,20 +27,23 @@ class ShardSelector(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
     package. Local timings are not used, because every machine must split the tests in the same way.
     """
 
-    def __init__(self, number: str, shard_count: str, *filters: str) -> None:
-        """Select shard ``number`` of ``shard_count``. Each filter is a test selection such as ``exclude=slow``."""
-        self._shard_number, self._shard_count = int(number), int(shard_count)
+    def __init__(self, shard_number: str, shard_count: str, *filters: str) -> None:
+        """Select shard ``shard_number`` of ``shard_count``.
+
+        Each filter is a test selection such as ``exclude=slow``.
+        """
+        self._shard_number, self._shard_count = int(shard_number), int(shard_count)
         self._filters: dict[str, list[str]] = {}
-        for setting in filters:
-            option, _, value = setting.partition("=")
+        for test_filter in filters:
+            option, _, value = test_filter.partition("=")
             self._filters.setdefault(SUITE_FILTER_BY_ROBOT_OPTION[option], []).append(value)
 
     def visit_suite(self, suite: TestSuite) -> None:
         suite.configure(**self._filters)
         tests = list(suite.all_tests)
-        seconds = [max(1.0, estimate_duration({}, test).seconds) for test in tests]
-        cumulative_seconds = list(accumulate(seconds))
-        for test, duration, end_time in zip(tests, seconds, cumulative_seconds, strict=True):
+        estimated_durations = [max(1.0, estimate_duration({}, test).seconds) for test in tests]
+        cumulative_seconds = list(accumulate(estimated_durations))
+        for test, duration, end_time in zip(tests, estimated_durations, cumulative_seconds, strict=True):
             if int((end_time - duration / 2) / cumulative_seconds[-1] * self._shard_count) != self._shard_number - 1:
                 test.parent.tests.remove(test)
         suite.remove_empty_suites()
@@ -72,10 +75,10 @@ def merge_shards(shard_directories: Sequence[Path], directory: Path) -> None:
 
     Raises click.UsageError if a shard has no results, or if ``directory`` belongs to one of the shards.
     """
-    outputs = [find_output_file(path) for path in shard_directories]
+    output_paths = [find_output_file(path) for path in shard_directories]
     if directory.resolve() in {path.resolve() for path in shard_directories}:  # its results would be deleted
         raise click.UsageError(f"{directory} is one of the shards; choose another --outputdir")
     with set_aside_old_results(directory):
         directory.mkdir(parents=True, exist_ok=True)
-        merge_output_files(outputs, directory)
+        merge_output_files(output_paths, directory)
     write_parallel_run_report(directory / OUTPUT_FILE_NAME, shard_directories)

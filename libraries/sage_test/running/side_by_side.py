@@ -31,32 +31,34 @@ def run_with_ray_release(release: str, outputdir: Path, suites: Sequence[str], o
     return _run_suites_or_abort(outputdir / release, options, suites)
 
 
-def run_with_cluster_manager(name: str, outputdir: Path, suites: Sequence[str]) -> Path:
-    """Run suites against the cluster manager implementation ``name``, and return the run's output directory.
+def run_with_cluster_manager(manager_name: str, outputdir: Path, suites: Sequence[str]) -> Path:
+    """Run suites against the cluster manager implementation ``manager_name``, and return the run's output directory.
 
     Ray's default ports and directories are used, because every implementation supports them.
     """
-    variables = make_robot_options(variable=[f"MANAGERS:{name}", "CONFIGURATION:documented"])
-    return _run_suites_or_abort(outputdir / Path(name).name.removesuffix(".yaml"), variables, suites)
+    variable_options = make_robot_options(variable=[f"MANAGERS:{manager_name}", "CONFIGURATION:documented"])
+    return _run_suites_or_abort(outputdir / Path(manager_name).name.removesuffix(".yaml"), variable_options, suites)
 
 
-def run_with_env_variable(setting: str, test: str, suite: str, times: int, outputdir: Path) -> list[FinishedTest]:
+def run_with_env_variable(
+    env_assignment: str, test: str, suite: str, repetitions: int, outputdir: Path
+) -> list[FinishedTest]:
     """Run a test repeatedly with an environment variable set for Ray on all nodes, and return the results.
 
-    ``setting`` has the form ``NAME=value``.
+    ``env_assignment`` has the form ``NAME=value``.
     """
     options = [
-        *make_repeat_options(test, times),
-        *make_robot_options(variable=[f"{RAY_ENVIRONMENT_ROBOT_VARIABLE}:{setting}"]),
+        *make_repeat_options(test, repetitions),
+        *make_robot_options(variable=[f"{RAY_ENVIRONMENT_ROBOT_VARIABLE}:{env_assignment}"]),
     ]
-    return read_finished_tests(_run_suites_or_abort(outputdir / setting, options, [suite]))
+    return read_finished_tests(_run_suites_or_abort(outputdir / env_assignment, options, [suite]))
 
 
-def make_repeat_options(test: str, times: int) -> list[str]:
+def make_repeat_options(test_name: str, repetitions: int) -> list[str]:
     """Return the robot options that run one test or table row the given number of times."""
     return [
-        *make_row_and_repeat_options([test], times),
-        *make_robot_options(test=[test, f"{test}{REPETITION_SEPARATOR}*"]),
+        *make_row_and_repeat_options([test_name], repetitions),
+        *make_robot_options(test=[test_name, f"{test_name}{REPETITION_SEPARATOR}*"]),
     ]
 
 
@@ -103,13 +105,13 @@ def select_release_range(good_release: str, bad_release: str, releases: Sequence
 
     Raises click.UsageError if either release is unknown, or if they are in the wrong order.
     """
-    versions = sorted(releases, key=Version)
-    if not {good_release, bad_release} <= {*versions} or Version(good_release) >= Version(bad_release):
+    sorted_releases = sorted(releases, key=Version)
+    if not {good_release, bad_release} <= {*sorted_releases} or Version(good_release) >= Version(bad_release):
         raise click.UsageError(
             f"{good_release} and {bad_release} must be Ray releases, the earlier one first; "
-            f"there are: {', '.join(versions)}"
+            f"there are: {', '.join(sorted_releases)}"
         )
-    return versions[versions.index(good_release) : versions.index(bad_release) + 1]
+    return sorted_releases[sorted_releases.index(good_release) : sorted_releases.index(bad_release) + 1]
 
 
 def _list_ray_releases() -> list[str]:

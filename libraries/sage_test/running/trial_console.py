@@ -31,7 +31,7 @@ class TrialProgress(Progress):
 
     def start_suite(self, data: running.TestSuite, result: result.TestSuite) -> None:
         super().start_suite(data, result)
-        if not self._live:
+        if not self._live_display:
             threading.Thread(target=self._print_heartbeats, name="heartbeat", daemon=True).start()
 
     def start_test(self, data: running.TestCase, result: result.TestCase) -> None:
@@ -42,7 +42,7 @@ class TrialProgress(Progress):
 
     def log_message(self, message: result.Message) -> None:
         if (text := message.message or "").startswith(STEP_MESSAGE_PREFIX):
-            self._current_step = self._current_row = text.removeprefix(STEP_MESSAGE_PREFIX)
+            self._current_step = self._live_step_text = text.removeprefix(STEP_MESSAGE_PREFIX)
 
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:
         self._current_test, self._current_step = "", "cleaning up"
@@ -54,17 +54,17 @@ class TrialProgress(Progress):
     def end_suite(self, data: running.TestSuite, result: result.TestSuite) -> None:
         del data
         self._suite_ended.set()
-        if self._live:
-            self._live.stop()
+        if self._live_display:
+            self._live_display.stop()
         if result.has_teardown and result.teardown.failed:
             self._print(Text(f"cleaning up failed: {result.teardown.message}", style="bold red"))
-        self._print(Text(f"\nfinished in {self._tracker.elapsed_text}"))
+        self._print(Text(f"\nfinished in {self._tracker.elapsed_time_text}"))
 
     def _print_heartbeats(self) -> None:
         while not self._suite_ended.wait(HEARTBEAT_INTERVAL_SECONDS):
             self._print(
                 Text(
-                    f"  [{self._tracker.elapsed_text}] "
+                    f"  [{self._tracker.elapsed_time_text}] "
                     f"{': '.join(filter(None, (self._current_test, self._current_step)))}"
                 )
             )

@@ -26,20 +26,23 @@ class FaultTestRow:
     fault: str
     target: str
     duration: str
-    upgrade: str = ""
+    upgraded_application: str = ""
 
     def to_robot_cells(
-        self, requested_guarantees: Sequence[str], checks: Mapping[str, str], availability_guarantees: Sequence[str]
+        self,
+        requested_guarantees: Sequence[str],
+        check_commands: Mapping[str, str],
+        availability_guarantees: Sequence[str],
     ) -> list[str]:
         """Return the cells of this row for a Robot test table.
 
         If the fault targets a dependency such as a database, the application is not expected to stay available, so
         ``availability_guarantees`` is ignored.
         """
-        promises = [*(() if Target(self.target).dependencies else availability_guarantees), *requested_guarantees]
+        guarantees = [*(() if Target(self.target).dependencies else availability_guarantees), *requested_guarantees]
         return [
-            *map(escape_robot_cell, (self.fault, self.target, self.duration, *promises)),
-            *format_named_arguments({**checks, "upgrade": self.upgrade}),
+            *map(escape_robot_cell, (self.fault, self.target, self.duration, *guarantees)),
+            *format_named_arguments({**check_commands, "upgrade": self.upgraded_application}),
         ]
 
 
@@ -55,7 +58,7 @@ def make_fault_rows(
     Raises ValueError if a fault or the target is invalid.
     """
     suite = running.TestSuite.from_file_system(get_bundled_path("resources/try.robot"))
-    default_rows = {test.body[0].args[0]: FaultTestRow(test.name, *test.body[0].args) for test in suite.tests}
+    default_row_by_fault = {test.body[0].args[0]: FaultTestRow(test.name, *test.body[0].args) for test in suite.tests}
     dependency_targets = [f"{DEPENDENCY_TARGET_PREFIX} {name.lower()}" for name in dependencies]
     rows: list[FaultTestRow] = []
     for fault in dict.fromkeys(map(Faults.parse, faults)):
@@ -65,16 +68,22 @@ def make_fault_rows(
         ):
             raise ValueError(f"'{fault}' targets a dependency that is not started; name it with --dependency")
         fault_rows = (
-            default_rows[fault] if fault in default_rows and not row_target else _make_row(fault, row_target)
+            default_row_by_fault[fault]
+            if fault in default_row_by_fault and not row_target
+            else _make_row(fault, row_target)
             for row_target in targets
         )
-        rows += [replace(row, upgrade=upgrade) for row in fault_rows]
+        rows += [replace(row, upgraded_application=upgrade) for row in fault_rows]
     if not faults:
         if target:
             raise ValueError("--target applies to the faults of --fault; name at least one")
         rows = [
-            *default_rows.values(),
-            *(_make_row(fault, server) for server in dependency_targets for fault in DEFAULT_DEPENDENCY_FAULTS),
+            *default_row_by_fault.values(),
+            *(
+                _make_row(fault, dependency_target)
+                for dependency_target in dependency_targets
+                for fault in DEFAULT_DEPENDENCY_FAULTS
+            ),
         ]
         rows += [FaultTestRow("The Service Is Upgraded", NO_FAULT, "every node", "0 s", upgrade)] * bool(upgrade)
     return [replace(row, duration=duration or row.duration) for row in rows]

@@ -24,18 +24,18 @@ REPRODUCER_FILE_NAME = "found.robot"
 class RandomFaultSearch:
     """A random search for a fault that an application does not survive.
 
-    The results are written to ``directory``. If ``save_path`` is set, the suite that reproduces a failure is also
-    written to that path.
+    The results are written to ``results_directory``. If ``save_path`` is set, the suite that reproduces a failure is
+    also written to that path.
     """
 
     duration_minutes: float
     seed: int | None
-    directory: Path
+    results_directory: Path
     save_path: Path | None
-    keyword = "Application Should Survive Random Faults"
+    template_keyword = "Application Should Survive Random Faults"
 
     def build_robot_test_cases(
-        self, faults: Sequence[str], promises: Sequence[str], arguments: Mapping[str, str]
+        self, faults: Sequence[str], guarantees: Sequence[str], arguments: Mapping[str, str]
     ) -> dict[str, list[str]]:
         named_arguments = {
             "seed": "" if self.seed is None else str(self.seed),
@@ -45,7 +45,7 @@ class RandomFaultSearch:
         return {
             "Random Faults": [
                 f"{self.duration_minutes:g} minutes",
-                *map(escape_robot_cell, promises),
+                *map(escape_robot_cell, guarantees),
                 *format_named_arguments(named_arguments),
             ]
         }
@@ -53,16 +53,21 @@ class RandomFaultSearch:
     def delete_old_results(self) -> None:
         """Delete the result files of an earlier search, so that they are not mistaken for new results."""
         for name in (SEARCH_RESULT_FILE_NAME, REPRODUCER_FILE_NAME):
-            (self.directory / name).unlink(missing_ok=True)
+            (self.results_directory / name).unlink(missing_ok=True)
 
     def save_reproducer(self, render_suite: Callable[[Mapping[str, Sequence[str]]], str]) -> None:
         """If the search found a failure, write a suite that reproduces it."""
-        search_result_file = self.directory / SEARCH_RESULT_FILE_NAME
+        search_result_file = self.results_directory / SEARCH_RESULT_FILE_NAME
         if not search_result_file.exists() or not (
-            cells := json.loads(search_result_file.read_text(encoding="utf-8"))["found"]
+            failing_row_cells := json.loads(search_result_file.read_text(encoding="utf-8"))["found"]
         ):
             return
-        for file in filter(None, (self.directory / REPRODUCER_FILE_NAME, self.save_path)):
+        for file in filter(None, (self.results_directory / REPRODUCER_FILE_NAME, self.save_path)):
             file.parent.mkdir(parents=True, exist_ok=True)
-            file.write_text(render_suite({f"{cells[0]} on {cells[1]}".title(): cells}), encoding="utf-8")
-        click.echo(f"to repeat the failure: sage-test run {self.save_path or self.directory / REPRODUCER_FILE_NAME}")
+            file.write_text(
+                render_suite({f"{failing_row_cells[0]} on {failing_row_cells[1]}".title(): failing_row_cells}),
+                encoding="utf-8",
+            )
+        click.echo(
+            f"to repeat the failure: sage-test run {self.save_path or self.results_directory / REPRODUCER_FILE_NAME}"
+        )

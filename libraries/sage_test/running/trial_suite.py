@@ -16,27 +16,28 @@ ROBOT_CELL_SEPARATOR = "    "
 
 
 def make_cluster_settings(
-    resources: Mapping[str, object], keepalive: str, *, uses_default_node_size: bool
+    resource_settings: Mapping[str, object], keepalive_ms: str, *, uses_default_node_size: bool
 ) -> dict[str, object]:
     """Return the cluster settings for `sage-test try`, keyed by dotted names such as ``head.num_cpus``.
 
-    ``resources`` holds further settings with such keys. They are added to the result, except those whose value is None.
+    ``resource_settings`` holds further settings with such keys. They are added to the result, except those whose value
+    is None.
     """
     settings: dict[str, object] = {"recovery.enabled": "${SUPERVISED}", "recovery.stable_after": 2}
-    if keepalive == FAST_KEEPALIVE_MS:
+    if keepalive_ms == FAST_KEEPALIVE_MS:
         settings["cluster.keepalive"] = schema.FAST_KEEPALIVE_SECONDS
     for role in ("head", "worker"):
-        if keepalive != FAST_KEEPALIVE_MS:
-            settings[f"{role}.env.{KEEPALIVE_ENV_VAR}"] = escape_robot_cell(keepalive)
+        if keepalive_ms != FAST_KEEPALIVE_MS:
+            settings[f"{role}.env.{KEEPALIVE_ENV_VAR}"] = escape_robot_cell(keepalive_ms)
         if uses_default_node_size:
             settings[f"{role}.object_store_memory"] = OBJECT_STORE_BYTES
-    return settings | {key: value for key, value in resources.items() if value is not None}
+    return settings | {key: value for key, value in resource_settings.items() if value is not None}
 
 
 def render_trial_suite(
     application: str,
     arguments: Mapping[str, str],
-    tests: Mapping[str, Sequence[str]],
+    cells_by_test_name: Mapping[str, Sequence[str]],
     *,
     is_service: bool,
     workers: int,
@@ -46,13 +47,13 @@ def render_trial_suite(
 ) -> str:
     """Return the text of a Robot suite that starts an application and tests it under faults.
 
-    ``arguments`` are passed by name to the keyword that starts the application. ``tests`` maps the name of each test to
-    the cells of its table row.
+    ``arguments`` are passed by name to the keyword that starts the application. ``cells_by_test_name`` maps the name of
+    each test to the cells of its table row.
     """
     start_keyword, template_keyword = (
         ("Serve Application", "Service Should Survive") if is_service else ("Submit Job", "Job Should Survive")
     )
-    steps = [
+    setup_steps = [
         ("Bring The Lab Up",),
         *(("Configure", key, str(value)) for key, value in settings.items()),
         ("Save The Configuration",),
@@ -80,11 +81,11 @@ def render_trial_suite(
         "\n",
         "*** Test Cases ***",
         "# LASTING    SHOULD" if template else "# FAULT    TARGET    LASTING    SHOULD",
-        *(ROBOT_CELL_SEPARATOR.join([name, *cells]) for name, cells in tests.items()),
+        *(ROBOT_CELL_SEPARATOR.join([name, *cells]) for name, cells in cells_by_test_name.items()),
         "\n",
         "*** Keywords ***",
         "Start The Application",
         "    [Documentation]    It has to work without faults first.",
-        *(ROBOT_CELL_SEPARATOR + ROBOT_CELL_SEPARATOR.join(step) for step in steps),
+        *(ROBOT_CELL_SEPARATOR + ROBOT_CELL_SEPARATOR.join(step) for step in setup_steps),
     ]
     return "\n".join(lines) + "\n"

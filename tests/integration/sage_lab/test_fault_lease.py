@@ -93,4 +93,4 @@ def test_a_sweep_ends_faults_of_both_kinds(tmp_path: Path, monkeypatch: pytest.M
 
 
 def ledger(lab: Lab) -> list[str]:
-    return [str(entry) for entry in Ledger(lab.directory).entries()]
+    return [str(entry) for entry in Ledger(lab.directory).read_entries()]

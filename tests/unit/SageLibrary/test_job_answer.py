@@ -5,12 +5,12 @@ from unittest.mock import Mock
 import pytest
 
 from SageLibrary.context import Context
-from SageLibrary.keywords.jobs import JobKeywords
+from SageLibrary.keywords.jobs import DriverScriptKeywords
 from SageLibrary.work.driver import ProgramProgress
 
 
 def test_the_last_answer_counts_whatever_follows_it():
-    keywords = JobKeywords(Context())
+    keywords = DriverScriptKeywords(Context())
     keywords._drivers.append(
         Mock(poll_progress=lambda: ProgramProgress(False, "answer 1\nanswer 2\n(raylet) terminated\n  dump", ""))
     )

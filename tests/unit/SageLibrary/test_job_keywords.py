@@ -11,7 +11,7 @@ import pytest
 
 from sage_lab.model import Completed
 from SageLibrary.cleanups import CleanupStack
-from SageLibrary.keywords.jobs import JobKeywords
+from SageLibrary.keywords.jobs import DriverScriptKeywords
 
 SCRIPT = "script.py"
 
@@ -32,7 +32,7 @@ def job(tmp_path, monkeypatch):
 
     def write(source):
         (tmp_path / SCRIPT).write_text(f"import os, sys, time; sys.stdout.reconfigure(line_buffering=True); {source}")
-        return JobKeywords(context)
+        return DriverScriptKeywords(context)
 
     yield write
     context.cleanups.close_scope()
@@ -52,7 +52,7 @@ def test_a_slow_lab_waits_longer_for_the_answer(job, monkeypatch):
         keywords.driver_script_output_should_be("43")
 
 
-@pytest.mark.parametrize("start", [JobKeywords.run_driver_script, JobKeywords.start_driver_script])
+@pytest.mark.parametrize("start", [DriverScriptKeywords.run_driver_script, DriverScriptKeywords.start_driver_script])
 def test_an_error_and_a_timeout_are_reported(job, monkeypatch, start):
     with pytest.raises(AssertionError, match="status 1: broken"):
         start(job("sys.exit('broken')"), SCRIPT)

@@ -44,7 +44,7 @@ class Seen(ListenerV3):  # type: ignore[misc]  # it has no type hints
 def test_the_file_follows_the_run(tmp_path: Path) -> None:
     (tmp_path / "live.robot").write_text(SUITE)
     timeline = Timeline()
-    timeline.record("head", "running")
+    timeline.record_node_state("head", "running")
     context = SimpleNamespace(has_lab=True, lab=SimpleNamespace(directory=tmp_path), timeline=timeline)
     seen = Seen(tmp_path / PROGRESS_FILE_NAME)
     live = ProgressFileListener(cast("Context", context))

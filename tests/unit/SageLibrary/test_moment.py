@@ -12,9 +12,9 @@ from SageLibrary.chinese.readers import parse_moment
     ("text", "moment"),
     [
         ("4.7 s", Moment("4.7 s", 4.7)),
-        ("Worker-2 is Starting", Moment("worker-2 is starting", progress="worker-2: starting")),
-        ("log says 'HandleDrainNode'", Moment("log says 'HandleDrainNode'", log="HandleDrainNode")),
-        ("log says  It's here", Moment("log says 'It's here'", log="It's here")),
+        ("Worker-2 is Starting", Moment("worker-2 is starting", progress_message="worker-2: starting")),
+        ("log says 'HandleDrainNode'", Moment("log says 'HandleDrainNode'", log_text="HandleDrainNode")),
+        ("log says  It's here", Moment("log says 'It's here'", log_text="It's here")),
     ],
 )
 def test_a_moment_is_read_and_written_alike(text: str, moment: Moment) -> None:

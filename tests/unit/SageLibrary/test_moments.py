@@ -88,5 +88,5 @@ def test_a_moment_that_does_not_come_proves_nothing(found: TriggerWaiter) -> Non
 
 def test_a_long_job_extends_the_wait_for_its_log(found, monkeypatch):
     monkeypatch.setattr("SageLibrary.steps.moments.TRIGGER_TIMEOUT_SECONDS", 0)
-    with found.wait_for_trigger("", Moment.parse("log says 'to be draining'"), extra_seconds=60):
+    with found.wait_for_trigger("", Moment.parse("log says 'to be draining'"), extra_timeout_seconds=60):
         assert found.context.lab.looks == 4

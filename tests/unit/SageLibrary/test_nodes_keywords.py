@@ -21,7 +21,7 @@ from sage_lab.faults.agent import RESULT_LINE_PREFIX
 from sage_lab.faults.errors import NodeRefusedError
 from sage_lab.model import Completed, list_topology_nodes
 from sage_results.recording.verdict import InfraError
-from SageLibrary.blame import judged
+from SageLibrary.blame import classify_error
 from SageLibrary.context import Context
 from SageLibrary.keywords.faults import KILL_USER_PROCESSES_SCRIPT
 from SageLibrary.keywords.nodes import NodeKeywords, build_ray_start_command
@@ -51,7 +51,7 @@ def processes(*found: list[object]) -> str:
 def test_processes_that_cannot_be_read_are_no_clean_node(tmp_path: Path) -> None:
     with pytest.raises(NodeRefusedError, match="ended with status 126 and no answer: no python") as caught:
         words(tmp_path, 126, stderr="no python\n").node_should_run_only_these_ray_processes("head")
-    assert isinstance(judged(caught.value), InfraError)
+    assert isinstance(classify_error(caught.value), InfraError)
 
 
 def test_every_process_of_the_cluster_is_reported(tmp_path: Path) -> None:

@@ -88,4 +88,4 @@ def test_what_ray_said_survives_the_end_of_a_suite(tmp_path: Path) -> None:
     timeline.record_duration("plain ray start", 4.5)
     timeline.clear()
     assert timeline.ray == [alive("a", 1)]
-    assert timeline.measures == {"plain ray start": [4.5]}
+    assert timeline.durations_by_name == {"plain ray start": [4.5]}

@@ -17,7 +17,7 @@ from sage_lab import Lab
 from sage_results.recording.output import ApplicationOutput
 from sage_results.recording.verdict import Outcome
 from sage_results.report import baseline, failures, page
-from sage_results.report.levels import LogLevel, classify_lines, detect_log_level
+from sage_results.report.levels import LogLevel, detect_log_level, pair_lines_with_levels
 from sage_results.report.moments import read_evidence_log_messages
 from SageLibrary.observers.evidence import collect
 from SageLibrary.observers.ray_watch import NODES_API_PATH
@@ -57,7 +57,7 @@ def evidence(tmp_path: Path) -> Path:
     run_page = baseline.get_run_directory(results) / page.REPORT_FILE_NAME
     messages = read_evidence_log_messages(directory, BEGAN, {})
     failures.write_evidence_page(
-        directory, FAILED.full_name, messages, failed=FAILED, test_start_time=BEGAN, report_path=run_page
+        directory, FAILED.full_name, messages, failed_test=FAILED, test_start_time=BEGAN, report_path=run_page
     )
     page.save_run_and_write_report(run_of(a_test(), replace(FAILED, home=results.name)), tmp_path)
     return directory / failures.EVIDENCE_PAGE_NAME
@@ -112,7 +112,7 @@ def test_the_level_of_a_message(message: str, level: LogLevel) -> None:
 
 
 def test_a_traceback_is_an_error_down_to_its_exception() -> None:
-    *traceback, after = (level for _, level in classify_lines([*TRACEBACK.splitlines(), "going on"]))
+    *traceback, after = (level for _, level in pair_lines_with_levels([*TRACEBACK.splitlines(), "going on"]))
     assert (set(traceback), after) == ({LogLevel.ERROR}, LogLevel.INFO)
 
 

@@ -147,13 +147,13 @@ def test_a_broken_memory_is_none(tmp_path: Path) -> None:
 
 def test_what_differs_from_the_last_green_run_is_reported() -> None:
     many = run_of(*[a_test(name=str(number)) for number in range(10)])
-    assert green.describe_differences(many, {"time": "then", "seconds": {}}) == [
+    assert green.describe_run_differences(many, {"time": "then", "seconds": {}}) == [
         f"new: {', '.join(f'Failure: {number}' for number in range(8))} and 2 more"
     ]
     took = {"It's Bad": 90.0, "Slow": 50.0, "Same": 99.0, "Gone": 1.0}
     before = {"time": "then", "seconds": {f"Robot.Failure: {name}": seconds for name, seconds in took.items()}}
     run = run_of(failed(), a_test(name="Slow"), a_test(name="Same"), a_test(name="Fresh"))
-    assert green.describe_differences(run, before) == [
+    assert green.describe_run_differences(run, before) == [
         "Failure: It's Bad: passed then, infra now",
         "new: Failure: Fresh",
         "not run now: Failure: Gone",
@@ -227,7 +227,7 @@ def test_tests_of_one_name_in_two_suites_are_distinguished(tmp_path: Path) -> No
     green.save_run_if_all_passed(run_of(a_test(), twin), tmp_path)
     before = green.load_last_passing_run(tmp_path, "Robot")
     assert before
-    assert green.describe_differences(run_of(a_test(), replace(twin, outcome=Outcome.FAILED)), before) == [
+    assert green.describe_run_differences(run_of(a_test(), replace(twin, outcome=Outcome.FAILED)), before) == [
         "Recovery: One: passed then, failed now"
     ]
 

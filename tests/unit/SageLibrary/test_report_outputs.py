@@ -90,7 +90,7 @@ def test_megabytes_from_a_terminal_become_a_few_plain_lines(tmp_path: Path) -> N
     (output,) = recorder.end_test("One", "Shop", "FAIL", "no", None).outputs
     assert output.lines[-3:-1] == ("100 %", "<b>red</b> \N{REPLACEMENT CHARACTER}")
     assert output.lines[-1].endswith("xend")
-    recorder.close(tmp_path)
+    recorder.write_report(tmp_path)
     html = (tmp_path / REPORT_FILE_NAME).read_text(encoding="utf-8")
     assert len(html) < 50_000
     assert "<b>red</b>" in unfolded(html)

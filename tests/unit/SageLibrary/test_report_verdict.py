@@ -32,7 +32,7 @@ from sage_results.recording.verdict import (
     determine_test_outcome,
 )
 from SageLibrary import SageLibrary
-from SageLibrary.blame import raised_by_the_lab
+from SageLibrary.blame import is_raised_by_lab
 from SageLibrary.listeners.recorder import EventLogPaths, RunRecorder
 from SageLibrary.observers.timeline import Timeline
 
@@ -115,14 +115,14 @@ def test_the_pass_rate_leaves_out_what_was_skipped() -> None:
 def test_a_recorder_leaves_a_page_the_recordings_and_a_line_of_history(tmp_path: Path) -> None:
     timeline = Timeline()
     recorder = RunRecorder(timeline)
-    files = EventLogPaths.of(tmp_path / "config.yaml", tmp_path)
+    files = EventLogPaths.for_lab(tmp_path / "config.yaml", tmp_path)
     assert files == EventLogPaths(Journal(tmp_path / "config.yaml").path, tmp_path / "faults.jsonl")
-    timeline.record("w1", "running")
+    timeline.record_node_state("w1", "running")
     for name, status, message in [("One", "PASS", ""), ("Two", "FAIL", "InfraError: no answer")]:
         recorder.start_test(name, "Robot.Failure")
-        timeline.record("w1", "hung")
+        timeline.record_node_state("w1", "hung")
         recorder.end_test(name, "Robot.Failure", status, message, files)
-    page = recorder.close(tmp_path / "out")
+    page = recorder.write_report(tmp_path / "out")
     assert page == tmp_path / "out" / "run.html"
     assert page.read_text().startswith("<!DOCTYPE html>")
     content = json.loads((tmp_path / "out" / "recordings.json").read_text())
@@ -135,7 +135,7 @@ def test_a_recorder_leaves_a_page_the_recordings_and_a_line_of_history(tmp_path:
 
 
 def test_a_recorder_without_tests_writes_nothing(tmp_path: Path) -> None:
-    assert RunRecorder(Timeline()).close(tmp_path) is None
+    assert RunRecorder(Timeline()).write_report(tmp_path) is None
     assert list(tmp_path.iterdir()) == []
 
 
@@ -149,9 +149,9 @@ def test_an_unforeseen_error_is_that_of_its_last_caller() -> None:
         kernel.umount(Path("/nowhere"))
     with pytest.raises(ValueError, match="port") as of_the_managers:
         parse_worker("host:port")
-    assert raised_by_the_lab(of_the_lab.value)
-    assert not raised_by_the_lab(of_the_managers.value)
-    assert not raised_by_the_lab(ValueError())
+    assert is_raised_by_lab(of_the_lab.value)
+    assert not is_raised_by_lab(of_the_managers.value)
+    assert not is_raised_by_lab(ValueError())
 
 
 def test_such_an_error_of_the_lab_is_infra(monkeypatch: pytest.MonkeyPatch) -> None:

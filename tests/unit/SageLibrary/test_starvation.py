@@ -35,13 +35,13 @@ WRONG = [
 @pytest.mark.parametrize("message", LATE)
 def test_a_missed_deadline_is_infra_only_when_the_lab_lost_much_time(message):
     error = AssertionError(message)
-    assert isinstance(reclassify_if_cpu_starved(error, starved_seconds=50, seconds=60), InfraError)
-    assert reclassify_if_cpu_starved(error, starved_seconds=2.5, seconds=60) is error
+    assert isinstance(reclassify_if_cpu_starved(error, starved_seconds=50, elapsed_seconds=60), InfraError)
+    assert reclassify_if_cpu_starved(error, starved_seconds=2.5, elapsed_seconds=60) is error
 
 
 @pytest.mark.parametrize("error", WRONG)
 def test_starvation_excuses_no_wrong_result(error):
-    assert reclassify_if_cpu_starved(error, starved_seconds=59, seconds=60) is error
+    assert reclassify_if_cpu_starved(error, starved_seconds=59, elapsed_seconds=60) is error
 
 
 def test_only_starvation_since_the_moment_counts():

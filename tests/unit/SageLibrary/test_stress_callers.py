@@ -79,5 +79,5 @@ def test_a_success_that_the_journal_does_not_know_is_reported(operations: Operat
 def test_threads_differ_in_kind_so_that_the_journal_tells_them_apart() -> None:
     for seed in range(50):
         this = ConcurrentRound.choose_random(8, running(), random.Random(seed), 0.0)
-        assert (len(this.threads), len(this.processes)) == (4, 4)
-        assert len({LABEL_AND_ARGS_BY_ACTION[operation.action] for operation in this.threads}) == 4
+        assert (len(this.thread_operations), len(this.process_operations)) == (4, 4)
+        assert len({LABEL_AND_ARGS_BY_ACTION[operation.action] for operation in this.thread_operations}) == 4

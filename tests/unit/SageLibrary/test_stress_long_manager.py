@@ -13,7 +13,7 @@ from SageLibrary.stress.long_manager import ClusterManagerSubprocess
 from SageLibrary.stress.model import Action, Operation
 from SageLibrary.stress.performer import OperationOutcome
 
-CONFIGURE = Operation(Action.CONFIGURE, value=7)
+CONFIGURE = Operation(Action.CONFIGURE, refresh_interval=7)
 
 
 def test_a_long_manager_answers_until_it_is_gone(tmp_path: Path) -> None:

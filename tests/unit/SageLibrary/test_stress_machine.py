@@ -38,7 +38,7 @@ class InMemory:
                 self._stop(*self.file, HEAD)
                 self._start(HEAD, *self.file)
             case Action.CONFIGURE if self.defect != "forgets settings":
-                self.interval = operation.value
+                self.interval = operation.refresh_interval
             case Action.ADD_TO_CONFIG:
                 if worker in self.file:
                     return OperationOutcome(False)
@@ -74,7 +74,7 @@ class InMemory:
             if node not in runs and self.programs[node]:
                 states[node] = NodeState.INCOMPLETE
         seen = ClusterSnapshot(
-            tuple(self.file), self.interval, states, alive_nodes=frozenset(runs), processes=self.programs
+            tuple(self.file), self.interval, states, alive_nodes=frozenset(runs), process_counts_by_node=self.programs
         )
         return find_differences(model, seen, time.monotonic())
 
@@ -139,7 +139,7 @@ def test_a_killed_raylet_may_be_alive_for_ray_for_a_while_and_no_longer() -> Non
         MONITOR_REFRESH_INTERVAL_CHOICES[0],
         {HEAD: NodeState.RUNNING, "worker-1": NodeState.INCOMPLETE, "worker-2": NodeState.RUNNING},
         alive_nodes=frozenset({HEAD, *WORKERS}),
-        processes={HEAD: servers + Counter(gcs_server=1), "worker-1": Counter(), "worker-2": servers},
+        process_counts_by_node={HEAD: servers + Counter(gcs_server=1), "worker-1": Counter(), "worker-2": servers},
     )
     assert find_differences(model, seen, 110.0) == []
     assert find_differences(model, seen, 170.0) == ["Ray called ['worker-1'] ALIVE, should not do so"]

@@ -42,7 +42,7 @@ def test_nothing_seen_is_no_picture() -> None:
 def test_each_node_has_one_lane_of_its_own_with_its_states_in_order() -> None:
     timeline = Timeline()
     for node, state in [("head", "starting"), ("w1", "starting"), ("head", "running"), ("w1", "hung")]:
-        timeline.record(node, state)
+        timeline.record_node_state(node, state)
     found = lanes(picture(timeline))
     assert list(found) == ["head", "w1"]
     assert [bar.get("class") for bar in found["head"]] == ["bar busy", "bar good"]
@@ -52,7 +52,7 @@ def test_each_node_has_one_lane_of_its_own_with_its_states_in_order() -> None:
 def test_a_state_lasts_until_the_next() -> None:
     timeline = Timeline()
     for state in ("starting", "running", "stopped"):
-        timeline.record("head", state)
+        timeline.record_node_state("head", state)
         threading.Event().wait(0.03)
     places = [place(bar) for bar in lanes(picture(timeline))["head"]]
     assert places[0][0] == 0
@@ -67,7 +67,7 @@ def test_every_state_of_a_node_has_a_meaning(state: str) -> None:
 
 def test_an_unknown_state_is_drawn_and_told() -> None:
     timeline = Timeline()
-    timeline.record("head", "upside down")
+    timeline.record_node_state("head", "upside down")
     root = picture(timeline)
     (bar,) = lanes(root)["head"]
     assert (bar.get("class"), bar.text) == ("bar unknown", "upside down")
@@ -76,7 +76,7 @@ def test_an_unknown_state_is_drawn_and_told() -> None:
 def test_tests_are_marked_in_order() -> None:
     timeline = Timeline()
     timeline.add_marker("first")
-    timeline.record("head", "running")
+    timeline.record_node_state("head", "running")
     timeline.add_marker("second")
     marks = bars(picture(timeline), "mark")
     assert [hint.partition(",")[0] for hint in hints(marks)] == ["first", "second"]
@@ -85,10 +85,10 @@ def test_tests_are_marked_in_order() -> None:
 
 def test_clearing_begins_anew() -> None:
     timeline = Timeline()
-    timeline.record("head", "running")
+    timeline.record_node_state("head", "running")
     timeline.add_marker("x")
     timeline.clear()
-    timeline.record("w1", "stopped")
+    timeline.record_node_state("w1", "stopped")
     root = picture(timeline)
     assert list(lanes(root)) == ["w1"]
     assert not bars(root, "mark")
@@ -114,7 +114,7 @@ def test_sights_from_many_threads_are_all_kept() -> None:
 
     def record(number: int) -> None:
         for state in range(50):
-            timeline.record(f"n{number}", str(state))
+            timeline.record_node_state(f"n{number}", str(state))
 
     threads = [threading.Thread(target=record, args=(number,)) for number in range(8)]
     for thread in threads:
@@ -134,16 +134,16 @@ def test_a_fault_has_the_limits_of_its_row_and_whether_it_failed(
     timeline = library.context.timeline
 
     def up(*_: object, **__: object) -> Lab:
-        timeline.record_fault_time_limits("late", noticed=3, repaired=4)
+        timeline.record_fault_time_limits("late", max_detection_seconds=3, max_repair_seconds=4)
         raise AssertionError("it was noticed after 9 s")
 
     monkeypatch.setattr(Lab, "up", up)
     for fault in ("in time", "late", "unasked"):
         events.append_fault_event(tmp_path, "inject", fault, "isolated", ("w1",))
-    timeline.record_fault_time_limits("in time", noticed=1, repaired=2)
+    timeline.record_fault_time_limits("in time", max_detection_seconds=1, max_repair_seconds=2)
     with pytest.raises(AssertionError, match="9 s"):
         library.run_keyword("bring_the_lab_up", [2])
-    recording = timeline.recording(begin=0, faults=tmp_path / "faults.jsonl")
+    recording = timeline.get_recording(start_time=0, fault_log_path=tmp_path / "faults.jsonl")
     assert {fault.id: fault.limits for fault in recording.faults} == {
         "in time": FaultTimeLimits(1, 2),
         "late": FaultTimeLimits(3, 4, failed=True),

@@ -58,8 +58,8 @@ def test_punctuation_of_a_chinese_input_method_is_read() -> None:
     assert Target.parse("head \uff0b worker-1") == "head + worker-1"
     assert Workload.parse("tasks\uff0cactors") == "tasks, actors"
     assert (
-        Moment.parse("log says \u201cDrain\u201d").log
-        == readers.parse_moment("日志出现\u2018Drain\u2019").log
+        Moment.parse("log says \u201cDrain\u201d").log_text
+        == readers.parse_moment("日志出现\u2018Drain\u2019").log_text
         == "Drain"
     )
     assert readers.parse_promise("至少回答 \uff19\uff19\uff05").percent == 99

@@ -14,7 +14,7 @@ from sage_cluster.context import ClusterContext
 from sage_cluster.on_node.http_get import http_get
 from sage_cluster.supervision.alerts import AlertDispatcher
 from sage_cluster.supervision.event_command import EventCommandRunner
-from sage_cluster.supervision.metrics import Metrics
+from sage_cluster.supervision.metrics import MetricsExporter
 from tests.support.ports import free_port
 from tests.support.waiting import wait_for
 
@@ -92,8 +92,8 @@ def test_a_command_that_hangs_is_killed_with_its_children_and_the_next_one_runs(
 
 
 def test_metrics_are_served_while_a_port_is_configured(context, leadership):
-    metrics, port = Metrics(context, leadership), free_port()
-    metrics.states = {"a": {"state": "lost"}, "b": {"state": "running"}}
+    metrics, port = MetricsExporter(context, leadership), free_port()
+    metrics.states_by_node = {"a": {"state": "lost"}, "b": {"state": "running"}}
     metrics(EVENT)
     metrics.serve(context.config.load().recovery.metrics_host, port)
     lines = http_get("127.0.0.1", port, "/metrics", 10).decode().splitlines()
@@ -112,7 +112,7 @@ def test_metrics_are_served_while_a_port_is_configured(context, leadership):
 
 
 def test_a_port_in_use_is_reported_once(context, leadership):
-    metrics = Metrics(context, leadership)
+    metrics = MetricsExporter(context, leadership)
     with socket.create_server(("127.0.0.1", 0)) as taken:
         for _ in range(2):
             metrics.serve(*taken.getsockname())

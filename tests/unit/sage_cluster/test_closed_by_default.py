@@ -86,7 +86,7 @@ def test_a_driver_is_told_where_the_token_is(tmp_path):
 
 def test_the_link_gives_the_token_to_its_first_visitor_only():
     login = OneTimeLogin("secret")
-    request = f"GET {login.path} HTTP/1.1\r\n\r\n".encode()
-    assert "secret" not in login.path
+    request = f"GET {login.url_path} HTTP/1.1\r\n\r\n".encode()
+    assert "secret" not in login.url_path
     assert login.handle_request(b"GET /login/guess HTTP/1.1\r\n\r\n") == b""
     assert [b"=secret;" in login.handle_request(request) for _ in range(2)] == [True, False]

@@ -398,7 +398,7 @@ def repair(cluster: ClusterManager, due: dict[str, RepairAction]) -> tuple[dict[
     """What became of the nodes, and the events of the journal."""
     context = ClusterContext.of(cluster.config)
     repairer = Repairer(context)
-    details = repairer.repair(due).details
+    details = repairer.repair(due).message_by_node
     assert cluster.operations.current() is None, "it has let the cluster go"
     events = [f"{event['event']} {event['node']}" for event in context.journal.last() if "node" in event]
     return details, events

@@ -43,7 +43,7 @@ def nodes(monkeypatch, witnesses):
         played.probe(node)
         try:
             stop_mark.check_not_stopped_since_request(
-                {**witnesses.spec(node), "version": agent._versions.get_start_request_version(node.name)}
+                {**witnesses.spec(node), "version": agent._request_version_source.get_start_request_version(node.name)}
             )
         except stop_mark.StoppedMeanwhileError as error:
             raise NodeError(str(error), where=node.name) from error
@@ -53,7 +53,7 @@ def nodes(monkeypatch, witnesses):
     def stop(agent, node, *, grace):
         played.probe(node)
         stop_mark.write_stop_marker(
-            {**witnesses.spec(node), "version": agent._versions.get_stop_request_version(node.name)}
+            {**witnesses.spec(node), "version": agent._request_version_source.get_stop_request_version(node.name)}
         )
         fingerprints.pop(node.name, None)
         return played.stop(node, grace=grace)
@@ -106,8 +106,8 @@ def leadership(manager):
 
 def later(monkeypatch, seconds):
     """Let the nodes' own clocks advance."""
-    now = record._get_uptime
-    monkeypatch.setattr(record, "_get_uptime", lambda: now() + seconds)
+    now = record._get_uptime_seconds
+    monkeypatch.setattr(record, "_get_uptime_seconds", lambda: now() + seconds)
 
 
 @pytest.mark.parametrize("skew_seconds", [0, -86400, 86400])
@@ -156,7 +156,7 @@ def test_a_stop_that_no_witness_heard_holds_on_the_node_that_it_reached(alice, b
     nodes.away |= {"head", "a", "b"}
     bob.stop_cluster()
     nodes.away.clear()
-    assert "an operator stopped this node" in repair(alice, "c").details["c"]
+    assert "an operator stopped this node" in repair(alice, "c").message_by_node["c"]
     assert "c" not in nodes.running
 
 

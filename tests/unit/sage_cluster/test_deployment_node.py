@@ -148,7 +148,7 @@ def test_a_release_that_cannot_be_removed_holds_up_no_deployment(
         node.store.remove_incomplete_files()
     assert [name[:4] for name in node.store.list_installed_releases()] == ["0002"]
     node.store.remove_incomplete_files()
-    assert len(list(node.store.releases.iterdir())) == 1
+    assert len(list(node.store.releases_dir.iterdir())) == 1
 
 
 def test_a_damaged_file_of_the_store_is_sent_again(node: Node, package: Make) -> None:
@@ -187,7 +187,7 @@ def test_the_last_releases_are_kept_with_what_they_need(node: Node, package: Mak
         for name in node.store.list_installed_releases()
         for _, digest, *_ in node.store.read_manifest(name)["files"]
     }
-    assert {path.name for path in node.store.blobs.iterdir()} == needed
+    assert {path.name for path in node.store.blobs_dir.iterdir()} == needed
 
 
 def test_a_release_in_use_is_kept_and_a_restart_is_required(node: Node, package: Make) -> None:

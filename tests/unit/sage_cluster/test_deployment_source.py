@@ -51,7 +51,7 @@ def test_the_files_are_those_that_git_would_take(tmp_path: Path) -> None:
     by_git = git(tmp_path, "ls-files", "-z", "--others", "--exclude-standard").split("\0")
     tree = read_source_tree(tmp_path)
     assert list(tree.files) == sorted(filter(None, by_git))
-    assert {one.path for one in tree.left_out if one.reason == GIT_IGNORED_REASON} == {
+    assert {one.path for one in tree.omitted_paths if one.reason == GIT_IGNORED_REASON} == {
         "excluded.py",
         "notes/bad.txt",
         "pkg/a.tmp",
@@ -89,7 +89,7 @@ def test_rules_of_the_repository_around_a_project_hold(tmp_path: Path) -> None:
 def test_secrets_caches_and_data_stay_even_where_git_does_not_ignore_them(tmp_path: Path, name: str) -> None:
     tree = read_source_tree(lay_out(tmp_path, {"setup.py": "", name: "x"}))
     assert tree.files == ("setup.py",)
-    (out,) = tree.left_out
+    (out,) = tree.omitted_paths
     assert name.startswith(out.path)
     assert out.reason == DENYLISTED_REASON
 
@@ -154,7 +154,9 @@ def test_a_private_key_is_known_by_its_content(tmp_path: Path) -> None:
     lay_out(tmp_path, {"setup.py": "", **{f"pkg/{name}": text for name, text in keys.items()}})
     tree = read_source_tree(tmp_path)
     assert tree.files == ("setup.py",)
-    assert {(one.path, one.reason) for one in tree.left_out} == {(f"pkg/{name}", PRIVATE_KEY_REASON) for name in keys}
+    assert {(one.path, one.reason) for one in tree.omitted_paths} == {
+        (f"pkg/{name}", PRIVATE_KEY_REASON) for name in keys
+    }
 
 
 def test_what_only_speaks_of_private_keys_goes(tmp_path: Path) -> None:
@@ -179,7 +181,7 @@ def test_links_out_of_the_tree_stay(tmp_path: Path) -> None:
     (root / "there").symlink_to(tmp_path)
     tree = read_source_tree(root)
     assert tree.files == ("in.py", "pkg/a.py", "setup.py")
-    assert {(one.path, one.reason) for one in tree.left_out} == {
+    assert {(one.path, one.reason) for one in tree.omitted_paths} == {
         ("out.py", EXTERNAL_LINK_REASON),
         ("there", EXTERNAL_LINK_REASON),
     }
@@ -198,7 +200,7 @@ def test_a_link_carries_no_secret_of_the_tree_by_another_name(tmp_path: Path, se
     (tmp_path / "pkg/none.txt").symlink_to("nowhere")
     tree = read_source_tree(tmp_path, ["*.bin"])
     assert tree.files == (".gitignore", "pkg/a.py", "setup.py")
-    links = {one.path: one.reason for one in tree.left_out if one.path.startswith("pkg/") and one.path != secret}
+    links = {one.path: one.reason for one in tree.omitted_paths if one.path.startswith("pkg/") and one.path != secret}
     assert links.keys() == {"pkg/settings.txt", "pkg/again.txt", "pkg/none.txt"}
     assert set(links.values()) <= {EXTERNAL_LINK_REASON, PRIVATE_KEY_REASON}
 
@@ -221,7 +223,7 @@ def test_a_directory_that_cannot_be_read_is_left_out(tmp_path: Path, monkeypatch
     monkeypatch.setattr(os, "access", lambda path, _mode: not str(path).endswith("postgres"))  # root may read all
     tree = read_source_tree(tmp_path)
     assert tree.files == ("setup.py",)
-    assert [(one.path, one.reason) for one in tree.left_out] == [("postgres/", UNREADABLE_REASON)]
+    assert [(one.path, one.reason) for one in tree.omitted_paths] == [("postgres/", UNREADABLE_REASON)]
 
 
 def test_the_copy_has_the_packaged_files_and_nothing_else(tmp_path: Path) -> None:
@@ -242,14 +244,14 @@ def test_tokens_and_environment_files_are_known_by_their_names(tmp_path: Path) -
     others = "env.yaml env.example env.py dev-env.yml token_ids.json added_tokens.json api_token.py compat.txt"
     lay_out(tmp_path, dict.fromkeys(["setup.py", *secrets.split(), *others.split()], "x"))
     tree = read_source_tree(tmp_path)
-    assert {one.path for one in tree.left_out if one.reason == DENYLISTED_REASON} == set(secrets.split())
+    assert {one.path for one in tree.omitted_paths if one.reason == DENYLISTED_REASON} == set(secrets.split())
 
 
 def test_an_access_token_is_known_by_its_content(tmp_path: Path) -> None:
     token = "hf_" + string.ascii_letters[:34]
     files = {"notes.txt": token, "run.sh": f"export HF={token}\n", "asked.txt": token, "sample.txt": "hf_" + "x" * 34}
     tree = read_source_tree(lay_out(tmp_path, {"setup.py": "", **files}), ["!asked.txt"])
-    assert {(one.path, one.reason) for one in tree.left_out} == {
+    assert {(one.path, one.reason) for one in tree.omitted_paths} == {
         ("notes.txt", ACCESS_TOKEN_REASON),
         ("run.sh", ACCESS_TOKEN_REASON),
     }

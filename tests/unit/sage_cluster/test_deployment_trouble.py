@@ -96,7 +96,7 @@ def test_a_cut_transfer_goes_on_where_it_ended(node: Node, package: Make) -> Non
         node.deploy(package("hello", **extra))
     assert node.pool.dropped == [node.node.target]
     assert node.store.get_current_release() == ""
-    assert len(list(node.store.blobs.iterdir())) == 4, "what arrived whole is kept, and no more"
+    assert len(list(node.store.blobs_dir.iterdir())) == 4, "what arrived whole is kept, and no more"
     node.pool.spoil = lambda data: data
     whole = package("hello", **extra)
     answer = node.deploy(whole)
@@ -106,9 +106,9 @@ def test_a_cut_transfer_goes_on_where_it_ended(node: Node, package: Make) -> Non
 
 def test_a_half_made_release_of_a_killed_deployment_is_removed(node: Node, package: Make) -> None:
     node.deploy(package("hello"))
-    half = node.store.releases / "0002-half/site"
+    half = node.store.releases_dir / "0002-half/site"
     half.mkdir(parents=True)
-    half_blob = node.store.blobs / f".{'0' * 64}"
+    half_blob = node.store.blobs_dir / f".{'0' * 64}"
     half_blob.write_bytes(b"x")
     node.deploy(package("goodbye"))
     assert not half.exists()
@@ -121,16 +121,16 @@ def test_a_half_made_release_of_a_killed_deployment_is_removed(node: Node, packa
 )
 def test_what_is_no_release_breaks_no_deployment_and_stays(node: Node, package: Make, stray: str) -> None:
     node.deploy(package("hello"))
-    for place in (node.store.releases, node.store.blobs):
+    for place in (node.store.releases_dir, node.store.blobs_dir):
         (place / stray).parent.mkdir(exist_ok=True)
         (place / stray).write_text("somebody's")
-    (node.store.blobs / "a directory").mkdir()
+    (node.store.blobs_dir / "a directory").mkdir()
     node.deploy(package("goodbye"), keep=1)
     assert node.greeting() == "goodbye"
     node.deploy(package("hello"), keep=2)
     node.nodes.rollback(node.node, 60.0, "")
     assert node.greeting() == "goodbye"
-    for place in (node.store.releases, node.store.blobs):
+    for place in (node.store.releases_dir, node.store.blobs_dir):
         assert (place / stray).read_text() == "somebody's"
 
 

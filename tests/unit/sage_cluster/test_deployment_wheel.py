@@ -134,8 +134,8 @@ def test_a_nodes_own_file_does_not_change_the_name(tmp_path: Path) -> None:
 def test_a_large_local_file_is_read_when_it_is_sent(tmp_path: Path) -> None:
     source, data = tmp_path / "model", b"weights" * 100_000
     source.write_bytes(data)
-    file = PackageFile.read("site/model", source)
-    assert file == PackageFile.of("site/model", data)
+    file = PackageFile.from_file("site/model", source)
+    assert file == PackageFile.from_bytes("site/model", data)
     assert b"".join(file.iter_chunks()) == data
     for change in (lambda: source.write_bytes(data[:-1]), source.unlink):
         change()

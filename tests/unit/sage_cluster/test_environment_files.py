@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from sage_cluster.config.schema import Config, DeployConfig
-from sage_cluster.environment.lock import EnvironmentLock, Platform
+from sage_cluster.environment.lock import EnvironmentLockfile, Platform
 from sage_cluster.environment.node import NodeEnvironment
 from sage_cluster.environment.packages import PackageCache, compute_file_digest
 from sage_cluster.errors import DeploymentError, NodeError
@@ -57,7 +57,9 @@ def test_pruning_spares_the_previous_one_another_nodes_and_one_in_use(tmp_path):
 
 def test_a_package_with_another_digest_is_refused(tmp_path):
     (tmp_path / "micromamba-2-0.conda").write_text("altered")
-    lock = EnvironmentLock(python="3.12.1", ray="2.61.0", conda={"linux-64/micromamba-2-0.conda": "0" * 64}, wheels={})
+    lock = EnvironmentLockfile(
+        python="3.12.1", ray="2.61.0", conda={"linux-64/micromamba-2-0.conda": "0" * 64}, wheels={}
+    )
     with pytest.raises(DeploymentError, match="locked SHA-256"):
         PackageCache(DeployConfig(cache=f"{tmp_path}/cache", wheels=str(tmp_path)), print).fetch_files(
             lock, Platform("x86_64", 28)
@@ -68,7 +70,7 @@ def test_a_package_with_another_digest_is_refused(tmp_path):
 @pytest.mark.parametrize("name", ["../a.conda", "noarch/../a.conda", "https://example.org/a.conda", "noarch/-a.conda"])
 def test_a_lock_from_a_node_names_only_files_of_the_channel(name):
     with pytest.raises(ValueError, match="pattern"):
-        EnvironmentLock(python="3.12.1", ray="2.61.0", conda={name: "0" * 64}, wheels={})
+        EnvironmentLockfile(python="3.12.1", ray="2.61.0", conda={name: "0" * 64}, wheels={})
 
 
 def test_a_directory_with_a_quote_is_refused_before_anything_is_sent(tmp_path):

@@ -5,7 +5,7 @@ from itertools import count
 
 import pytest
 
-from sage_cluster.environment.lock import EnvironmentLock
+from sage_cluster.environment.lock import EnvironmentLockfile
 from sage_cluster.environment.node import NodeEnvironment
 from sage_cluster.environment.packages import PackageCache
 from sage_cluster.errors import ConfigError
@@ -26,7 +26,7 @@ class Nodes(simulated_cluster.SimulatedCluster):
 
         def lock(_, python, ray, __):
             python, ray = (one if one.count(".") == 2 else f"{one}.{next(patches)}" for one in (python, ray))
-            return EnvironmentLock(python=python, ray=ray, conda={}, wheels={})
+            return EnvironmentLockfile(python=python, ray=ray, conda={}, wheels={})
 
         def run(environment, function, *_, **__):
             node, name = environment._node.name, environment._name
@@ -42,9 +42,9 @@ class Nodes(simulated_cluster.SimulatedCluster):
                 self.started[spec["name"]] = name
             return answer
 
-        monkeypatch.setattr(PackageCache, "resolve_lock_file", lock)
+        monkeypatch.setattr(PackageCache, "resolve_lockfile", lock)
         monkeypatch.setattr(PackageCache, "fetch_files", lambda *_: {})
-        monkeypatch.setattr(NodeEnvironment, "_run", run)
+        monkeypatch.setattr(NodeEnvironment, "_run_script_function", run)
         monkeypatch.setattr(simulated_cluster._Node, "start", start_in_environment)
 
     def release(self):

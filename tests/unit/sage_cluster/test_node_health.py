@@ -14,7 +14,7 @@ from sage_cluster.supervision.health import (
     NodeRecord,
     RepairAction,
     assess_health,
-    compute_backoff,
+    compute_backoff_seconds,
 )
 
 SETTINGS = RecoveryConfig(suspect_after=2.5, silent_after=4.0, hung_after=2.0)
@@ -213,7 +213,7 @@ def test_the_end_of_a_process_is_noticed_right_after_a_persons_start_of_what_ran
 def test_the_back_off_doubles_up_to_its_limit_and_is_never_the_same() -> None:
     settings = RecoveryConfig(backoff=2.0, backoff_limit=10.0)
     for attempt, middle in ((1, 2.0), (2, 4.0), (3, 8.0), (4, 10.0), (9, 10.0)):
-        delays = {compute_backoff(attempt, settings) for _ in range(50)}
+        delays = {compute_backoff_seconds(attempt, settings) for _ in range(50)}
         assert 0.5 * middle <= min(delays) < max(delays) <= 1.5 * middle
 
 

@@ -100,7 +100,7 @@ def test_every_node_gets_its_result_and_its_phases_are_reported(tmp_path: Path) 
         return {"node_id": node.name}
 
     results = run_on_nodes(
-        context(tmp_path, reports), NODES[:3], work, running_phase="starting", success_phase="running", limit=2
+        context(tmp_path, reports), NODES[:3], work, running_phase="starting", success_phase="running", max_parallel=2
     )
     assert [(r.name, r.success, r.phase) for r in results] == [
         ("w0", True, "running"),
@@ -117,7 +117,9 @@ def test_a_defect_of_the_program_fails_its_node_and_no_other(tmp_path: Path) -> 
     def work(node: RayNode) -> dict[str, Any]:
         return {"x": 1 // (node.name != "w0")}
 
-    failed, good = run_on_nodes(context(tmp_path), NODES[:2], work, running_phase="a", success_phase="b", limit=1)
+    failed, good = run_on_nodes(
+        context(tmp_path), NODES[:2], work, running_phase="a", success_phase="b", max_parallel=1
+    )
     assert (failed.success, failed.phase, good.details) == (False, "a", {"x": 1})
     assert failed.error.startswith("w0: unexpected ZeroDivisionError: ")
 
@@ -130,7 +132,7 @@ def test_time_is_taken_per_node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
         now[0] += 5.0 if node.name == "w0" else 0.0
         return {}
 
-    slow, fast = run_on_nodes(context(tmp_path), NODES[:2], work, running_phase="a", success_phase="b", limit=1)
+    slow, fast = run_on_nodes(context(tmp_path), NODES[:2], work, running_phase="a", success_phase="b", max_parallel=1)
     assert (slow.elapsed, fast.elapsed) == (5.0, 0.0)
 
 

@@ -118,7 +118,7 @@ def test_another_user_can_neither_be_in_the_way_nor_be_ended(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, age: int
 ) -> None:
     """Whatever name the process of another user takes, and whichever of the two is the newer one."""
-    mark = lock_module._make_lock_name(str(tmp_path))
+    mark = lock_module._make_lock_process_name(str(tmp_path))
     words = ["sh", "-c", f"printf {mark} > /proc/self/comm; printf {mark} > /proc/$$/comm; echo; read _"]
     with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, user=NOBODY) as foreign:
         assert foreign.stdout

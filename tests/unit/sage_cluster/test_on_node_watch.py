@@ -88,7 +88,7 @@ def watch_of(pid: int, program: str, temp_dir: Path) -> RayProcessMonitor:
     spec: Any = {"temp_dir": str(temp_dir), "role": "head", "dashboard": True}
     made, found = RayProcessMonitor(spec), read_process_stat(pid)
     assert found
-    made._known[0] = Process(found, (program,), str(temp_dir))
+    made._watched_processes[0] = Process(found, (program,), str(temp_dir))
     return made
 
 
@@ -130,7 +130,7 @@ def test_a_dashboard_whose_command_was_written_in_part_ends_no_watch(tmp_path: P
 def add_dashboard(watching: RayProcessMonitor, *options: str) -> None:
     found = read_process_stat(os.getpid())
     assert found
-    watching._known[1] = Process(found, ("python", "/ray/dashboard/dashboard.py", *options), "/none")
+    watching._watched_processes[1] = Process(found, ("python", "/ray/dashboard/dashboard.py", *options), "/none")
 
 
 def test_ray_is_queried_only_while_a_dashboard_answers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -156,6 +156,6 @@ def test_of_a_ray_that_cannot_be_queried_no_old_view_is_kept(tmp_path: Path, mon
     monkeypatch.setattr(watch_module, "query_ray_nodes", query)
     watching = watch_of(os.getpid(), "gcs_server", tmp_path)
     add_dashboard(watching)
-    watching._nodes = []
+    watching._ray_nodes = []
     watching._refresh_health_and_nodes()
     assert watching._build_heartbeat()["nodes"] is None

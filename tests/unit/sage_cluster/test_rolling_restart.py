@@ -68,7 +68,7 @@ def roll(cluster: Cluster, tmp_path: Path, needed: list[str] | None = None) -> d
     config.path.write_text("workers_ssh_hosts: a,b,c\n")
     context = ClusterContext.of(config, lambda *_: None)
     rolling = RollingRestart(context)
-    rolling._steps = cast("WorkerSteps", cluster)
+    rolling._worker_steps = cast("WorkerSteps", cluster)
     results = rolling.run(get_worker_nodes(config.load()), NAMES if needed is None else needed)
     assert [result.name for result in results] == NAMES
     events = context.journal.last()

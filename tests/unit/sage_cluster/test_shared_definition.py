@@ -55,7 +55,7 @@ def edit(operator, key, value):
 
 
 def repair(operator, name):
-    return Repairer(ClusterContext.of(operator.config)).repair({name: RepairAction.START}).details[name]
+    return Repairer(ClusterContext.of(operator.config)).repair({name: RepairAction.START}).message_by_node[name]
 
 
 def setting(cluster, key, node="a"):

@@ -72,13 +72,13 @@ def test_who_is_refused_a_session_waits_for_one_to_end(
     """Where no other runs, waiting would not help."""
 
     def run(*_: object) -> str:
-        if connection._sessions._running > 1:
+        if connection._session_limiter._open_session_count > 1:
             raise _SessionRefusedError("full")
         return "done"
 
     monkeypatch.setattr(connection, "_run", run)
-    assert connection._sessions.acquire(0)
-    threading.Timer(0.2, connection._sessions.release).start()
+    assert connection._session_limiter.acquire(0)
+    threading.Timer(0.2, connection._session_limiter.release).start()
     assert str(connection.run(["true"], timeout=10)) == "done"
     refusals = [_SessionRefusedError("the one that ended is not closed there yet")]
 

@@ -22,7 +22,7 @@ from tests.support.projects import lay_out
 class Client:
     arguments = None
 
-    def upload(self, archive):
+    def upload_archive(self, archive):
         return zipfile.ZipFile(io.BytesIO(archive.data)).namelist()[:-1]
 
     def run_ray_job_command(self, _, *arguments):

@@ -266,9 +266,9 @@ def test_who_waited_for_an_operation_goes_before_a_repair(running: Running, monk
     monkeypatch.setattr(supervisor, "_is_operator_command_running", lambda: next(busy))
     monkeypatch.setattr(supervisor, "_sync_watchers", lambda: None)
     monkeypatch.setattr(supervisor, "_assess_nodes", lambda *_: judged.append("all"))
-    supervisor._rest = Deadline(0)
+    supervisor._next_full_assessment = Deadline(0)
     for expected in ([], [], ["all"]):
-        supervisor._tick()
+        supervisor._run_cycle()
         assert judged == expected
 
 
@@ -317,14 +317,14 @@ def test_a_dead_head_does_not_wait_for_the_repair_of_a_worker(running: Running) 
 def test_a_repair_that_gave_way_adds_no_attempt_to_those_that_a_person_forgave(running: Running) -> None:
     supervisor = running.supervisor
     supervisor._apply_repair_outcome({"w1": RepairAction.START}, RepairOutcome(is_deferred=True), supervisor._settings)
-    assert supervisor._records["w1"].attempts == 0
+    assert supervisor._records_by_node["w1"].attempts == 0
 
 
 def test_the_next_repair_is_due_some_time_after_the_end_of_the_last_one(running: Running) -> None:
     supervisor = running.supervisor
     settings = supervisor._settings.model_copy(update={"backoff": 50.0})
     supervisor._apply_repair_outcome({"w1": RepairAction.START}, RepairOutcome({"w1": "no room"}), settings)
-    assert supervisor._records["w1"].next_repair_time > time.monotonic()
+    assert supervisor._records_by_node["w1"].next_repair_time > time.monotonic()
 
 
 def test_a_watch_that_fails_in_an_unforeseen_way_stands_in_the_journal_once(running: Running) -> None:
@@ -536,7 +536,7 @@ def test_a_repaired_node_does_not_wait_for_the_next_assessment_of_all_nodes(runn
     wait_for(running.supervisor._components.may_repair)
     monkeypatch.setattr(supervisor_module, "ASSESSMENT_PAUSE_CPU_TIME_MULTIPLIER", 1e12)
     monkeypatch.setattr(supervisor_module, "MAX_ASSESSMENT_PAUSE_SECONDS", 3600)
-    wait_for(lambda: running.supervisor._rest.remaining_seconds() > 600)
+    wait_for(lambda: running.supervisor._next_full_assessment.remaining_seconds() > 600)
     Watcher.says["w1"] = {"ended": "raylet"}
     wait_for(lambda: (running.views["w1"]["tried"], running.states()["w1"]), (["start: started"], "running"))
 
@@ -546,7 +546,7 @@ def test_judging_that_took_long_delays_the_next_by_a_second_at_most(
 ) -> None:
     monkeypatch.setattr(time, "thread_time", time.monotonic)
     monkeypatch.setattr(supervisor_module, "ASSESSMENT_PAUSE_CPU_TIME_MULTIPLIER", 1e9)
-    wait_for(lambda: running.supervisor._rest.remaining_seconds() > supervisor_module.TICK_SECONDS)
+    wait_for(lambda: running.supervisor._next_full_assessment.remaining_seconds() > supervisor_module.TICK_SECONDS)
     Watcher.says["w1"] = {"contact_error": "away"}
     wait_for(lambda: running.states()["w1"], "lost")
 

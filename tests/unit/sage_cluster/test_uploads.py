@@ -28,7 +28,7 @@ def test_a_home_directory_keeps_its_secrets(tmp_path, monkeypatch):
     config = ConfigManager(lay_out(tmp_path, files) / "c.yaml")
     archive = pack_archive(tmp_path, config)
     assert names(archive) == set(read_source_tree(tmp_path, config=config).files) == {"job.py"}
-    assert "copy.py, notes, t (contains a cluster's token)" in archive.left_out
+    assert "copy.py, notes, t (contains a cluster's token)" in archive.omission_summary
     assert not names(pack_archive(tmp_path / ".sage"))
 
 

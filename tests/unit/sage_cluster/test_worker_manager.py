@@ -77,7 +77,8 @@ def test_those_that_outlived_the_head_are_not_ended_while_it_does_not_answer(
 
     started = OperationResult("start head", (NodeResult("head", True, "running"),))
     monkeypatch.setattr(
-        "sage_cluster.steps.start.start_head", lambda *_: HeadStartResult(started, runs=True, is_new=True)
+        "sage_cluster.steps.start.start_head",
+        lambda *_: HeadStartResult(started, is_running=True, is_newly_started=True),
     )
     monkeypatch.setattr(RayNodes, "start", start)
     context.config.file.set("recovery.keep_workers", True)

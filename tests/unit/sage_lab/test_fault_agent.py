@@ -17,7 +17,7 @@ from sage_lab.faults.means import OnNodeInjector
 from sage_lab.faults.on_node import connection_probe, effect, main, observe
 from sage_lab.faults.on_node.protocol import EffectRequest
 
-EFFECTS = sorted({kind.means.effect for kind in catalogue() if isinstance(kind.means, OnNodeInjector)}, key=str)
+EFFECTS = sorted({kind.means.effect_class for kind in catalogue() if isinstance(kind.means, OnNodeInjector)}, key=str)
 PREFIX = f"{effect.__name__.rpartition('.')[0]}."
 
 

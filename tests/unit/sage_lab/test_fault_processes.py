@@ -24,7 +24,7 @@ from sage_lab.faults.on_node import processes
     ],
 )
 def test_a_role_is_known(role: str, words: list[str]) -> None:
-    assert [one for one in ("raylet", "gcs", "dashboard", "worker") if processes.has_role(one, words)] == [role]
+    assert [one for one in ("raylet", "gcs", "dashboard", "worker") if processes.has_ray_role(one, words)] == [role]
 
 
 @pytest.mark.parametrize(
@@ -41,7 +41,7 @@ def test_a_role_is_known(role: str, words: list[str]) -> None:
     ],
 )
 def test_who_only_mentions_a_role_has_none(words: list[str]) -> None:
-    assert not any(processes.has_role(role, words) for role in ("raylet", "gcs", "dashboard", "worker"))
+    assert not any(processes.has_ray_role(role, words) for role in ("raylet", "gcs", "dashboard", "worker"))
 
 
 def test_a_signal_reaches_that_very_process_only() -> None:
@@ -63,9 +63,9 @@ def test_ending_a_group_leaves_others() -> None:
     leader = subprocess.Popen(["sh", "-c", "sleep 60 & sleep 60"], start_new_session=True)
     try:
         start = processes.read_start_time(leader.pid)
-        assert not processes.kill_group(leader.pid, start + 1)
+        assert not processes.kill_process_group(leader.pid, start + 1)
         assert leader.poll() is None
-        assert processes.kill_group(leader.pid, start)
+        assert processes.kill_process_group(leader.pid, start)
         assert leader.wait(5) == -9
         assert processes.read_start_time(os.getpid())
     finally:

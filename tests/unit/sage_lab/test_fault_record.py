@@ -27,7 +27,7 @@ def test_a_record_comes_back_as_it_was_until_it_is_removed(tmp_path: Path) -> No
 def test_the_ledger_knows_a_fault_before_its_record_is_there(tmp_path: Path) -> None:
     record.write(tmp_path, ONE)
     path = record.get_record_path(tmp_path, "aa")
-    assert [(entry.kind, entry.target) for entry in Ledger(tmp_path).entries()] == [("fault", str(path))]
+    assert [(entry.kind, entry.target) for entry in Ledger(tmp_path).read_entries()] == [("fault", str(path))]
     path.unlink()
     assert record.read_all(tmp_path) == []
 

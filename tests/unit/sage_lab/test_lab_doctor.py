@@ -52,7 +52,7 @@ def test_full_machines_need_more_memory_than_containers() -> None:
 
 def test_a_missing_program_is_reported_with_its_package(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sage_lab.machine.commands.SYSTEM_PATH", "/nonexistent")
-    finding = container._check_program("runc", "runc")
+    finding = container._check_program_installed("runc", "runc")
     assert not finding.good
     assert finding.fix == "apt-get install runc"
 

@@ -28,7 +28,7 @@ def test_a_record_is_on_disk_when_it_returns(tmp_path: Path) -> None:
     ledger.record("mount", "/one")
     assert json.loads(ledger.path.read_text()) == {"kind": "mount", "target": "/one", "format_version": 3}
     ledger.record("network", "two")
-    assert Ledger(tmp_path).entries() == [LedgerEntry("mount", "/one"), LedgerEntry("network", "two")]
+    assert Ledger(tmp_path).read_entries() == [LedgerEntry("mount", "/one"), LedgerEntry("network", "two")]
 
 
 def test_undoing_a_ledger_loads_every_undo_and_using_a_lab_loads_no_faults(tmp_path: Path) -> None:
@@ -84,7 +84,7 @@ def test_what_stays_is_named_and_the_rest_is_undone_all_the_same(tmp_path: Path)
     with pytest.raises(SweepError, match=r"thing stuck: .*busy"):
         ledger.undo({"thing": any_thing(undo)})
     assert undone == ["last", "first"]
-    assert len(ledger.entries()) == 3
+    assert len(ledger.read_entries()) == 3
 
 
 def test_an_unknown_kind_is_not_passed_over(tmp_path: Path) -> None:
@@ -98,14 +98,14 @@ def test_a_last_line_cut_off_by_a_kill_is_left_out(tmp_path: Path) -> None:
     ledger.record("mount", "/one")
     with ledger.path.open("a") as file:
         file.write('{"kind": "mou')
-    assert ledger.entries() == [LedgerEntry("mount", "/one")]
+    assert ledger.read_entries() == [LedgerEntry("mount", "/one")]
 
 
 def test_any_other_broken_line_is_an_error_that_names_it(tmp_path: Path) -> None:
     ledger = Ledger(tmp_path)
     ledger.path.write_text('{"kind": "mount", "target": "/one"}\nrubbish\n')
     with pytest.raises(LedgerError, match=r"line 2 .*rubbish"):
-        ledger.entries()
+        ledger.read_entries()
 
 
 def test_no_ledger_is_nothing_to_undo(tmp_path: Path) -> None:
@@ -154,7 +154,7 @@ def test_what_a_killed_writer_began_does_not_spoil_the_next_line(tmp_path: Path)
     with ledger.path.open("a") as file:
         file.write('{"kind": "mou')
     ledger.record("mount", "/two")
-    assert ledger.entries() == [LedgerEntry("mount", "/one"), LedgerEntry("mount", "/two")]
+    assert ledger.read_entries() == [LedgerEntry("mount", "/one"), LedgerEntry("mount", "/two")]
 
 
 def test_a_full_disk_is_reported_and_leaves_no_half_line(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -167,7 +167,7 @@ def test_a_full_disk_is_reported_and_leaves_no_half_line(tmp_path: Path, monkeyp
             ledger.record("mount", "/two")
     assert ledger.path.read_text().endswith('/one", "format_version": 3}\n')
     ledger.record("mount", "/three")
-    assert ledger.entries() == [LedgerEntry("mount", "/one"), LedgerEntry("mount", "/three")]
+    assert ledger.read_entries() == [LedgerEntry("mount", "/one"), LedgerEntry("mount", "/three")]
 
 
 @pytest.mark.parametrize(
@@ -253,7 +253,7 @@ def test_a_target_that_a_lab_of_this_name_cannot_own_is_left_alone(tmp_path: Pat
     undoers = {**UNDO_HANDLERS, kind: UndoHandler(never, UNDO_HANDLERS[kind].is_owned_by_lab)}
     with pytest.raises(SweepError, match="a lab of this name cannot own that, it was left alone"):
         ledger.undo(undoers)
-    assert len(ledger.entries()) == 2, "the ledger stays with what was left"
+    assert len(ledger.read_entries()) == 2, "the ledger stays with what was left"
 
 
 def test_the_ledger_stays_with_what_could_not_be_removed(tmp_path: Path) -> None:
@@ -268,7 +268,7 @@ def test_the_ledger_stays_with_what_could_not_be_removed(tmp_path: Path) -> None
 
     with pytest.raises(SweepError, match="thing stuck"):
         ledger.undo({**UNDO_HANDLERS, "thing": any_thing(stuck)})
-    assert [entry.kind for entry in ledger.entries()] == ["directory", "thing"]
+    assert [entry.kind for entry in ledger.read_entries()] == ["directory", "thing"]
     assert ledger.undo({**UNDO_HANDLERS, "thing": any_thing(lambda _: True)})[-1] == f"directory {directory}"
     assert not directory.exists()
 

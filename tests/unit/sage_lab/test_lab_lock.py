@@ -39,11 +39,14 @@ def test_a_second_caller_learns_who_holds_it_and_a_dead_holder_does_not_block(tm
     try:
         assert holder.stdout is not None
         assert holder.stdout.readline() == "held\n"
-        with pytest.raises(LabBusyError, match=f"process {holder.pid} "), lock.hold_file_lock(path, deadline=0.1):
+        with (
+            pytest.raises(LabBusyError, match=f"process {holder.pid} "),
+            lock.hold_file_lock(path, timeout_seconds=0.1),
+        ):
             pass
     finally:
         holder.kill()
         holder.communicate()
     # The holder's command dies with it, and only then the lock is free.
-    with lock.hold_file_lock(path, deadline=10):
+    with lock.hold_file_lock(path, timeout_seconds=10):
         assert path.read_text() != f"{holder.pid}\n"

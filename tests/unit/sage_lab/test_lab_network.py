@@ -21,7 +21,7 @@ UP, DOWN = {"flags": ["UP"], "operstate": "UP"}, {"flags": [], "operstate": "DOW
 def laid(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> network.Network:
     monkeypatch.setattr(commands, "run", lambda *_, **__: DONE)
     monkeypatch.setattr(commands, "try_run", lambda *_, **__: DONE)
-    monkeypatch.setattr(network, "remove_network", lambda _: True)
+    monkeypatch.setattr(network, "remove_network_namespace", lambda _: True)
     return network.Network("t-lab", Ledger(tmp_path))
 
 

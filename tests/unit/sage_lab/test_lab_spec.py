@@ -28,9 +28,9 @@ TOPOLOGY = Topology.of()
 def spec() -> dict[str, Any]:
     return runc.build_oci_spec(
         TEMPLATE,
-        name="worker-1",
-        group="sage-lab/t-lab/worker-1",
-        network=Path("/run/netns/t-lab.worker-1"),
+        hostname="worker-1",
+        cgroup_name="sage-lab/t-lab/worker-1",
+        netns_path=Path("/run/netns/t-lab.worker-1"),
         topology=TOPOLOGY,
         shared_directories=[Path("/opt/environment")],
     )

@@ -58,7 +58,10 @@ def test_a_box_that_is_named_from_here_is_found_by_a_container_that_starts_elsew
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SAGE_BOX_DIRECTORY", "box")
     provider = UmlProvider("t-uml", tmp_path / "lab", Topology.of(workers=1))
-    assert (provider.kernel, provider.disk) == (tmp_path / "box" / "uml", tmp_path / "box" / "sage-lab.raw")
+    assert (provider.kernel_directory, provider.base_disk_path) == (
+        tmp_path / "box" / "uml",
+        tmp_path / "box" / "sage-lab.raw",
+    )
 
 
 def test_another_kernel_takes_the_place_of_that_of_the_box_with_the_modules_beside_it(
@@ -87,7 +90,7 @@ def test_a_program_that_is_no_kernel_is_refused_with_what_to_do(
 
 def test_a_kernel_that_hangs_does_not_boot(provider: UmlProvider, monkeypatch: pytest.MonkeyPatch) -> None:
     """So the doctor goes on, and 'sage-lab up --provider vm' takes other machines."""
-    provider.kernel.mkdir(parents=True)
+    provider.kernel_directory.mkdir(parents=True)
     monkeypatch.setenv("SAGE_UML_KERNEL", "/bin/true")
 
     def hang(*_: object, **__: object) -> None:
@@ -162,10 +165,12 @@ def test_a_user_s_kernel_has_the_same_container_without_runc_and_is_not_root_in_
     *begin, script = build_container_command(spec)
     assert begin[:2] == ["nsenter", f"--net={provider.network.bridge_namespace_path}"]
     for mount in spec["mounts"]:
-        assert f"{mount['source']} {provider.kernel}{mount['destination']} && " in script
+        assert f"{mount['source']} {provider.kernel_directory}{mount['destination']} && " in script
     words = shlex.split(script)
     program = words[words.index("exec") :]
-    assert {"--user", f"--map-user={spec['process']['user']['uid']}", f"--root={provider.kernel}"} < set(program)
+    assert {"--user", f"--map-user={spec['process']['user']['uid']}", f"--root={provider.kernel_directory}"} < set(
+        program
+    )
     assert program[-len(spec["process"]["args"]) :] == spec["process"]["args"]
 
 

@@ -18,8 +18,8 @@ def test_thawing_makes_up_for_the_lost_time(monkeypatch, state, steps):
         ran.append(argv[1])
         return SimpleNamespace(stdout="1000.0\n")
 
-    provider = SimpleNamespace(access=SimpleNamespace(get_connection=lambda *_: SimpleNamespace(run=run)))
+    provider = SimpleNamespace(connection_pool=SimpleNamespace(get_connection=lambda *_: SimpleNamespace(run=run)))
     provider.sync_clock_with_host = partial(VagrantProvider.sync_clock_with_host, provider)
-    domain = SimpleNamespace(state=lambda: state, thaw=lambda: None)
+    domain = SimpleNamespace(read_state=lambda: state, thaw=lambda: None)
     VirtualMachine.thaw(SimpleNamespace(provider=provider, domain=domain))
     assert [argument for argument in ran if argument.startswith("--set")] == steps

@@ -71,7 +71,7 @@ def test_ctrl_c_in_the_terminal_does_not_reach_vagrant_itself(programs: Path, tm
 def test_ctrl_c_ends_vagrant_and_is_passed_on(programs: Path, tmp_path: Path) -> None:
     player = replay(programs, "vagrant", [{"words": ["up"], "says": "==> head: Waiting\n", "seconds": 300}])
     vagrant = command(tmp_path)
-    vagrant.on_line = lambda line: os.kill(os.getpid(), signal.SIGINT) if line == "==> head: Waiting" else None
+    vagrant.on_output_line = lambda line: os.kill(os.getpid(), signal.SIGINT) if line == "==> head: Waiting" else None
     with pytest.raises(KeyboardInterrupt):
         vagrant.start_machines(["head"], timeout=60)
     with pytest.raises(ProcessLookupError):
@@ -121,7 +121,7 @@ def test_progress_is_reported_line_by_line_while_it_happens(programs: Path, tmp_
         provider._report_vagrant_progress(line, lines.append)
         first.set()
 
-    vagrant.on_line = receive
+    vagrant.on_output_line = receive
     work = threading.Thread(target=lambda: vagrant.start_machines(["head"], timeout=60))
     work.start()
     assert first.wait(20)

@@ -27,16 +27,16 @@ from tests.support.replayed import LEFT, Replayed, commands_of, virsh
 )
 def test_the_state_of_a_domain_is_one_of_the_lab_s(programs: Path, output: str, state: str) -> None:
     player = virsh(programs, ("domstate t-vm_head", output))
-    assert libvirt.Domain("t-vm", "head", "02:00:00:00:00:01").state() == state
+    assert libvirt.Domain("t-vm", "head", "02:00:00:00:00:01").read_state() == state
     assert commands_of(player) == ["domstate t-vm_head"]
 
 
 def test_a_domain_that_is_not_there_is_stopped_and_another_trouble_is_an_error(programs: Path) -> None:
     virsh(programs, ("domstate", "error: failed to get domain 't-vm_head'", 1))
-    assert libvirt.Domain("t-vm", "head", "x").state() == "stopped"
+    assert libvirt.Domain("t-vm", "head", "x").read_state() == "stopped"
     virsh(programs, ("domstate", "error: failed to connect to the hypervisor", 1))
     with pytest.raises(HostCommandError, match="failed to connect to the hypervisor"):
-        libvirt.Domain("t-vm", "head", "x").state()
+        libvirt.Domain("t-vm", "head", "x").read_state()
 
 
 def test_power_freeze_and_cable_are_asked_of_libvirt_once(programs: Path) -> None:

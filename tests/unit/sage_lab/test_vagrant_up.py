@@ -79,7 +79,9 @@ def up(project, programs, monkeypatch):
     monkeypatch.setattr(VmConnectionPool, "check_logins", lambda *_: None)
     monkeypatch.setattr(slowdown, "measure_slowdown", lambda *_: 1.0)
     monkeypatch.setattr(
-        VirtualMachine, "health", lambda node: NodeHealth.of(node, state=node.domain.state(), ssh=True, plugged=True)
+        VirtualMachine,
+        "health",
+        lambda node: NodeHealth.of(node, state=node.domain.read_state(), ssh=True, plugged=True),
     )
     return project
 

@@ -13,7 +13,7 @@ from sage_results.recording.verdict import Outcome
 from sage_results.report.__main__ import main
 from sage_results.report.comparison import format_comparison_table
 from sage_results.report.markdown import escape_markdown
-from sage_results.report.summary import FinishedTest, format_as_markdown, format_github_annotations
+from sage_results.report.summary import FinishedTest, format_github_annotations, format_results_as_markdown
 from tests.support.pages import Page
 
 MARKUP = (
@@ -40,7 +40,7 @@ def failed(name: str = "Shop", message: str = "no", place: str = "") -> Finished
 
 @pytest.mark.parametrize("text", MARKUP)
 def test_the_summary_shows_suite_test_and_message_literally(text: str) -> None:
-    page = rendered(format_as_markdown([failed(text, text)], text))
+    page = rendered(format_results_as_markdown([failed(text, text)], text))
     assert page.tags == {"h2", "p", *TABLE}
     assert page.text.startswith(f"{text}: failed")
     assert page.rows[1] == [text, "failed", "1", text]
@@ -55,7 +55,7 @@ def test_a_comparison_shows_run_test_and_message_literally(text: str) -> None:
 
 
 def test_a_title_is_one_line_without_colours() -> None:
-    assert format_as_markdown([failed()], "\x1b[31mShop\x1b[0m\n# more").startswith("## Shop # more: failed\n")
+    assert format_results_as_markdown([failed()], "\x1b[31mShop\x1b[0m\n# more").startswith("## Shop # more: failed\n")
 
 
 def test_githubs_own_markup_is_escaped_and_ordinary_text_is_not() -> None:

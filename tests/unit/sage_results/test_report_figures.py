@@ -12,7 +12,7 @@ from benchmarks.reliability_tables import TIME_BUDGET_BY_FAULT
 
 from sage_lab.faults import catalogue
 from sage_results.recording.events import read_events
-from sage_results.recording.figures import BudgetVerdict, Figures, NodeTimings, measure
+from sage_results.recording.figures import BudgetVerdict, FaultTimings, NodeTimings, measure_fault_timings
 from sage_results.recording.recording import Fault, FaultTimeLimits, Observation, Recording, build_recording
 from sage_results.report import wording
 
@@ -50,8 +50,8 @@ def recorded(
     )
 
 
-def only(recording: Recording) -> Figures:
-    (figures,) = measure(recording)
+def only(recording: Recording) -> FaultTimings:
+    (figures,) = measure_fault_timings(recording)
     return figures
 
 
@@ -170,7 +170,7 @@ def test_the_next_fault_on_the_target_ends_what_belongs_to_the_first(tmp_path: P
         event(130, "repaired", node="w1"),
     ]
     both = [*fault(100, "isolated", "w1", ident="a"), *fault(120, "isolated", "w1", ident="b")]
-    first, second = measure(recorded(tmp_path, journal, both))
+    first, second = measure_fault_timings(recorded(tmp_path, journal, both))
     assert (first.number, first.noticed, first.repaired, first.watched) == (1, 1, 5, 20)
     assert (second.number, second.noticed, second.repaired, second.watched) == (2, 2, 10, 80)
 
@@ -207,9 +207,11 @@ def test_budgets_of_a_row_that_failed(
     seconds: float | None, budget: float, watched: float, kept: BudgetVerdict
 ) -> None:
     fault = Fault("f", "frozen", ("w1",), 0.0, limits=FaultTimeLimits(budget, budget, failed=True))
-    assert Figures(1, fault, watched, {"w1": NodeTimings(noticed=seconds)}).noticed_kept is kept
+    assert FaultTimings(1, fault, watched, {"w1": NodeTimings(noticed=seconds)}).noticed_kept is kept
     unasked = replace(fault, limits=None)
-    assert Figures(1, unasked, watched, {"w1": NodeTimings(noticed=seconds)}).noticed_kept is BudgetVerdict.NO_BUDGET
+    assert (
+        FaultTimings(1, unasked, watched, {"w1": NodeTimings(noticed=seconds)}).noticed_kept is BudgetVerdict.NO_BUDGET
+    )
 
 
 def test_every_budget_is_for_a_fault_that_exists() -> None:
@@ -266,7 +268,7 @@ def test_missing_files_are_no_events(tmp_path: Path) -> None:
 
 
 def test_without_a_supervisor_the_time_is_that_at_which_the_test_found_the_node_running() -> None:
-    def figures(*seen: Observation, failed: bool = False) -> Figures:
+    def figures(*seen: Observation, failed: bool = False) -> FaultTimings:
         killed = Fault("f", "raylet killed", ("w1",), 100, 100.5, 101, limits=FaultTimeLimits(None, 30, failed))
         return only(Recording(90, 140, observations=(Observation("w1", "running", 90), *seen), faults=(killed,)))
 

@@ -67,7 +67,7 @@ def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
     watcher = LabStatusCollector(lab)
     watcher.start()
     watcher.stop()
-    return {**watcher.snapshot(), "faults": [FROZEN]}
+    return {**watcher.take_snapshot(), "faults": [FROZEN]}
 
 
 @pytest.fixture
@@ -104,8 +104,8 @@ def test_a_lab_that_does_not_answer_is_reported(tmp_path: Path) -> None:
     watcher = LabStatusCollector(lab)
     watcher.start()
     watcher.stop()
-    assert watcher.snapshot()["problem"] == "no such lab any more"
-    assert watcher.snapshot()["run"] == {}
+    assert watcher.take_snapshot()["problem"] == "no such lab any more"
+    assert watcher.take_snapshot()["run"] == {}
 
 
 def test_a_run_whose_process_is_no_more_was_killed(tmp_path: Path) -> None:
@@ -113,14 +113,14 @@ def test_a_run_whose_process_is_no_more_was_killed(tmp_path: Path) -> None:
     seen = {}
     for began in (me()["began"], me()["began"] - 100):
         (tmp_path / PROGRESS_FILE_NAME).write_text(json.dumps({**SO_FAR, **me(), "began": began}))
-        seen[began] = watcher.snapshot()["run"]["killed"]
+        seen[began] = watcher.take_snapshot()["run"]["killed"]
     assert list(seen.values()) == [False, True]
 
 
 def test_an_operation_that_was_interrupted_is_reported_as_a_sentence(tmp_path: Path) -> None:
     lab = lab_in(tmp_path)
     Journal(lab.config_path).record("interrupted", operation="start cluster", reason="its process is gone")
-    (event,) = LabStatusCollector(lab).snapshot()["events"]
+    (event,) = LabStatusCollector(lab).take_snapshot()["events"]
     assert event["text"] == "start cluster was interrupted: its process is gone"
 
 
@@ -129,9 +129,9 @@ def test_of_a_lab_that_was_taken_down_the_last_is_kept(tmp_path: Path) -> None:
     directory.mkdir()
     (directory / PROGRESS_FILE_NAME).write_text(json.dumps({"suite": "Failure", **SO_FAR, **me()}))
     watcher = LabStatusCollector(lab_in(directory))
-    watcher.snapshot()
+    watcher.take_snapshot()
     shutil.rmtree(directory)
-    state = watcher.snapshot()
+    state = watcher.take_snapshot()
     assert state["problem"].startswith("The lab was taken down.")
     assert (state["run"]["suite"], state["run"]["ended"], state["faults"]) == ("Failure", True, [])
 

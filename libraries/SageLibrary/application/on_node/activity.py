@@ -24,11 +24,11 @@ BOOT_ID_PATH = Path("/proc/sys/kernel/random/boot_id")
 
 def find_busy_ray_processes(ignore_pattern: str) -> dict[str, str]:
     titles_by_pid = {}
-    for name in filter(str.isdigit, os.listdir("/proc")):  # noqa: PTH208 - this loop runs 20 times a second
-        with suppress(OSError), open(f"/proc/{name}/cmdline", "rb", buffering=0) as file:  # noqa: PTH123 - as above
+    for pid in filter(str.isdigit, os.listdir("/proc")):  # noqa: PTH208 - this loop runs 20 times a second
+        with suppress(OSError), open(f"/proc/{pid}/cmdline", "rb", buffering=0) as file:  # noqa: PTH123 - as above
             title = file.read(1000).decode(errors="replace")
             if title.startswith("ray::") and not re.match(ignore_pattern, title[len("ray::") :]):
-                titles_by_pid[name] = title[len("ray::") :].partition("\0")[0].strip()
+                titles_by_pid[pid] = title[len("ray::") :].partition("\0")[0].strip()
     return titles_by_pid
 
 

@@ -43,11 +43,11 @@ class GcsReader:
         )
         self._tables = raylet.GlobalStateAccessor(options)
         self._tables.connect()
-        self._jobs: set[bytes] = set()
+        self._job_ids: set[bytes] = set()
 
     def refresh_job_ids(self) -> None:
         rows = self._tables.get_job_table(skip_submission_job_info_field=True, skip_is_running_tasks_field=True)
-        self._jobs = {
+        self._job_ids = {
             job.job_id for job in self._parse_rows("JobTableData", rows) if job.start_time >= self._min_start_ms
         }
 
@@ -121,19 +121,22 @@ class GcsReader:
     def _list_actors(self, state: str | None) -> list[Any]:
         actors = self._parse_rows("ActorTableData", self._tables.get_actor_table(None, state))
         return [
-            actor for actor in actors if actor.job_id in self._jobs and not self._ignore_pattern.match(actor.class_name)
+            actor
+            for actor in actors
+            if actor.job_id in self._job_ids and not self._ignore_pattern.match(actor.class_name)
         ]
 
     def _list_placement_groups(self, state: str) -> list[Any]:
         groups = self._parse_rows("PlacementGroupTableData", self._tables.get_placement_group_table())
-        application_groups = (group for group in groups if group.creator_job_id in self._jobs)
+        application_groups = (group for group in groups if group.creator_job_id in self._job_ids)
         return [group for group in application_groups if group.PlacementGroupState.Name(group.state) == state]
 
     def _list_tasks(self) -> list[Any]:
         """Return the most recent attempt of each of the application's tasks."""
         events = self._parse_rows("TaskEvents", self._tables.get_task_events())
         attempts = sorted(
-            (attempt for attempt in events if attempt.job_id in self._jobs), key=lambda attempt: attempt.attempt_number
+            (attempt for attempt in events if attempt.job_id in self._job_ids),
+            key=lambda attempt: attempt.attempt_number,
         )
         return [
             task

@@ -54,18 +54,18 @@ def extract_archive(archive: str) -> Path:
     return directory
 
 
-def exec_application_command(request: dict[str, Any]) -> None:
-    directory = extract_archive(request["archive"])
+def exec_application_command(launch_settings: dict[str, Any]) -> None:
+    directory = extract_archive(launch_settings["archive"])
     Path("work").symlink_to(directory)
-    if request["shared"]:
-        shutil.rmtree(request["shared"], ignore_errors=True)
-        Path(request["shared"]).mkdir()
-    runtime_env = {"working_dir": Path(request["archive"]).as_uri(), "env_vars": request["environment"]}
-    raylet_environ = read_raylet_environment(request["ray_directory"])
-    environ = {**os.environ, **raylet_environ, **request["environment"]}
+    if launch_settings["shared"]:
+        shutil.rmtree(launch_settings["shared"], ignore_errors=True)
+        Path(launch_settings["shared"]).mkdir()
+    runtime_env = {"working_dir": Path(launch_settings["archive"]).as_uri(), "env_vars": launch_settings["environment"]}
+    raylet_environ = read_raylet_environment(launch_settings["ray_directory"])
+    environ = {**os.environ, **raylet_environ, **launch_settings["environment"]}
     environ["PATH"] = f"{Path(sys.executable).parent}:{environ.get('PATH', '')}"
     application_paths = [
-        str(directory / entry) for entry in request["environment"].get("PYTHONPATH", "").split(":") if entry
+        str(directory / entry) for entry in launch_settings["environment"].get("PYTHONPATH", "").split(":") if entry
     ]
     environ["PYTHONPATH"] = ":".join(
         filter(None, (str(directory), *application_paths, raylet_environ.get("PYTHONPATH"), str(Path.cwd())))
@@ -76,7 +76,7 @@ def exec_application_command(request: dict[str, Any]) -> None:
     environ["RAY_OVERRIDE_JOB_RUNTIME_ENV"] = "1"
     os.chdir(directory)
     shell = shutil.which("bash") or "/bin/sh"
-    os.execve(shell, [shell, "-c", request["command"]], environ)  # noqa: S606 - the user's own command
+    os.execve(shell, [shell, "-c", launch_settings["command"]], environ)  # noqa: S606 - the user's own command
 
 
 if __name__ == "__main__":

@@ -63,7 +63,7 @@ class ServeRunner:
     def __init__(self) -> None:
         self.ready_at = math.inf
         self._serve: Any = importlib.import_module("ray.serve")
-        self._start, self._shutdown = self._serve.start, self._serve.shutdown
+        self._original_serve_start, self._original_serve_shutdown = self._serve.start, self._serve.shutdown
         self._is_started = False
         self._upgrade_status: dict[str, Any] = {}
 
@@ -87,15 +87,17 @@ class ServeRunner:
         if self.ready_at == math.inf:
             sys.exit(f"{argv[0]} ended without a successful serve.run")
 
-    def report_status_changes(self, events: TextIO) -> None:
-        """Write each status change to ``events``. Exit the process when a file named ``enough`` appears."""
+    def report_status_changes(self, event_stream: TextIO) -> None:
+        """Write each status change to ``event_stream``. Exit the process when a file named ``enough`` appears."""
         last_status = None
         try:
             while not (SCRIPT_DIRECTORY / "enough").exists():
                 self._upgrade_if_requested()
                 if time.monotonic() >= self.ready_at and (status := self._query_status()) != last_status:
                     with contextlib.suppress(OSError):  # on a full disk, the next round tries again
-                        events.write(json.dumps({"monotonic": time.monotonic(), "event": "status", **status}) + "\n")
+                        event_stream.write(
+                            json.dumps({"monotonic": time.monotonic(), "event": "status", **status}) + "\n"
+                        )
                         last_status = status
                 time.sleep(POLL_SECONDS)
         finally:
@@ -106,7 +108,7 @@ class ServeRunner:
             if sys.exc_info()[0]:
                 traceback.print_exc()
             if importlib.import_module("ray").is_initialized():
-                self._shutdown()
+                self._original_serve_shutdown()
         finally:
             sys.stderr.flush()
             os._exit(0)  # the script may never return
@@ -155,7 +157,7 @@ class ServeRunner:
     ) -> None:
         self._is_started = True
         http_options = {**dict(http_options or {}), "host": "0.0.0.0"}  # noqa: S104 - inside the lab
-        self._start(proxy_location=proxy_location, http_options=http_options, **options)
+        self._original_serve_start(proxy_location=proxy_location, http_options=http_options, **options)
 
     def _call_serve_run_without_blocking(self, original_run: Any, *arguments: object, **options: object) -> object:  # noqa: ANN401
         if not self._is_started:
@@ -169,10 +171,10 @@ class ServeRunner:
 
 def main(argv: list[str]) -> None:
     config = os.environ.pop("SAGE_SERVE_CONFIG")
-    events = os.fdopen(os.dup(1), "w", buffering=1)
+    event_stream = os.fdopen(os.dup(1), "w", buffering=1)
     os.dup2(2, 1)  # Ray prints the output of replicas here
     runner = ServeRunner()
-    reporter = threading.Thread(target=runner.report_status_changes, args=(events,), daemon=True)
+    reporter = threading.Thread(target=runner.report_status_changes, args=(event_stream,), daemon=True)
     reporter.start()
     try:
         if not argv:

@@ -38,7 +38,7 @@ class Request:
         self.run = work.run
         self.number = number
         self.id = f"{work.name} {number}"
-        self._work = work
+        self._workload = work
         self._key = ""
         self._sent_at = time.monotonic()
 
@@ -49,32 +49,32 @@ class Request:
         says whether Ray may execute the request more than once.
         """
         self._key = key
-        self._sent_at = self._work.pending_start_times[self.id] = time.monotonic()
+        self._sent_at = self._workload.pending_start_times[self.id] = time.monotonic()
         self._log_event("asked", expects=expects, key=key, again=again)
 
     async def perform(self) -> None:
         """Send the request, await the answer, and log the outcome. A cancelled request's outcome is unknown."""
-        self._work.pending_start_times[self.id] = self._sent_at
+        self._workload.pending_start_times[self.id] = self._sent_at
         try:
-            answer = await self._work.program.answer(self)
+            answer = await self._workload.program.answer(self)
         except asyncio.CancelledError:
             self._log_event("unanswered", seconds=time.monotonic() - self._sent_at)
         except Exception as error:  # noqa: BLE001 - every error is logged, and the checks evaluate it later
-            self._work.failure_start_times.setdefault(self._key, self._sent_at)
-            cause = {
+            self._workload.failure_start_times.setdefault(self._key, self._sent_at)
+            error_details = {
                 "error": type(error).__name__,
                 "by_ray": is_ray_error(error),
                 "said": str(error)[-MAX_ERROR_CHARACTERS:],
             }
-            self._log_event("failed", seconds=time.monotonic() - self._sent_at, **cause)
+            self._log_event("failed", seconds=time.monotonic() - self._sent_at, **error_details)
         else:
-            self._work.failure_start_times.pop(self._key, None)
+            self._workload.failure_start_times.pop(self._key, None)
             self._log_event("answered", seconds=time.monotonic() - self._sent_at, answer=answer)
         finally:
-            self._work.pending_start_times.pop(self.id, None)
+            self._workload.pending_start_times.pop(self.id, None)
 
     def _log_event(self, event: str, **details: object) -> None:
-        print_event(event, work=self._work.name, request=self.id, **details)
+        print_event(event, work=self._workload.name, request=self.id, **details)
 
 
 class RunningWorkload:
@@ -99,7 +99,7 @@ class RunningWorkload:
         print_event("begun", work=self.name)
         start_time = stable_period_start = time.monotonic()
         interval = self.program.EVERY_SECONDS * self._slowdown
-        slow_answer_threshold_seconds = getattr(self.program, "SLOW_SECONDS", SLOW_SECONDS) * self._slowdown
+        max_latency_seconds = getattr(self.program, "SLOW_SECONDS", SLOW_SECONDS) * self._slowdown
         stable_period_seconds = STABLE_PERIOD_SECONDS * self._slowdown
         drain_timeout = MAX_DRAIN_SECONDS * self._slowdown
         stop_time = 0.0
@@ -112,14 +112,12 @@ class RunningWorkload:
             now = time.monotonic()
             if (
                 now - min([now, *self.pending_start_times.values(), *self.failure_start_times.values()])
-                > slow_answer_threshold_seconds
+                > max_latency_seconds
             ):
                 stable_period_start = now
             if not stop_time and (SCRIPT_DIRECTORY / "enough").exists():
                 stop_time = stable_period_start = now  # a very recent fault may not have delayed any answer yet
-        _, pending_requests = await asyncio.wait(
-            requests, timeout=stable_period_seconds + slow_answer_threshold_seconds
-        )
+        _, pending_requests = await asyncio.wait(requests, timeout=stable_period_seconds + max_latency_seconds)
         for request in pending_requests:
             request.cancel()
         await asyncio.gather(*requests)

@@ -29,21 +29,21 @@ def write(run: str, event: str, **details: object) -> None:
     Raises OSError if the log can be written neither on disk nor in shared memory.
     """
     # The monotonic clock restarts at each boot, so the wall-clock time is recorded too.
-    times = {
+    clock_fields = {
         "monotonic": time.monotonic(),
         "wall": time.time(),
         "boot": BOOT_ID_PATH.read_text(encoding="utf-8").strip(),
     }
-    record = {**times, "event": event, "node": socket.gethostname(), **details}
+    record = {**clock_fields, "event": event, "node": socket.gethostname(), **details}
     line = json.dumps(record).encode() + b"\n"
     for directory in LOG_DIRECTORIES:
         try:
-            file = os.open(f"{directory}/sage-work-{run}", SYNC_WRITE_FLAGS, 0o644)
+            descriptor = os.open(f"{directory}/sage-work-{run}", SYNC_WRITE_FLAGS, 0o644)
             try:
-                if os.write(file, line) == len(line):
+                if os.write(descriptor, line) == len(line):
                     return
             finally:
-                os.close(file)
+                os.close(descriptor)
         except OSError:
             if directory == LOG_DIRECTORIES[-1]:
                 raise
@@ -72,14 +72,14 @@ class Counter:
     """
 
     def __init__(self, run: str, key: str) -> None:
-        self._run = run
-        self._incarnation = start_heartbeat_thread(run, key)
+        self._run_id = run
+        self._incarnation_id = start_heartbeat_thread(run, key)
         self._count = 0
 
     def add(self, request: str) -> dict[str, str | int]:
-        with log_execution(self._run, request):
+        with log_execution(self._run_id, request):
             self._count += 1
-            return {"incarnation": self._incarnation, "count": self._count}
+            return {"incarnation": self._incarnation_id, "count": self._count}
 
 
 def start_heartbeat_thread(run: str, key: str) -> str:

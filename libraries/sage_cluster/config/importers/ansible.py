@@ -26,7 +26,7 @@ _IMPORTED_VARIABLES = {
     "ansible_group_priority",
     *(name for names in _VARIABLES_BY_SETTING.values() for name in names),
 }
-_OMISSION_REASON_BY_VARIABLE_REGEX = {
+_OMISSION_REASON_BY_PATTERN = {
     r"ansible_(ssh_)?pass(word)?": USE_SSH_KEY_ADVICE,
     r"ansible_ssh_(common_|extra_)?args": "write these options into ~/.ssh/config",
     r"ansible_python_interpreter": "set python_path if this Python has Ray",
@@ -55,14 +55,18 @@ def import_ansible_inventory(file_name: str, data: Mapping[Any, Any], group: str
     if other_hosts := sorted(set(inventory.hosts()) - set(selected_hosts)):
         draft.record_omission(", ".join(other_hosts), f"not in the group {group}")
     defaults = read_ssh_defaults(Path(file_name), draft)
-    variables = {host: defaults | inventory.resolve_host_variables(host) for host in selected_hosts}
+    variables_by_host = {host: defaults | inventory.resolve_host_variables(host) for host in selected_hosts}
     nodes = {
-        host: node for host in selected_hosts if (node := _build_node_entry(file_name, host, variables[host], draft))
+        host: node
+        for host in selected_hosts
+        if (node := _build_node_entry(file_name, host, variables_by_host[host], draft))
     }
-    for name in dict.fromkeys(name for host in nodes for name in variables[host] if name not in _IMPORTED_VARIABLES):
+    for name in dict.fromkeys(
+        name for host in nodes for name in variables_by_host[host] if name not in _IMPORTED_VARIABLES
+    ):
         draft.record_omission(
             name,
-            next(reason for pattern, reason in _OMISSION_REASON_BY_VARIABLE_REGEX.items() if re.match(pattern, name)),
+            next(reason for pattern, reason in _OMISSION_REASON_BY_PATTERN.items() if re.match(pattern, name)),
         )
     if inventory.groups == ["all", "ungrouped"] and {node.get("port", SSH_PORT) for node in nodes.values()} - {
         SSH_PORT
@@ -90,7 +94,7 @@ def _choose_head(inventory: Inventory, hosts: list[str], draft: DraftConfig) -> 
     head_hosts = find_hosts_in_groups(_HEAD_NAME_PATTERN)
     control_plane_hosts = find_hosts_in_groups(_CONTROL_PLANE_GROUP_PATTERN)
     worker_hosts = find_hosts_in_groups(_WORKER_GROUP_PATTERN)
-    candidates = {
+    candidates_by_reason = {
         "the first host in a group named for the head": [host for host in hosts if host in head_hosts],
         "the first host named for the head": [host for host in hosts if _HEAD_NAME_PATTERN.search(host)],
         "the first host in the control plane": [host for host in hosts if host in control_plane_hosts],
@@ -99,7 +103,9 @@ def _choose_head(inventory: Inventory, hosts: list[str], draft: DraftConfig) -> 
         ],
         "the first host": hosts,
     }
-    reason, head = next((reason, matching_hosts[0]) for reason, matching_hosts in candidates.items() if matching_hosts)
+    reason, head = next(
+        (reason, matching_hosts[0]) for reason, matching_hosts in candidates_by_reason.items() if matching_hosts
+    )
     draft.notes.append(f"The head is {head}, {reason} of the Ansible inventory. A group [head] chooses another.")
     return head
 
@@ -115,9 +121,11 @@ def _build_node_entry(file_name: str, name: str, variables: Mapping[str, Any], d
         return {}
     template_values = {**variables, "inventory_hostname": name, "inventory_dir": str(Path(file_name).absolute().parent)}
     node: ConfigData = {"host": name}
-    for key, names in _VARIABLES_BY_SETTING.items():
+    for key, variable_names in _VARIABLES_BY_SETTING.items():
         if not (
-            variable := next((candidate for candidate in names if variables.get(candidate) not in (None, "")), None)
+            variable := next(
+                (candidate for candidate in variable_names if variables.get(candidate) not in (None, "")), None
+            )
         ):
             continue
         template = _stringify_and_check_length(file_name, variables[variable])

@@ -17,12 +17,12 @@ _VARIABLE_BY_OPTION = {
 }
 
 
-def read_ssh_defaults(inventory: Path, draft: DraftConfig) -> dict[str, str]:
+def read_ssh_defaults(inventory_path: Path, draft: DraftConfig) -> dict[str, str]:
     """Read the SSH defaults from ansible.cfg, and return them as Ansible variables.
 
     Adds a note to ``draft`` that says which file was used, or that the file could not be read.
     """
-    if (file := _find_ansible_cfg(inventory)) is None:
+    if (file := _find_ansible_cfg(inventory_path)) is None:
         return {}
     parser = configparser.ConfigParser(interpolation=None, strict=False, inline_comment_prefixes=(";",))
     try:
@@ -43,13 +43,13 @@ def read_ssh_defaults(inventory: Path, draft: DraftConfig) -> dict[str, str]:
     return {_VARIABLE_BY_OPTION[key]: value for key, value in values.items()}
 
 
-def _find_ansible_cfg(inventory: Path) -> Path | None:
+def _find_ansible_cfg(inventory_path: Path) -> Path | None:
     """Find ansible.cfg in Ansible's search order, or near the inventory.
 
     Like Ansible, this skips world-writable directories.
     """
-    directories = (Path.cwd(), *inventory.absolute().parents[:3])
-    files = [
+    directories = (Path.cwd(), *inventory_path.absolute().parents[:3])
+    candidate_paths = [
         Path(os.environ.get("ANSIBLE_CONFIG", "")).expanduser(),
         *(
             directory / "ansible.cfg"
@@ -59,4 +59,4 @@ def _find_ansible_cfg(inventory: Path) -> Path | None:
         Path.home() / ".ansible.cfg",
         Path("/etc/ansible/ansible.cfg"),
     ]
-    return next(filter(os.path.isfile, files), None)
+    return next(filter(os.path.isfile, candidate_paths), None)

@@ -36,17 +36,17 @@ def parse_ini(file_name: str, text: str) -> dict[str, Any]:
     Raises ConfigError, which reports the number of the invalid line.
     """
     groups: dict[str, Any] = {}
-    name, section_kind = "ungrouped", "hosts"
-    for number, line in _list_non_comment_lines(text):
-        check_limit(f"{file_name}:{number}", len(line), MAX_LINE_LENGTH, "characters in a line")
+    group_name, section_kind = "ungrouped", "hosts"
+    for line_number, line in _list_non_comment_lines(text):
+        check_limit(f"{file_name}:{line_number}", len(line), MAX_LINE_LENGTH, "characters in a line")
         if header := _SECTION_HEADER_PATTERN.fullmatch(line):
-            name, section_kind = header[1], header[2] or "hosts"
-        group = groups.setdefault(name, {"hosts": {}, "children": {}, "vars": {}})
+            group_name, section_kind = header[1], header[2] or "hosts"
+        group = groups.setdefault(group_name, {"hosts": {}, "children": {}, "vars": {}})
         if section_kind not in group or not (header or _try_parse_entry(line, section_kind, group[section_kind])):
             # The message omits the line's text, because it may contain a password.
             raise ConfigError(
                 "is not a valid line of an Ansible inventory",
-                where=f"{file_name}:{number}",
+                where=f"{file_name}:{line_number}",
                 fix="write [GROUP], [GROUP:children] or [GROUP:vars], and below it HOST KEY=VALUE, GROUP or KEY=VALUE",
             )
     return groups

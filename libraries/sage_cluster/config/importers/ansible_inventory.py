@@ -43,10 +43,10 @@ class Inventory:
 
     def __init__(self, file_name: str, data: Mapping[Any, Any]) -> None:
         self._file_name = file_name
-        self._hosts: dict[str, dict[str, Any]] = {}
-        self._members: dict[str, set[str]] = defaultdict(set)
-        self._children: dict[str, set[str]] = defaultdict(set)
-        self._variables: dict[str, dict[str, Any]] = {"all": {}}
+        self._variables_by_host: dict[str, dict[str, Any]] = {}
+        self._hosts_by_group: dict[str, set[str]] = defaultdict(set)
+        self._children_by_group: dict[str, set[str]] = defaultdict(set)
+        self._variables_by_group: dict[str, dict[str, Any]] = {"all": {}}
         self._variable_file_cache: dict[tuple[str, str], dict[str, Any]] = {}
         self._groups_by_host: dict[str, set[str]] = defaultdict(set)
         self._value_count = 0
@@ -57,36 +57,39 @@ class Inventory:
         hostvars = self._require_mapping(
             self._require_mapping(data.get("_meta"), "_meta").get("hostvars"), "_meta.hostvars"
         )
-        for host in hostvars.keys() & self._hosts.keys():
-            self._hosts[host] |= self._require_mapping(hostvars[host], host)
-        self._depths = dict.fromkeys(self._variables, 1) | {"all": 0}
+        for host in hostvars.keys() & self._variables_by_host.keys():
+            self._variables_by_host[host] |= self._require_mapping(hostvars[host], host)
+        self._depth_by_group = dict.fromkeys(self._variables_by_group, 1) | {"all": 0}
         self._resolve_group_hierarchy()
-        self._positions = {host: position for position, host in enumerate(self._hosts)}
+        self._position_by_host = {host: position for position, host in enumerate(self._variables_by_host)}
 
     @property
     def groups(self) -> list[str]:
         """The group names, in the order in which they appear in the inventory."""
-        return list(self._variables)
+        return list(self._variables_by_group)
 
     def hosts(self, group: str = "all") -> list[str]:
         """Return the hosts of a group and its subgroups, in inventory order."""
-        return sorted(self._hosts if group == "all" else self._members[group], key=self._positions.__getitem__)
+        return sorted(
+            self._variables_by_host if group == "all" else self._hosts_by_group[group],
+            key=self._position_by_host.__getitem__,
+        )
 
     def resolve_host_variables(self, host: str) -> dict[str, Any]:
         """Return a host's variables, including those inherited from its groups."""
         groups = list({"all", *self._groups_by_host[host]})
-        groups.sort(key=lambda group: (self._depths[group], self._get_priority(group), group))
+        groups.sort(key=lambda group: (self._depth_by_group[group], self._get_priority(group), group))
         variable_layers = [
-            *(self._variables[group] for group in groups),
+            *(self._variables_by_group[group] for group in groups),
             *(self._load_variable_files("group_vars", group) for group in groups),
-            self._hosts[host],
+            self._variables_by_host[host],
             self._load_variable_files("host_vars", host),
         ]
         self._count_values_against_limit(sum(map(len, variable_layers)))
         return {key: value for layer in variable_layers for key, value in layer.items()}
 
     def _get_priority(self, group: str) -> int:
-        priority = str(self._variables[group].get("ansible_group_priority", ""))
+        priority = str(self._variables_by_group[group].get("ansible_group_priority", ""))
         return int(priority) if len(priority) <= MAX_VALUE_LENGTH and priority.isdecimal() else 1
 
     def _add_group(self, name: str, content: object) -> None:
@@ -97,11 +100,11 @@ class Inventory:
                 where=self._file_name,
                 fix="move it below one of these",
             )
-        self._variables.setdefault(name, {}).update(self._require_mapping(group.get("vars"), f"{name}.vars"))
+        self._variables_by_group.setdefault(name, {}).update(self._require_mapping(group.get("vars"), f"{name}.vars"))
         for pattern, variables in self._index_entries_by_name(group.get("hosts"), f"{name}.hosts").items():
             self._add_hosts(name, pattern, self._require_mapping(variables, pattern))
         for child, child_content in self._index_entries_by_name(group.get("children"), f"{name}.children").items():
-            self._children[name].add(child)
+            self._children_by_group[name].add(child)
             self._add_group(child, child_content)
 
     def _add_hosts(self, group: str, pattern: str, variables: Mapping[str, Any]) -> None:
@@ -119,26 +122,28 @@ class Inventory:
         self._count_values_against_limit(len(hosts) * (1 + len(variables) + pattern.count("[")))
         for host in hosts:
             name = host[1:-1] if re.fullmatch(r"\[[^\]]*\]", host) else host  # an IPv6 address
-            self._hosts.setdefault(name, {}).update({"ansible_port": port_match[2]} if port_match else {}, **variables)
-            self._members[group].add(name)
-        check_limit(self._file_name, len(self._hosts), MAX_HOSTS, "hosts")
+            self._variables_by_host.setdefault(name, {}).update(
+                {"ansible_port": port_match[2]} if port_match else {}, **variables
+            )
+            self._hosts_by_group[group].add(name)
+        check_limit(self._file_name, len(self._variables_by_host), MAX_HOSTS, "hosts")
 
     def _resolve_group_hierarchy(self) -> None:
         try:
-            groups_bottom_up = list(TopologicalSorter(self._children).static_order())
+            groups_bottom_up = list(TopologicalSorter(self._children_by_group).static_order())
         except CycleError as error:
             name = error.args[1][0]
             raise ConfigError(
                 f"the group {name} is its own child", where=self._file_name, fix="correct its children"
             ) from error
         for name in groups_bottom_up:
-            for child in self._children[name]:
-                self._count_values_against_limit(len(self._members[child]))
-                self._members[name] |= self._members[child]
+            for child in self._children_by_group[name]:
+                self._count_values_against_limit(len(self._hosts_by_group[child]))
+                self._hosts_by_group[name] |= self._hosts_by_group[child]
         for name in reversed(groups_bottom_up):
-            for child in self._children[name]:
-                self._depths[child] = max(self._depths[child], self._depths[name] + 1)
-        for name, hosts in self._members.items():
+            for child in self._children_by_group[name]:
+                self._depth_by_group[child] = max(self._depth_by_group[child], self._depth_by_group[name] + 1)
+        for name, hosts in self._hosts_by_group.items():
             for host in hosts:
                 self._groups_by_host[host].add(name)
 

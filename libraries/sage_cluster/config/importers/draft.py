@@ -43,13 +43,13 @@ _MODEL_BY_SECTION: dict[str, type[HeadConfig | WorkerConfig | SshConfig | Remote
 class DraftConfig:
     """A configuration under construction during `config import`.
 
-    ``notes`` explain the importer's decisions. ``left_out`` has one line for each item that was not imported.
+    ``notes`` explain the importer's decisions. ``omissions`` has one line for each item that was not imported.
     """
 
     sections: dict[str, ConfigData] = field(default_factory=lambda: {name: {} for name in _MODEL_BY_SECTION})
     workers: list[Any] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
-    left_out: list[str] = field(default_factory=list)
+    omissions: list[str] = field(default_factory=list)
 
     def set(self, section: str, key: str, value: object, *, source: str) -> None:
         """Set a configuration key, or record it as not imported if the value is invalid.
@@ -73,7 +73,7 @@ class DraftConfig:
 
     def record_omission(self, item: str, reason: str) -> None:
         """Record that a key, command or option was not imported, and why. Secrets in ``item`` are masked."""
-        self.left_out.append(f"{redact_secrets(item)}: {reason}")
+        self.omissions.append(f"{redact_secrets(item)}: {reason}")
 
     def record_omitted_keys(self, data: Mapping[Any, Any], imported_keys: Collection[str], prefix: str = "") -> None:
         """Record an omission for each key of ``data`` that is missing from ``imported_keys``.
@@ -86,21 +86,21 @@ class DraftConfig:
                     f"{prefix}{key}", _OMISSION_REASON_BY_KEY.get(str(key), "the configuration has no such setting")
                 )
 
-    def render_yaml(self, source: str, cluster: ConfigData | None = None) -> str:
+    def render_yaml(self, source_file_name: str, cluster_settings: ConfigData | None = None) -> str:
         """Render the configuration as YAML text.
 
-        The text begins with comments that give the importer's notes and the items that were not imported. ``cluster``
-        holds extra keys for the `cluster` section.
+        The text begins with comments that give the importer's notes and the items that were not imported.
+        ``cluster_settings`` holds extra keys for the `cluster_settings` section.
         """
-        omission_lines = ["Left out:", *dict.fromkeys(self.left_out)] if self.left_out else []
-        lines = [f"Imported from {source} by 'sage-cluster config import'.", *self.notes, *omission_lines]
+        omission_lines = ["Left out:", *dict.fromkeys(self.omissions)] if self.omissions else []
+        lines = [f"Imported from {source_file_name} by 'sage-cluster config import'.", *self.notes, *omission_lines]
         # A line break in a name would end the comment.
         header = "".join(f"# {''.join(filter(str.isprintable, line))}\n" for line in lines)
         sections = {name: section for name, section in self.sections.items() if section}
         content = {
             **FORMAT_VERSION_ENTRY,
             **sections,
-            "cluster": NEW_CLUSTER_DEFAULTS | (cluster or {}),
+            "cluster": NEW_CLUSTER_DEFAULTS | (cluster_settings or {}),
             "workers_ssh_hosts": self.workers,
         }
         return header + "\n" + yaml.safe_dump(content, sort_keys=False, allow_unicode=True)

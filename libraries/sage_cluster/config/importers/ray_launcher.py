@@ -30,11 +30,11 @@ def import_ray_launcher_config(file_name: str, data: Mapping[Any, Any]) -> Draft
     for auth_key, ssh_setting in _SSH_SETTING_BY_AUTH_KEY.items():
         draft.set("ssh", ssh_setting, auth_section.get(auth_key), source=f"auth.{auth_key}")
     for key, role in _ROLE_BY_START_COMMANDS_KEY.items():
-        reader, commands = StartCommandImporter(draft, role), data.get(key) or []
+        importer, commands = StartCommandImporter(draft, role), data.get(key) or []
         check_limit(file_name, len(str(commands)), MAX_SCRIPT_LENGTH, f"characters in {key}")
         for command in commands if isinstance(commands, list) else [commands]:
             try:
-                reader.import_command(_to_script_text(command))
+                importer.import_command(_to_script_text(command))
             except RecursionError as error:
                 raise ConfigError(
                     f"{key} is nested too deeply", where=file_name, fix="simplify its commands"
@@ -66,9 +66,10 @@ def _to_script_text(command: object) -> str:
 
 def _import_node_addresses(file_name: str, provider: Mapping[Any, Any], draft: DraftConfig) -> None:
     if not provider.get("head_ip"):
-        kind = provider.get("type", "unknown")
+        provider_type = provider.get("type", "unknown")
         raise ConfigError(
-            f"names no machines (provider.type is {kind}, without head_ip): a cloud provider would create them",
+            f"names no machines (provider.type is {provider_type}, without head_ip): "
+            "a cloud provider would create them",
             where=file_name,
             fix="create the machines first, then write a file with 'sage-cluster config init' and name them there",
         )

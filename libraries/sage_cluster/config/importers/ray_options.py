@@ -71,31 +71,33 @@ def import_ray_start_options(
         is_flag = option in _PASSTHROUGH_FLAGS | {"--head", "--block"} or not option.startswith("-")
         if not (equals_sign or is_flag) and remaining_words and not remaining_words[0].unquoted_text.startswith("--"):
             option_words.append(remaining_words.pop(0))
-        source = " ".join(word.text for word in option_words)
-        values = [value for word in option_words if (value := word.expand(variables)) is not None]
+        original_text = " ".join(word.text for word in option_words)
+        expanded_words = [value for word in option_words if (value := word.expand(variables)) is not None]
         if option == "--head":
             continue
         if option in _OMISSION_REASON_BY_OPTION:
-            draft.record_omission(source, _OMISSION_REASON_BY_OPTION[option])
-        elif len(values) < len(option_words):
+            draft.record_omission(original_text, _OMISSION_REASON_BY_OPTION[option])
+        elif len(expanded_words) < len(option_words):
             key = _KEY_BY_OPTION.get(option, "ray_args")
-            draft.record_omission(source, f"only the node's shell knows its value; set {role}.{key} if it is needed")
+            draft.record_omission(
+                original_text, f"only the node's shell knows its value; set {role}.{key} if it is needed"
+            )
         else:
-            _import_option(draft, role, "=".join(values), source)
+            _import_option(draft, role, "=".join(expanded_words), original_text)
 
 
-def _import_option(draft: DraftConfig, role: str, argument: str, source: str) -> None:
+def _import_option(draft: DraftConfig, role: str, argument: str, original_text: str) -> None:
     option, _, value = argument.partition("=")
     key = _KEY_BY_OPTION.get(option)
     if key == "bind_host" and role == "worker" and len(draft.workers) > 1:
-        draft.record_omission(source, "several workers cannot have one address; set bind_host for each")
+        draft.record_omission(original_text, "several workers cannot have one address; set bind_host for each")
     elif key and value:
-        draft.set(role, key, _parse_value(key, value), source=source)
+        draft.set(role, key, _parse_value(key, value), source=original_text)
     elif argument in _PASSTHROUGH_FLAGS or (option in _PASSTHROUGH_OPTIONS and value):
         draft.sections[role].setdefault("ray_args", []).append(argument)
     else:
         draft.record_omission(
-            source, f"not a known option of `ray start`; add it to {role}.ray_args if your Ray has it"
+            original_text, f"not a known option of `ray start`; add it to {role}.ray_args if your Ray has it"
         )
 
 

@@ -12,18 +12,18 @@ from sage_cluster.config.importers.draft import ConfigData, DraftConfig
 from sage_cluster.errors import ConfigError
 
 
-def import_skypilot_pool(file_name: str, data: Mapping[Any, Any], name: str) -> DraftConfig:
+def import_skypilot_pool(file_name: str, data: Mapping[Any, Any], pool_name: str) -> DraftConfig:
     """Build a draft configuration from a SkyPilot node pool. The pool's first host becomes the head.
 
-    ``name`` selects the pool, and may be empty if the file has only one. Raises ConfigError.
+    ``pool_name`` selects the pool, and may be empty if the file has only one. Raises ConfigError.
     """
-    if name not in data and (name or len(data) > 1):
+    if pool_name not in data and (pool_name or len(data) > 1):
         raise ConfigError(
             f"has the pools {', '.join(map(str, data))}, but a cluster is imported from one pool",
             where=file_name,
             fix="choose one: sage-cluster config import FILE --pool NAME",
         )
-    draft, pool = DraftConfig(), data[name or next(iter(data))]
+    draft, pool = DraftConfig(), data[pool_name or next(iter(data))]
     if not pool["hosts"] or not isinstance(pool["hosts"], list):
         raise ConfigError("names no hosts", where=file_name, fix="list them below 'hosts:'")
     hosts = [_convert_host(host, draft) for host in pool["hosts"]]

@@ -38,7 +38,7 @@ class StartCommandImporter:
         self._draft = draft
         self._role = role
         self._settings = draft.sections[role]
-        self._variables: dict[str, str] = {}
+        self._shell_variables: dict[str, str] = {}
         self._has_seen_ray_start = False
 
     def import_command(self, script: str) -> None:
@@ -98,14 +98,14 @@ class StartCommandImporter:
 
     def _import_ray_call(self, call: RayCall) -> None:
         self._has_seen_ray_start = True
-        program = call.program.expand(self._variables) or re.sub(
+        program = call.program.expand(self._shell_variables) or re.sub(
             r"^\$(HOME|\{HOME\})/", "~/", call.program.unquoted_text
         )
         if re.fullmatch(r"~?/[^$`]*", program):
             self._draft.set(self._role, "ray_command", program, source=call.program.text)
         elif re.search("[/$`]", program):
             self._draft.record_omission(call.program.text, f"set {self._role}.ray_command to its absolute path")
-        import_ray_start_options(self._draft, self._role, call.options, self._variables)
+        import_ray_start_options(self._draft, self._role, call.options, self._shell_variables)
 
     def _convert_wrapper_command(self, wrapper: Sequence[ShellWord]) -> None:
         command_words: list[ShellWord] = []
@@ -118,7 +118,7 @@ class StartCommandImporter:
                 command_words.append(word)
         text = " ".join(word.text for word in command_words)
         if match := _CONDA_RUN_PATTERN.search(
-            " ".join(word.expand(self._variables) or word.unquoted_text for word in command_words)
+            " ".join(word.expand(self._shell_variables) or word.unquoted_text for word in command_words)
         ):
             self._settings["conda_env"] = match[1]
             reason = f"replaced by {self._role}.conda_env"
@@ -130,7 +130,7 @@ class StartCommandImporter:
             self._draft.record_omission(text, reason)
 
     def _import_variable(self, word: ShellWord) -> None:
-        name, _, value = (word.expand(self._variables) or "").partition("=")
+        name, _, value = (word.expand(self._shell_variables) or "").partition("=")
         if name.isidentifier() and name.isascii():
             self._settings.setdefault("env", {})[name] = value
         else:
@@ -143,7 +143,7 @@ class StartCommandImporter:
         self._track_shell_variables(statement, is_unconditional=isinstance(statement, Command) and not conditions)
         words = statement.words if isinstance(statement, Command) and not conditions else ()
         if match := _CONDA_ACTIVATE_PATTERN.fullmatch(
-            " ".join(word.expand(self._variables) or word.unquoted_text for word in words)
+            " ".join(word.expand(self._shell_variables) or word.unquoted_text for word in words)
         ):
             self._settings["conda_env"] = match[1]
         elif re.search(rf"\$\{{?{_HEAD_IP_VARIABLE}\b", text):
@@ -157,7 +157,7 @@ class StartCommandImporter:
         """Track shell variable assignments, so that `$PORT` can be expanded in `PORT=6380; ray start --port=$PORT`."""
         for command in iter_commands(statement):
             for word in command.words:
-                value = word.expand(self._variables)
+                value = word.expand(self._shell_variables)
                 name = word.unquoted_text.partition("=")[0]
                 if (
                     value
@@ -166,9 +166,9 @@ class StartCommandImporter:
                     and command.program in {"", "export"}
                     and "=" in value
                 ):
-                    self._variables[name] = value.partition("=")[2]
+                    self._shell_variables[name] = value.partition("=")[2]
                 elif word.is_assignment or command.program == "unset":
-                    self._variables.pop(name.rstrip("+"), None)
+                    self._shell_variables.pop(name.rstrip("+"), None)
 
     def _omit_statement(self, statement: Statement, conditions: tuple[str, ...] = ()) -> None:
         self._track_shell_variables(statement, is_unconditional=False)

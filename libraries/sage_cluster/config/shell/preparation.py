@@ -87,8 +87,10 @@ def _is_environment_setup_command(command: Command) -> bool:
     if program in {"source", ".", "eval"} and _evaluates_shell_hook(command):
         return True
     if program in {"source", "."}:
-        file = "".join(arguments[:1]).lower()
-        return bool(_ENVIRONMENT_FILE_PATTERN.search(file)) and not _UNSAFE_SCRIPT_NAME_PATTERN.search(file)
+        sourced_path = "".join(arguments[:1]).lower()
+        return bool(_ENVIRONMENT_FILE_PATTERN.search(sourced_path)) and not _UNSAFE_SCRIPT_NAME_PATTERN.search(
+            sourced_path
+        )
     if program == "set":
         return arguments in (["-a"], ["+a"], ["-o", "allexport"], ["+o", "allexport"])
     return program in _ENVIRONMENT_BUILTINS | {"ml", "workon", "deactivate"} or _matches_subcommand(

@@ -14,7 +14,7 @@ _RAY_PROGRAM_PATTERN = re.compile(r"(.*/)?ray(\.scripts(\.scripts)?)?|.*[$`].*[^
 """Matches the `ray` program, its Python module, or a shell expansion such as $RAY."""
 _RAY_SUBCOMMANDS = frozenset({"start", "stop", "up", "down"})
 _RAY_GLOBAL_OPTIONS = frozenset({"--logging-level", "--logging-format"})
-_PROGRAMS_NOT_EXECUTING_ARGUMENTS = frozenset({"pkill", "pgrep", "killall", "logger"})
+_NON_WRAPPER_PROGRAMS = frozenset({"pkill", "pgrep", "killall", "logger"})
 _HERE_DOCUMENT_PATTERN = re.compile(r"<<<\s*(?P<word>.*)|<<[^\n]*\n(?P<lines>.*)\n[^\n]*", re.DOTALL)
 
 
@@ -33,17 +33,19 @@ class RayCall:
 
 def find_ray_call(command: Command) -> RayCall | None:
     """Find a call of `ray start`, `stop`, `up` or `down` in a command. Returns None if there is no such call."""
-    if is_known_safe_command(command) or command.program in _PROGRAMS_NOT_EXECUTING_ARGUMENTS:
+    if is_known_safe_command(command) or command.program in _NON_WRAPPER_PROGRAMS:
         return None
-    values = [word.unquoted_text for word in command.words]
+    unquoted_words = [word.unquoted_text for word in command.words]
     for index, word in enumerate(command.words):
-        if word.is_assignment or not _RAY_PROGRAM_PATTERN.fullmatch(values[index]):
+        if word.is_assignment or not _RAY_PROGRAM_PATTERN.fullmatch(unquoted_words[index]):
             continue
         action_index = index + 1
-        while action_index < len(values) and values[action_index].partition("=")[0] in _RAY_GLOBAL_OPTIONS:
-            action_index += 1 if "=" in values[action_index] else 2
-        if action_index < len(values) and values[action_index] in _RAY_SUBCOMMANDS:
-            return RayCall(command.words[:index], word, values[action_index], command.words[action_index + 1 :])
+        while (
+            action_index < len(unquoted_words) and unquoted_words[action_index].partition("=")[0] in _RAY_GLOBAL_OPTIONS
+        ):
+            action_index += 1 if "=" in unquoted_words[action_index] else 2
+        if action_index < len(unquoted_words) and unquoted_words[action_index] in _RAY_SUBCOMMANDS:
+            return RayCall(command.words[:index], word, unquoted_words[action_index], command.words[action_index + 1 :])
     return None
 
 
@@ -52,7 +54,7 @@ def find_nested_scripts(command: Command) -> Iterator[tuple[tuple[ShellWord, ...
 
     Each item is a (preceding words, parsed script) pair. For `bash -c 'ray stop'`, the preceding words are `bash -c`.
     """
-    if is_known_safe_command(command) or command.program in _PROGRAMS_NOT_EXECUTING_ARGUMENTS:
+    if is_known_safe_command(command) or command.program in _NON_WRAPPER_PROGRAMS:
         return
     script_candidates = [
         (index, word.unquoted_text) for index, word in enumerate(command.words) if not word.is_assignment

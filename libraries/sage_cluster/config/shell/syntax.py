@@ -143,8 +143,8 @@ class Command:
     @property
     def writes_file(self) -> bool:
         """Whether output is redirected to a file."""
-        targets = (re.fullmatch(r"[\d&]*<?>[>|&]?\s*(.*)", text, re.DOTALL) for text in self.redirections)
-        return any(match and not _NON_FILE_REDIRECTION_PATTERN.fullmatch(match[1]) for match in targets)
+        redirection_matches = (re.fullmatch(r"[\d&]*<?>[>|&]?\s*(.*)", text, re.DOTALL) for text in self.redirections)
+        return any(match and not _NON_FILE_REDIRECTION_PATTERN.fullmatch(match[1]) for match in redirection_matches)
 
 
 @dataclass(frozen=True)
@@ -269,15 +269,15 @@ class _SyntaxTreeConverter:
 
     def _join_into_words(self, nodes: Iterable[Node]) -> tuple[ShellWord, ...]:
         """Join adjacent syntax nodes into shell words, because tree-sitter splits words such as ``$A-$B/x``."""
-        spans: list[list[int]] = []
+        word_byte_ranges: list[list[int]] = []
         for node in nodes:
-            if spans and "\n" in self._get_source_text(spans[-1][1], node.start_byte + 1):
+            if word_byte_ranges and "\n" in self._get_source_text(word_byte_ranges[-1][1], node.start_byte + 1):
                 raise ShellSyntaxError("the end of one of its lines is ambiguous")
-            if spans and spans[-1][1] == node.start_byte:
-                spans[-1][1] = node.end_byte
+            if word_byte_ranges and word_byte_ranges[-1][1] == node.start_byte:
+                word_byte_ranges[-1][1] = node.end_byte
             else:
-                spans.append([node.start_byte, node.end_byte])
-        return tuple(ShellWord(self._get_source_text(*span)) for span in spans)
+                word_byte_ranges.append([node.start_byte, node.end_byte])
+        return tuple(ShellWord(self._get_source_text(*span)) for span in word_byte_ranges)
 
     def _find_outermost_statements(self, nodes: Iterable[Node], types: set[str]) -> tuple[Statement, ...]:
         """Find the outermost syntax nodes that have one of the given types, and convert them to statements."""

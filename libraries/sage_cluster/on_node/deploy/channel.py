@@ -32,12 +32,12 @@ END_OF_INPUT = b"\x04"
 class Channel:
     """A message connection to the controller over standard input and output.
 
-    Each outgoing line starts with the prefix ``frame``. The controller counts as disconnected if it sends nothing for
-    RECEIVE_TIMEOUT_SECONDS.
+    Each outgoing line starts with the prefix ``line_prefix``. The controller counts as disconnected if it sends nothing
+    for RECEIVE_TIMEOUT_SECONDS.
     """
 
-    def __init__(self, frame: str) -> None:
-        self._frame = frame
+    def __init__(self, line_prefix: str) -> None:
+        self._line_prefix = line_prefix
         self._buffer = bytearray()
         self._write_lock = threading.Lock()
 
@@ -65,13 +65,13 @@ class Channel:
             length -= len(chunk)
             yield chunk
 
-    def _take_from_buffer(self, limit: int) -> bytes:
-        data = bytes(self._buffer[:limit])
-        del self._buffer[:limit]
+    def _take_from_buffer(self, max_bytes: int) -> bytes:
+        data = bytes(self._buffer[:max_bytes])
+        del self._buffer[:max_bytes]
         return data
 
     def send(self, message: DeployMessage) -> None:
-        line = f"{self._frame}{json.dumps(message)}\n".encode()
+        line = f"{self._line_prefix}{json.dumps(message)}\n".encode()
         with self._write_lock:
             while line:
                 line = line[os.write(1, line) :]
@@ -97,11 +97,11 @@ class Channel:
             thread.join()
 
 
-def _read_stdin(limit: int, timeout_seconds: float | None) -> bytes:
+def _read_stdin(max_bytes: int, timeout_seconds: float | None) -> bytes:
     readable_fds, _, _ = select.select([0], [], [], timeout_seconds)
     if not readable_fds:
         raise DeployError(f"the controller was silent for {timeout_seconds:g} s, so this deployment ended")
-    chunk = os.read(0, limit)
+    chunk = os.read(0, max_bytes)
     if not chunk:
         raise DeployError("the controller disconnected, so this deployment ended")
     return chunk

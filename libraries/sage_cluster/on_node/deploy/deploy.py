@@ -50,7 +50,7 @@ def deploy(spec: DeploySpec, channel: Channel) -> DeployResponse:
     environment = _get_import_check_environment(spec, store)
     channel.send({"facts": query_python_info(environment)})
     digest = channel.receive(None)["manifest_digest"]  # The controller may need minutes to build the package.
-    key = f"{digest} {environment.python} {store.root}"  # The generated scripts contain both paths.
+    release_cache_key = f"{digest} {environment.python} {store.root}"  # The generated scripts contain both paths.
     if spec["dry_run"]:
         _, missing_blobs = _find_intact_and_missing_blobs(
             store, _request_manifest(channel), StatSignatures.read(store.root / CURRENT_LINK_NAME)
@@ -58,7 +58,7 @@ def deploy(spec: DeploySpec, channel: Channel) -> DeployResponse:
         channel.send({"lacking": list(missing_blobs)})
         return {"release": store.get_current_release(), "previous": store.get_current_release()}
     with store.hold_lock(LOCK_TIMEOUT_SECONDS):
-        return _deploy(spec, environment, store, channel, key)
+        return _deploy_while_locked(spec, environment, store, channel, release_cache_key)
 
 
 @with_channel
@@ -88,7 +88,7 @@ def rollback(spec: RollbackSpec, channel: Channel) -> DeployResponse:
                 "deploy the former project again, and give each node its own directory (sage_home: ~/.sage/{name})"
             )
         install.check_imports(
-            store.releases / predecessor, store.read_manifest(predecessor), environment, spec["timeout"]
+            store.releases_dir / predecessor, store.read_manifest(predecessor), environment, spec["timeout"]
         )
         channel.send({"ready": True})
         channel.receive()
@@ -108,16 +108,16 @@ def _get_import_check_environment(spec: NodeSpec, store: ReleaseStore) -> RayEnv
     """
     environment = environment_of(spec)
     environ = {**os.environ, **environment.environ}
-    releases_dir = store.releases.resolve()
-    paths = [
+    releases_dir = store.releases_dir.resolve()
+    pythonpath_entries = [
         path for path in environ.get("PYTHONPATH", "").split(":") if releases_dir not in Path(path).resolve().parents
     ]
-    environment.environ = {**environment.environ, "PYTHONPATH": ":".join(filter(None, paths))}
+    environment.environ = {**environment.environ, "PYTHONPATH": ":".join(filter(None, pythonpath_entries))}
     return environment
 
 
-def _deploy(
-    spec: DeploySpec, environment: RayEnvironment, store: ReleaseStore, channel: Channel, key: str
+def _deploy_while_locked(
+    spec: DeploySpec, environment: RayEnvironment, store: ReleaseStore, channel: Channel, release_cache_key: str
 ) -> DeployResponse:
     start_time = time.monotonic()
     store.remove_incomplete_files()
@@ -125,8 +125,8 @@ def _deploy(
     saved_signatures = StatSignatures.read(store.root / CURRENT_LINK_NAME)
     if (
         previous_release
-        and saved_signatures.key == key
-        and saved_signatures.all_files_match(store.releases / previous_release)
+        and saved_signatures.key == release_cache_key
+        and saved_signatures.all_files_match(store.releases_dir / previous_release)
     ):
         return _report_release_unchanged(spec, store, channel, previous_release)
     manifest = _request_manifest(channel)
@@ -140,35 +140,37 @@ def _deploy(
             )
         )
     ):
-        StatSignatures(key, file_signatures, blob_signatures).write(store.releases / previous_release)
+        StatSignatures(release_cache_key, file_signatures, blob_signatures).write(store.releases_dir / previous_release)
         return _report_release_unchanged(spec, store, channel, previous_release)
     store.check_disk_space(sum(missing_blob_sizes.values()))
-    directory = store.get_next_release_path(manifest["name"])
+    release_dir = store.get_next_release_path(manifest["name"])
     try:
         channel.send({"lacking": list(missing_blob_sizes)})
         for digest in missing_blob_sizes:
             _receive_blob(store, channel, digest)
-            blob_signatures[digest] = get_stat_signature(f"{store.blobs}/{digest}")
+            blob_signatures[digest] = get_stat_signature(f"{store.blobs_dir}/{digest}")
         received_at = time.monotonic()
-        file_signatures = install.create_release_files(store, directory, manifest, environment.python, blob_signatures)
-        StatSignatures(key, file_signatures, blob_signatures).write(directory)
+        file_signatures = install.create_release_files(
+            store, release_dir, manifest, environment.python, blob_signatures
+        )
+        StatSignatures(release_cache_key, file_signatures, blob_signatures).write(release_dir)
         # A package may be resent to update its configuration or to repair it. A rollback then skips the earlier copy.
         is_redeployment = previous_release.partition("-")[2] == manifest["name"] and store.get_deployed_node_names(
             previous_release
         ) == {spec["name"]}
-        (directory / PREVIOUS_RELEASE_FILE_NAME).write_text(
+        (release_dir / PREVIOUS_RELEASE_FILE_NAME).write_text(
             (is_redeployment and store.get_previous_release(previous_release)) or previous_release, encoding="utf-8"
         )
-        (directory / NODE_NAME_FILE).write_text(spec["name"], encoding="utf-8")
-        install.check_imports(directory, manifest, environment, spec["timeout"])
-        install.write_manifest(directory, manifest)
+        (release_dir / NODE_NAME_FILE).write_text(spec["name"], encoding="utf-8")
+        install.check_imports(release_dir, manifest, environment, spec["timeout"])
+        install.write_manifest(release_dir, manifest)
         imports_checked_at = time.monotonic()
         channel.send({"ready": True})
         channel.receive()
-        store.set_current_release(directory.name)
+        store.set_current_release(release_dir.name)
     except BaseException as error:
-        if directory.exists() and store.get_current_release() != directory.name:
-            shutil.rmtree(directory, ignore_errors=True)  # the next deployment tries again
+        if release_dir.exists() and store.get_current_release() != release_dir.name:
+            shutil.rmtree(release_dir, ignore_errors=True)  # the next deployment tries again
         if not isinstance(error, OSError) or error.errno not in (errno.ENOSPC, errno.EDQUOT):
             raise
         store.drop_unused_blobs()
@@ -176,7 +178,7 @@ def _deploy(
             f"the disk of {store.root} became full; the partial release was removed; free some space, then deploy again"
         ) from error
     return {
-        "release": directory.name,
+        "release": release_dir.name,
         "previous": previous_release,
         "unchanged": False,
         "removed": store.prune_releases(spec["keep"]),
@@ -184,7 +186,7 @@ def _deploy(
             "receive": round(received_at - start_time, 3),
             "install and try": round(imports_checked_at - received_at, 3),
         },
-        **_link_config_and_report_restart_needed(spec, store, directory.name),
+        **_link_config_and_report_restart_needed(spec, store, release_dir.name),
     }
 
 
@@ -202,10 +204,10 @@ def _find_intact_and_missing_blobs(
     Returns two dicts that are keyed by file digest. The first holds the stat signatures of the intact files. The second
     holds the sizes of the missing or damaged files.
     """
-    sizes = {digest: size for _, digest, size, _ in manifest["files"]}
-    intact_blob_signatures = store.find_intact_blobs(sizes, saved_signatures.blobs)
+    size_by_digest = {digest: size for _, digest, size, _ in manifest["files"]}
+    intact_blob_signatures = store.find_intact_blobs(size_by_digest, saved_signatures.blobs)
     return intact_blob_signatures, {
-        digest: size for digest, size in sizes.items() if digest not in intact_blob_signatures
+        digest: size for digest, size in size_by_digest.items() if digest not in intact_blob_signatures
     }
 
 
@@ -231,7 +233,7 @@ def _receive_blob(store: ReleaseStore, channel: Channel, digest: str) -> None:
     header = channel.receive()
     decompressor = zlib.decompressobj(RAW_DEFLATE_WBITS) if header["deflated"] else None
     hasher = hashlib.sha256()
-    partial_path = f"{store.blobs}/.{digest}"
+    partial_path = f"{store.blobs_dir}/.{digest}"
     try:
         with open(partial_path, "wb", buffering=CHUNK_BYTES) as file:
             for chunk in channel.read_chunks(header["length"]):
@@ -245,4 +247,4 @@ def _receive_blob(store: ReleaseStore, channel: Channel, digest: str) -> None:
     if header["blob"] != digest or hasher.hexdigest() != digest:
         os.unlink(partial_path)
         raise DeployError(f"file {digest} arrived damaged (its digest is {hasher.hexdigest()}); deploy again")
-    os.replace(partial_path, f"{store.blobs}/{digest}")
+    os.replace(partial_path, f"{store.blobs_dir}/{digest}")

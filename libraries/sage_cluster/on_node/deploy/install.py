@@ -69,27 +69,27 @@ sys.exit(target())
 
 
 def create_release_files(
-    store: ReleaseStore, directory: Path, manifest: Manifest, python: str, blob_signatures: Mapping[str, str]
+    store: ReleaseStore, release_dir: Path, manifest: Manifest, python: str, blob_signatures: Mapping[str, str]
 ) -> dict[str, str]:
     """Fill a release directory with hard links to the uploaded files, and generate the release's scripts.
 
     The scripts use the interpreter ``python``. ``blob_signatures`` maps the digest of each uploaded file to its stat
     signature. Returns the stat signature of each created file, keyed by path.
     """
-    scripts = _generate_scripts(store, directory, manifest, python)
+    scripts = _generate_scripts(store, release_dir, manifest, python)
     paths = [*(file[0] for file in manifest["files"]), *scripts]
     for parent in sorted({"site", *(validate_release_path(path).rpartition("/")[0] for path in paths)}):
-        os.makedirs(f"{directory}/{parent}", exist_ok=True)
+        os.makedirs(f"{release_dir}/{parent}", exist_ok=True)
     signatures = {}
     for path, digest, _, is_executable in manifest["files"]:
         if path not in scripts:
-            target = f"{directory}/{path}"
-            is_linked = _link_or_copy(f"{store.blobs}/{digest}", target, 0o555 if is_executable else 0o444)
+            target = f"{release_dir}/{path}"
+            is_linked = _link_or_copy(f"{store.blobs_dir}/{digest}", target, 0o555 if is_executable else 0o444)
             signatures[path] = blob_signatures[digest] if is_linked else get_stat_signature(target)
     for path, data in scripts.items():
-        (directory / path).write_bytes(data)
-        (directory / path).chmod(0o755)
-        signatures[path] = get_stat_signature(f"{directory}/{path}")
+        (release_dir / path).write_bytes(data)
+        (release_dir / path).chmod(0o755)
+        signatures[path] = get_stat_signature(f"{release_dir}/{path}")
     return signatures
 
 
@@ -118,12 +118,12 @@ def get_signatures_if_release_intact(
     """
     if store.read_manifest(release) != manifest:
         return None
-    directory = store.releases / release
-    digests = {path: digest for path, digest, _, _ in manifest["files"]}
+    directory = store.releases_dir / release
+    digest_by_path = {path: digest for path, digest, _, _ in manifest["files"]}
     for path, data in _generate_scripts(store, directory, manifest, python).items():
-        digests[path] = hashlib.sha256(data).hexdigest()
+        digest_by_path[path] = hashlib.sha256(data).hexdigest()
     signatures = {}
-    for path, digest in digests.items():
+    for path, digest in digest_by_path.items():
         file = f"{directory}/{validate_release_path(path)}"
         signatures[path] = get_stat_signature(file)
         if signatures[path] != blob_signatures.get(digest) and not (
@@ -133,7 +133,7 @@ def get_signatures_if_release_intact(
     return signatures
 
 
-def _generate_scripts(store: ReleaseStore, directory: Path, manifest: Manifest, python: str) -> dict[str, bytes]:
+def _generate_scripts(store: ReleaseStore, release_dir: Path, manifest: Manifest, python: str) -> dict[str, bytes]:
     """Generate a release's scripts, and return a dict that maps their paths to their contents.
 
     The scripts are the project's console scripts and any executable files that start with ``#!python``. Each gets a
@@ -142,25 +142,25 @@ def _generate_scripts(store: ReleaseStore, directory: Path, manifest: Manifest, 
     scripts = {}
     for path, digest, _, is_executable in manifest["files"]:
         if is_executable:
-            with open(f"{store.blobs}/{digest}", "rb") as file:
+            with open(f"{store.blobs_dir}/{digest}", "rb") as file:
                 if file.read(len(PLACEHOLDER_SHEBANG)) == PLACEHOLDER_SHEBANG:
                     scripts[path] = f"#!{python}\n".encode() + file.read().partition(b"\n")[2]
-    for name, value in manifest["scripts"].items():
-        module, _, attribute = value.partition(":")
+    for name, entry_point in manifest["scripts"].items():
+        module, _, attribute = entry_point.partition(":")
         template_fields = {"module": module.strip(), "attribute": attribute.strip()}
-        script = CONSOLE_SCRIPT_TEMPLATE.format(python=python, site=str(directory / "site"), **template_fields)
+        script = CONSOLE_SCRIPT_TEMPLATE.format(python=python, site=str(release_dir / "site"), **template_fields)
         scripts[f"bin/{validate_release_path(name)}"] = script.encode()
     return scripts
 
 
-def check_imports(directory: Path, manifest: Manifest, environment: RayEnvironment, timeout: float) -> None:
+def check_imports(release_dir: Path, manifest: Manifest, environment: RayEnvironment, timeout: float) -> None:
     """Import the project and load its entry points, as Ray's workers would. Raises DeployError on failure."""
-    site_dir = str(directory / "site")
+    site_dir = str(release_dir / "site")
     request_json = json.dumps([site_dir, manifest["imports"], manifest["entry_points"]])
     argv = [*environment.activate, environment.python, "-c", IMPORT_CHECK_PROGRAM, request_json]
-    python_path = ":".join(filter(None, (site_dir, environment.environ.get("PYTHONPATH"))))
+    pythonpath = ":".join(filter(None, (site_dir, environment.environ.get("PYTHONPATH"))))
     try:
-        result = run(argv, {**environment.environ, "PYTHONPATH": python_path}, timeout)
+        result = run(argv, {**environment.environ, "PYTHONPATH": pythonpath}, timeout)
     except subprocess.TimeoutExpired as error:
         raise DeployError(f"importing {manifest['name']} did not end within {timeout:g} s") from error
     except OSError as error:
@@ -175,10 +175,10 @@ def check_imports(directory: Path, manifest: Manifest, environment: RayEnvironme
         raise DeployError(f"{manifest['name']} does not work on this node: {'; '.join(problems)}")
 
 
-def write_manifest(directory: Path, manifest: Manifest) -> None:
-    temp_path = directory / f".{MANIFEST_FILE_NAME}"
+def write_manifest(release_dir: Path, manifest: Manifest) -> None:
+    temp_path = release_dir / f".{MANIFEST_FILE_NAME}"
     temp_path.write_text(json.dumps({**manifest, "format_version": FORMAT_VERSION}))
-    temp_path.replace(directory / MANIFEST_FILE_NAME)
+    temp_path.replace(release_dir / MANIFEST_FILE_NAME)
 
 
 def symlink_current_release_config(store: ReleaseStore) -> str:

@@ -39,23 +39,24 @@ class StatSignatures:
         self.blobs = blobs
 
     @classmethod
-    def read(cls, release: Path) -> StatSignatures:
+    def read(cls, release_dir: Path) -> StatSignatures:
         """Load the file signatures saved in a release directory. The result is empty if they cannot be read."""
         try:
-            return cls(**json.loads((release / SIGNATURES_FILE_NAME).read_bytes()))
+            return cls(**json.loads((release_dir / SIGNATURES_FILE_NAME).read_bytes()))
         except (OSError, ValueError, TypeError):
             return cls("", {}, {})
 
-    def write(self, release: Path) -> None:
+    def write(self, release_dir: Path) -> None:
         with suppress(OSError):  # Missing signatures only slow down the next deployment.
-            (release / SIGNATURES_FILE_NAME).write_text(json.dumps(vars(self)), encoding="utf-8")
+            (release_dir / SIGNATURES_FILE_NAME).write_text(json.dumps(vars(self)), encoding="utf-8")
 
-    def all_files_match(self, release: Path) -> bool:
-        """Return whether all files in ``release`` are unchanged since their signatures were recorded."""
-        directory = os.open(release, os.O_RDONLY)
+    def all_files_match(self, release_dir: Path) -> bool:
+        """Return whether all files in ``release_dir`` are unchanged since their signatures were recorded."""
+        release_dir_fd = os.open(release_dir, os.O_RDONLY)
         try:
             return all(
-                get_stat_signature(path, directory) == saved_signature for path, saved_signature in self.files.items()
+                get_stat_signature(path, release_dir_fd) == saved_signature
+                for path, saved_signature in self.files.items()
             )
         finally:
-            os.close(directory)
+            os.close(release_dir_fd)

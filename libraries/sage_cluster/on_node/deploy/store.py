@@ -55,8 +55,8 @@ class ReleaseStore:
 
     def __init__(self, sage_home: str) -> None:
         self.root = Path(sage_home).expanduser() / DEPLOY_DIR_NAME
-        self.blobs = self.root / "blobs"
-        self.releases = self.root / "releases"
+        self.blobs_dir = self.root / "blobs"
+        self.releases_dir = self.root / "releases"
 
     @contextmanager
     def hold_lock(self, timeout_seconds: float) -> Iterator[None]:
@@ -65,7 +65,7 @@ class ReleaseStore:
         Raises DeployError if the lock is still taken after ``timeout_seconds`` seconds, or if a stored release has a
         newer format.
         """
-        for directory in (self.blobs, self.releases):
+        for directory in (self.blobs_dir, self.releases_dir):
             directory.mkdir(parents=True, exist_ok=True)
         self.root.chmod(0o700)
         lock_fd = os.open(self.root / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -92,7 +92,7 @@ class ReleaseStore:
         """Return the directories of all releases, including partly installed ones. Unrelated entries are ignored."""
         return [
             path
-            for path in self.releases.glob("[0-9]*-*")
+            for path in self.releases_dir.glob("[0-9]*-*")
             if RELEASE_NAME_PATTERN.fullmatch(path.name) and path.is_dir()
         ]
 
@@ -102,7 +102,7 @@ class ReleaseStore:
             name = (self.root / CURRENT_LINK_NAME).readlink().name
         except OSError:
             return ""
-        return name if (self.releases / name / MANIFEST_FILE_NAME).is_file() else ""
+        return name if (self.releases_dir / name / MANIFEST_FILE_NAME).is_file() else ""
 
     def get_previous_release(self, release: str) -> str:
         """Return the name of the release that was current before ``release``, or "" if there is none.
@@ -113,7 +113,7 @@ class ReleaseStore:
         """
         installed_releases = self.list_installed_releases()
         with suppress(FileNotFoundError):
-            predecessor = (self.releases / release / PREVIOUS_RELEASE_FILE_NAME).read_text("utf-8")
+            predecessor = (self.releases_dir / release / PREVIOUS_RELEASE_FILE_NAME).read_text("utf-8")
             if predecessor in installed_releases:
                 return predecessor
         return max((name for name in installed_releases if name < release), default="")
@@ -141,12 +141,12 @@ class ReleaseStore:
 
     def get_deployed_node_names(self, *releases: str) -> set[str]:
         """Return the names of the nodes that these releases were deployed to."""
-        files = [self.releases / release / NODE_NAME_FILE for release in releases if release]
+        files = [self.releases_dir / release / NODE_NAME_FILE for release in releases if release]
         return {file.read_text("utf-8") for file in files if file.is_file()}
 
     def read_manifest(self, release: str) -> Manifest:
         """Read a release's manifest. Raises DeployError if a newer version of sage-cluster-lab wrote it."""
-        path = self.releases / release / MANIFEST_FILE_NAME
+        path = self.releases_dir / release / MANIFEST_FILE_NAME
         content = json.loads(path.read_text("utf-8"))
         if content.pop("format_version", 0) > FORMAT_VERSION:
             raise DeployError(
@@ -158,7 +158,7 @@ class ReleaseStore:
     def get_next_release_path(self, name: str) -> Path:
         """Return the directory path for the next release. The directory is not created."""
         release_numbers = [int(path.name.split("-")[0]) for path in self._list_release_directories()]
-        return self.releases / f"{max(release_numbers, default=0) + 1:04d}-{name}"
+        return self.releases_dir / f"{max(release_numbers, default=0) + 1:04d}-{name}"
 
     def find_intact_blobs(self, digests: Iterable[str], verified_signatures: Mapping[str, str]) -> dict[str, str]:
         """Check which of the files with these ``digests`` are in the store and undamaged.
@@ -168,7 +168,7 @@ class ReleaseStore:
         """
         intact_signatures = {}
         for digest in digests:
-            path = f"{self.blobs}/{digest}"
+            path = f"{self.blobs_dir}/{digest}"
             blob_signature = get_stat_signature(path)
             if blob_signature and (
                 blob_signature == verified_signatures.get(digest) or compute_file_sha256(path) == digest
@@ -205,8 +205,8 @@ class ReleaseStore:
         for path in self._list_release_directories():
             if path.name not in complete_releases:
                 shutil.rmtree(path, ignore_errors=True)
-        for name in filter(PARTIAL_BLOB_NAME_PATTERN.fullmatch, os.listdir(self.blobs)):
-            os.unlink(f"{self.blobs}/{name}")
+        for name in filter(PARTIAL_BLOB_NAME_PATTERN.fullmatch, os.listdir(self.blobs_dir)):
+            os.unlink(f"{self.blobs_dir}/{name}")
 
     def prune_releases(self, num_releases_to_keep: int) -> list[str]:
         """Remove old releases, and return their names.
@@ -220,25 +220,27 @@ class ReleaseStore:
             release = self.get_previous_release(release)
         removed_releases = [name for name in self.list_installed_releases() if name not in releases_to_keep]
         for name in removed_releases:
-            (self.releases / name / MANIFEST_FILE_NAME).unlink()
-            shutil.rmtree(self.releases / name, ignore_errors=True)  # `remove_incomplete_files` deletes any leftovers
+            (self.releases_dir / name / MANIFEST_FILE_NAME).unlink()
+            shutil.rmtree(
+                self.releases_dir / name, ignore_errors=True
+            )  # `remove_incomplete_files` deletes any leftovers
         self.drop_unused_blobs()
         return removed_releases
 
     def drop_unused_blobs(self) -> None:
-        unused_blobs = set(os.listdir(self.blobs))
+        unused_blobs = set(os.listdir(self.blobs_dir))
         for release in self.list_installed_releases():
             unused_blobs.difference_update(file[1] for file in self.read_manifest(release)["files"])
         for name in filter(BLOB_NAME_PATTERN.fullmatch, unused_blobs):
-            os.unlink(f"{self.blobs}/{name}")
+            os.unlink(f"{self.blobs_dir}/{name}")
 
     def find_releases_in_use(self) -> set[str]:
         """Return the names of the releases that are on the PYTHONPATH of a running process, such as Ray or a driver."""
-        prefix = f"{self.releases.resolve()}/"
+        prefix = f"{self.releases_dir.resolve()}/"
         releases = set()
-        for path in list_process_pythonpaths():
+        for pythonpath in list_process_pythonpaths():
             releases |= {
-                entry.removeprefix(prefix).split("/")[0] for entry in path.split(":") if entry.startswith(prefix)
+                entry.removeprefix(prefix).split("/")[0] for entry in pythonpath.split(":") if entry.startswith(prefix)
             }
         return releases
 
@@ -248,7 +250,7 @@ class ReleaseStore:
         That is the case if the release is missing from the PYTHONPATH of the raylet or the GCS. Ray's Python processes
         cannot be checked, because setting a process title overwrites the environment shown in /proc.
         """
-        site_dir = str(self.releases.resolve() / release / "site")
+        site_dir = str(self.releases_dir.resolve() / release / "site")
         environs = [
             process.environ for process in find_session_processes(temp_dir) if process.role in {"raylet", "gcs"}
         ]

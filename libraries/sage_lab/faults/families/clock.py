@@ -17,9 +17,9 @@ def _check_clock_jumped(lab: Lab, node: str, plan: Plan) -> str:
     """Check that the node's clock differs from this machine's clock by at least half of the requested offset."""
     started_at = time.time()
     result = lab.run(node, ["date", "+%s.%N"])
-    offset = float(result.stdout) - (started_at + time.time()) / 2
-    is_shifted = offset / plan["seconds"] >= _MIN_FRACTION_OF_REQUESTED_OFFSET
-    return "" if is_shifted else f"its clock is {offset:+.1f} s from this machine's"
+    offset_seconds = float(result.stdout) - (started_at + time.time()) / 2
+    is_shifted = offset_seconds / plan["seconds"] >= _MIN_FRACTION_OF_REQUESTED_OFFSET
+    return "" if is_shifted else f"its clock is {offset_seconds:+.1f} s from this machine's"
 
 
 KINDS = (

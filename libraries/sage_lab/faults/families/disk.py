@@ -39,15 +39,26 @@ def _touch_probe_file(lab: Lab, node: str, plan: Plan) -> Completed:
 def _check_disk_throttled(lab: Lab, node: str, plan: Plan) -> str:
     """Measure the speed of uncached writes to the node's disk. Check that it is at most twice the requested limit."""
     path = f"{plan['directory']}/.sage-fault-probe"
-    limit = int(plan["kilobytes"]) * 1024
-    argv = ["dd", "if=/dev/zero", f"of={path}", "bs=64k", f"count={max(4, limit // 65536)}", "oflag=direct"]
+    max_bytes_per_second = int(plan["kilobytes"]) * 1024
+    argv = [
+        "dd",
+        "if=/dev/zero",
+        f"of={path}",
+        "bs=64k",
+        f"count={max(4, max_bytes_per_second // 65536)}",
+        "oflag=direct",
+    ]
     result = lab.run(node, argv, timeout=60)
     lab.run(node, ["rm", "-f", "--", path])
     if result.returncode != 0:
         return f"dd ended with {result.returncode}: {result.stderr.strip()}"
     bytes_written, seconds = re.findall(r"(\d+) bytes.*?, ([\d.e-]+) s,", result.stderr)[-1]
     bytes_per_second = int(bytes_written) / float(seconds)
-    return "" if bytes_per_second <= 2 * limit else f"{bytes_per_second / 1024:.0f} kilobytes were written in a second"
+    return (
+        ""
+        if bytes_per_second <= 2 * max_bytes_per_second
+        else f"{bytes_per_second / 1024:.0f} kilobytes were written in a second"
+    )
 
 
 def _check_disk_not_throttled(lab: Lab, node: str, plan: Plan) -> str:
@@ -72,11 +83,11 @@ KINDS = (
         Family.DISK,
         "Limits the throughput of the disk that holds Ray's temp dir.",
         OffNodeInjector(
-            begin=lambda lab, node, plan: lab.node(node).slow_disk(int(plan["kilobytes"]) * 1024),
-            end=lambda lab, node, _: lab.node(node).slow_disk(None),
+            inject_hook=lambda lab, node, plan: lab.node(node).slow_disk(int(plan["kilobytes"]) * 1024),
+            heal_hook=lambda lab, node, _: lab.node(node).slow_disk(None),
             effective_probe=_check_disk_throttled,
             recovered_probe=_check_disk_not_throttled,
-            before=lambda *_: {"directory": RAY_TEMP_DIRECTORY},
+            prepare_hook=lambda *_: {"directory": RAY_TEMP_DIRECTORY},
         ),
         (Option("kilobytes", 256, "the limit per second", least=64, most=4096),),
         needs=Capability.OWN_DISK,
@@ -103,8 +114,8 @@ KINDS = (
         Family.DISK,
         "Mounts the temp dir read-only; files already open stay writable.",
         OffNodeInjector(
-            begin=lambda lab, node, plan: lab.node(node).write_protect(plan["directory"], protect=True),
-            end=lambda lab, node, plan: lab.node(node).write_protect(plan["directory"], protect=False),
+            inject_hook=lambda lab, node, plan: lab.node(node).write_protect(plan["directory"], protect=True),
+            heal_hook=lambda lab, node, plan: lab.node(node).write_protect(plan["directory"], protect=False),
             effective_probe=_check_directory_read_only,
             recovered_probe=_check_directory_writable,
             lasts=False,

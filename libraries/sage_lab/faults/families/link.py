@@ -28,7 +28,7 @@ from sage_lab.providers import Capability
 
 _TRAFFIC_MEASUREMENT_SECONDS = 1.0
 _PACKET_BYTES = 1000
-_TEST_TRAFFIC_MULTIPLE_OF_LIMIT = 5
+_TRAFFIC_TO_LIMIT_RATIO = 5
 _BURST_KILOBYTES = 16
 _EFFECT_THRESHOLD_FRACTION = 0.5
 _ROUND_TRIP_SAMPLES = 3
@@ -41,7 +41,7 @@ def _measure_link(lab: Lab, node: str, *, packets_per_burst: int = 4) -> Traffic
         node,
         CONTROLLER_NAME,
         seconds=_TRAFFIC_MEASUREMENT_SECONDS,
-        size=_PACKET_BYTES,
+        packet_bytes=_PACKET_BYTES,
         packets_per_burst=packets_per_burst,
     )
 
@@ -96,7 +96,7 @@ def _check_rate_limited(lab: Lab, node: str, plan: Plan) -> str:
 
 def _compute_packets_per_burst(plan: Plan) -> int:
     """Return how many packets must be sent every 10 ms to reach several times the bandwidth limit."""
-    return max(4, _TEST_TRAFFIC_MULTIPLE_OF_LIMIT * int(plan["kilobytes"]) // (100 * _PACKET_BYTES // 1000))
+    return max(4, _TRAFFIC_TO_LIMIT_RATIO * int(plan["kilobytes"]) // (100 * _PACKET_BYTES // 1000))
 
 
 def _measure_round_trip_seconds(lab: Lab, node: str) -> float:
@@ -106,18 +106,18 @@ def _measure_round_trip_seconds(lab: Lab, node: str) -> float:
     """
     address = (lab.node(node).cluster_address, lab.node(node).port)
 
-    def connect() -> float:
+    def measure_connect_seconds() -> float:
         started_at = time.monotonic()
         socket.create_connection(address, timeout=5).close()
         return time.monotonic() - started_at
 
-    return lab.inside(lambda: min(connect() for _ in range(_ROUND_TRIP_SAMPLES)))
+    return lab.inside(lambda: min(measure_connect_seconds() for _ in range(_ROUND_TRIP_SAMPLES)))
 
 
 def _check_packets_delayed(lab: Lab, node: str, plan: Plan) -> str:
-    elapsed = _measure_round_trip_seconds(lab, node)
+    round_trip_seconds = _measure_round_trip_seconds(lab, node)
     min_delay_ms = max(1.0, float(plan["milliseconds"]) - float(plan["jitter"]))
-    return "" if elapsed * 1000 >= min_delay_ms else f"a round trip took {elapsed * 1000:.1f} ms"
+    return "" if round_trip_seconds * 1000 >= min_delay_ms else f"a round trip took {round_trip_seconds * 1000:.1f} ms"
 
 
 def _check_packets_not_delayed(lab: Lab, node: str, plan: Plan) -> str:
@@ -159,13 +159,13 @@ def _check_node_unreachable(lab: Lab, node: str, plan: Plan) -> str:
 _PACKET_LOSS_INJECTOR = PacketFilterInjector(
     effective_probe=_check_loss_both_ways,
     recovered_probe=_check_link_healthy,
-    rules=lambda _lab, _targets, options: nftables.make_loss_filter(float(options["percent"])),
+    make_filter=lambda _lab, _targets, options: nftables.make_loss_filter(float(options["percent"])),
 )
 _RATE_LIMIT_INJECTOR = PacketFilterInjector(
     effective_probe=_check_rate_limited,
     recovered_probe=_check_link_healthy,
     make_qdisc=lambda options: f"tbf rate {int(options['kilobytes']) * 8}kbit burst {_BURST_KILOBYTES}kb latency 50ms",
-    rules=lambda _lab, _targets, options: nftables.PacketFilter(
+    make_filter=lambda _lab, _targets, options: nftables.PacketFilter(
         input_rules=nftables.make_rate_limit_rules(int(options["kilobytes"]))
     ),
 )
@@ -217,7 +217,7 @@ KINDS = (
         _PACKET_LOSS_INJECTOR,
         (_make_percent_option(10.0),),
         besides=check_nftables_support,
-        at_port=make_bridge_injector(_PACKET_LOSS_INJECTOR, _PACKET_LOSS_INJECTOR.rules),
+        at_port=make_bridge_injector(_PACKET_LOSS_INJECTOR, _PACKET_LOSS_INJECTOR.make_filter),
         needs=Capability.CLUSTER_LINK,
         at_random=SHORT_FAULT_RANDOM_SETTINGS,
     ),
@@ -257,8 +257,8 @@ KINDS = (
         Family.LINK,
         "Disconnects the targets' cluster link, like a pulled cable.",
         OffNodeInjector(
-            begin=lambda lab, node, _: lab.node(node).unplug(),
-            end=lambda lab, node, _: lab.node(node).plug(),
+            inject_hook=lambda lab, node, _: lab.node(node).unplug(),
+            heal_hook=lambda lab, node, _: lab.node(node).plug(),
             effective_probe=_check_link_down,
             recovered_probe=_check_link_up,
         ),

@@ -47,7 +47,7 @@ def _check_traffic_passes_both_ways(lab: Lab, node: str, plan: Plan) -> str:
 
 
 def _make_injector(
-    rules: FilterFactory, open_directions: tuple[bool, bool] = (False, False), probe: Probe = _check_partitioned
+    make_filter: FilterFactory, open_directions: tuple[bool, bool] = (False, False), probe: Probe = _check_partitioned
 ) -> PacketFilterInjector:
     """Return an injector that partitions the network with the given firewall rules.
 
@@ -61,13 +61,13 @@ def _make_injector(
     return PacketFilterInjector(
         effective_probe=probe,
         recovered_probe=_check_traffic_passes_both_ways,
-        rules=rules,
+        make_filter=make_filter,
         make_probe_parameters=make_probe_parameters,
     )
 
 
-def _wrap_filter_in_factory(rules: nftables.PacketFilter) -> FilterFactory:
-    return lambda _lab, _targets, _options: rules
+def _wrap_filter_in_factory(packet_filter: nftables.PacketFilter) -> FilterFactory:
+    return lambda _lab, _targets, _options: packet_filter
 
 
 def _list_other_nodes(lab: Lab, targets: tuple[str, ...]) -> list[str]:
@@ -110,7 +110,7 @@ def _define_partition_fault(
     at_random: RandomInjectionSettings | None = None,
 ) -> Kind:
     # Only some kernels support reject rules on a bridge.
-    bridge_injector = None if name == "rejecting" else make_bridge_injector(injector, injector.rules)
+    bridge_injector = None if name == "rejecting" else make_bridge_injector(injector, injector.make_filter)
     return Kind(
         name,
         Family.PARTITION,

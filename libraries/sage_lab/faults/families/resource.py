@@ -39,10 +39,10 @@ def _check_cannot_fork(lab: Lab, node: str, _: Plan) -> str:
     if lab.run(node, ["sh", "-c", "true & wait"]).returncode == 0:
         return "the node can still start processes"
     try:
-        text = lab.inside(lambda: read_banner(lab.node(node).control_address, _SSH_BANNER_TIMEOUT_SECONDS))
+        banner = lab.inside(lambda: read_banner(lab.node(node).control_address, _SSH_BANNER_TIMEOUT_SECONDS))
     except OSError:
         return ""
-    return f"the SSH server sends its banner: {text}"
+    return f"the SSH server sends its banner: {banner}"
 
 
 def _check_can_fork(lab: Lab, node: str, _: Plan) -> str:
@@ -71,8 +71,8 @@ KINDS = (
         Family.RESOURCE,
         "Prevents new processes and threads on the node; running ones continue.",
         OffNodeInjector(
-            begin=lambda lab, node, _: lab.node(node).limit_processes(1),
-            end=lambda lab, node, _: lab.node(node).limit_processes(None),
+            inject_hook=lambda lab, node, _: lab.node(node).limit_processes(1),
+            heal_hook=lambda lab, node, _: lab.node(node).limit_processes(None),
             effective_probe=_check_cannot_fork,
             recovered_probe=_check_can_fork,
             lasts=False,

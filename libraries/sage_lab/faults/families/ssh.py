@@ -57,11 +57,13 @@ def _try_ssh_login(lab: Lab, node: str, timeout: float = _LOGIN_TIMEOUT_SECONDS)
     return result.returncode, result.stderr.strip()
 
 
-def _make_probe_expecting_login_error(text: str) -> Probe:
+def _make_probe_expecting_login_error(expected_message: str) -> Probe:
     def probe(lab: Lab, node: str, _: Plan) -> str:
         exit_status, output = _try_ssh_login(lab, node)
         return (
-            "" if exit_status != 0 and text in output else f"a login ended with {exit_status}: {output or 'no output'}"
+            ""
+            if exit_status != 0 and expected_message in output
+            else f"a login ended with {exit_status}: {output or 'no output'}"
         )
 
     return probe
@@ -76,10 +78,10 @@ def _check_slow_login(lab: Lab, node: str, plan: Plan) -> str:
     """Check that a login succeeds, but only after the requested delay."""
     started_at = time.monotonic()
     exit_status, output = _try_ssh_login(lab, node, float(plan["seconds"]) + _LOGIN_TIMEOUT_SECONDS)
-    elapsed = time.monotonic() - started_at
+    login_seconds = time.monotonic() - started_at
     if exit_status != 0:
         return f"a login ended with {exit_status}: {output}"
-    return "" if elapsed >= float(plan["seconds"]) else f"a login took {elapsed:.1f} s"
+    return "" if login_seconds >= float(plan["seconds"]) else f"a login took {login_seconds:.1f} s"
 
 
 def _check_connection_limit_reached(lab: Lab, node: str, _: Plan) -> str:

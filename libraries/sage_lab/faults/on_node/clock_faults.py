@@ -35,19 +35,19 @@ class ClockJump(Effect):
             _set_wall_clock_from_monotonic(self.plan["right"])
 
     def why_not_effective(self) -> str:
-        offset = self._measure_offset_from_true_time()
+        offset_seconds = self._measure_offset_from_true_time()
         return (
             ""
-            if abs(offset - self.plan["seconds"]) <= _CLOCK_OFFSET_TOLERANCE_SECONDS
-            else f"the clock is {offset:+.1f} s from where it was"
+            if abs(offset_seconds - self.plan["seconds"]) <= _CLOCK_OFFSET_TOLERANCE_SECONDS
+            else f"the clock is {offset_seconds:+.1f} s from where it was"
         )
 
     def why_not_recovered(self) -> str:
-        offset = self._measure_offset_from_true_time() if self.plan["boot"] == _read_boot_id() else 0.0
+        offset_seconds = self._measure_offset_from_true_time() if self.plan["boot"] == _read_boot_id() else 0.0
         return (
             ""
-            if abs(offset) <= _CLOCK_OFFSET_TOLERANCE_SECONDS
-            else f"the clock is {offset:+.1f} s from where it should be"
+            if abs(offset_seconds) <= _CLOCK_OFFSET_TOLERANCE_SECONDS
+            else f"the clock is {offset_seconds:+.1f} s from where it should be"
         )
 
     def _measure_offset_from_true_time(self) -> float:
@@ -85,14 +85,14 @@ class DriftingClock(Effect):
     def why_not_recovered(self) -> str:
         if self.plan["boot"] != _read_boot_id():
             return ""
-        offset = time.time() - _read_raw_monotonic_clock() - self.plan["right"]
-        tick = _get_or_set_tick_length(None)
-        if tick != self.plan["tick"]:
-            return f"the clock's tick is {tick} microseconds, it was {self.plan['tick']}"
+        offset_seconds = time.time() - _read_raw_monotonic_clock() - self.plan["right"]
+        tick_microseconds = _get_or_set_tick_length(None)
+        if tick_microseconds != self.plan["tick"]:
+            return f"the clock's tick is {tick_microseconds} microseconds, it was {self.plan['tick']}"
         return (
             ""
-            if abs(offset) <= _CLOCK_OFFSET_TOLERANCE_SECONDS
-            else f"the clock is {offset:+.1f} s from where it should be"
+            if abs(offset_seconds) <= _CLOCK_OFFSET_TOLERANCE_SECONDS
+            else f"the clock is {offset_seconds:+.1f} s from where it should be"
         )
 
 
@@ -136,5 +136,5 @@ def _read_raw_monotonic_clock() -> float:
     return time.clock_gettime(time.CLOCK_MONOTONIC_RAW)
 
 
-def _set_wall_clock_from_monotonic(offset: float) -> None:
-    time.clock_settime(time.CLOCK_REALTIME, _read_raw_monotonic_clock() + offset)
+def _set_wall_clock_from_monotonic(offset_seconds: float) -> None:
+    time.clock_settime(time.CLOCK_REALTIME, _read_raw_monotonic_clock() + offset_seconds)

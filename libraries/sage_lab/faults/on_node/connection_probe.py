@@ -22,11 +22,11 @@ def probe_tcp_port(address: str, port: int) -> str:
     try:
         socket.create_connection((address, port), timeout=_CONNECT_TIMEOUT_SECONDS).close()
     except ConnectionRefusedError:
-        elapsed = time.monotonic() - started_at
+        elapsed_seconds = time.monotonic() - started_at
         return (
             "was refused at once"
-            if elapsed < _IMMEDIATE_REFUSAL_THRESHOLD_SECONDS
-            else f"was refused after {elapsed:.1f} s"
+            if elapsed_seconds < _IMMEDIATE_REFUSAL_THRESHOLD_SECONDS
+            else f"was refused after {elapsed_seconds:.1f} s"
         )
     except TimeoutError:
         return f"was not answered for {_CONNECT_TIMEOUT_SECONDS:g} s"

@@ -43,15 +43,17 @@ def kill_dependency(request: dict[str, str]) -> dict[str, str]:
     return {}
 
 
-def _find_processes(name: str) -> list[list[int]]:
+def _find_processes(dependency_name: str) -> list[list[int]]:
     """Return the pid and start time of each process of the named server, such as a database.
 
     These are the processes that run in the server's directory, and all their descendants. Process titles and process
     groups would be unreliable, because servers change them.
     """
-    directory = Path(DEPENDENCIES_DIRECTORY, name)
+    directory = Path(DEPENDENCIES_DIRECTORY, dependency_name)
     pids_in_directory = {pid for pid in processes.iter_pids() if _runs_in_directory(pid, directory)}
-    pids = [pid for pid in processes.iter_pids() if pids_in_directory.intersection(processes.iter_ancestor_pids(pid))]
+    pids = [
+        pid for pid in processes.iter_pids() if pids_in_directory.intersection(processes.iter_pid_and_ancestors(pid))
+    ]
     return [
         [pid, start_time]
         for pid in sorted(pids)

@@ -13,7 +13,7 @@ from sage_lab.faults.on_node.as_user import run_as_cluster_user
 from sage_lab.faults.on_node.effect import CannotApplyFaultError, Effect
 from sage_lab.faults.on_node.sockets import list_listening_ports
 
-_RESPONSE_TIMEOUT = 0.5
+_RESPONSE_TIMEOUT_SECONDS = 0.5
 
 
 class ExhaustedDescriptors(Effect):
@@ -97,7 +97,7 @@ def _port_responds(port: int) -> bool:
     """
     with (
         contextlib.suppress(OSError),
-        socket.create_connection(("127.0.0.1", port), timeout=_RESPONSE_TIMEOUT) as connection,
+        socket.create_connection(("127.0.0.1", port), timeout=_RESPONSE_TIMEOUT_SECONDS) as connection,
     ):
         return bool(connection.recv(1))
     return False

@@ -18,7 +18,7 @@ from sage_lab.faults.on_node.effect import CannotApplyFaultError, Effect
 _EXT4_IOC_SHUTDOWN = 0x8004587D
 """The ioctl request that makes an ext4 file system behave as if its disk had been removed."""
 _EXT4_SHUTDOWN_NO_FLUSH_FLAG = 2
-_EXPECTED_ERRNOS = {"failed": errno.EIO, "read-only": errno.EROFS}
+_ERRNO_BY_FAILURE_MODE = {"failed": errno.EIO, "read-only": errno.EROFS}
 
 
 class BrokenDisk(Effect):
@@ -52,7 +52,7 @@ class BrokenDisk(Effect):
             return
         _run_command("mount", "-o", "remount,errors=remount-ro", self.plan["directory"])
         trigger_file = Path("/sys/fs/ext4") / Path(self.plan["device"]).name / "trigger_fs_error"
-        trigger_file.write_text(f"sage-fault-{self.fault}", encoding="utf-8")
+        trigger_file.write_text(f"sage-fault-{self.fault_id}", encoding="utf-8")
 
     def heal(self) -> None:
         """If the disk is still broken, kill the processes that use it, run e2fsck and remount it.
@@ -77,7 +77,9 @@ class BrokenDisk(Effect):
     def why_not_effective(self) -> str:
         error_number = self._probe_write_errno()
         return (
-            "" if error_number == _EXPECTED_ERRNOS[self.plan["how"]] else f"a new file {describe_errno(error_number)}"
+            ""
+            if error_number == _ERRNO_BY_FAILURE_MODE[self.plan["how"]]
+            else f"a new file {describe_errno(error_number)}"
         )
 
     def why_not_recovered(self) -> str:
@@ -88,7 +90,7 @@ class BrokenDisk(Effect):
         return f"a new file {describe_errno(error_number)}" if error_number else ""
 
     def _probe_write_errno(self) -> int:
-        probe_file = Path(self.plan["directory"]) / f".sage-fault-{self.fault}"
+        probe_file = Path(self.plan["directory"]) / f".sage-fault-{self.fault_id}"
         try:
             probe_file.touch()
             probe_file.unlink()

@@ -26,7 +26,7 @@ class FullDisk(Effect):
     @property
     def _filler_files(self) -> list[Path]:
         """Return the paths of the large files that fill the disks, one for each disk."""
-        return [Path(directory, f".sage-fault-{self.fault}") for directory in self.plan["places"]]
+        return [Path(directory, f".sage-fault-{self.fault_id}") for directory in self.plan["places"]]
 
     def prepare(self) -> dict[str, Any]:
         """Choose the disks to fill. Return a list with one directory per disk, under the key ``places``.
@@ -117,7 +117,7 @@ class UnwritableDirectory(Effect):
         path = Path(self.plan["directory"])
         if not path.is_dir():
             return f"{path} is not there"
-        probe_file = path / f".sage-fault-{self.fault}"
+        probe_file = path / f".sage-fault-{self.fault_id}"
         try:
             error_number = run_as_cluster_user(probe_file.touch)
         finally:
@@ -154,10 +154,10 @@ def _probe_write_errno(probe_file: Path) -> int:
         probe_file.unlink(missing_ok=True)
 
 
-def _extend_file(descriptor: int, size: int) -> bool:
-    """Extend the file by ``size`` bytes. Returns False if the disk has no room."""
+def _extend_file(descriptor: int, extra_bytes: int) -> bool:
+    """Extend the file by ``extra_bytes`` bytes. Returns False if the disk has no room."""
     try:
-        os.posix_fallocate(descriptor, os.fstat(descriptor).st_size, size)
+        os.posix_fallocate(descriptor, os.fstat(descriptor).st_size, extra_bytes)
     except OSError as error:
         if error.errno != errno.ENOSPC:
             raise

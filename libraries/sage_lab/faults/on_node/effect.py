@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-DEFAULT_WAIT_TIMEOUT = 5.0
+DEFAULT_TIMEOUT_SECONDS = 5.0
 POLL_SECONDS = 0.02
 
 
@@ -16,7 +16,7 @@ class CannotApplyFaultError(Exception):
 
 
 def wait_until(
-    condition: Callable[[], Any], timeout_message: str, timeout_seconds: float = DEFAULT_WAIT_TIMEOUT
+    condition: Callable[[], Any], timeout_message: str, timeout_seconds: float = DEFAULT_TIMEOUT_SECONDS
 ) -> None:
     """Wait until the condition is true.
 
@@ -48,7 +48,7 @@ class Effect:
     """Whether a background process must run ``keep_active`` for as long as the fault is active."""
 
     def __init__(self, fault: str, plan: dict[str, Any]) -> None:
-        self.fault = fault
+        self.fault_id = fault
         self.plan = plan
 
     def prepare(self) -> dict[str, Any]:

@@ -39,7 +39,7 @@ class OccupiedPort(Effect):
                 time.sleep(3600)  # until it is killed
 
     def why_not_effective(self) -> str:
-        background_process = lease.find_background_process(self.fault)
+        background_process = lease.find_background_process(self.fault_id)
         pids = [pid for pid, _ in find_listeners(int(self.plan["port"]))]
         return (
             ""
@@ -48,7 +48,7 @@ class OccupiedPort(Effect):
         )
 
     def why_not_recovered(self) -> str:
-        return "the holder of the port still runs" if lease.find_background_process(self.fault) else ""
+        return "the holder of the port still runs" if lease.find_background_process(self.fault_id) else ""
 
 
 class StaleSession(Effect):
@@ -65,15 +65,19 @@ class StaleSession(Effect):
         return {"made": not self._temp_dir.exists(), "latest": str(link.readlink()) if link.is_symlink() else ""}
 
     def apply(self) -> None:
-        session = self._temp_dir / STALE_SESSION_NAME
+        session_directory = self._temp_dir / STALE_SESSION_NAME
         for name in ("sockets", "logs"):
-            (session / name).mkdir(parents=True)
+            (session_directory / name).mkdir(parents=True)
         for name in ("raylet", "plasma_store"):
             with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as server_socket:
-                server_socket.bind(str(session / "sockets" / name))
-        (session / "node_ip_address.json").write_text('{"node_ip_address": "192.0.2.1"}', encoding="utf-8")
-        self._set_latest_session_link(str(session))
-        for path in [session, *session.rglob("*"), *([self._temp_dir] if self.plan["made"] else [])]:
+                server_socket.bind(str(session_directory / "sockets" / name))
+        (session_directory / "node_ip_address.json").write_text('{"node_ip_address": "192.0.2.1"}', encoding="utf-8")
+        self._set_latest_session_link(str(session_directory))
+        for path in [
+            session_directory,
+            *session_directory.rglob("*"),
+            *([self._temp_dir] if self.plan["made"] else []),
+        ]:
             chown_to_cluster_user(path)
 
     def heal(self) -> None:
@@ -81,10 +85,10 @@ class StaleSession(Effect):
 
         If Ray has started a real session in the meantime, the ``session_latest`` link is left unchanged.
         """
-        session, link = self._temp_dir / STALE_SESSION_NAME, self._temp_dir / LATEST_SESSION_LINK_NAME
-        if session.exists():
-            shutil.rmtree(session)
-        if link.is_symlink() and str(link.readlink()) == str(session):
+        session_directory, link = self._temp_dir / STALE_SESSION_NAME, self._temp_dir / LATEST_SESSION_LINK_NAME
+        if session_directory.exists():
+            shutil.rmtree(session_directory)
+        if link.is_symlink() and str(link.readlink()) == str(session_directory):
             link.unlink()
             if self.plan["latest"]:
                 self._set_latest_session_link(self.plan["latest"])
@@ -108,7 +112,7 @@ class StaleSession(Effect):
         )
 
     def _set_latest_session_link(self, target: str) -> None:
-        temporary_link = self._temp_dir / f"{LATEST_SESSION_LINK_NAME}.{self.fault}"
+        temporary_link = self._temp_dir / f"{LATEST_SESSION_LINK_NAME}.{self.fault_id}"
         temporary_link.symlink_to(target)
         chown_to_cluster_user(temporary_link)  # stopping the cluster removes only links that its user owns
         temporary_link.replace(self._temp_dir / LATEST_SESSION_LINK_NAME)
@@ -123,16 +127,16 @@ class EmptiedTempDir(Effect):
 
         The marker distinguishes the fault from a normal cluster shutdown, which also deletes Ray's session files.
         """
-        return Path(self.plan["directory"], f".sage-fault-{self.fault}")
+        return Path(self.plan["directory"], f".sage-fault-{self.fault_id}")
 
     def prepare(self) -> dict[str, Any]:
-        root = Path(self.plan["directory"])
-        entries = [path.name for path in root.iterdir()] if root.is_dir() else []
+        temp_dir = Path(self.plan["directory"])
+        entries = [path.name for path in temp_dir.iterdir()] if temp_dir.is_dir() else []
         if not processes.find_by_role("raylet"):
             raise CannotApplyFaultError(f"no raylet of user {processes.CLUSTER_USER} runs here")
         if entries and LATEST_SESSION_LINK_NAME not in entries:
-            raise CannotApplyFaultError(f"{root} is not Ray's temp dir: it has no {LATEST_SESSION_LINK_NAME}")
-        return {"made": not root.exists(), "entries": entries}
+            raise CannotApplyFaultError(f"{temp_dir} is not Ray's temp dir: it has no {LATEST_SESSION_LINK_NAME}")
+        return {"made": not temp_dir.exists(), "entries": entries}
 
     def apply(self) -> None:
         if self.plan["made"]:
@@ -168,7 +172,7 @@ class MissingPath(Effect):
     @property
     def _backup_path(self) -> Path:
         path = Path(self.plan["path"])
-        return path.with_name(f"{path.name}.sage-fault-{self.fault}")
+        return path.with_name(f"{path.name}.sage-fault-{self.fault_id}")
 
     def prepare(self) -> dict[str, Any]:
         if not Path(self.plan["path"]).exists():
@@ -207,13 +211,14 @@ class WrongRayVersion(MissingPath):
         super().apply()
         path = Path(self.plan["path"])
         python = path.with_name("python")
-        version = repr(self.plan["version"])
-        program = (
+        version_literal = repr(self.plan["version"])
+        wrapper_code = (
             "import importlib.metadata as m, sys, ray; true = m.version; "
-            f"m.version = lambda name: {version} if name == 'ray' else true(name); ray.__version__ = {version}; "
+            f"m.version = lambda name: {version_literal} if name == 'ray' else true(name); "
+            f"ray.__version__ = {version_literal}; "
             "from ray.scripts.scripts import main; sys.argv[0] = 'ray'; sys.exit(main())"
         )
-        path.write_text(f'#!/bin/sh\nexec {python} -c "{program}" "$@"\n', encoding="utf-8")
+        path.write_text(f'#!/bin/sh\nexec {python} -c "{wrapper_code}" "$@"\n', encoding="utf-8")
         path.chmod(0o755)
 
     def why_not_effective(self) -> str:

@@ -15,8 +15,8 @@ if TYPE_CHECKING:
     from sage_lab.faults.on_node.protocol import UdpExchangeRequest
 
 _DATAGRAM_HEADER = struct.Struct("!16sI")
-_SEND_INTERVAL = 0.01
-_RECEIVE_TIMEOUT = 0.002
+_SEND_INTERVAL_SECONDS = 0.01
+_RECEIVE_TIMEOUT_SECONDS = 0.002
 
 
 def exchange_datagrams(request: UdpExchangeRequest, should_stop: Callable[[], bool]) -> dict[str, int]:
@@ -36,10 +36,10 @@ def exchange_datagrams(request: UdpExchangeRequest, should_stop: Callable[[], bo
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp_socket:
         udp_socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 22)
         udp_socket.bind(local_address)
-        udp_socket.settimeout(_RECEIVE_TIMEOUT)
+        udp_socket.settimeout(_RECEIVE_TIMEOUT_SECONDS)
         while not should_stop():
             if time.monotonic() >= next_send_at:
-                next_send_at += _SEND_INTERVAL
+                next_send_at += _SEND_INTERVAL_SECONDS
                 for _ in range(request["burst"]):
                     num_packets_sent += 1
                     _send_datagram(

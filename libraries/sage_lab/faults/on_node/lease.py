@@ -39,67 +39,69 @@ def start_heal_timer(effect: Effect, seconds: float) -> None:
         _run_as_daemon(lambda: _run_heal_timer(effect, deadline, write_fd))
     os.close(write_fd)
     with os.fdopen(read_fd, "r", encoding="utf-8") as pipe:
-        answer = pipe.read()
+        startup_message = pipe.read()
     os.wait()
-    if answer != _READY_MESSAGE:
-        raise CannotApplyFaultError(f"the lease did not start: {answer or 'it ended'}")
+    if startup_message != _READY_MESSAGE:
+        raise CannotApplyFaultError(f"the lease did not start: {startup_message or 'it ended'}")
 
 
-def cancel_heal_timer(fault: str) -> None:
+def cancel_heal_timer(fault_id: str) -> None:
     """Kill a fault's timer process and its background process, if they are still running.
 
     The background process is the one that keeps the fault active.
     """
-    path = LEASE_DIRECTORY / f"{fault}.json"
+    path = LEASE_DIRECTORY / f"{fault_id}.json"
     if not path.exists():
         return
-    content = json.loads(path.read_text(encoding="utf-8"))
-    pid, start_time = content["timer"]
+    lease_processes = json.loads(path.read_text(encoding="utf-8"))
+    pid, start_time = lease_processes["timer"]
     if pid != os.getpid():
         processes.send_signal(pid, start_time, signal.SIGKILL)
-    if content["holder"]:
-        _kill_background_process(*content["holder"])
+    if lease_processes["holder"]:
+        _kill_background_process(*lease_processes["holder"])
     path.unlink()
 
 
-def find_background_process(fault: str) -> tuple[int, int] | None:
+def find_background_process(fault_id: str) -> tuple[int, int] | None:
     """Return the pid and start time of the process that keeps a fault active, or None if it is not running."""
-    path = LEASE_DIRECTORY / f"{fault}.json"
+    path = LEASE_DIRECTORY / f"{fault_id}.json"
     if not path.exists():
         return None
     process = json.loads(path.read_text(encoding="utf-8"))["holder"]
     return (process[0], process[1]) if process and processes.read_state(*process) else None
 
 
-def _run_heal_timer(effect: Effect, deadline: float, write_fd: int) -> None:
+def _run_heal_timer(effect: Effect, deadline: float, ready_pipe_fd: int) -> None:
     try:
         _exempt_from_oom_killer()
         signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # so that a dead holder leaves no zombie
-        background_process = _start_background_process(effect, write_fd) if effect.needs_background_process else None
-        _write_lease_pid_file(effect.fault, background_process)
-        os.write(write_fd, _READY_MESSAGE.encode())
+        background_process = (
+            _start_background_process(effect, ready_pipe_fd) if effect.needs_background_process else None
+        )
+        _write_lease_pid_file(effect.fault_id, background_process)
+        os.write(ready_pipe_fd, _READY_MESSAGE.encode())
     except OSError as error:
-        os.write(write_fd, str(error).encode())
+        os.write(ready_pipe_fd, str(error).encode())
         raise
     finally:
-        os.close(write_fd)
+        os.close(ready_pipe_fd)
     while (seconds_left := deadline - time.monotonic()) > 0:
         time.sleep(seconds_left)  # a timer: there is no condition to poll
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
-    while (LEASE_DIRECTORY / f"{effect.fault}.json").exists():
+    while (LEASE_DIRECTORY / f"{effect.fault_id}.json").exists():
         try:
             if background_process:
                 _kill_background_process(*background_process)
             effect.heal()
-            cancel_heal_timer(effect.fault)
+            cancel_heal_timer(effect.fault_id)
         except (CannotApplyFaultError, OSError, subprocess.SubprocessError):  # busy, or another fault prevents forking
             time.sleep(_HEAL_RETRY_DELAY_SECONDS)
 
 
-def _start_background_process(effect: Effect, write_fd: int) -> list[int]:
+def _start_background_process(effect: Effect, ready_pipe_fd: int) -> list[int]:
     pid = os.fork()
     if pid == 0:
-        os.close(write_fd)
+        os.close(ready_pipe_fd)
         os.setpgid(0, 0)
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
         _OOM_SCORE_FILE.write_text("0", encoding="utf-8")
@@ -112,15 +114,15 @@ def _start_background_process(effect: Effect, write_fd: int) -> list[int]:
 def _kill_background_process(leader_pid: int, start_time: int) -> None:
     """Kill the process group that keeps a fault active, and wait until all of its processes have exited."""
     wait_until(
-        lambda: not processes.kill_group(leader_pid, start_time),
+        lambda: not processes.kill_process_group(leader_pid, start_time),
         f"process group {leader_pid} does not end",
         _PROCESS_EXIT_TIMEOUT_SECONDS,
     )
 
 
-def _write_lease_pid_file(fault: str, background_process: list[int] | None) -> None:
+def _write_lease_pid_file(fault_id: str, background_process: list[int] | None) -> None:
     LEASE_DIRECTORY.mkdir(mode=0o700, exist_ok=True)
-    path = LEASE_DIRECTORY / f"{fault}.json"
+    path = LEASE_DIRECTORY / f"{fault_id}.json"
     temporary_path = path.with_suffix(".new")
     timer_identity = [os.getpid(), processes.read_start_time(os.getpid())]
     temporary_path.write_text(json.dumps({"timer": timer_identity, "holder": background_process}), encoding="utf-8")

@@ -15,13 +15,13 @@ if TYPE_CHECKING:
     from sage_lab.faults.on_node.protocol import EffectRequest
 
 
-def run(function: Callable[[Any], object], request: str) -> str:
+def run(function: Callable[[Any], object], request_json: str) -> str:
     """Call ``function`` with the decoded JSON request, and return its result as JSON.
 
     If the function raises CannotApplyFaultError, the result is ``{"problem": message}``. Other exceptions propagate.
     """
     try:
-        return json.dumps(function(json.loads(request)))
+        return json.dumps(function(json.loads(request_json)))
     except CannotApplyFaultError as error:
         return json.dumps({"problem": str(error)})
 
@@ -71,6 +71,6 @@ def recovered(request: EffectRequest) -> dict[str, str]:
 
 def _create_effect(request: EffectRequest) -> Effect:
     """Instantiate the requested effect class."""
-    module, name = request["effect"]
-    effect_class: type[Effect] = getattr(sys.modules[module], name)
+    module_name, class_name = request["effect"]
+    effect_class: type[Effect] = getattr(sys.modules[module_name], class_name)
     return effect_class(request["fault"], request["plan"])

@@ -116,8 +116,8 @@ def probe_kernel_feature(request: dict[str, str]) -> dict[str, str]:
     return {"refused": ""}
 
 
-def _run_command(argv: list[str], text: str | None = None) -> str:
-    result = subprocess.run(argv, input=text, capture_output=True, text=True, check=False, timeout=20)
+def _run_command(argv: list[str], stdin_text: str | None = None) -> str:
+    result = subprocess.run(argv, input=stdin_text, capture_output=True, text=True, check=False, timeout=20)
     if result.returncode != 0:
         raise CannotApplyFaultError(f"{' '.join(argv)}: {result.stderr.strip() or result.returncode}")
     return result.stdout

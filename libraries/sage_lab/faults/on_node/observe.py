@@ -99,7 +99,7 @@ def cluster_processes(_: object) -> dict[str, list[tuple[int, str]]]:
     The SSH server's processes, this process and its ancestors are left out.
     """
     uid = pwd.getpwnam(processes.CLUSTER_USER).pw_uid
-    excluded_pids = sshd.find_server_pids() | set(processes.iter_ancestor_pids(os.getpid()))
+    excluded_pids = sshd.find_server_pids() | set(processes.iter_pid_and_ancestors(os.getpid()))
     user_processes = [
         (pid, _read_first_line(f"/proc/{pid}/comm"))
         for pid in processes.iter_pids()
@@ -116,8 +116,8 @@ def _find_unexpected_processes() -> dict[str, str]:
     A process is unexpected unless it belongs to the cluster's user, the operating system or this program.
     """
     uid = pwd.getpwnam(processes.CLUSTER_USER).pw_uid
-    excluded_pids = sshd.find_server_pids() | set(processes.iter_ancestor_pids(os.getpid()))
-    commands = {}
+    excluded_pids = sshd.find_server_pids() | set(processes.iter_pid_and_ancestors(os.getpid()))
+    command_by_process = {}
     for pid in processes.iter_pids():
         start_time, argv = processes.read_start_time(pid), processes.read_command_line(pid)
         is_kernel_thread = argv == [""]
@@ -129,10 +129,11 @@ def _find_unexpected_processes() -> dict[str, str]:
         ):
             continue
         if not is_system_process(
-            _read_lines(f"/proc/{pid}/cgroup"), map(processes.read_executable_path, processes.iter_ancestor_pids(pid))
+            _read_lines(f"/proc/{pid}/cgroup"),
+            map(processes.read_executable_path, processes.iter_pid_and_ancestors(pid)),
         ):
-            commands[f"{pid}.{start_time}"] = " ".join(argv)[:80]
-    return commands
+            command_by_process[f"{pid}.{start_time}"] = " ".join(argv)[:80]
+    return command_by_process
 
 
 def measure_directory_bytes(directory: str, disk_path: str) -> int:
@@ -169,17 +170,17 @@ def measure_deleted_file_bytes(pids: Iterable[int], disk_path: str) -> int:
     return sum(bytes_by_inode.values())
 
 
-def is_system_process(cgroup_lines: Iterable[str], programs: Iterable[str]) -> bool:
+def is_system_process(cgroup_lines: Iterable[str], executable_paths: Iterable[str]) -> bool:
     """Return whether a process belongs to the operating system, for example to systemd, udev or cron.
 
-    ``cgroup_lines`` holds the lines of the process's /proc/PID/cgroup. ``programs`` holds the executables of the
-    process and its ancestors.
+    ``cgroup_lines`` holds the lines of the process's /proc/PID/cgroup. ``executable_paths`` holds the executables of
+    the process and its ancestors.
 
     Membership in the SSH service's cgroup does not make a process a system process. If sshd runs without PAM, that
     cgroup also contains everything that users have started over SSH.
     """
     is_systemd_service = any(_SERVICE_CGROUP_PATTERN.search(line) for line in cgroup_lines)
-    return is_systemd_service or any(program.rpartition("/")[2] in _CRON_PROGRAM_NAMES for program in programs)
+    return is_systemd_service or any(program.rpartition("/")[2] in _CRON_PROGRAM_NAMES for program in executable_paths)
 
 
 def _find_leftover_files() -> list[str]:

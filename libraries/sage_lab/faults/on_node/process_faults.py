@@ -63,7 +63,7 @@ class CrashLoop(Effect):
             time.sleep(_POLL_SECONDS)
 
     def why_not_effective(self) -> str:
-        if not lease.find_background_process(self.fault):
+        if not lease.find_background_process(self.fault_id):
             return "the process that kills new instances is not running"
         surviving_pids = [pid for pid, start_time in self.plan["processes"] if processes.read_state(pid, start_time)]
         return f"processes {surviving_pids} still run" if surviving_pids else ""

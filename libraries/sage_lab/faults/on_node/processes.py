@@ -45,8 +45,8 @@ def read_cpu_seconds(pid: int) -> float:
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK") if fields else 0.0
 
 
-def list_process_group_pids(group: int) -> list[int]:
-    return [pid for pid in iter_pids() if (fields := _read_stat_fields(pid)) and int(fields[2]) == group]
+def list_process_group_pids(group_id: int) -> list[int]:
+    return [pid for pid in iter_pids() if (fields := _read_stat_fields(pid)) and int(fields[2]) == group_id]
 
 
 def iter_pids() -> Iterator[int]:
@@ -73,7 +73,7 @@ def read_executable_path(pid: int) -> str:
         return ""
 
 
-def iter_ancestor_pids(pid: int) -> Iterator[int]:
+def iter_pid_and_ancestors(pid: int) -> Iterator[int]:
     """Yield ``pid``, then the pid of its parent, and so on up to the node's first process."""
     while pid > 0:
         yield pid
@@ -90,12 +90,12 @@ def find_by_role(role: str) -> list[list[int]]:
     matches = []
     for pid in iter_pids():
         start_ticks = read_start_time(pid)
-        if read_owner_uid(pid) == uid and has_role(role, read_command_line(pid)) and read_state(pid, start_ticks):
+        if read_owner_uid(pid) == uid and has_ray_role(role, read_command_line(pid)) and read_state(pid, start_ticks):
             matches.append([pid, start_ticks])
     return sorted(matches)
 
 
-def has_role(role: str, argv: list[str]) -> bool:
+def has_ray_role(role: str, argv: list[str]) -> bool:
     """Return whether ``argv`` is the command line of a Ray process with the given role, such as ``raylet``."""
     if not argv:
         return False
@@ -129,7 +129,7 @@ def send_signal(pid: int, start_ticks: int, signal_number: signal.Signals) -> bo
     return True
 
 
-def kill_group(leader_pid: int, start_ticks: int) -> bool:
+def kill_process_group(leader_pid: int, start_ticks: int) -> bool:
     """Kill a process group, even if its leader has already exited. Return False if the group has no processes."""
     if read_start_time(leader_pid) not in {0, start_ticks}:
         return False

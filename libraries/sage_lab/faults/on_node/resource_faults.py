@@ -31,7 +31,7 @@ class CpuHog(Effect):
             pass
 
     def why_not_effective(self) -> str:
-        background_process = lease.find_background_process(self.fault)
+        background_process = lease.find_background_process(self.fault_id)
         member_pids = processes.list_process_group_pids(background_process[0]) if background_process else []
         busy_pids = [pid for pid in member_pids if processes.read_cpu_seconds(pid) > 0]
         num_requested_processes = int(self.plan["processes"])
@@ -42,7 +42,7 @@ class CpuHog(Effect):
         )
 
     def why_not_recovered(self) -> str:
-        return "the hog still runs" if lease.find_background_process(self.fault) else ""
+        return "the hog still runs" if lease.find_background_process(self.fault_id) else ""
 
 
 class MemoryHog(Effect):
@@ -55,10 +55,14 @@ class MemoryHog(Effect):
     needs_background_process = True
 
     def prepare(self) -> dict[str, Any]:
-        limit = self._read_usage_and_limit()[1]
-        if not limit:
+        limit_bytes = self._read_usage_and_limit()[1]
+        if not limit_bytes:
             raise CannotApplyFaultError("this node has no memory limit, so the fault would exhaust the host's memory")
-        return {"bytes": limit * int(self.plan["percent"]) // 100, "limit": limit, "killed": self._count_oom_kills()}
+        return {
+            "bytes": limit_bytes * int(self.plan["percent"]) // 100,
+            "limit": limit_bytes,
+            "killed": self._count_oom_kills(),
+        }
 
     def keep_active(self) -> None:
         chunks: list[mmap.mmap] = []
@@ -78,7 +82,7 @@ class MemoryHog(Effect):
         """
         if self.plan["bytes"] > self.plan["limit"]:
             return "" if self._count_oom_kills() > self.plan["killed"] else "the OOM killer has not killed any process"
-        if not lease.find_background_process(self.fault):
+        if not lease.find_background_process(self.fault_id):
             return "the memory hog is not running"
         used_bytes = self._read_usage_and_limit()[0]
         return (
@@ -88,7 +92,7 @@ class MemoryHog(Effect):
         )
 
     def why_not_recovered(self) -> str:
-        return "the hog still runs" if lease.find_background_process(self.fault) else ""
+        return "the hog still runs" if lease.find_background_process(self.fault_id) else ""
 
     def _read_usage_and_limit(self) -> tuple[int, int]:
         return read_used_and_total_memory() if self.plan["whole"] else read_memory_usage_and_limit()
@@ -112,8 +116,8 @@ def read_used_and_total_memory() -> tuple[int, int]:
 
     The values come from /proc/meminfo, because the root control group does not track them.
     """
-    sizes = _read_counters(Path("/proc/meminfo"))
-    return (sizes["MemTotal:"] - sizes["MemAvailable:"]) * 1024, sizes["MemTotal:"] * 1024
+    meminfo_kib = _read_counters(Path("/proc/meminfo"))
+    return (meminfo_kib["MemTotal:"] - meminfo_kib["MemAvailable:"]) * 1024, meminfo_kib["MemTotal:"] * 1024
 
 
 def _read_counters(file: Path) -> dict[str, int]:
@@ -127,13 +131,13 @@ def read_memory_usage_and_limit() -> tuple[int, int]:
         ("memory/memory.usage_in_bytes", "memory/memory.limit_in_bytes"),
         ("memory.current", "memory.max"),
     ):
-        root = Path("/sys/fs/cgroup")
-        if (root / usage_file).exists():
-            limit_text = (root / limit_file).read_text(encoding="utf-8").strip()
+        cgroup_root = Path("/sys/fs/cgroup")
+        if (cgroup_root / usage_file).exists():
+            limit_text = (cgroup_root / limit_file).read_text(encoding="utf-8").strip()
             limit_bytes = (
                 0 if limit_text == "max" or int(limit_text) > _MAX_FINITE_MEMORY_LIMIT_BYTES else int(limit_text)
             )
-            return int((root / usage_file).read_text(encoding="utf-8")), limit_bytes
+            return int((cgroup_root / usage_file).read_text(encoding="utf-8")), limit_bytes
     return 0, 0
 
 

@@ -50,7 +50,11 @@ class MisbehavingSshd(Effect):
         """
         server_socket = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
         server_socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        wait_until(lambda: _try_bind(server_socket), "the SSH server's port does not become free", timeout_seconds=30.0)
+        wait_until(
+            lambda: _try_bind_ssh_port(server_socket),
+            "the SSH server's port does not become free",
+            timeout_seconds=30.0,
+        )
         server_socket.listen(256)
         signal.signal(signal.SIGCHLD, signal.SIG_IGN)
         open_connections: list[socket.socket] = []
@@ -69,7 +73,7 @@ class MisbehavingSshd(Effect):
         sshd.start()
 
     def why_not_effective(self) -> str:
-        background_process = lease.find_background_process(self.fault)
+        background_process = lease.find_background_process(self.fault_id)
         listener_pids = [pid for pid, _ in find_listeners(sshd.SSH_PORT)]
         return (
             ""
@@ -113,7 +117,7 @@ class ChangedHostKey(Effect):
             sshd.reload()
 
     def _get_backup_path(self, path: Path) -> Path:
-        return path.with_name(f"{path.name}.sage-fault-{self.fault}")
+        return path.with_name(f"{path.name}.sage-fault-{self.fault_id}")
 
 
 class SaturatedSshd(Effect):
@@ -128,7 +132,7 @@ class SaturatedSshd(Effect):
         The names start with ``00`` and ``99``, because some OpenSSH versions give precedence to the first file in the
         directory and others to the last.
         """
-        return [SSHD_CONFIG_DIRECTORY / f"{prefix}-sage-fault-{self.fault}.conf" for prefix in ("00", "99")]
+        return [SSHD_CONFIG_DIRECTORY / f"{prefix}-sage-fault-{self.fault_id}.conf" for prefix in ("00", "99")]
 
     def apply(self) -> None:
         for path in self._config_files:
@@ -155,7 +159,7 @@ class SaturatedSshd(Effect):
             sshd.reload()
 
     def why_not_effective(self) -> str:
-        return "" if lease.find_background_process(self.fault) else "the holder of the login slots does not run"
+        return "" if lease.find_background_process(self.fault_id) else "the holder of the login slots does not run"
 
 
 def _open_idle_connection() -> socket.socket | None:
@@ -176,7 +180,7 @@ def _list_host_key_files() -> list[Path]:
     return [HOST_KEY_PATH, HOST_KEY_PATH.with_name(f"{HOST_KEY_PATH.name}.pub")]
 
 
-def _try_bind(server_socket: socket.socket) -> bool:
+def _try_bind_ssh_port(server_socket: socket.socket) -> bool:
     try:
         server_socket.bind(("0.0.0.0", sshd.SSH_PORT))  # noqa: S104 - all interfaces, like the real sshd
     except OSError:

@@ -24,9 +24,9 @@ from sage_lab.providers.namespaced import NODE_STATE_BY_CONTAINER_STATUS, User
 _PROJECT_LABEL = "com.docker.compose.project"
 _SERVICE_LABEL = "com.docker.compose.service"
 _UNIX_SOCKET_SCHEME = "unix://"
-_DOCKER_INFO_TIMEOUT = 20.0
+_DOCKER_INFO_TIMEOUT_SECONDS = 20.0
 _TIMEOUT_MARGIN_SECONDS = 10.0
-_SIGKILL_STATUS = 137
+_SIGKILL_EXIT_STATUS = 137
 _INSTALL_ADVICE = "install Docker Engine and its Compose plug-in"
 
 
@@ -51,7 +51,9 @@ class DockerEngine:
 
     def check_usable(self) -> None:
         """Raise LabError unless the Docker engine responds, runs on this machine and has the Compose plugin."""
-        result = _try_docker(["--host", self.address, "info", "--format", "{{json .}}"], timeout=_DOCKER_INFO_TIMEOUT)
+        result = _try_docker(
+            ["--host", self.address, "info", "--format", "{{json .}}"], timeout=_DOCKER_INFO_TIMEOUT_SECONDS
+        )
         info = json.loads(result.stdout) if result.returncode == 0 else {}
         if problem := " ".join(info.get("ServerErrors") or [result.stderr.strip() if result.returncode else ""]):
             raise LabError(
@@ -81,7 +83,7 @@ class DockerEngine:
         command += ["timeout", "--signal=KILL", f"{max(0.1, timeout):.3f}", *argv]
         started_at = time.monotonic()
         result = self._try_run(*command, timeout=timeout + _TIMEOUT_MARGIN_SECONDS, stdin=stdin)
-        if result.returncode == _SIGKILL_STATUS and time.monotonic() - started_at >= timeout:
+        if result.returncode == _SIGKILL_EXIT_STATUS and time.monotonic() - started_at >= timeout:
             raise CommandTimeoutError.on(node, argv, timeout)
         return result
 
@@ -109,10 +111,10 @@ class DockerEngine:
         """Return the memory usage and the memory limit of a node's container, in bytes."""
         return cgroups.read_memory_usage_and_limit(cgroups.get_memory_cgroup(pid))
 
-    def start_project(self, files: Sequence[Path], env_file: Path, *, timeout: float) -> None:
+    def start_project(self, compose_files: Sequence[Path], env_file: Path, *, timeout: float) -> None:
         """Run ``docker compose up`` with the given Compose files and env file."""
-        options = [argument for file in files for argument in ("--file", str(file))]
-        project_options = ["--project-name", self.project, "--env-file", str(env_file), *options]
+        file_options = [argument for file in compose_files for argument in ("--file", str(file))]
+        project_options = ["--project-name", self.project, "--env-file", str(env_file), *file_options]
         self.run("compose", *project_options, "up", "--detach", timeout=timeout)
 
     def read_logs(self, node: str) -> str:
@@ -125,7 +127,7 @@ class DockerEngine:
 
         This check protects the existing project from being deleted when the lab is removed.
         """
-        if existing_kinds := [kind for kind, names in self._list_docker_objects().items() if names]:
+        if existing_kinds := [kind for kind, object_ids in self._list_docker_objects().items() if object_ids]:
             raise LabNameError(
                 f"the engine already has objects ({', '.join(existing_kinds)}) of a Compose project {self.project!r}",
                 where=self.address,
@@ -137,9 +139,11 @@ class DockerEngine:
 
     def remove_project(self) -> bool:
         """Remove the project's containers, networks, volumes and image. Returns whether any existed."""
-        object_ids_by_kind = {kind: names for kind, names in self._list_docker_objects().items() if names}
-        for kind, names in object_ids_by_kind.items():
-            self.run(kind, "rm", *(["--force"] if kind in {"container", "image"} else []), *names)
+        object_ids_by_kind = {
+            kind: object_ids for kind, object_ids in self._list_docker_objects().items() if object_ids
+        }
+        for kind, object_ids in object_ids_by_kind.items():
+            self.run(kind, "rm", *(["--force"] if kind in {"container", "image"} else []), *object_ids)
         return bool(object_ids_by_kind)
 
     def _list_docker_objects(self) -> dict[str, list[str]]:
@@ -157,28 +161,32 @@ class DockerEngine:
         ids_by_kind = {
             kind: self.run(kind, "ls", "--quiet", *filters).split() for kind, filters in filters_by_kind.items()
         }
-        return {kind: list(dict.fromkeys(names)) for kind, names in ids_by_kind.items()}
+        return {kind: list(dict.fromkeys(object_ids)) for kind, object_ids in ids_by_kind.items()}
 
-    def build_image(self, root: Path, provision_command: Sequence[str], mounts: Mapping[Path, Path]) -> Completed:
-        """Build the node image from the directory ``root``.
+    def build_image(
+        self, rootfs_directory: Path, provision_command: Sequence[str], mounts: Mapping[Path, Path]
+    ) -> Completed:
+        """Build the node image from the directory ``rootfs_directory``.
 
         The directory is imported as an image. ``provision_command`` then runs in that image without network access, and
         the result is committed.
         """
-        archive = root.with_suffix(".tar")
-        commands.run(["tar", "--create", "--numeric-owner", "--file", str(archive), "--directory", str(root), "."])
+        archive = rootfs_directory.with_suffix(".tar")
+        commands.run(
+            ["tar", "--create", "--numeric-owner", "--file", str(archive), "--directory", str(rootfs_directory), "."]
+        )
         self.run("import", "--change", "ENV PATH=" + commands.SYSTEM_PATH, str(archive), self.image)
         archive.unlink()
         provision_container_name = self.get_container_name("provision")
         volume_options = [
             argument for source, target in mounts.items() for argument in ("--volume", f"{source}:{target}:ro")
         ]
-        labels = ["--label", f"{_PROJECT_LABEL}={self.project}", "--label", f"{_SERVICE_LABEL}=provision"]
+        label_options = ["--label", f"{_PROJECT_LABEL}={self.project}", "--label", f"{_SERVICE_LABEL}=provision"]
         result = self._try_run(
             "run",
             "--name",
             provision_container_name,
-            *labels,
+            *label_options,
             "--network",
             "none",
             *volume_options,

@@ -16,21 +16,21 @@ from sage_lab.providers.container import base_layer
 
 def build_node_image(
     engine: DockerEngine,
-    root: Path,
+    staging_directory: Path,
     nodes: Sequence[LabNode],
     user_public_key: str,
     shared_directories: Sequence[Path],
     python_prefix: str,
 ) -> None:
-    """Build the Docker image for the nodes, using ``root`` as a new staging directory.
+    """Build the Docker image for the nodes, using ``staging_directory`` as a new staging directory.
 
     ``shared_directories`` are the host directories to mount on the nodes. ``python_prefix`` is the Python environment
     in which Ray is installed. ``user_public_key`` is the public SSH key to authorize for the cluster's user. Raises
     ProvisionError or HostCommandError.
     """
-    root.mkdir()
-    base_layer.populate_image_root(root, shared_directories)
-    base_layer.write_name_resolution_files(root / "etc", files.render_hosts_file(nodes))
+    staging_directory.mkdir()
+    base_layer.populate_image_root(staging_directory, shared_directories)
+    base_layer.write_name_resolution_files(staging_directory / "etc", files.render_hosts_file(nodes))
     mounts = {
         **{path: path for path in shared_directories},
         base_layer.PROVISION_SCRIPTS_DIRECTORY: base_layer.PROVISION_MOUNT_POINT,
@@ -40,4 +40,4 @@ def build_node_image(
         *base_layer.build_provision_environment(user_public_key, python_prefix),
         *base_layer.build_provision_command(),
     ]
-    base_layer.check_provision_result(engine.build_image(root, provision_command, mounts))
+    base_layer.check_provision_result(engine.build_image(staging_directory, provision_command, mounts))

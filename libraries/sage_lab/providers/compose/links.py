@@ -10,7 +10,7 @@ from sage_lab.errors import LabError
 from sage_lab.machine import commands
 
 _INTERFACE_NAMES = ("control0", "cluster0")
-_LINK_CHANGE_TIMEOUT = 5.0
+_LINK_CHANGE_TIMEOUT_SECONDS = 5.0
 
 
 def disable_interfaces(pid: int) -> None:
@@ -40,9 +40,9 @@ def set_cluster_link_state(pid: int, *, plugged_in: bool) -> None:
     commands.run(
         ["ip", "link", "set", "dev", host_link_names_by_index[host_link_index], "up" if plugged_in else "down"]
     )
-    if wait_while(lambda: is_cluster_link_connected(pid) != plugged_in, Deadline(_LINK_CHANGE_TIMEOUT)):
+    if wait_while(lambda: is_cluster_link_connected(pid) != plugged_in, Deadline(_LINK_CHANGE_TIMEOUT_SECONDS)):
         raise LabError(
-            f"the link does not change within {_LINK_CHANGE_TIMEOUT:g} s: {_get_cluster_interface(pid)}",
+            f"the link does not change within {_LINK_CHANGE_TIMEOUT_SECONDS:g} s: {_get_cluster_interface(pid)}",
             where=f"process {pid}, link {host_link_names_by_index[host_link_index]}",
             fix=f"check it on this machine: ip link show {host_link_names_by_index[host_link_index]}",
         )
@@ -55,8 +55,8 @@ def _get_cluster_interface(pid: int) -> dict[str, Any]:
     raise LabError("the node has no link cluster0 yet", where=f"process {pid}", fix="wait until it is ready")
 
 
-def _list_interfaces(prefix: list[str]) -> list[dict[str, Any]]:
-    links: list[dict[str, Any]] = json.loads(commands.run([*prefix, "ip", "-json", "link", "show"]).stdout)
+def _list_interfaces(command_prefix: list[str]) -> list[dict[str, Any]]:
+    links: list[dict[str, Any]] = json.loads(commands.run([*command_prefix, "ip", "-json", "link", "show"]).stdout)
     return links
 
 

@@ -26,7 +26,7 @@ def render_env_file(topology: Topology, image: str, control_prefix: str, cluster
 
     A node's disk is stored in RAM (tmpfs), so its memory limit is the sum of its memory and disk sizes.
     """
-    values = {
+    variables = {
         "SAGE_IMAGE": image,
         "SAGE_CONTROL_NETWORK": control_prefix,
         "SAGE_CLUSTER_NETWORK": cluster_prefix,
@@ -34,11 +34,11 @@ def render_env_file(topology: Topology, image: str, control_prefix: str, cluster
         "SAGE_SHARED_MEMORY": f"{topology.shared_memory}",
         "SAGE_PROCESSES": topology.processes,
     }
-    return "".join(f"{name}={value}\n" for name, value in values.items())
+    return "".join(f"{name}={value}\n" for name, value in variables.items())
 
 
 def render_services_file(
-    nodes: Sequence[LabNode], directory: Path, project: str, shared_directories: Sequence[Path]
+    nodes: Sequence[LabNode], lab_directory: Path, project: str, shared_directories: Sequence[Path]
 ) -> str:
     """Return the content of a Compose file that defines a service for each node.
 
@@ -46,10 +46,10 @@ def render_services_file(
     """
     content = {
         "services": {
-            node.name: _make_service_definition(node, directory, project, shared_directories) for node in nodes
+            node.name: _make_service_definition(node, lab_directory, project, shared_directories) for node in nodes
         },
         "volumes": {
-            f"{node.name}-{subdirectory}": _make_volume_definition(get_disk_path(directory, node) / subdirectory)
+            f"{node.name}-{subdirectory}": _make_volume_definition(get_disk_path(lab_directory, node) / subdirectory)
             for node in nodes
             for subdirectory in WRITABLE_DIRECTORIES
         },
@@ -57,13 +57,13 @@ def render_services_file(
     return yaml.safe_dump(content, sort_keys=False)
 
 
-def get_disk_path(directory: Path, node: LabNode) -> Path:
+def get_disk_path(lab_directory: Path, node: LabNode) -> Path:
     """Return the host directory that stores a node's writable directories."""
-    return directory / "layers" / node.name
+    return lab_directory / "layers" / node.name
 
 
 def _make_service_definition(
-    node: LabNode, directory: Path, project: str, shared_directories: Sequence[Path]
+    node: LabNode, lab_directory: Path, project: str, shared_directories: Sequence[Path]
 ) -> Mapping[str, Any]:
     volumes = [
         *(_make_bind_mount_definition(path, path, **_READ_ONLY_OPTIONS) for path in shared_directories),
@@ -71,9 +71,9 @@ def _make_service_definition(
             {"type": "volume", "source": f"{node.name}-{subdirectory}", "target": f"/{subdirectory}"}
             for subdirectory in WRITABLE_DIRECTORIES
         ),
-        _make_bind_mount_definition(directory / "layers" / SHARED_LAYER_NAME, Path(SHARED_DIRECTORY)),
-        _make_bind_mount_definition(directory / "hosts", Path("/etc/hosts"), **_READ_ONLY_OPTIONS),
-        _make_bind_mount_definition(directory / "keys" / node.name, Path("/run/host-key"), **_READ_ONLY_OPTIONS),
+        _make_bind_mount_definition(lab_directory / "layers" / SHARED_LAYER_NAME, Path(SHARED_DIRECTORY)),
+        _make_bind_mount_definition(lab_directory / "hosts", Path("/etc/hosts"), **_READ_ONLY_OPTIONS),
+        _make_bind_mount_definition(lab_directory / "keys" / node.name, Path("/run/host-key"), **_READ_ONLY_OPTIONS),
     ]
     return {
         "extends": {"file": str(BASE_COMPOSE_FILE), "service": "node"},

@@ -56,13 +56,15 @@ class ComposeProvider(BaseContainerProvider):
         self.install_topology_ray_release(report)
         self._choose_engine_and_networks()
         user_key, host_keys = self.create_ssh_keys()
-        controller_addresses = files.make_controller_addresses(self._choices["control"], self._choices["cluster"])
+        controller_addresses = files.make_controller_addresses(
+            self._saved_settings["control"], self._saved_settings["cluster"]
+        )
         files.write_lab_config_files(
             self.directory,
             self.machines,
             host_keys,
             controller_addresses=controller_addresses,
-            python_prefix=self.ray_home,
+            python_prefix=self.ray_environment_path,
         )
         self.layers.mount_shared_directory(self.topology.disk)
         for node in self.machines:
@@ -71,7 +73,12 @@ class ComposeProvider(BaseContainerProvider):
         self.ledger.record("compose", f"{self.runtime.address} {self.lab}")
         with report_step(report, "image made"):
             image.build_node_image(
-                self.runtime, self.directory / "image", self.machines, user_key, self._shared_directories, self.ray_home
+                self.runtime,
+                self.directory / "image",
+                self.machines,
+                user_key,
+                self._shared_directories,
+                self.ray_environment_path,
             )
         with report_step(report, f"{len(self.machines)} nodes started"):
             env_file, services_file = self._write_compose_files()
@@ -85,14 +92,14 @@ class ComposeProvider(BaseContainerProvider):
 
     def collect_log_files(self) -> list[Path]:
         """Save each container's output in the lab's directory, and return the log files."""
-        for machine in self.machines if self._choices else ():
+        for machine in self.machines if self._saved_settings else ():
             with contextlib.suppress(LabError, OSError):  # the machine's container may not exist
                 output = self.runtime.read_logs(machine.name)
                 (self.directory / f"{machine.name}.console.log").write_text(output, encoding="utf-8")
         return super().collect_log_files()
 
     def controller_address(self) -> str:
-        return f"{self._choices['cluster']}.{CONTROLLER_LAST_OCTET}"
+        return f"{self._saved_settings['cluster']}.{CONTROLLER_LAST_OCTET}"
 
     def _choose_engine_and_networks(self) -> None:
         """Choose the Docker engine and two free subnets, and save the choices. Call this before creating nodes."""
@@ -100,32 +107,32 @@ class ComposeProvider(BaseContainerProvider):
         engine.require_unused_project_name()
         with lock.hold_host_lock():
             control_prefix, cluster_prefix = free_networks.choose_subnets(2, labs_directory=self.directory.parent)
-            choices = {"engine": engine.address, "control": control_prefix, "cluster": cluster_prefix}
+            settings = {"engine": engine.address, "control": control_prefix, "cluster": cluster_prefix}
             (self.directory / free_networks.SAVED_SETTINGS_FILE_NAME).write_text(
-                json.dumps(choices) + "\n", encoding="utf-8"
+                json.dumps(settings) + "\n", encoding="utf-8"
             )
-        self._set_up_engine_and_machines(choices)
+        self._set_up_engine_and_machines(settings)
 
-    def _set_up_engine_and_machines(self, choices: Mapping[str, str]) -> None:
-        self._choices = choices
-        self.runtime: DockerEngine = DockerEngine(choices.get("engine", ""), self.lab)
+    def _set_up_engine_and_machines(self, settings: Mapping[str, str]) -> None:
+        self._saved_settings = settings
+        self.runtime: DockerEngine = DockerEngine(settings.get("engine", ""), self.lab)
         self.machines = tuple(
             ComposeMachine(**vars(self._copy_node_with_chosen_subnets(node)), provider=self)
             for node in list_topology_nodes(self.topology)
         )
 
-    def _make_disk(self, disk: Path) -> None:
-        self.layers.mount("tmpfs", disk, "tmpfs", f"mode=755,size={self.topology.disk}")
+    def _make_disk(self, disk_path: Path) -> None:
+        self.layers.mount("tmpfs", disk_path, "tmpfs", f"mode=755,size={self.topology.disk}")
         for subdirectory in project.WRITABLE_DIRECTORIES:
-            (disk / subdirectory).mkdir()
+            (disk_path / subdirectory).mkdir()
 
     def _write_compose_files(self) -> tuple[Path, Path]:
         env_file, services_file = self.directory / _ENV_FILE_NAME, self.directory / _SERVICES_FILE_NAME
         env_text = project.render_env_file(
             self.topology,
             self.runtime.image,
-            control_prefix=self._choices["control"],
-            cluster_prefix=self._choices["cluster"],
+            control_prefix=self._saved_settings["control"],
+            cluster_prefix=self._saved_settings["cluster"],
         )
         env_file.write_text(env_text, encoding="utf-8")
         services_yaml = project.render_services_file(self.machines, self.directory, self.lab, self._shared_directories)
@@ -133,9 +140,11 @@ class ComposeProvider(BaseContainerProvider):
         return env_file, services_file
 
     def _copy_node_with_chosen_subnets(self, node: LabNode) -> LabNode:
-        if not self._choices:
+        if not self._saved_settings:
             return node
-        control_address, cluster_address = (f"{self._choices[link]}.{node.number}" for link in ("control", "cluster"))
+        control_address, cluster_address = (
+            f"{self._saved_settings[link]}.{node.number}" for link in ("control", "cluster")
+        )
         return replace(node, control_address=control_address, cluster_address=cluster_address)
 
 

@@ -116,7 +116,7 @@ def build_provision_environment(authorized_key: str, python_prefix: str) -> list
     """Return the environment variables for the provisioning scripts, as ``NAME=value`` strings."""
     return [
         f"SAGE_USER={files.CLUSTER_USER}",
-        f"SAGE_UID={USERS_BY_NAME[files.CLUSTER_USER].number}",
+        f"SAGE_UID={USERS_BY_NAME[files.CLUSTER_USER].uid}",
         f"SAGE_AUTHORIZED_KEY={authorized_key}",
         f"SAGE_ENVIRONMENT={python_prefix}",
     ]
@@ -132,9 +132,9 @@ def check_provision_result(result: Completed) -> None:
         )
 
 
-def write_name_resolution_files(etc_directory: Path, hosts: str) -> None:
+def write_name_resolution_files(etc_directory: Path, hosts_file_text: str) -> None:
     """Write a node's hosts file, and configure the node to use only that file for name resolution."""
-    (etc_directory / "hosts").write_text(hosts, encoding="utf-8")
+    (etc_directory / "hosts").write_text(hosts_file_text, encoding="utf-8")
     nsswitch = etc_directory / "nsswitch.conf"
     lines = nsswitch.read_text(encoding="utf-8").splitlines() if nsswitch.exists() else []
     other_lines = [line for line in lines if not line.startswith("hosts:")]
@@ -211,10 +211,10 @@ def _write_accounts(etc_directory: Path) -> None:
 
 
 def _read_system_accounts(path: Path) -> list[list[str]]:
-    lines = [line.split(":") for line in path.read_text(encoding="utf-8").splitlines()]
+    accounts = [line.split(":") for line in path.read_text(encoding="utf-8").splitlines()]
     return [
         line
-        for line in lines
+        for line in accounts
         if len(line) >= _MIN_FIELDS_PER_ACCOUNT_LINE and line[2].isdigit() and is_system_account(int(line[2]))
     ]
 

@@ -18,16 +18,16 @@ class FileSystemLayers:
     """The file system layers of a lab. Each mount is recorded for cleanup before it is created."""
 
     def __init__(self, directory: Path, ledger: Ledger) -> None:
-        self._directory = directory
+        self._lab_directory = directory
         self._ledger = ledger
 
     def get_layer_directory(self, name: str) -> Path:
         """Return the directory of a layer. ``name`` is a node name or ``base``."""
-        return self._directory / "layers" / name
+        return self._lab_directory / "layers" / name
 
     def get_bundle_directory(self, name: str) -> Path:
         """Return a node's OCI bundle directory, which holds its root file system and specification."""
-        return self._directory / "bundles" / name
+        return self._lab_directory / "bundles" / name
 
     def mount(self, source: str, target: Path, filesystem_type: str, options: str) -> None:
         """Create the target directory and mount a file system on it."""
@@ -40,9 +40,9 @@ class FileSystemLayers:
         """The directory that all nodes share."""
         return self.get_layer_directory(SHARED_LAYER_NAME)
 
-    def mount_shared_directory(self, size: int) -> None:
-        """Mount a world-writable tmpfs of ``size`` bytes on the directory that all nodes share."""
-        self.mount("tmpfs", self.shared_directory, "tmpfs", f"mode=1777,size={size}")
+    def mount_shared_directory(self, size_bytes: int) -> None:
+        """Mount a world-writable tmpfs of ``size_bytes`` bytes on the directory that all nodes share."""
+        self.mount("tmpfs", self.shared_directory, "tmpfs", f"mode=1777,size={size_bytes}")
 
     def mount_overlay(self, lower_directories: str, writable_layer: Path, target: Path) -> None:
         """Mount an overlay file system on ``target``, with ``writable_layer`` as its writable layer.
@@ -59,7 +59,7 @@ class FileSystemLayers:
             f"lowerdir={lower_directories},upperdir={writable_layer}/upper,workdir={writable_layer}/work",
         )
 
-    def get_disk_usage(self, name: str) -> tuple[int, int]:
+    def get_disk_usage(self, node_name: str) -> tuple[int, int]:
         """Return the used and total bytes of a node's disk."""
-        disk = shutil.disk_usage(self.get_layer_directory(name))
-        return disk.used, disk.total
+        usage = shutil.disk_usage(self.get_layer_directory(node_name))
+        return usage.used, usage.total

@@ -32,7 +32,7 @@ class Network:
     """The network of one lab."""
 
     def __init__(self, lab: str, ledger: Ledger) -> None:
-        self.lab = lab
+        self.lab_name = lab
         self._ledger = ledger
 
     @property
@@ -41,19 +41,19 @@ class Network:
 
         Local processes enter this namespace to reach the nodes.
         """
-        return NETNS_DIRECTORY / self.lab
+        return NETNS_DIRECTORY / self.lab_name
 
     def get_namespace_name(self, node: LabNode) -> str:
-        return f"{self.lab}.{node.name}"
+        return f"{self.lab_name}.{node.name}"
 
     def get_namespace_path(self, node: LabNode) -> Path:
         return NETNS_DIRECTORY / self.get_namespace_name(node)
 
     def build(self, nodes: Sequence[LabNode]) -> None:
         """Create the network namespaces, bridges and veth pairs. Raises LabNameError if a namespace already exists."""
-        names = [self.lab, *self._list_node_namespaces(nodes)]
+        namespace_names = [self.lab_name, *self._list_node_namespaces(nodes)]
         with lock.hold_host_lock():
-            taken_names = [name for name in names if (NETNS_DIRECTORY / name).exists()]
+            taken_names = [name for name in namespace_names if (NETNS_DIRECTORY / name).exists()]
             if taken_names:
                 raise LabNameError(
                     f"network namespaces of these names exist already: {', '.join(taken_names)}",
@@ -64,15 +64,15 @@ class Network:
             if NETNS_MOUNT_MARKER_FILE.exists() or NETNS_DIRECTORY not in kernel.list_mount_points():
                 self._ledger.record("networks-directory", NETNS_DIRECTORY)
                 NETNS_MOUNT_MARKER_FILE.touch()
-            for name in names:
+            for name in namespace_names:
                 self._ledger.record("network", name)
-            run_ip_batch([f"netns add {name}" for name in names])
+            run_ip_batch([f"netns add {name}" for name in namespace_names])
         run_ip_batch(
             [
                 *_ENABLE_LOOPBACK_COMMANDS,
                 *(line for link in NETWORK_PREFIX_BY_LINK for line in self._build_bridge_commands(link)),
             ],
-            namespace=self.lab,
+            namespace=self.lab_name,
         )
         _disable_forwarding_and_ipv6(self.bridge_namespace_path)
         for node in nodes:
@@ -82,10 +82,10 @@ class Network:
         """Recreate the node's network, discarding its earlier configuration as a reboot would."""
         # A missing port means that an earlier power-on was interrupted, not that the node is unplugged.
         was_unplugged = f"cluster-{node.number}" in self.read_interfaces() and not self.is_cluster_link_connected(node)
-        remove_network(self.get_namespace_name(node))
+        remove_network_namespace(self.get_namespace_name(node))
         # The kernel removes the old links shortly after their namespace. Delete any that still exist.
         delete_commands = "".join(f"link delete dev {link}-{node.number}\n" for link in NETWORK_PREFIX_BY_LINK)
-        commands.try_run(["ip", "-n", self.lab, "-force", "-batch", "-"], stdin=delete_commands)
+        commands.try_run(["ip", "-n", self.lab_name, "-force", "-batch", "-"], stdin=delete_commands)
         run_ip_batch([f"netns add {self.get_namespace_name(node)}"])
         self.attach_to_bridges(node)
         if was_unplugged:
@@ -102,7 +102,7 @@ class Network:
 
     def disconnect_cluster_link(self, node: LabNode) -> None:
         """Disable the node's port on the cluster bridge. To the node, this looks like an unplugged cable."""
-        commands.run(["ip", "-n", self.lab, "link", "set", "dev", f"cluster-{node.number}", "down"])
+        commands.run(["ip", "-n", self.lab_name, "link", "set", "dev", f"cluster-{node.number}", "down"])
 
     def connect_cluster_link(self, node: LabNode) -> None:
         """Enable the node's port on the cluster bridge. If the node is on, wait for the link to come up.
@@ -110,7 +110,7 @@ class Network:
         Raises LabError if the link stays down.
         """
         port = f"cluster-{node.number}"
-        commands.run(["ip", "-n", self.lab, "link", "set", "dev", port, "up"])
+        commands.run(["ip", "-n", self.lab_name, "link", "set", "dev", port, "up"])
 
         def get_unexpected_link_state() -> str:
             links = self.read_interfaces()
@@ -131,43 +131,44 @@ class Network:
 
     def read_interfaces(self) -> dict[str, dict[str, Any]]:
         """Return the ``ip link`` details of each interface in the lab's network namespace, keyed by name."""
-        output = commands.run(["ip", "-n", self.lab, "-json", "link", "show"]).stdout
+        output = commands.run(["ip", "-n", self.lab_name, "-json", "link", "show"]).stdout
         return {link["ifname"]: link for link in json.loads(output)}
 
     def _list_node_namespaces(self, nodes: Sequence[LabNode]) -> list[str]:
         return [self.get_namespace_name(node) for node in nodes]
 
-    def _build_bridge_commands(self, link: str) -> list[str]:
+    def _build_bridge_commands(self, bridge_name: str) -> list[str]:
         # By default a bridge uses the MAC address of one of its ports. That port would then keep receiving its node's
         # packets while unplugged.
-        address = make_mac_address(link, CONTROLLER_LAST_OCTET)
+        mac_address = make_mac_address(bridge_name, CONTROLLER_LAST_OCTET)
         return [
-            f"link add name {link} address {address} type bridge stp_state 0 forward_delay 0 mcast_snooping 0",
-            f"link set dev {link} addrgenmode none",
-            f"address add {NETWORK_PREFIX_BY_LINK[link]}.{CONTROLLER_LAST_OCTET}/24 dev {link}",
-            f"link set dev {link} up",
+            f"link add name {bridge_name} address {mac_address} type bridge stp_state 0 forward_delay 0 "
+            "mcast_snooping 0",
+            f"link set dev {bridge_name} addrgenmode none",
+            f"address add {NETWORK_PREFIX_BY_LINK[bridge_name]}.{CONTROLLER_LAST_OCTET}/24 dev {bridge_name}",
+            f"link set dev {bridge_name} up",
         ]
 
     def attach_to_bridges(self, node: LabNode) -> None:
         """Connect a node to the control and cluster bridges. Its MAC addresses stay the same across power cycles."""
-        name = self.get_namespace_name(node)
+        node_namespace = self.get_namespace_name(node)
         lab_commands: list[str] = []
         node_commands = list(_ENABLE_LOOPBACK_COMMANDS)
-        for link, network in NETWORK_PREFIX_BY_LINK.items():
+        for link, network_prefix in NETWORK_PREFIX_BY_LINK.items():
             port, interface = f"{link}-{node.number}", f"{link}0"
             lab_commands += [
                 f"link add name {port} type veth peer name {interface} "
-                f"address {make_mac_address(link, node.number)} netns {name}",
+                f"address {make_mac_address(link, node.number)} netns {node_namespace}",
                 f"link set dev {port} addrgenmode none master {link}",
                 f"link set dev {port} up",
             ]
             node_commands += [
                 f"link set dev {interface} addrgenmode none",
-                f"address add {network}.{node.number}/24 dev {interface}",
+                f"address add {network_prefix}.{node.number}/24 dev {interface}",
                 f"link set dev {interface} up",
             ]
-        run_ip_batch(lab_commands, namespace=self.lab)
-        run_ip_batch(node_commands, namespace=name)
+        run_ip_batch(lab_commands, namespace=self.lab_name)
+        run_ip_batch(node_commands, namespace=node_namespace)
         _disable_forwarding_and_ipv6(self.get_namespace_path(node))
 
 
@@ -183,8 +184,8 @@ def run_ip_batch(lines: list[str], *, namespace: str | None = None) -> None:
     """Run commands with ``ip -batch``, optionally in a named network namespace. Raises HostCommandError."""
     # After `netns add`, ip returns to its original network namespace. A rootless lab may only return to one that it
     # created, hence `unshare`.
-    program = ["ip", "-n", namespace] if namespace else ["unshare", "--net", "ip"]
-    commands.run([*program, "-batch", "-"], stdin="".join(f"{line}\n" for line in lines))
+    command_prefix = ["ip", "-n", namespace] if namespace else ["unshare", "--net", "ip"]
+    commands.run([*command_prefix, "-batch", "-"], stdin="".join(f"{line}\n" for line in lines))
 
 
 def _disable_forwarding_and_ipv6(namespace: Path) -> None:
@@ -205,7 +206,7 @@ def _disable_forwarding_and_ipv6(namespace: Path) -> None:
 @register_undo_handler(
     "network", is_owned_by_lab=lambda lab, target: "/" not in target and target.partition(".")[0] == lab.name
 )
-def remove_network(name: str) -> bool:
+def remove_network_namespace(name: str) -> bool:
     """Remove a named network namespace and all of its interfaces."""
     path = NETNS_DIRECTORY / name
     namespace_existed = path.exists()

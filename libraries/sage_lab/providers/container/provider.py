@@ -21,7 +21,7 @@ from sage_lab.providers.container.network import Network
 from sage_lab.providers.namespaced import BaseContainerMachine, BaseContainerProvider
 from sage_lab.topology import GIB, Topology
 
-_PROVISION_TIMEOUT = 120.0
+_PROVISION_TIMEOUT_SECONDS = 120.0
 Result = TypeVar("Result")
 
 
@@ -57,7 +57,7 @@ class ContainerProvider(BaseContainerProvider):
         cgroups.create_lab_cgroup(self._cgroup_name, self.ledger)
         with report_step(report, "keys made"):
             user_key, host_keys = self.create_ssh_keys()
-        files.write_lab_config_files(self.directory, self.machines, host_keys, python_prefix=self.ray_home)
+        files.write_lab_config_files(self.directory, self.machines, host_keys, python_prefix=self.ray_environment_path)
         with report_step(report, "base layer provisioned"):
             self._provision_base_layer(user_key)
         with report_step(report, "network laid"):
@@ -66,7 +66,7 @@ class ContainerProvider(BaseContainerProvider):
             self.layers.mount_shared_directory(self.topology.disk)
             for node in self.machines:
                 self._make_disk(node)
-            self.start_all()
+            self.start_all_containers()
         with report_step(report, "all nodes answer over SSH"):
             sshd.wait_until_reachable(self.call_in_lab_network, self.machines)
 
@@ -82,7 +82,7 @@ class ContainerProvider(BaseContainerProvider):
     def start(self, node: LabNode) -> None:
         self.runtime.start(node.name, self.layers.get_bundle_directory(node.name))
 
-    def start_all(self) -> None:
+    def start_all_containers(self) -> None:
         """Start the containers of all nodes, and set the lab's CPU shares."""
         # Record the cgroup again, because cleanup runs in reverse order and must kill the processes first.
         self.ledger.record("cgroup", self._cgroup_name)
@@ -106,18 +106,20 @@ class ContainerProvider(BaseContainerProvider):
         self.layers.mount_overlay("/", layer, bundle / "rootfs")
         self.ledger.record("cgroup", self._cgroup_name)
         self._spec_template = self.runtime.get_spec_template(bundle)
-        self._write_spec(
+        self._write_oci_spec(
             "base",
-            network=None,
+            netns_path=None,
             argv=base_layer.build_provision_command(),
-            environment=base_layer.build_provision_environment(authorized_key, self.ray_home),
+            environment=base_layer.build_provision_environment(authorized_key, self.ray_environment_path),
             mounts=(
                 runc.make_read_only_mount_spec(
                     base_layer.PROVISION_SCRIPTS_DIRECTORY, base_layer.PROVISION_MOUNT_POINT
                 ),
             ),
         )
-        base_layer.check_provision_result(self.runtime.run_to_completion("base", bundle, timeout=_PROVISION_TIMEOUT))
+        base_layer.check_provision_result(
+            self.runtime.run_to_completion("base", bundle, timeout=_PROVISION_TIMEOUT_SECONDS)
+        )
         base_layer.write_name_resolution_files(bundle / "rootfs" / "etc", files.render_hosts_file(self.machines))
         kernel.umount(bundle / "rootfs")
 
@@ -134,15 +136,15 @@ class ContainerProvider(BaseContainerProvider):
             target.touch(mode=mode)
             target.write_bytes(source.read_bytes())
         shared_mount = runc.make_bind_mount_spec(self.layers.shared_directory, Path(files.SHARED_DIRECTORY))
-        self._write_spec(node.name, network=self.network.get_namespace_path(node), mounts=(shared_mount,))
+        self._write_oci_spec(node.name, netns_path=self.network.get_namespace_path(node), mounts=(shared_mount,))
 
-    def _write_spec(self, name: str, *, network: Path | None, **spec_options: Sequence[Any]) -> None:
+    def _write_oci_spec(self, name: str, *, netns_path: Path | None, **spec_options: Sequence[Any]) -> None:
         bundle = self.layers.get_bundle_directory(name)
         spec = runc.build_oci_spec(
             self._spec_template,
-            name=name,
-            group=self.runtime.get_cgroup_name(name),
-            network=network,
+            hostname=name,
+            cgroup_name=self.runtime.get_cgroup_name(name),
+            netns_path=netns_path,
             topology=self.topology,
             shared_directories=self._shared_directories,
             **spec_options,

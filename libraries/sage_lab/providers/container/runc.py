@@ -16,7 +16,7 @@ from sage_lab.providers.container import seccomp
 from sage_lab.providers.namespaced import NODE_STATE_BY_CONTAINER_STATUS, User
 from sage_lab.topology import Topology
 
-PAUSE_TIMEOUT = 10.0
+PAUSE_TIMEOUT_SECONDS = 10.0
 INIT_SCRIPT = "install -d -m 755 /run/sshd && install -d -m 1777 /run/lock && /usr/sbin/sshd && exec sleep infinity"
 
 CAPABILITY_BITS = {
@@ -34,9 +34,9 @@ capability masks (linux/capability.h).
 def build_oci_spec(
     template: dict[str, Any],
     *,
-    name: str,
-    group: str,
-    network: Path | None,
+    hostname: str,
+    cgroup_name: str,
+    netns_path: Path | None,
     topology: Topology,
     shared_directories: Sequence[Path],
     argv: Sequence[str] = (
@@ -54,14 +54,14 @@ def build_oci_spec(
 ) -> dict[str, Any]:
     """Build a node's OCI specification from the ``runc spec`` template.
 
-    If ``network`` is None, the node gets an empty network namespace. The node's disk is stored in RAM (tmpfs), so its
-    memory limit is the sum of its memory and disk sizes.
+    If ``netns_path`` is None, the node gets an empty network namespace. The node's disk is stored in RAM (tmpfs), so
+    its memory limit is the sum of its memory and disk sizes.
     """
     capabilities = list_available_capabilities()
     namespaces = [{"type": kind} for kind in ("pid", "mount", "uts", "ipc")]
     if Path("/proc/self/ns/cgroup").exists():
         namespaces.append({"type": "cgroup"})
-    namespaces.append({"type": "network", **({"path": str(network)} if network else {})})
+    namespaces.append({"type": "network", **({"path": str(netns_path)} if netns_path else {})})
     run_directory_mount = {"destination": "/run", "type": "tmpfs", "source": "tmpfs"}
     process_spec = {key: value for key, value in template["process"].items() if key != "rlimits"}
     return {
@@ -75,7 +75,7 @@ def build_oci_spec(
             "noNewPrivileges": False,
         },
         "root": {"path": "rootfs", "readonly": False},
-        "hostname": name,
+        "hostname": hostname,
         "mounts": [
             *(_copy_mount_with_shm_size(mount, topology) for mount in template["mounts"]),
             {**run_directory_mount, "options": ["nosuid", "nodev", "mode=755", f"size={topology.shared_memory}"]},
@@ -85,7 +85,7 @@ def build_oci_spec(
         "linux": {
             **template["linux"],
             "namespaces": namespaces,
-            "cgroupsPath": f"/{group}",
+            "cgroupsPath": f"/{cgroup_name}",
             **({"seccomp": seccomp_profile} if (seccomp_profile := seccomp.build_profile()) else {}),
             "resources": {
                 "devices": template["linux"]["resources"]["devices"],
@@ -107,27 +107,27 @@ class Runtime:
     """A container runtime that controls a lab's containers with runc."""
 
     def __init__(self, lab: str, directory: Path) -> None:
-        self._lab = lab
+        self._lab_name = lab
         self._state_directory = directory / "runc"
 
     def get_cgroup_name(self, node: str) -> str:
-        return f"{cgroups.PARENT_CGROUP}/{self._lab}/{node}"
+        return f"{cgroups.PARENT_CGROUP}/{self._lab_name}/{node}"
 
     def get_spec_template(self, directory: Path) -> dict[str, Any]:
         """Return the default OCI specification from ``runc spec``. ``directory`` is used for a temporary file."""
         directory.mkdir(parents=True, exist_ok=True)
-        file = directory / "config.json"
-        file.unlink(missing_ok=True)
+        spec_file = directory / "config.json"
+        spec_file.unlink(missing_ok=True)
         commands.run(["runc", "spec", "--bundle", str(directory)])
-        content: dict[str, Any] = json.loads(file.read_text(encoding="utf-8"))
-        file.unlink()
-        return content
+        spec: dict[str, Any] = json.loads(spec_file.read_text(encoding="utf-8"))
+        spec_file.unlink()
+        return spec
 
     def start(self, node: str, bundle: Path) -> None:
         """Start a container from an OCI bundle, with swap disabled. Raises HostCommandError if runc fails."""
         commands.run(
             [*self._runc_command, "run", "--detach", "--bundle", str(bundle), self._get_container_id(node)],
-            console=bundle / "console.log",
+            output_path=bundle / "console.log",
         )
         # The specification has no swap limit, because runc can reject one if the kernel lacks swap accounting.
         cgroups.disable_swap(self.get_cgroup_name(node))
@@ -160,10 +160,10 @@ class Runtime:
         """Return the state of a node's container and the host PID of its init process. The PID is 0 if stopped."""
         if not self._state_directory.is_dir():
             return "stopped", 0
-        entries = json.loads(commands.run([*self._runc_command, "list", "--format", "json"]).stdout) or []
+        containers = json.loads(commands.run([*self._runc_command, "list", "--format", "json"]).stdout) or []
         state_and_pid_by_id = {
-            entry["id"]: (NODE_STATE_BY_CONTAINER_STATUS.get(entry["status"], "stopped"), entry["pid"])
-            for entry in entries
+            container["id"]: (NODE_STATE_BY_CONTAINER_STATUS.get(container["status"], "stopped"), container["pid"])
+            for container in containers
         }
         return state_and_pid_by_id.get(self._get_container_id(node), ("stopped", 0))
 
@@ -176,7 +176,7 @@ class Runtime:
 
         ``runc pause`` is retried, because on a busy machine it can time out before all processes have stopped.
         """
-        deadline = Deadline(PAUSE_TIMEOUT)
+        deadline = Deadline(PAUSE_TIMEOUT_SECONDS)
         while True:
             try:
                 commands.run([*self._runc_command, "pause", self._get_container_id(node)])
@@ -196,7 +196,7 @@ class Runtime:
         cgroups.limit_processes(self.get_cgroup_name(node), limit)
 
     def _get_container_id(self, node: str) -> str:
-        return f"{self._lab}.{node}"
+        return f"{self._lab_name}.{node}"
 
     @property
     def _runc_command(self) -> list[str]:

@@ -11,7 +11,7 @@ from sage_lab.errors import LabError, MachineError, NodeStateError
 from sage_lab.inventory import Inventory, InventoryMachine
 from sage_lab.providers.ssh_access import MachineSshClient
 
-_COMMAND_TIMEOUT = 30.0
+_COMMAND_TIMEOUT_SECONDS = 30.0
 _PRINT_MACHINE_FACTS_SCRIPT = """
 import importlib.metadata, json, os, platform, shutil, sys
 try:
@@ -33,14 +33,20 @@ def check_machines(inventory: Inventory, connections: Mapping[str, MachineSshCli
         results = list(
             pool.map(lambda machine: _inspect_machine(machine, connections[machine.name]), inventory.machines)
         )
-    facts = {machine.name: info for machine, (info, _) in zip(inventory.machines, results, strict=True)}
-    problems = [line for _, lines in results for line in lines]
+    facts_by_machine = {
+        machine.name: machine_facts for machine, (machine_facts, _) in zip(inventory.machines, results, strict=True)
+    }
+    problems = [problem for _, machine_problems in results for problem in machine_problems]
     for program in ("python", "ray"):
         versions = {
-            info[program].rsplit(".", 1)[0] if program == "python" else info[program] for info in facts.values() if info
+            machine_facts[program].rsplit(".", 1)[0] if program == "python" else machine_facts[program]
+            for machine_facts in facts_by_machine.values()
+            if machine_facts
         }
         if not problems and len(versions) > 1:
-            versions_text = ", ".join(f"{name} {info[program]}" for name, info in facts.items())
+            versions_text = ", ".join(
+                f"{name} {machine_facts[program]}" for name, machine_facts in facts_by_machine.items()
+            )
             problems.append(f"the versions of {program} differ, and Ray needs the same on all nodes: {versions_text}")
     if problems:
         raise MachineError(
@@ -48,16 +54,18 @@ def check_machines(inventory: Inventory, connections: Mapping[str, MachineSshCli
             where=inventory.path,
             fix="correct them (a machine has to be on, with its SSH server listening), or take it out of the inventory",
         )
-    return facts
+    return facts_by_machine
 
 
 def _inspect_machine(machine: InventoryMachine, connection: MachineSshClient) -> tuple[dict[str, Any], list[str]]:
     try:
         result = connection.run(
-            [machine.python, "-I", "-c", _PRINT_MACHINE_FACTS_SCRIPT, machine.ray], timeout=_COMMAND_TIMEOUT
+            [machine.python, "-I", "-c", _PRINT_MACHINE_FACTS_SCRIPT, machine.ray], timeout=_COMMAND_TIMEOUT_SECONDS
         )
         root_check_result = (
-            connection.run(["id", "-u"], root=True, timeout=_COMMAND_TIMEOUT) if machine.become != "none" else None
+            connection.run(["id", "-u"], root=True, timeout=_COMMAND_TIMEOUT_SECONDS)
+            if machine.become != "none"
+            else None
         )
     except NodeStateError as error:
         # Omit the fix: it is the same for all unreachable machines, so the combined error gives it once.

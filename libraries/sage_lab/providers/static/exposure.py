@@ -18,32 +18,33 @@ from sage_lab.yaml_file import read_yaml
 
 DASHBOARD_PORT = 8265
 _DASHBOARD_CONNECT_TIMEOUT = 1.0
-_DASHBOARD_RISK = "anyone who reaches it can run code as the cluster's user"
+_DASHBOARD_RISK_TEXT = "anyone who reaches it can run code as the cluster's user"
 
 
-def collect_config_warnings(config: Path) -> list[str]:
+def collect_config_warnings(config_path: Path) -> list[str]:
     """Return a warning if the configuration exposes Ray's dashboard to the network without authentication.
 
     Configuration files that sage-lab 0.2 generated have this problem.
     """
     try:
-        _, content = read_yaml(config)
+        _, content = read_yaml(config_path)
     except (OSError, YamlFileError):
         return []  # the managers report a broken file and refuse to start
     head_section, cluster_section = (
         section if isinstance(section := content.get(key), dict) else {} for key in ("head", "cluster")
     )
-    host = str(head_section.get("dashboard_host") or LOOPBACK_ADDRESS)
-    if _is_loopback(host) or head_section.get("dashboard") is False or cluster_section.get("auth_token_path"):
+    dashboard_host = str(head_section.get("dashboard_host") or LOOPBACK_ADDRESS)
+    if _is_loopback(dashboard_host) or head_section.get("dashboard") is False or cluster_section.get("auth_token_path"):
         return []
-    command = _format_sage_cluster_command(config)
+    command = _format_sage_cluster_command(config_path)
     return [
-        f"Ray's dashboard is configured to listen on {host} without authentication: {_DASHBOARD_RISK}. To close it: "
+        f"Ray's dashboard is configured to listen on {dashboard_host} without authentication: "
+        f"{_DASHBOARD_RISK_TEXT}. To close it: "
         f"{command} config set head.dashboard_host {LOOPBACK_ADDRESS}; then, if the cluster runs: {command} restart"
     ]
 
 
-def collect_head_warnings(head: LabNode, connection: MachineSshClient, config: Path) -> list[str]:
+def collect_head_warnings(head: LabNode, connection: MachineSshClient, config_path: Path) -> list[str]:
     """Return warnings about access to Ray's dashboard on the head node.
 
     There is a warning if the head's SSH server forbids port forwarding. There is another if the dashboard port is open
@@ -63,13 +64,13 @@ def collect_head_warnings(head: LabNode, connection: MachineSshClient, config: P
         ):
             warnings.append(
                 f"port {DASHBOARD_PORT} of {head.name} is open to the network. If it is the dashboard of an earlier "
-                f"cluster, {_DASHBOARD_RISK}. To close it: {_format_sage_cluster_command(config)} stop"
+                f"cluster, {_DASHBOARD_RISK_TEXT}. To close it: {_format_sage_cluster_command(config_path)} stop"
             )
     return warnings
 
 
-def _format_sage_cluster_command(config: Path) -> str:
-    return f"sage-cluster --config {shlex.quote(str(config))}"
+def _format_sage_cluster_command(config_path: Path) -> str:
+    return f"sage-cluster --config {shlex.quote(str(config_path))}"
 
 
 def _is_loopback(host: str) -> bool:

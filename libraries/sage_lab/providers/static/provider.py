@@ -51,18 +51,18 @@ class StaticProvider(Provider):
     reasons = UNSUPPORTED_REASONS
     machines: tuple[ExistingMachine, ...]
 
-    def __init__(self, lab: str, directory: Path, machines: Inventory) -> None:
+    def __init__(self, lab: str, directory: Path, inventory: Inventory) -> None:
         super().__init__(lab, directory)
-        self._inventory = machines
+        self._inventory = inventory
         self.machines = tuple(
             ExistingMachine(
                 **vars(_make_lab_node(machine)),
                 provider=self,
                 inventory_entry=machine,
-                connection=MachineSshClient(_make_ssh_settings(machine, machines)),
-                tunnel_connection=MachineSshClient(_make_ssh_settings(machine, machines)),
+                connection=MachineSshClient(_make_ssh_settings(machine, inventory)),
+                tunnel_connection=MachineSshClient(_make_ssh_settings(machine, inventory)),
             )
-            for machine in machines.machines
+            for machine in inventory.machines
         )
 
     def get_build_settings(self) -> Mapping[str, Any]:
@@ -74,10 +74,10 @@ class StaticProvider(Provider):
         Raises one MachineError that lists all problems.
         """
         with report_step(report, f"{len(self.machines)} machines checked"):
-            facts = check.check_machines(
+            facts_by_machine = check.check_machines(
                 self._inventory, {machine.name: machine.connection for machine in self.machines}
             )
-        (self.directory / _MACHINE_FACTS_FILE_NAME).write_text(json.dumps(facts) + "\n", encoding="utf-8")
+        (self.directory / _MACHINE_FACTS_FILE_NAME).write_text(json.dumps(facts_by_machine) + "\n", encoding="utf-8")
         files.write_static_lab_configs(self.directory, self._inventory)
         head = self.machines[0]
         for warning in exposure.collect_head_warnings(head, head.connection, self.directory / "config.yaml"):
@@ -99,9 +99,9 @@ class StaticProvider(Provider):
         return f"add {', '.join(nodes)} to the inventory"
 
     def controller_address(self) -> str:
-        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
-            probe.connect((self.machines[0].cluster_address, 9))  # sends nothing: only a route is chosen
-            return str(probe.getsockname()[0])
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp_socket:
+            udp_socket.connect((self.machines[0].cluster_address, 9))  # sends nothing: only a route is chosen
+            return str(udp_socket.getsockname()[0])
 
     def unsupported_reason(self, capability: Capability) -> str:
         if capability is Capability.CLUSTER_LINK and self._has_cluster_link():
@@ -113,12 +113,12 @@ class StaticProvider(Provider):
 
         This requires a separate control address and an interface named ``cluster0`` on every machine.
         """
-        facts = free_networks.load_saved_settings(self.directory / _MACHINE_FACTS_FILE_NAME)
+        facts_by_machine = free_networks.load_saved_settings(self.directory / _MACHINE_FACTS_FILE_NAME)
         has_two_addresses = all(node.control_address != node.cluster_address for node in self.machines)
         return (
-            bool(facts)
+            bool(facts_by_machine)
             and has_two_addresses
-            and all(_CLUSTER_INTERFACE in facts[node.name]["links"] for node in self.machines)
+            and all(_CLUSTER_INTERFACE in facts_by_machine[node.name]["links"] for node in self.machines)
         )
 
 
@@ -170,18 +170,20 @@ class ExistingMachine(Machine):
 
 
 def _make_lab_node(machine: InventoryMachine) -> LabNode:
-    address = _resolve_host(machine.name, machine.host)
-    control_address = _resolve_host(machine.name, machine.control_address) if machine.control_address else address
-    return LabNode(machine.name, machine.role, control_address, address, machine.port)
+    cluster_address = _resolve_host(machine.name, machine.host)
+    control_address = (
+        _resolve_host(machine.name, machine.control_address) if machine.control_address else cluster_address
+    )
+    return LabNode(machine.name, machine.role, control_address, cluster_address, machine.port)
 
 
-def _resolve_host(name: str, host: str) -> str:
+def _resolve_host(machine_name: str, host: str) -> str:
     try:
         addresses = socket.getaddrinfo(host, None, socket.AF_INET, socket.SOCK_STREAM)
     except OSError as error:
         raise MachineError(
             f"the host {host!r} does not resolve: {error.strerror}",
-            where=name,
+            where=machine_name,
             fix="write its address as 'host' in the inventory, or correct the name",
         ) from error
     return str(addresses[0][4][0])

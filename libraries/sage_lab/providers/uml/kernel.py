@@ -18,7 +18,7 @@ KERNEL_ENV_VAR = "SAGE_UML_KERNEL"
 DISK_IMAGE_NAME = "sage-lab.raw"
 """The file name of the base disk image from which every machine boots."""
 TUN_DEVICE = Path("/dev/net/tun")
-_BOOT_TIMEOUT = 60.0
+_BOOT_TIMEOUT_SECONDS = 60.0
 
 
 def get_image_cache_directory() -> Path:
@@ -78,11 +78,11 @@ def try_booting_kernel() -> tuple[bool, str]:
     Returns a success flag and a message. The message gives the kernel's version and seccomp mode, or the reason for the
     failure.
     """
-    root = get_kernel_directory()
-    for path in (root, get_kernel_path()):
+    kernel_directory = get_kernel_directory()
+    for path in (kernel_directory, get_kernel_path()):
         if not path.exists():
             return False, f"there is no {path}"
-    unshare_command = ["unshare", "--mount", "--pid", "--fork", "--kill-child", f"--mount-proc={root}/proc"]
+    unshare_command = ["unshare", "--mount", "--pid", "--fork", "--kill-child", f"--mount-proc={kernel_directory}/proc"]
     unshare_command += [] if user_namespace.is_real_root() else ["--user", "--map-root-user"]
     user_option = f"--userspec={KERNEL_PROCESS_UID}:{KERNEL_PROCESS_UID}" if user_namespace.is_real_root() else "--"
     mount_script = f'mount -t tmpfs tmpfs "$0/tmp" && mount --bind "$1" "$0{KERNEL_EXECUTABLE}"'
@@ -90,20 +90,22 @@ def try_booting_kernel() -> tuple[bool, str]:
         "sh",
         "-c",
         f'{mount_script} && shift && exec chroot "$@"',
-        str(root),
+        str(kernel_directory),
         str(get_kernel_path()),
         user_option,
-        str(root),
+        str(kernel_directory),
     ]
     kernel_command = [KERNEL_EXECUTABLE, "seccomp=on", "mem=64M", "uml_dir=/tmp/", "con=null", "con0=null,fd:1"]
     try:
         result = commands.try_run(
-            [*unshare_command, *shell_command, "/usr/bin/tini", "--", *kernel_command], timeout=_BOOT_TIMEOUT
+            [*unshare_command, *shell_command, "/usr/bin/tini", "--", *kernel_command], timeout=_BOOT_TIMEOUT_SECONDS
         )
     except CommandTimeoutError:
-        return False, f"{get_kernel_path()} does not boot: it hung for {_BOOT_TIMEOUT:g} s"
+        return False, f"{get_kernel_path()} does not boot: it hung for {_BOOT_TIMEOUT_SECONDS:g} s"
     version_lines = [line for line in result.stdout.splitlines() if line.startswith("Linux version")]
     if version_lines:
-        mode = "without seccomp mode, so slow" if 'parameters "seccomp=on' in result.stdout else "in seccomp mode"
-        return True, f"{' '.join(version_lines[0].split()[:3])}, {mode}"
+        seccomp_description = (
+            "without seccomp mode, so slow" if 'parameters "seccomp=on' in result.stdout else "in seccomp mode"
+        )
+        return True, f"{' '.join(version_lines[0].split()[:3])}, {seccomp_description}"
     return False, f"{get_kernel_path()} does not boot: {(result.stdout + result.stderr).strip()[-300:] or 'no output'}"

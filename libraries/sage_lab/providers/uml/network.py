@@ -25,17 +25,17 @@ class TapNetwork(Network):
                 f"link set dev {port} addrgenmode none master {link}",
                 f"link set dev {port} up",
             ]
-        run_ip_batch(ip_commands, namespace=self.lab)
+        run_ip_batch(ip_commands, namespace=self.lab_name)
 
     def disconnect_cluster_link(self, node: LabNode) -> None:
         """Disconnect the node from the cluster network by detaching its tap device from the bridge.
 
         Taking the device down instead would not be reversible, because the guest does not notice when it comes back up.
         """
-        run_ip_batch([f"link set dev cluster-{node.number} nomaster"], namespace=self.lab)
+        run_ip_batch([f"link set dev cluster-{node.number} nomaster"], namespace=self.lab_name)
 
     def connect_cluster_link(self, node: LabNode) -> None:
-        run_ip_batch([f"link set dev cluster-{node.number} master cluster"], namespace=self.lab)
+        run_ip_batch([f"link set dev cluster-{node.number} master cluster"], namespace=self.lab_name)
 
     def is_cluster_link_connected(self, node: LabNode) -> bool:
         return "master" in self.read_interfaces().get(f"cluster-{node.number}", {})

@@ -82,14 +82,17 @@ class UmlProvider(ContainerProvider):
 
     def __init__(self, lab: str, directory: Path, topology: Topology) -> None:
         super().__init__(lab, directory, topology)
-        self.kernel, self.disk = get_kernel_directory(), get_image_cache_directory() / DISK_IMAGE_NAME
+        self.kernel_directory, self.base_disk_path = (
+            get_kernel_directory(),
+            get_image_cache_directory() / DISK_IMAGE_NAME,
+        )
         if not user_namespace.is_real_root():
             self.runtime = RootlessRuntime(lab, directory, self.ledger)
         login = {"user": "root", "key": str(directory / "keys" / files.CLUSTER_USER)}
-        self.access = VmConnectionPool(directory, login, MANAGEMENT_SSH_PORT, _JOIN_CGROUP_COMMAND_PREFIX)
+        self.connection_pool = VmConnectionPool(directory, login, MANAGEMENT_SSH_PORT, _JOIN_CGROUP_COMMAND_PREFIX)
 
     def get_build_settings(self) -> Mapping[str, Any]:
-        kernel_and_disk_paths = (get_kernel_path(), self.disk)
+        kernel_and_disk_paths = (get_kernel_path(), self.base_disk_path)
         return {path.name: path.stat().st_mtime_ns if path.exists() else 0 for path in kernel_and_disk_paths}
 
     def describe_missing_files(self) -> str:
@@ -102,16 +105,18 @@ class UmlProvider(ContainerProvider):
         if not are_kernel_and_disk_built():
             report("building the kernel and the disk from Debian's packages, once; it takes a few minutes")
             script = get_bundled_path("provision/uml/prepare.sh")
-            box_scripts.run(script, directory=self.disk.parent, report=report, fix="fix the errors above")
+            box_scripts.run(
+                script, directory=self.base_disk_path.parent, report=report, failure_advice="fix the errors above"
+            )
 
     def build(self, report: ProgressCallback) -> None:
         """Create all machines and wait until each is reachable over SSH. Raises LabError on failure."""
         if problem := self.describe_missing_files():
             raise LabError(problem, where=str(get_image_cache_directory()), fix=get_kernel_setup_advice())
         if os.environ.get(KERNEL_ENV_VAR):
-            can_boot, detail = try_booting_kernel()
+            can_boot, boot_message = try_booting_kernel()
             if not can_boot:
-                raise LabError(detail, where=KERNEL_ENV_VAR, fix=get_kernel_setup_advice())
+                raise LabError(boot_message, where=KERNEL_ENV_VAR, fix=get_kernel_setup_advice())
         if fix := get_tun_access_advice():
             raise LabError(
                 "this user cannot create tap devices, which the machines need for their network",
@@ -122,14 +127,14 @@ class UmlProvider(ContainerProvider):
         with report_step(report, "keys made"):
             user_key, host_keys = self.create_ssh_keys()
         files.write_lab_config_files(self.directory, self.machines, host_keys, python_prefix=_GUEST_PYTHON_PREFIX)
-        self.access.add_known_hosts(self.machines, host_keys)
+        self.connection_pool.add_known_hosts(self.machines, host_keys)
         with report_step(report, "network laid"):
             self.network.build(self.machines)
         with report_step(report, f"{len(self.machines)} machines powered on"):
-            template = self.runtime.get_spec_template(self.layers.get_bundle_directory("template"))
+            spec_template = self.runtime.get_spec_template(self.layers.get_bundle_directory("template"))
             for node in self.machines:
-                self._write_machine_files(node, user_key, template)
-            self.start_all()
+                self._write_machine_files(node, user_key, spec_template)
+            self.start_all_containers()
         with report_step(report, "all machines answer over SSH"):
             self._wait_for_all_machines()
 
@@ -157,7 +162,7 @@ class UmlProvider(ContainerProvider):
     def _make_machine(self, node: LabNode) -> UmlMachine:
         return UmlMachine(**vars(node), provider=self)
 
-    def _write_machine_files(self, node: LabNode, authorized_key: str, template: dict[str, Any]) -> None:
+    def _write_machine_files(self, node: LabNode, authorized_key: str, spec_template: dict[str, Any]) -> None:
         directory = self.get_machine_directory(node)
         shutil.copytree(get_bundled_path("provision/node"), directory / "steps")
         shutil.copy(get_bundled_path("provision/box/machine/40-lab-sshd.sh"), directory / "steps")
@@ -177,15 +182,17 @@ class UmlProvider(ContainerProvider):
             "SAGE_ENVIRONMENT": _GUEST_PYTHON_PREFIX,
         }
         (directory / "settings").write_text("".join(f"{key}='{value}'\n" for key, value in settings.items()))
-        disk = directory / "ray.img"
-        with disk.open("wb") as file:
+        ray_disk_path = directory / "ray.img"
+        with ray_disk_path.open("wb") as file:
             file.truncate(self.topology.disk)
-        commands.run(["mke2fs", "-q", "-t", "ext4", "-L", "sage-ray", "-m", "0", str(disk)])
+        commands.run(["mke2fs", "-q", "-t", "ext4", "-L", "sage-ray", "-m", "0", str(ray_disk_path)])
         for path in [directory, *directory.rglob("*")]:
             os.chown(path, get_file_owner_uid(), get_file_owner_uid())
         bundle = self.layers.get_bundle_directory(node.name)
         bundle.mkdir(parents=True)
-        (bundle / "config.json").write_text(json.dumps(self.build_oci_spec(node, template), indent=1), encoding="utf-8")
+        (bundle / "config.json").write_text(
+            json.dumps(self.build_oci_spec(node, spec_template), indent=1), encoding="utf-8"
+        )
 
     def build_oci_spec(self, node: LabNode, template: dict[str, Any]) -> dict[str, Any]:
         """Return the OCI specification of the container that runs a node's kernel.
@@ -207,7 +214,7 @@ class UmlProvider(ContainerProvider):
                 "capabilities": {},
                 "noNewPrivileges": True,
             },
-            "root": {"path": str(self.kernel), "readonly": True},
+            "root": {"path": str(self.kernel_directory), "readonly": True},
             "hostname": node.name,
             "mounts": [
                 {"destination": "/proc", "type": "proc", "source": "proc"},
@@ -219,7 +226,7 @@ class UmlProvider(ContainerProvider):
                     "source": str(self.get_machine_directory(node)),
                     "options": ["bind"],
                 },
-                runc.make_read_only_mount_spec(self.disk, Path("/box/disk")),
+                runc.make_read_only_mount_spec(self.base_disk_path, Path("/box/disk")),
                 *(runc.make_read_only_mount_spec(source, target) for source, target in list_kernel_mounts()),
             ],
             "linux": {
@@ -243,10 +250,10 @@ class UmlProvider(ContainerProvider):
         The head then gets as much CPU time as all other machines together, because it runs several times as many
         processes as a worker. With an equal share, the head falls behind until it no longer answers over SSH.
         """
-        head, *others = self.machines
+        head, *other_machines = self.machines
         if node.name != head.name or len(self.machines) <= self.machines_per_cpu * (os.cpu_count() or 1):
             return {}
-        return {"cpu": {"shares": len(others) * cgroups.CPU_SHARES_PER_PROCESS}}
+        return {"cpu": {"shares": len(other_machines) * cgroups.CPU_SHARES_PER_PROCESS}}
 
     def _build_kernel_command(self, node: LabNode) -> list[str]:
         network_arguments = [
@@ -296,18 +303,18 @@ class UmlMachine(ContainerMachine):
     @runs_in_host_namespaces
     def _run(self, argv: Sequence[str], *, user: str, timeout: float, stdin: str | None) -> Completed:
         self._require_state("running", "run a command")
-        connection = self.provider.access.get_connection(self, user)
+        connection = self.provider.connection_pool.get_connection(self, user)
         return self.provider.call_in_lab_network(
             lambda: connection.run(argv, root=user == "root", timeout=timeout, stdin=stdin)
         )
 
     @runs_in_host_namespaces
     def write_protect(self, directory: str, *, protect: bool) -> None:
-        connection = self.provider.access.get_connection(self, "root")
+        connection = self.provider.connection_pool.get_connection(self, "root")
         self.provider.call_in_lab_network(lambda: write_protect(connection, directory, protect=protect))
 
     def limit_processes(self, most: int | None) -> None:
-        self._set_limits(_CLUSTER_PROCESSES_CGROUP, f"TasksMax={most or self.provider.topology.processes}")
+        self._set_unit_limits(_CLUSTER_PROCESSES_CGROUP, f"TasksMax={most or self.provider.topology.processes}")
 
     def reset(self) -> None:
         self.power_off()
@@ -316,10 +323,10 @@ class UmlMachine(ContainerMachine):
     @runs_in_host_namespaces
     def console(self) -> str:
         """Return the node's serial console output from all boots, oldest first."""
-        texts = (
+        boot_logs = (
             path.read_text(encoding="utf-8", errors="replace") for path in self._console_log_paths if path.exists()
         )
-        return "".join(texts)
+        return "".join(boot_logs)
 
     def slow_disk(self, most: int | None) -> None:
         """Throttle the disk that holds Ray's temporary directory.
@@ -328,16 +335,16 @@ class UmlMachine(ContainerMachine):
         system.slice, which includes SSH logins. Raises LabError on failure.
         """
         limit = f"{_RAY_DISK_DEVICE} {most}" if most else ""
-        self._set_limits("system.slice", f"IOReadBandwidthMax={limit}", f"IOWriteBandwidthMax={limit}")
+        self._set_unit_limits("system.slice", f"IOReadBandwidthMax={limit}", f"IOWriteBandwidthMax={limit}")
 
-    def _set_limits(self, group: str, *limits: str) -> None:
+    def _set_unit_limits(self, systemd_unit: str, *limits: str) -> None:
         """Set resource limits on a systemd unit in the guest until the next boot. Raises LabError on failure."""
-        result = self.run(["systemctl", "set-property", "--runtime", group, *limits])
+        result = self.run(["systemctl", "set-property", "--runtime", systemd_unit, *limits])
         if result.returncode != 0:
             raise LabError(
-                f"the control group {group} cannot be limited: {result.stderr.strip()}",
+                f"the control group {systemd_unit} cannot be limited: {result.stderr.strip()}",
                 where=self.name,
-                fix=f"sage-lab ssh {self.name} systemctl status {group}",
+                fix=f"sage-lab ssh {self.name} systemctl status {systemd_unit}",
             )
 
     def _start_container(self) -> None:

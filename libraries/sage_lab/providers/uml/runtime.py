@@ -18,7 +18,7 @@ from sage_lab.providers.container import runc
 
 _REQUIRED_DEVICE_FILES = ("/dev/null", "/dev/random")
 """The device files that User Mode Linux needs and that runc would provide by default."""
-_PROCESS_COUNT_UP_TO_KERNEL = 3
+_KERNEL_PROCESS_POSITION = 3
 """The 1-based position of the kernel in a container's process list.
 
 The kernel comes after ``unshare`` and ``tini``, and before the guest's processes.
@@ -66,12 +66,12 @@ class RootlessRuntime(runc.Runtime):
 
         The usage is the resident size of the kernel process, which includes the guest's memory.
         """
-        limit: int = self._read_spec(node)["linux"]["resources"]["memory"]["limit"]
+        limit_bytes: int = self._read_spec(node)["linux"]["resources"]["memory"]["limit"]
         with contextlib.suppress(psutil.NoSuchProcess):
             return max(
-                member.memory_info().rss for member in _list_process_tree(pid)[:_PROCESS_COUNT_UP_TO_KERNEL]
-            ), limit
-        return 0, limit
+                process.memory_info().rss for process in _list_process_tree(pid)[:_KERNEL_PROCESS_POSITION]
+            ), limit_bytes
+        return 0, limit_bytes
 
     def _send_signal(self, node: str, signal_number: signal.Signals) -> None:
         for process in _list_process_tree(self.get_state_and_pid(node)[1]):
@@ -82,10 +82,8 @@ class RootlessRuntime(runc.Runtime):
         return self._bundles_directory / node / "process"
 
     def _read_spec(self, node: str) -> dict[str, Any]:
-        content: dict[str, Any] = json.loads(
-            (self._bundles_directory / node / "config.json").read_text(encoding="utf-8")
-        )
-        return content
+        spec: dict[str, Any] = json.loads((self._bundles_directory / node / "config.json").read_text(encoding="utf-8"))
+        return spec
 
 
 def build_container_command(spec: dict[str, Any]) -> list[str]:
@@ -106,7 +104,7 @@ def build_container_command(spec: dict[str, Any]) -> list[str]:
             ["mount", "-o", "bind", device, f"{root}{device}"],
         ]
     user_options = [f"--map-user={process_spec['user']['uid']}", f"--map-group={process_spec['user']['gid']}"]
-    program = [
+    program_argv = [
         "env",
         "-i",
         *process_spec["env"],
@@ -121,7 +119,7 @@ def build_container_command(spec: dict[str, Any]) -> list[str]:
         namespace["path"] for namespace in spec["linux"]["namespaces"] if namespace["type"] == "network"
     )
     unshare_command = ["unshare", "--mount", "--pid", "--uts", "--ipc", "--fork", "--kill-child"]
-    script = " && ".join([*map(shlex.join, setup_commands), f"exec {shlex.join(program)}"])
+    script = " && ".join([*map(shlex.join, setup_commands), f"exec {shlex.join(program_argv)}"])
     return ["nsenter", f"--net={network_path}", *unshare_command, "sh", "-c", script]
 
 

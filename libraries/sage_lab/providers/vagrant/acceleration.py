@@ -134,8 +134,8 @@ def try_boot_with_qemu(accelerator: str) -> tuple[bool, str]:
             "-no-reboot",
         ]
         argv += ["-display", "none", "-serial", "stdio", "-drive", "file=disk.img,format=raw,if=virtio"]
-        console = temp_directory / "console"
-        with console.open("wb") as output:
+        console_log = temp_directory / "console"
+        with console_log.open("wb") as output:
             qemu_process = subprocess.Popen(
                 commands.wrap_to_die_with_parent(argv),
                 cwd=temp_directory,
@@ -147,20 +147,20 @@ def try_boot_with_qemu(accelerator: str) -> tuple[bool, str]:
             timed_out = wait_while(
                 lambda: (
                     qemu_process.poll() is None
-                    and not _find_console_line(console, boot_sector.BOOT_MESSAGE, *_KVM_ERRORS)
+                    and not _find_console_line(console_log, boot_sector.BOOT_MESSAGE, *_KVM_ERRORS)
                 ),
                 Deadline(BOOT_TIMEOUT),
             )
         finally:
             qemu_process.kill()
             qemu_process.wait()
-        last_line = console.read_text(errors="replace").strip().rpartition("\n")[2]
+        last_line = console_log.read_text(errors="replace").strip().rpartition("\n")[2]
         reason = (
-            _find_console_line(console, *_KVM_ERRORS)
+            _find_console_line(console_log, *_KVM_ERRORS)
             or last_line
             or f"{QEMU_EXECUTABLE} exited with status {qemu_process.returncode}"
         )
-        return _determine_boot_result(console, timed_out=timed_out, failure_reason=reason)
+        return _determine_boot_result(console_log, timed_out=timed_out, failure_reason=reason)
 
 
 def try_boot_with_libvirt(driver: str) -> tuple[bool, str]:
@@ -173,21 +173,21 @@ def try_boot_with_libvirt(driver: str) -> tuple[bool, str]:
         temp_directory = Path(directory)
         temp_directory.chmod(0o755)
         disk = temp_directory / "disk.img"
-        console = temp_directory / "console"
+        console_log = temp_directory / "console"
         domain_xml_path = temp_directory / "guest.xml"
         boot_sector.write_boot_disk_image(disk)
-        console.touch()
+        console_log.touch()
         domain_xml_path.write_text(
-            _TEST_VM_XML_TEMPLATE.format(driver=driver, name=temp_directory.name, disk=disk, console=console)
+            _TEST_VM_XML_TEMPLATE.format(driver=driver, name=temp_directory.name, disk=disk, console=console_log)
         )
         with libvirt.transient_domain(temp_directory.name, domain_xml_path) as is_running:
             timed_out = wait_while(
-                lambda: not _find_console_line(console, boot_sector.BOOT_MESSAGE) and is_running(),
+                lambda: not _find_console_line(console_log, boot_sector.BOOT_MESSAGE) and is_running(),
                 Deadline(BOOT_TIMEOUT),
                 interval_seconds=_POLL_SECONDS,
             )
         return _determine_boot_result(
-            console,
+            console_log,
             timed_out=timed_out,
             failure_reason=f"it stopped, see {libvirt.QEMU_LOG_DIRECTORY / temp_directory.name}.log",
         )
@@ -199,10 +199,10 @@ def _determine_boot_result(console_log: Path, *, timed_out: bool, failure_reason
     return False, f"it printed nothing for {BOOT_TIMEOUT:g} s" if timed_out else failure_reason
 
 
-def _find_console_line(console_log: Path, *texts: str) -> str:
-    """Return the first line of a console log that contains one of ``texts``, or an empty string."""
+def _find_console_line(console_log: Path, *search_strings: str) -> str:
+    """Return the first line of a console log that contains one of ``search_strings``, or an empty string."""
     lines = console_log.read_text(errors="replace").splitlines()
-    return next((line for line in lines if any(text in line for text in texts)), "")
+    return next((line for line in lines if any(text in line for text in search_strings)), "")
 
 
 def search_command_output(argv: Sequence[str], text: str, *, timeout: float = 20.0) -> tuple[bool, str]:

@@ -20,18 +20,18 @@ from sage_lab.vagrant_project import VagrantProject
 
 def read_project_topology(project: VagrantProject) -> Topology:
     """Return the topology of a Vagrant project's machines. Raises LabNotUpError if a required machine is missing."""
-    settings, machines = project.read_settings(), project.read_machine_ids()
+    settings, machine_ids = project.read_settings(), project.read_machine_ids()
     if not settings:
         raise _make_lab_not_up_error(project, "an earlier release made Vagrant's machines, and they lack the lab's key")
     topology = Topology.from_mapping(settings["topology"], where=str(project.settings_path))
     if missing_nodes := [
-        node.name for node in list_topology_nodes(topology) if node.role != "spare" and node.name not in machines
+        node.name for node in list_topology_nodes(topology) if node.role != "spare" and node.name not in machine_ids
     ]:
         raise _make_lab_not_up_error(
             project, f"Vagrant's machines are partly up: {', '.join(missing_nodes)} not created"
         )
     return replace(
-        topology, spares=tuple(name for name in dict.fromkeys((*topology.spares, SPARE)) if name in machines)
+        topology, spares=tuple(name for name in dict.fromkeys((*topology.spares, SPARE)) if name in machine_ids)
     )
 
 
@@ -59,7 +59,7 @@ class ExistingVagrantProvider(VagrantProvider):
 
         Raises LabNotUpError if a machine is not running, and NodeNotReadyError if one is not provisioned yet.
         """
-        states = {machine.name: machine.domain.state() for machine in self.machines}
+        states = {machine.name: machine.domain.read_state() for machine in self.machines}
         if state_problems := [f"{name} is {state}" for name, state in states.items() if state != "running"]:
             raise _make_lab_not_up_error(
                 self.project, f"Vagrant's machines are not all running: {', '.join(state_problems)}"

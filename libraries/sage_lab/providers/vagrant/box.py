@@ -46,13 +46,13 @@ def get_or_build_box(report: ProgressCallback) -> Box:
     get_wheel_directory()
     if configured_box := os.environ.get("SAGE_BOX"):
         return Box(configured_box)
-    lines: list[str] = []
-    _run_build_script("name", lines.append)
-    name, box_file = lines[-1], get_image_cache_directory() / "sage-lab.box"
+    output_lines: list[str] = []
+    _run_build_script("name", output_lines.append)
+    name, box_file = output_lines[-1], get_image_cache_directory() / "sage-lab.box"
     boxes_directory = Path(os.environ.get("VAGRANT_HOME") or "~/.vagrant.d").expanduser() / "boxes"
     if any((boxes_directory / name).rglob("box.img")):
         return Box(name)
-    with lock.hold_file_lock(get_image_cache_directory() / "box.lock", deadline=_BUILD_LOCK_TIMEOUT):
+    with lock.hold_file_lock(get_image_cache_directory() / "box.lock", timeout_seconds=_BUILD_LOCK_TIMEOUT):
         box_name_file = box_file.with_name(f"{box_file.name}.name")
         if not (
             box_file.exists() and box_name_file.exists() and box_name_file.read_text(encoding="utf-8").strip() == name
@@ -64,4 +64,4 @@ def get_or_build_box(report: ProgressCallback) -> Box:
 
 def _run_build_script(target: str, report: ProgressCallback) -> None:
     fix = "fix the errors above, or set SAGE_BOX to another box"
-    box_scripts.run(BOX_BUILD_SCRIPT, target, directory=get_image_cache_directory(), report=report, fix=fix)
+    box_scripts.run(BOX_BUILD_SCRIPT, target, directory=get_image_cache_directory(), report=report, failure_advice=fix)

@@ -28,13 +28,13 @@ _IGNORED_LINE_PREFIXES = ("[fog]", "[libvirt]", "from /")  # Vagrant's library w
 
 
 class VagrantCommand(vagrant.Vagrant):
-    """A python-vagrant client whose commands time out after ``timeout`` seconds and append their output to ``log``."""
+    """A python-vagrant client whose commands time out after ``timeout`` seconds and log to ``log_path``."""
 
-    def __init__(self, root: Path, env: Mapping[str, str], log: Path, timeout: float = 120.0) -> None:
+    def __init__(self, root: Path, env: Mapping[str, str], log_path: Path, timeout: float = 120.0) -> None:
         super().__init__(root=str(root), env={**os.environ, **env})  # type: ignore[no-untyped-call]
         self.timeout = timeout
-        self.log = log
-        self.on_line: Callable[[str], None] = lambda _: None
+        self.log_path = log_path
+        self.on_output_line: Callable[[str], None] = lambda _: None
 
     def start_machines(self, machines: Sequence[str], *, timeout: float) -> None:
         """Start several machines with a single ``vagrant up``, so that shared resources are created only once."""
@@ -58,7 +58,7 @@ class VagrantCommand(vagrant.Vagrant):
         command_line = f"vagrant {' '.join(command[1:])}"
         stdout_lines: list[str] = []
         last_lines: deque[str] = deque(maxlen=_MAX_TAIL_LINES)
-        with self.log.open("a", encoding="utf-8") as log:
+        with self.log_path.open("a", encoding="utf-8") as log:
             log.write(f"$ {command_line}\n")
             process = subprocess.Popen(
                 commands.wrap_to_die_with_parent(command),
@@ -85,10 +85,10 @@ class VagrantCommand(vagrant.Vagrant):
                     f"did not end within {timeout:g} s and was stopped: "
                     f"{command_line}{_format_output_tail(last_lines)}",
                     where="this machine",
-                    fix=f"the full output is in {self.log}; software emulation is very slow",
+                    fix=f"the full output is in {self.log_path}; software emulation is very slow",
                 ) from None
             finally:
-                _terminate(process)
+                _terminate_process_group(process)
                 for reader in reader_threads:
                     if reader.ident is not None:  # the thread was started
                         reader.join()
@@ -96,7 +96,7 @@ class VagrantCommand(vagrant.Vagrant):
             raise HostCommandError(
                 f"{command_line} ended with {exit_status}{_format_output_tail(last_lines)}",
                 where="this machine",
-                fix=f"the full output is in {self.log}",
+                fix=f"the full output is in {self.log_path}",
             )
         return "".join(stdout_lines)
 
@@ -105,15 +105,15 @@ class VagrantCommand(vagrant.Vagrant):
         stream: IO[str] | None,
         captured_lines: list[str] | None,
         last_lines: deque[str],
-        write: Callable[[str], object],
+        write_to_log: Callable[[str], object],
     ) -> None:
         for line in stream or ():
-            write(line)
+            write_to_log(line)
             if captured_lines is not None:
                 captured_lines.append(line)
             if not line.lstrip().startswith(_IGNORED_LINE_PREFIXES):
                 last_lines.append(line.rstrip("\n"))
-            self.on_line(line.rstrip("\n"))
+            self.on_output_line(line.rstrip("\n"))
 
 
 def _format_output_tail(last_lines: Sequence[str]) -> str:
@@ -121,7 +121,7 @@ def _format_output_tail(last_lines: Sequence[str]) -> str:
     return f":\n  {text}" if text else ", without output"
 
 
-def _terminate(process: subprocess.Popen[str]) -> None:
+def _terminate_process_group(process: subprocess.Popen[str]) -> None:
     """Stop vagrant's process group by sending SIGINT, SIGTERM and SIGKILL in turn.
 
     SIGINT comes first because it lets Vagrant unlock its machines.

@@ -19,8 +19,8 @@ from sage_lab.ledger import register_undo_handler
 from sage_lab.machine import commands
 from sage_lab.model import Completed, State
 
-_VIRSH_TIMEOUT = 60.0
-_SNAPSHOT_TIMEOUT = 300.0
+_VIRSH_TIMEOUT_SECONDS = 60.0
+_SNAPSHOT_TIMEOUT_SECONDS = 300.0
 QEMU_LOG_DIRECTORY = Path("/var/log/libvirt/qemu")
 _STORAGE_POOL_NAME = "default"
 _STORAGE_POOL_DIRECTORY = "/var/lib/libvirt/images"
@@ -41,12 +41,12 @@ def make_domain_or_network_name(lab: str, short_name: str) -> str:
 class Domain:
     """A libvirt virtual machine (a "domain"), controlled through ``virsh``."""
 
-    def __init__(self, lab: str, node: str, link: str) -> None:
+    def __init__(self, lab: str, node: str, cluster_mac_address: str) -> None:
         self.name = make_domain_or_network_name(lab, node)
-        self._node = node
-        self._cluster_mac_address = link
+        self._node_name = node
+        self._cluster_mac_address = cluster_mac_address
 
-    def state(self) -> State:
+    def read_state(self) -> State:
         """Return ``running``, ``paused`` or ``stopped``. A machine that does not exist counts as stopped.
 
         Raises HostCommandError if libvirt does not respond.
@@ -58,20 +58,20 @@ class Domain:
             raise _make_virsh_error(result)
         return _NODE_STATE_BY_DOMAIN_STATE.get(result.stdout.strip(), "stopped")
 
-    def get_dhcp_address(self, network: str) -> str:
+    def get_dhcp_address(self, network_prefix: str) -> str:
         """Return the machine's DHCP address in a network, or an empty string if it has none.
 
-        ``network`` is a prefix of three octets, such as ``198.18.2``.
+        ``network_prefix`` is a prefix of three octets, such as ``198.18.2``.
         """
-        addresses = re.findall(rf"\s({re.escape(network)}\.\d+)/", _run_virsh("domifaddr", self.name).stdout)
+        addresses = re.findall(rf"\s({re.escape(network_prefix)}\.\d+)/", _run_virsh("domifaddr", self.name).stdout)
         return addresses[-1] if addresses else ""
 
     def power_off(self) -> None:
-        if self.state() != "stopped":
+        if self.read_state() != "stopped":
             _run_virsh("destroy", self.name)
 
     def power_on(self) -> None:
-        if self.state() == "stopped":
+        if self.read_state() == "stopped":
             _run_virsh("start", self.name)
 
     def freeze(self) -> None:
@@ -91,7 +91,7 @@ class Domain:
         """
         setlink_arguments = ("domif-setlink", self.name, self._cluster_mac_address, "up" if plugged else "down")
         _run_virsh(*setlink_arguments, "--config")  # takes effect only at the next start
-        if self.state() != "stopped":
+        if self.read_state() != "stopped":
             _run_virsh(*setlink_arguments)
 
     def is_cluster_link_connected(self) -> bool:
@@ -104,29 +104,33 @@ class Domain:
         self._require_powered_on("reset it")
         _run_virsh("reset", self.name)
 
-    def throttle_disk(self, disk: str, limit: int | None) -> None:
-        """Limit a disk to ``limit`` bytes per second. None removes the limit."""
-        _run_virsh("blkdeviotune", self.name, disk, "--total-bytes-sec", str(limit or 0), "--live")
+    def throttle_disk(self, disk: str, bytes_per_second: int | None) -> None:
+        """Limit a disk to ``bytes_per_second`` bytes per second. None removes the limit."""
+        _run_virsh("blkdeviotune", self.name, disk, "--total-bytes-sec", str(bytes_per_second or 0), "--live")
 
     def save_snapshot(self, name: str) -> None:
         """Snapshot the machine's memory and disks, replacing any snapshot of the same name."""
         if name in _read_virsh_lines("snapshot-list", self.name, "--name"):
-            _run_virsh("snapshot-delete", self.name, name, timeout=_SNAPSHOT_TIMEOUT)
-        _run_virsh("snapshot-create-as", self.name, name, timeout=_SNAPSHOT_TIMEOUT)
+            _run_virsh("snapshot-delete", self.name, name, timeout=_SNAPSHOT_TIMEOUT_SECONDS)
+        _run_virsh("snapshot-create-as", self.name, name, timeout=_SNAPSHOT_TIMEOUT_SECONDS)
 
     def restore_snapshot(self, name: str) -> None:
         """Restore a snapshot, leaving the machine paused. Raises LabError if there is no such snapshot."""
         snapshots = _read_virsh_lines("snapshot-list", self.name, "--name")
         if name not in snapshots:
             raise LabError(
-                f"there is no snapshot {name!r}", where=self._node, fix=f"snapshots: {', '.join(snapshots) or 'none'}"
+                f"there is no snapshot {name!r}",
+                where=self._node_name,
+                fix=f"snapshots: {', '.join(snapshots) or 'none'}",
             )
-        _run_virsh("snapshot-revert", self.name, name, "--paused", timeout=_SNAPSHOT_TIMEOUT)
+        _run_virsh("snapshot-revert", self.name, name, "--paused", timeout=_SNAPSHOT_TIMEOUT_SECONDS)
 
     def _require_powered_on(self, action: str) -> State:
-        state = self.state()
+        state = self.read_state()
         if state == "stopped":
-            raise NodeStateError(f"cannot {action}: the node is stopped", where=self._node, fix="power it on first")
+            raise NodeStateError(
+                f"cannot {action}: the node is stopped", where=self._node_name, fix="power it on first"
+            )
         return state
 
 
@@ -268,8 +272,10 @@ def _list_volumes(domain: str) -> list[tuple[str, str]]:
         "pool-list", "--inactive", "--name"
     ):  # the pool can be inactive after a reboot, which hides its volumes
         _run_virsh("pool-start", _STORAGE_POOL_NAME)
-    pools = {pool: _read_virsh_lines("vol-list", pool)[2:] for pool in _read_virsh_lines("pool-list", "--name")}
-    volumes = ((pool, line.split()[0]) for pool, lines in pools.items() for line in lines)
+    volume_lines_by_pool = {
+        pool: _read_virsh_lines("vol-list", pool)[2:] for pool in _read_virsh_lines("pool-list", "--name")
+    }
+    volumes = ((pool, line.split()[0]) for pool, lines in volume_lines_by_pool.items() for line in lines)
     return [(pool, volume) for pool, volume in volumes if pattern.fullmatch(volume)]
 
 
@@ -293,14 +299,14 @@ def _read_virsh_lines(*arguments: str) -> list[str]:
     return [line.strip() for line in _run_virsh(*arguments).stdout.splitlines() if line.strip()]
 
 
-def _run_virsh(*arguments: str, timeout: float = _VIRSH_TIMEOUT) -> Completed:
+def _run_virsh(*arguments: str, timeout: float = _VIRSH_TIMEOUT_SECONDS) -> Completed:
     result = _try_virsh(*arguments, timeout=timeout)
     if result.returncode != 0:
         raise _make_virsh_error(result)
     return result
 
 
-def _try_virsh(*arguments: str, timeout: float = _VIRSH_TIMEOUT) -> Completed:
+def _try_virsh(*arguments: str, timeout: float = _VIRSH_TIMEOUT_SECONDS) -> Completed:
     return commands.try_run(["virsh", "--connect", "qemu:///system", *arguments], timeout=timeout)
 
 

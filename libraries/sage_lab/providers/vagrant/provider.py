@@ -51,7 +51,7 @@ _SSH_BANNER_TIMEOUT_BY_DRIVER = {"kvm": 2.0, "qemu": 20.0}
 """Maps each libvirt driver to the seconds to wait for a running machine's SSH banner."""
 _HEALTH_QUERY_TIMEOUT_FACTOR = 5
 """The timeout of a health query, as a multiple of the banner timeout."""
-_SET_CLOCK_TIMEOUT = 60.0
+_SET_CLOCK_TIMEOUT_SECONDS = 60.0
 _RAY_DISK_DEVICE = "vdb"
 _CONSOLE_DIRECTORY_NAME = "console"
 
@@ -107,7 +107,11 @@ class VagrantProvider(Provider):
         ]
 
     def unsupported_reason(self, capability: Capability) -> str:
-        if capability is Capability.SSH_SERVER and "login" in self._choices and "lab_port" not in self._choices:
+        if (
+            capability is Capability.SSH_SERVER
+            and "login" in self._saved_settings
+            and "lab_port" not in self._saved_settings
+        ):
             return "an earlier release built these machines, without an SSH server of the lab's own"
         return super().unsupported_reason(capability)
 
@@ -117,15 +121,17 @@ class VagrantProvider(Provider):
         (self.directory / "topology.yaml").write_text(yaml.safe_dump(self._topology.as_dict()), encoding="utf-8")
         self._record_libvirt_resources_in_ledger()
         vagrant = self._make_vagrant_client()
-        vagrant.on_line = lambda line: _report_vagrant_progress(line, report)
+        vagrant.on_output_line = lambda line: _report_vagrant_progress(line, report)
         for batch_start in range(0, len(self.machines), BOOT_BATCH_SIZE):
             names = [node.name for node in self.machines[batch_start : batch_start + BOOT_BATCH_SIZE]]
             with report_step(report, f"{', '.join(names)} up"):
-                vagrant.start_machines(names, timeout=_BOOT_TIMEOUT_BY_DRIVER[self._choices["driver"]] * len(names))
+                vagrant.start_machines(
+                    names, timeout=_BOOT_TIMEOUT_BY_DRIVER[self._saved_settings["driver"]] * len(names)
+                )
         self._connect_to_machines(report)
 
     def controller_address(self) -> str:
-        return f"{self._choices['cluster']}.{CONTROLLER_LAST_OCTET}"
+        return f"{self._saved_settings['cluster']}.{CONTROLLER_LAST_OCTET}"
 
     def save_snapshot(self, name: str) -> None:
         """Pause all machines, take a snapshot of each, and resume them."""
@@ -140,7 +146,7 @@ class VagrantProvider(Provider):
     def restore_snapshot(self, name: str) -> None:
         self._for_each_machine(lambda machine: machine.domain.restore_snapshot(name))
         self._resume_all_machines()
-        self.access.close()
+        self.connection_pool.close()
         self.wait_for_ssh(self.machines)
         self._for_each_machine(self.sync_clock_with_host)
 
@@ -159,15 +165,15 @@ class VagrantProvider(Provider):
             / _CONSOLE_DIRECTORY_NAME
             / f"{libvirt.make_domain_or_network_name(self.lab, node)}.console.log"
         )
-        return Path(self._choices.get("consoles", {}).get(node, default_path))
+        return Path(self._saved_settings.get("consoles", {}).get(node, default_path))
 
     def sync_clock_with_host(self, machine: VirtualMachine) -> None:
         """Set a machine's clock to the host's time. This is needed because the clock stops while a VM is paused."""
-        connection = self.access.get_connection(machine, "root")
-        guest_time = connection.run(["date", "+%s.%N"], root=True, timeout=_SET_CLOCK_TIMEOUT).stdout
+        connection = self.connection_pool.get_connection(machine, "root")
+        guest_time = connection.run(["date", "+%s.%N"], root=True, timeout=_SET_CLOCK_TIMEOUT_SECONDS).stdout
         seconds_behind = time.time() - float(guest_time)
         # Shift the clock by an offset, so that the command's start-up delay does not affect the result.
-        connection.run(["date", f"--set={seconds_behind:+.3f} seconds"], root=True, timeout=_SET_CLOCK_TIMEOUT)
+        connection.run(["date", f"--set={seconds_behind:+.3f} seconds"], root=True, timeout=_SET_CLOCK_TIMEOUT_SECONDS)
 
     def _get_timeout_for_driver(self, timeout_by_driver: Mapping[str, float]) -> float:
         """Return the timeout in seconds for this lab's libvirt driver, ``kvm`` or ``qemu``.
@@ -176,7 +182,7 @@ class VagrantProvider(Provider):
         scaled to the measured speed of the nodes. The second value is needed because even KVM can be slow inside
         another virtual machine.
         """
-        return max(timeout_by_driver[self._choices["driver"]], self.scale_timeout(timeout_by_driver["kvm"]))
+        return max(timeout_by_driver[self._saved_settings["driver"]], self.scale_timeout(timeout_by_driver["kvm"]))
 
     def _resume_all_machines(self) -> None:
         for machine in self.machines:
@@ -219,7 +225,7 @@ class VagrantProvider(Provider):
             self._discover_machines()
         with report_step(report, "all nodes answer over SSH"):
             self.wait_for_ssh(self.machines)
-            self._for_each_machine(self.access.check_logins)
+            self._for_each_machine(self.connection_pool.check_logins)
 
     def _discover_machines(self) -> None:
         """Discover each machine's control address and host key, and write the lab's files."""
@@ -242,12 +248,14 @@ class VagrantProvider(Provider):
             self.directory,
             self.machines,
             host_keys,
-            controller_addresses=files.make_controller_addresses(self._choices["control"], self._choices["cluster"]),
+            controller_addresses=files.make_controller_addresses(
+                self._saved_settings["control"], self._saved_settings["cluster"]
+            ),
             python_prefix=_GUEST_PYTHON_PREFIX,
             # Three emulated machines with a dashboard saturate two cores.
-            dashboard=self._choices["driver"] == "kvm",
+            enable_dashboard=self._saved_settings["driver"] == "kvm",
         )
-        self.access.add_known_hosts(self.machines, host_keys)
+        self.connection_pool.add_known_hosts(self.machines, host_keys)
 
     def _scan_host_key(self, node: LabNode) -> str:
         """Fetch a node's SSH host key with ssh-keyscan.
@@ -262,7 +270,7 @@ class VagrantProvider(Provider):
             "-t",
             "ed25519",
             "-p",
-            str(self._choices["lab_port"]),
+            str(self._saved_settings["lab_port"]),
             node.control_address,
         ]
         lines = commands.try_run(scan_command).stdout.splitlines() if node.control_address else []
@@ -280,10 +288,10 @@ class VagrantProvider(Provider):
         )
         self._apply_settings(settings)
 
-    def _apply_settings(self, choices: dict[str, Any]) -> None:
-        self._choices = choices
-        self.acceleration = DRIVER_DISPLAY_NAMES.get(choices.get("driver", ""), "")
-        self.access = VmConnectionPool(self.directory, choices.get("login", {}), choices.get("lab_port"))
+    def _apply_settings(self, settings: dict[str, Any]) -> None:
+        self._saved_settings = settings
+        self.acceleration = DRIVER_DISPLAY_NAMES.get(settings.get("driver", ""), "")
+        self.connection_pool = VmConnectionPool(self.directory, settings.get("login", {}), settings.get("lab_port"))
         self.machines = tuple(
             VirtualMachine(
                 **vars(node), provider=self, domain=libvirt.Domain(self.lab, node.name, make_cluster_mac_address(node))
@@ -292,12 +300,14 @@ class VagrantProvider(Provider):
         )
 
     def _copy_node_with_addresses(self, node: LabNode) -> LabNode:
-        if not self._choices:
+        if not self._saved_settings:
             return node
-        control_address = self._choices["addresses"].get(node.name, node.control_address)
-        last_octet = self._choices.get("numbers", {}).get(node.name, node.number)  # an earlier spare may not exist
+        control_address = self._saved_settings["addresses"].get(node.name, node.control_address)
+        last_octet = self._saved_settings.get("numbers", {}).get(
+            node.name, node.number
+        )  # an earlier spare may not exist
         return replace(
-            node, control_address=control_address, cluster_address=f"{self._choices['cluster']}.{last_octet}"
+            node, control_address=control_address, cluster_address=f"{self._saved_settings['cluster']}.{last_octet}"
         )
 
     def _make_vagrant_client(self) -> VagrantCommand:
@@ -307,8 +317,8 @@ class VagrantProvider(Provider):
         environment = {
             "SAGE_LAB": self.lab,
             "SAGE_TOPOLOGY": str(self.directory / "topology.yaml"),
-            "SAGE_NETWORKS": f"{self._choices['control']} {self._choices['cluster']}",
-            "SAGE_ACCELERATION": self._choices["driver"],
+            "SAGE_NETWORKS": f"{self._saved_settings['control']} {self._saved_settings['cluster']}",
+            "SAGE_ACCELERATION": self._saved_settings["driver"],
             "SAGE_PYTHON": sys.executable,
             "SAGE_CONSOLE": str(self.directory / _CONSOLE_DIRECTORY_NAME),
             # Keep Vagrant's locks and machine state in the lab's directory, so that they are removed with it.
@@ -330,9 +340,9 @@ class VirtualMachine(Machine):
         return f"{_GUEST_PYTHON_PREFIX}/bin/python"
 
     def _run(self, argv: Sequence[str], *, user: str, timeout: float, stdin: str | None) -> Completed:
-        if (state := self.domain.state()) != "running":
+        if (state := self.domain.read_state()) != "running":
             raise NodeStateError(f"the node is {state}", where=self.name, fix="power it on, or thaw it, first")
-        return self.provider.access.get_connection(self, user).run(
+        return self.provider.connection_pool.get_connection(self, user).run(
             argv, root=user == "root", timeout=timeout, stdin=stdin
         )
 
@@ -341,17 +351,21 @@ class VirtualMachine(Machine):
 
         The power state comes from libvirt. If the machine is running, its memory and disk usage are queried over SSH.
         """
-        state, is_reachable, usage = self.domain.state(), False, {}
+        state, is_reachable, usage = self.domain.read_state(), False, {}
         timeout = self.provider.get_ssh_banner_timeout()
         if state == "running" and sshd.is_reachable(self.provider.call_in_lab_network, self, timeout=timeout):
             # A server that sent its banner may still hang or reject the key.
             with contextlib.suppress(NodeStateError, CommandTimeoutError, MachineError):
-                usage = self.provider.access.get_connection(self, files.CLUSTER_USER).read_memory_and_disk_usage(
-                    timeout=_HEALTH_QUERY_TIMEOUT_FACTOR * timeout
-                )
+                usage = self.provider.connection_pool.get_connection(
+                    self, files.CLUSTER_USER
+                ).read_memory_and_disk_usage(timeout=_HEALTH_QUERY_TIMEOUT_FACTOR * timeout)
                 is_reachable = True
         return NodeHealth.of(
-            self, state=self.domain.state(), ssh=is_reachable, plugged=self.domain.is_cluster_link_connected(), **usage
+            self,
+            state=self.domain.read_state(),
+            ssh=is_reachable,
+            plugged=self.domain.is_cluster_link_connected(),
+            **usage,
         )
 
     def power_off(self) -> None:
@@ -373,13 +387,13 @@ class VirtualMachine(Machine):
 
     def thaw(self) -> None:
         """Resume the machine and correct its clock."""
-        was_paused = self.domain.state() == "paused"
+        was_paused = self.domain.read_state() == "paused"
         self.domain.thaw()
         if was_paused:
             self.provider.sync_clock_with_host(self)
 
     def write_protect(self, directory: str, *, protect: bool) -> None:
-        write_protect(self.provider.access.get_connection(self, "root"), directory, protect=protect)
+        write_protect(self.provider.connection_pool.get_connection(self, "root"), directory, protect=protect)
 
     def reset(self) -> None:
         self.domain.reset()

@@ -48,7 +48,7 @@ def load_requested_topology(project: VagrantProject) -> Topology:
     return Topology.load(path or find_data_path("resources/topologies", "default", ".yaml"))
 
 
-def prepare_vagrant_up(project: VagrantProject, topology: Topology, report: ProgressCallback) -> None:
+def prepare_vagrant_up(project: VagrantProject, topology: Topology, report_progress: ProgressCallback) -> None:
     """Save the settings that the Vagrantfile reads, and create the SSH key, Vagrant box and console logs.
 
     Existing machines keep their settings. Raises LabError on failure.
@@ -58,17 +58,23 @@ def prepare_vagrant_up(project: VagrantProject, topology: Topology, report: Prog
     # The spare is always defined, so that `vagrant up new-worker` can add it.
     nodes = list_topology_nodes(replace(topology, spares=tuple(dict.fromkeys((*topology.spares, SPARE)))))
     _require_unchanged_node_numbers(saved_settings, existing_machines, nodes)
-    name = saved_settings.get("name") or _choose_lab_name(project, is_new=not existing_machines)
+    lab_name = saved_settings.get("name") or _choose_lab_name(project, is_new_lab=not existing_machines)
     libvirt.reject_orphaned_domains(
-        [libvirt.make_domain_or_network_name(name, node.name) for node in nodes if node.name not in existing_machines]
+        [
+            libvirt.make_domain_or_network_name(lab_name, node.name)
+            for node in nodes
+            if node.name not in existing_machines
+        ]
     )
-    driver = _choose_driver(saved_settings, report)
+    driver = _choose_libvirt_driver(saved_settings, report_progress)
     # All machines of a lab need the same Ray, so a new machine uses the same box as the others.
     selected_box = (
-        box.Box(saved_settings["box"], saved_settings["box_url"]) if saved_settings else box.get_or_build_box(report)
+        box.Box(saved_settings["box"], saved_settings["box_url"])
+        if saved_settings
+        else box.get_or_build_box(report_progress)
     )
     if not project.key_path.exists():
-        files.create_ssh_key(project.key_path, name)
+        files.create_ssh_key(project.key_path, lab_name)
     console_directory = Path(os.environ.get("SAGE_CONSOLE") or project.settings_path.with_name("console")).absolute()
     machines = [
         {
@@ -77,7 +83,7 @@ def prepare_vagrant_up(project: VagrantProject, topology: Topology, report: Prog
             "link": make_cluster_mac_address(node),
             "autostart": node.name != SPARE or SPARE in (*topology.spares, *existing_machines),
             "console": _create_console_log(
-                console_directory / f"{libvirt.make_domain_or_network_name(name, node.name)}.console.log",
+                console_directory / f"{libvirt.make_domain_or_network_name(lab_name, node.name)}.console.log",
                 saved_settings,
                 node,
                 existing_machines,
@@ -91,7 +97,7 @@ def prepare_vagrant_up(project: VagrantProject, topology: Topology, report: Prog
     settings = {
         **FORMAT_VERSION_ENTRY,
         "saved_at": time.time(),
-        "name": name,
+        "name": lab_name,
         "driver": driver,
         "box": selected_box.name,
         "box_url": selected_box.url,
@@ -108,23 +114,23 @@ def prepare_vagrant_up(project: VagrantProject, topology: Topology, report: Prog
     control_prefix, cluster_prefix = (
         (saved_settings["control"], saved_settings["cluster"])
         if saved_settings
-        else _choose_network_prefixes(is_new=not existing_machines)
+        else _choose_network_prefixes(is_new_lab=not existing_machines)
     )
     write_json_atomically(project.settings_path, {**settings, "control": control_prefix, "cluster": cluster_prefix})
 
 
-def _choose_lab_name(project: VagrantProject, *, is_new: bool) -> str:
+def _choose_lab_name(project: VagrantProject, *, is_new_lab: bool) -> str:
     """Return the lab name for a Vagrant project.
 
     The default name is unique to the project's directory, because libvirt names are shared by all users of a host.
     """
     unique_name = f"vagrant-{hashlib.sha256(os.fsencode(project.state_directory)).hexdigest()[:6]}"
-    return get_lab_directory(os.environ.get("SAGE_LAB") or (unique_name if is_new else LEGACY_LAB_NAME)).name
+    return get_lab_directory(os.environ.get("SAGE_LAB") or (unique_name if is_new_lab else LEGACY_LAB_NAME)).name
 
 
-def _choose_driver(saved_settings: dict[str, Any], report: ProgressCallback) -> str:
+def _choose_libvirt_driver(saved_settings: dict[str, Any], report_progress: ProgressCallback) -> str:
     if not saved_settings:
-        return select_libvirt_driver(report)
+        return select_libvirt_driver(report_progress)
     if (requested_driver := os.environ.get("SAGE_ACCELERATION", "")) not in {"", saved_settings["driver"]}:
         raise LabError(
             f"SAGE_ACCELERATION is {requested_driver!r}, but the machines were made for {saved_settings['driver']}",
@@ -143,8 +149,8 @@ def _choose_cpu_count(driver: str) -> int:
     return min(2, os.cpu_count() or 1) if driver == "kvm" else 1
 
 
-def _choose_network_prefixes(*, is_new: bool) -> list[str]:
-    prefixes = os.environ.get("SAGE_NETWORKS") or ("" if is_new else _LEGACY_NETWORK_PREFIXES)
+def _choose_network_prefixes(*, is_new_lab: bool) -> list[str]:
+    prefixes = os.environ.get("SAGE_NETWORKS") or ("" if is_new_lab else _LEGACY_NETWORK_PREFIXES)
     if not prefixes:
         with lock.hold_host_lock():
             return free_networks.choose_subnets(2, libvirt.dump_networks_xml(), labs_directory=get_state_directory())

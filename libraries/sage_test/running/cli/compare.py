@@ -43,10 +43,10 @@ def compare(runs: tuple[str, ...], releases: tuple[str, ...], managers: tuple[st
     directories = [run_with_ray_release(release, outputdir, runs) for release in releases]
     directories += [run_with_cluster_manager(name, outputdir, runs) for name in managers]
     directories = directories or [Path(run) for run in runs]
-    names = [directory.name for directory in directories]
-    if len({*names}) < len(names):
+    run_names = [directory.name for directory in directories]
+    if len({*run_names}) < len(run_names):
         raise click.UsageError(f"two of {', '.join(map(str, directories))} have the same name; rename a directory")
-    click.echo(format_comparison_table(dict(zip(names, map(read_finished_tests, directories), strict=True))))
+    click.echo(format_comparison_table(dict(zip(run_names, map(read_finished_tests, directories), strict=True))))
 
 
 @click.command("bisect")
@@ -94,12 +94,15 @@ def vary(suite: str, setting: str, test: str, times: int, outputdir: Path) -> No
     name, separator, values = setting.partition("=")
     if not (name and separator):
         raise click.UsageError(f"--env is {setting}, expected a name and values, such as RAY_x=5,60")
-    settings = [f"{name}={value}" for value in values.split(",")]
+    env_assignments = [f"{name}={value}" for value in values.split(",")]
     pass_rates = [
-        format_pass_rate(run_with_env_variable(assignment, test, suite, times, outputdir)) for assignment in settings
+        format_pass_rate(run_with_env_variable(assignment, test, suite, times, outputdir))
+        for assignment in env_assignments
     ]
     click.echo(
-        "\n".join(f"{assignment}: {pass_rate}" for assignment, pass_rate in zip(settings, pass_rates, strict=True))
+        "\n".join(
+            f"{assignment}: {pass_rate}" for assignment, pass_rate in zip(env_assignments, pass_rates, strict=True)
+        )
     )
 
 
@@ -129,8 +132,10 @@ def investigate_failure(directory: Path, times: int) -> None:
         raise click.ClickException(f"{directory} has no green run of this suite to compare with")
     for test in failed_tests:
         click.echo(f"{test.name}: {test.failure_summary}")
-        results = investigate_failure(test, last_passing_run or {}, times, Path.cwd(), directory / "investigation")
-        click.echo(f"  {describe_likely_cause(results)}")
+        failure_rate_by_variant = investigate_failure(
+            test, last_passing_run or {}, times, Path.cwd(), directory / "investigation"
+        )
+        click.echo(f"  {describe_likely_cause(failure_rate_by_variant)}")
 
 
 @click.command("defects")

@@ -22,9 +22,9 @@ def init(directory: Path) -> None:
     """
     from sage_test.project import write_missing_project_files
 
-    is_new_by_file_name = write_missing_project_files(directory)
-    for name, is_new in is_new_by_file_name.items():
-        click.echo(f"{'wrote' if is_new else 'kept '}  {directory / name}")
-    if not is_new_by_file_name[".gitignore"]:
+    was_created_by_path = write_missing_project_files(directory)
+    for name, was_created in was_created_by_path.items():
+        click.echo(f"{'wrote' if was_created else 'kept '}  {directory / name}")
+    if not was_created_by_path[".gitignore"]:
         click.echo("make sure that your .gitignore lists results/ and .vagrant/")
     click.echo(f"next, in {directory.resolve()}: sage-lab doctor, then sage-test run robot/lifecycle.robot")

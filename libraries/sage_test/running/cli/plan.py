@@ -12,7 +12,7 @@ from sage_cli import json_option, wants_json
 from sage_test.running.cli.options import add_selection_options, variable_option
 
 if TYPE_CHECKING:
-    from sage_test.running.durations import Durations
+    from sage_test.running.durations import DurationsByTest
     from sage_test.running.plan import PlannedTest
 
 WORKLOAD_HISTORY_FILE_SUFFIX = ".jsonl"
@@ -86,7 +86,7 @@ def plan(suites: tuple[str, ...], results: Path, **robot_options: tuple[str, ...
 
 
 def _plan_tests_and_print_errors(
-    suites: tuple[str, ...], durations: Durations, **robot_options: tuple[str, ...]
+    suites: tuple[str, ...], durations: DurationsByTest, **robot_options: tuple[str, ...]
 ) -> tuple[list[PlannedTest], bool]:
     """Plan the tests, and print Robot's errors and warnings. Return the tests and whether there were such errors."""
     from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
@@ -116,17 +116,17 @@ def _check_workload_histories(history_files: list[Path]) -> int:
     from SageLibrary.work.judge import evaluate_history
 
     try:
-        judgements = {path: evaluate_history(read(path)) for path in history_files}
+        evaluation_by_path = {path: evaluate_history(read(path)) for path in history_files}
     except ValueError as error:
         raise click.UsageError(str(error)) from error
-    for path, judgement in judgements.items():
-        click.echo(f"{path}: {judgement.summary()}")
-        if judgement.violations:
-            click.echo(judgement.format_violations())
-    if any(judgement.violations for judgement in judgements.values()):
+    for path, evaluation in evaluation_by_path.items():
+        click.echo(f"{path}: {evaluation.format_summary()}")
+        if evaluation.violations:
+            click.echo(evaluation.format_violations())
+    if any(evaluation.violations for evaluation in evaluation_by_path.values()):
         return EXIT_STATUS_BY_OUTCOME[Outcome.FAILED]
     return (
         EXIT_STATUS_BY_OUTCOME[Outcome.INCONCLUSIVE]
-        if any(judgement.inconclusive_reason for judgement in judgements.values())
+        if any(evaluation.inconclusive_reason for evaluation in evaluation_by_path.values())
         else 0
     )

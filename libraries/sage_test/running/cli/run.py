@@ -77,7 +77,7 @@ def run(
     from SageLibrary.keep_lab import PAUSE_ON_FAIL_VARIABLE
 
     repeated_test_patterns = [f"{name}{REPETITION_SEPARATOR}*" for name in tests] if repeat > 1 else []
-    filters = {"include": include, "exclude": exclude, "test": (*tests, *repeated_test_patterns)}
+    test_filters = {"include": include, "exclude": exclude, "test": (*tests, *repeated_test_patterns)}
     options = [*(["--exitonfailure"] if exitonfailure else []), *make_robot_options(variable=variables)]
     if pause_on_fail:
         if processes > 1 or not sys.stdin.isatty():
@@ -85,11 +85,11 @@ def run(
         os.environ[PAUSE_ON_FAIL_VARIABLE] = "1"
     if processes > 1 and importlib.util.find_spec("pabot") is None:
         raise click.UsageError("--processes needs pabot; install robotframework-pabot into this Python environment")
-    prerun_modifier_options = [*make_row_and_repeat_options(tests, repeat), *make_shard_options(shard, filters)]
-    status = run_suites(
-        outputdir, [*options, *prerun_modifier_options, *make_robot_options(**filters)], suites, processes
+    prerun_modifier_options = [*make_row_and_repeat_options(tests, repeat), *make_shard_options(shard, test_filters)]
+    exit_status = run_suites(
+        outputdir, [*options, *prerun_modifier_options, *make_robot_options(**test_filters)], suites, processes
     )
-    if rerun and status < USAGE_ERROR_EXIT_CODE:
+    if rerun and exit_status < USAGE_ERROR_EXIT_CODE:
         # Omit the tag filters: the failed tests are selected by name, and a filter could only exclude some of them.
         exit_if_no_results(rerun_failed_tests(outputdir, options, suites, rerun), outputdir)
     _print_verdict(outputdir)

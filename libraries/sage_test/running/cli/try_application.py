@@ -147,37 +147,40 @@ def try_job(
         raise click.UsageError(f"{save} exists already; name a new file for --save")
     arguments = {name: "" if value is None else str(value) for name, value in options.items()}
     arguments["headers"] = "; ".join(header)
-    is_service_hint = True if any(map(arguments.get, SERVICE_ONLY_OPTIONS)) else False if results else None
+    options_imply_service = True if any(map(arguments.get, SERVICE_ONLY_OPTIONS)) else False if results else None
     try:
-        servers = [shlex.split(server) for server in dependency if server.strip()]
-        rows = make_fault_rows(
+        dependency_arguments = [shlex.split(server) for server in dependency if server.strip()]
+        fault_rows = make_fault_rows(
             faults,
-            [cells[0] for cells in servers],
+            [cells[0] for cells in dependency_arguments],
             target=arguments.pop("target"),
             duration=arguments.pop("lasting"),
             upgrade=arguments["upgrade"],
         )
-        app = discover_application(job, working_dir, requirements, is_service=is_service_hint)
+        app = discover_application(job, working_dir, requirements, is_service=options_imply_service)
         arguments |= {"working_dir": app.working_dir, "requirements": ", ".join(app.requirements)}
         arguments |= {"environment": shlex.join(env), "results": ", ".join(results)}
-        resources = {"head.num_cpus": head_cpus, "worker.num_cpus": cpus or (2 if app.is_service else None)}
-        resources |= {"worker.num_gpus": gpus, "worker.memory": parse_size(memory) if memory else None}
+        resource_settings = {"head.num_cpus": head_cpus, "worker.num_cpus": cpus or (2 if app.is_service else None)}
+        resource_settings |= {"worker.num_gpus": gpus, "worker.memory": parse_size(memory) if memory else None}
         all_requirements = _collect_requirements(app, arguments)
-        promises = _choose_guarantees(app, arguments, should)
-        _select_ray_release_for_requirements(all_requirements)
+        guarantees = _choose_guarantees(app, arguments, should)
+        _select_compatible_ray_release(all_requirements)
     except ValueError as error:
         raise _make_usage_error(str(error)) from error
-    kind = "service" if app.is_service else "job"
+    application_kind = "service" if app.is_service else "job"
     if inapplicable_options := [
         name for name in (JOB_ONLY_OPTIONS if app.is_service else SERVICE_ONLY_OPTIONS) if arguments[name]
     ]:
         option = "header" if inapplicable_options[0] == "headers" else inapplicable_options[0].replace("_", "-")
-        raise click.UsageError(f"--{option} does not apply to a {kind}")
-    keepalive = dict(entry.partition("=")[::2] for entry in env).get(KEEPALIVE_ENV_VAR, FAST_KEEPALIVE_MS)
+        raise click.UsageError(f"--{option} does not apply to a {application_kind}")
+    keepalive_ms = dict(entry.partition("=")[::2] for entry in env).get(KEEPALIVE_ENV_VAR, FAST_KEEPALIVE_MS)
     uses_default_lab = _uses_default_lab()
     workers = workers or (3 if uses_default_lab and not app.is_service else 2)
-    settings = make_cluster_settings(resources, keepalive, uses_default_node_size=uses_default_lab)
-    checks, upgrade = {name: arguments.pop(name) for name in ("check", "check_during")}, arguments.pop("upgrade")
+    settings = make_cluster_settings(resource_settings, keepalive_ms, uses_default_node_size=uses_default_lab)
+    check_commands, upgrade = (
+        {name: arguments.pop(name) for name in ("check", "check_during")},
+        arguments.pop("upgrade"),
+    )
     render_suite = partial(
         render_trial_suite,
         app.name,
@@ -185,21 +188,25 @@ def try_job(
         is_service=app.is_service,
         workers=workers,
         settings=settings,
-        dependencies=servers,
+        dependencies=dependency_arguments,
     )
     availability_guarantees = DEFAULT_SERVICE_GUARANTEES if app.is_service and not should else ()
-    text = render_suite({row.name: row.to_robot_cells(promises, checks, availability_guarantees) for row in rows})
-    _validate_suite(text)
+    suite_text = render_suite(
+        {row.name: row.to_robot_cells(guarantees, check_commands, availability_guarantees) for row in fault_rows}
+    )
+    _validate_suite(suite_text)
     if search:
-        text = render_suite(
-            search.build_robot_test_cases(faults, promises, {**checks, "upgrade": upgrade}), template=search.keyword
+        suite_text = render_suite(
+            search.build_robot_test_cases(faults, guarantees, {**check_commands, "upgrade": upgrade}),
+            template=search.template_keyword,
         )
         search.delete_old_results()
-    _write_suite(text, outputdir / SUITE_FILE_NAME, save)
-    _print_application_summary(kind, app, all_requirements)
-    worker_cpus = resources["worker.num_cpus"] or (1 if uses_default_lab else None)
+    _write_suite(suite_text, outputdir / SUITE_FILE_NAME, save)
+    _print_application_summary(application_kind, app, all_requirements)
+    worker_cpus = resource_settings["worker.num_cpus"] or (1 if uses_default_lab else None)
     click.echo(
-        f"cluster: {workers} workers{f' of {worker_cpus} CPU' if worker_cpus else ''}, {KEEPALIVE_ENV_VAR}={keepalive}"
+        f"cluster: {workers} workers{f' of {worker_cpus} CPU' if worker_cpus else ''}, "
+        f"{KEEPALIVE_ENV_VAR}={keepalive_ms}"
     )
     run_suites(outputdir, CONSOLE_OPTIONS, [str(save or outputdir / SUITE_FILE_NAME)])
     if search:
@@ -207,10 +214,10 @@ def try_job(
     _print_findings_and_exit(app.name, outputdir)
 
 
-def _write_suite(suite: str, *files: Path | None) -> None:
+def _write_suite(suite_text: str, *files: Path | None) -> None:
     for file in filter(None, files):
         file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_text(suite, encoding="utf-8")
+        file.write_text(suite_text, encoding="utf-8")
 
 
 def _print_application_summary(kind: str, app: Application, all_requirements: tuple[str, ...]) -> None:
@@ -278,7 +285,7 @@ def _choose_guarantees(
     request_mix = RequestMix(arguments, service.sources.path)
     request_mix.load_secrets()  # report a missing secret before a lab is built
     if not request_mix.templates_with_read_back or any(
-        normalise_name(promise) in WRITE_PROMISE_PHRASES for promise in requested_guarantees
+        normalise_name(guarantee) in WRITE_PROMISE_PHRASES for guarantee in requested_guarantees
     ):
         return requested_guarantees
     return (
@@ -288,7 +295,7 @@ def _choose_guarantees(
     )
 
 
-def _select_ray_release_for_requirements(requirements: tuple[str, ...]) -> None:
+def _select_compatible_ray_release(requirements: tuple[str, ...]) -> None:
     """Select a Ray release for the lab that meets the application's requirements. Raises ValueError on failure."""
     from importlib.metadata import version
 
@@ -318,7 +325,7 @@ def _make_usage_error(message: str) -> click.UsageError:
     return click.UsageError(rewrite_arguments_as_cli_options(message))
 
 
-def _validate_suite(text: str) -> None:
+def _validate_suite(suite_text: str) -> None:
     """Validate the generated suite as `sage-test check` would, before any machine is created.
 
     Raises click.UsageError if the suite cannot run.
@@ -328,7 +335,7 @@ def _validate_suite(text: str) -> None:
     from sage_test.running.plan import plan_tests
 
     with TemporaryDirectory() as directory:
-        Path(directory, SUITE_FILE_NAME).write_text(text, encoding="utf-8")
+        Path(directory, SUITE_FILE_NAME).write_text(suite_text, encoding="utf-8")
         problems = [
             line for test in plan_tests([Path(directory, SUITE_FILE_NAME)], {}) for line in test.problem.splitlines()
         ]

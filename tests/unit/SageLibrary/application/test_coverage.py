@@ -66,7 +66,7 @@ def coverage_of(seconds, *others):
 def targets(coverage, *, hits=True):
     with coverage.track_scenario():
         while target := coverage.take_next_target():
-            coverage.hit |= {target} if hits else set()
+            coverage.hit_components |= {target} if hits else set()
             yield target
 
 
@@ -81,7 +81,7 @@ def test_a_task_that_is_hit_in_passing_does_not_take_anothers_turn():
     coverage = coverage_of({READ: 5, WRITE: 2})
     list(targets(coverage))
     with coverage.track_scenario():
-        coverage.hit.add(READ)
+        coverage.hit_components.add(READ)
         assert [coverage.take_next_target(), coverage.take_next_target()] == [WRITE, None]
 
 

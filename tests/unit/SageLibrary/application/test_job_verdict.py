@@ -56,7 +56,7 @@ def run(output="", rows="", **counts):
 
 
 def verdict(baseline, faulted, control=None):
-    job = Job("job", ApplicationSources(Path(), (), {}), results=tuple(baseline.results))
+    job = Job("job", ApplicationSources(Path(), (), {}), result_file_patterns=tuple(baseline.result_content_by_pattern))
     judge = JobRunChecker(job, [], baseline, lambda: control or baseline)
     try:
         judge.check_run(faulted, 1)

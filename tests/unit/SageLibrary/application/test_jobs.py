@@ -17,7 +17,7 @@ from SageLibrary.application.job import Job, problem_of
 from SageLibrary.application.job_promise import describe_output_difference
 from SageLibrary.application.matching import contains_text
 from SageLibrary.application.sources import split_comma_separated
-from SageLibrary.application.versions import drop_sage_cluster_lab_requirement, find_sage_cluster_lab_only_dependencies
+from SageLibrary.application.versions import drop_test_tool_requirement, find_tool_only_dependencies
 from SageLibrary.work.driver import ProgramResult
 
 
@@ -139,7 +139,7 @@ def test_a_librarys_advice_replaces_that_for_the_error_behind_it():
 def test_a_node_is_busy_between_its_events():
     events = [Event(at, name, "", {}) for at, name in ((1, "begun"), (2, "busy"), (4, "idle"), (6, "busy"))]
     activity = NodeActivity.from_events({"worker-1": events, "worker-2": events[:1]})
-    assert activity.spans["worker-1"] == [(2, 4), (6, math.inf)]
+    assert activity.busy_spans_by_node["worker-1"] == [(2, 4), (6, math.inf)]
     assert activity.busy_nodes == ["worker-1"]
     assert [activity.was_busy(["worker-1"], at, at + 0.2) for at in (1, 3.9, 5, 60)] == [False, True, False, True]
     assert activity.longest_active_seconds(end_time=10) == 8
@@ -162,7 +162,7 @@ def test_the_path_and_packages_of_a_project_reach_the_nodes(project):
 
 
 def test_only_rays_own_dependencies_keep_their_versions():
-    assert find_sage_cluster_lab_only_dependencies() & {"paramiko", "ray", "protobuf", "aiohttp", "setuptools"} == {
+    assert find_tool_only_dependencies() & {"paramiko", "ray", "protobuf", "aiohttp", "setuptools"} == {
         "paramiko",
         "setuptools",
     }
@@ -176,6 +176,4 @@ def test_training_that_lacks_a_file_is_not_told_to_retry():
 
 
 def test_the_index_is_not_asked_for_this_tool():
-    assert drop_sage_cluster_lab_requirement(Requirements(("Sage_Cluster_Lab[dev]>=0.2", "numpy"))).specifiers == (
-        "numpy",
-    )
+    assert drop_test_tool_requirement(Requirements(("Sage_Cluster_Lab[dev]>=0.2", "numpy"))).specifiers == ("numpy",)

@@ -44,14 +44,14 @@ def test_a_code_page_is_not_guessed(tmp_path):
 def test_weights_hold_in_every_short_stretch(mix):
     requests = mix("Ask,Weight\n/a,75%\n/b,25%\n", requests="a.csv")
     for _ in range(3):
-        assert Counter(requests.next_template().pattern.call.path for _ in range(4)) == {"/a": 3, "/b": 1}
+        assert Counter(requests.next_template().unfilled_probe.call.path for _ in range(4)) == {"/a": 3, "/b": 1}
 
 
 def test_a_row_overrides_arguments_and_adds_headers(mix):
     (probe,) = mix(
         "ask,status,headers\n/a,,b: 3; C: x; q=1", requests="a.csv", status=201, headers="A: 1; B: 2"
     ).iter_probes()
-    assert (probe.status, probe.headers) == (201, {"A": "1", "B": "3", "C": "x; q=1"})
+    assert (probe.expected_status, probe.headers) == (201, {"A": "1", "B": "3", "C": "x; q=1"})
 
 
 def test_values_are_escaped_for_their_place(mix):
@@ -60,7 +60,7 @@ def test_values_are_escaped_for_their_place(mix):
     assert first.call.encoded_path == "/?q=a%26%22b"
     assert json.loads(first.body) == {"item": 'a&"b', "n": 1}
     assert json.loads(second.body) == {"item": "{{n}}", "n": 2}
-    assert [first.expect, second.expect, third.expect] == ["1", "2", "1"]
+    assert [first.expected_text, second.expected_text, third.expected_text] == ["1", "2", "1"]
 
 
 def test_braces_in_a_body_without_data_are_sent_as_they_are(mix):

@@ -18,7 +18,7 @@ from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import Target
 
 PAIRS = SearchSpace(["worker-1"], ["redis"], False, 5).list_fault_target_pairs()
-BASE = ScenarioRow(Faults("no fault"), Target("every node"), timedelta(0), "", NO_DELAY, {}, upgrade="v2.yaml")
+BASE = ScenarioRow(Faults("no fault"), Target("every node"), timedelta(0), "", NO_DELAY, {}, upgrade_version="v2.yaml")
 
 
 def rows(seed=1):
@@ -40,21 +40,21 @@ def test_a_seed_repeats_and_every_pair_comes_before_any_repeats():
 
 @pytest.mark.parametrize("seed", range(5))
 def test_a_failure_is_shrunk_and_replayed(seed):
-    search = search_of(lambda row: row.faults == "frozen" and row.lasting.seconds >= 2)
-    row = search.shrink(search.find_failure(rows(seed))).row
-    assert (row.trigger, row.upgrade) == (NO_DELAY, "")
-    assert row.lasting.seconds in {2, 3}
+    search = search_of(lambda row: row.faults == "frozen" and row.fault_duration.seconds >= 2)
+    row = search.minimize_failure(search.find_failure(rows(seed))).row
+    assert (row.trigger, row.upgrade_version) == (NO_DELAY, "")
+    assert row.fault_duration.seconds in {2, 3}
     assert "3 of 3" in search.describe_failure_rate(row)
 
 
 def test_a_smaller_row_that_failed_by_luck_is_dropped():
     search = search_of(lambda row: row == next(rows()) or len(search.attempts) == 1)
-    assert search.shrink(search.find_failure(rows())).row == next(rows())
+    assert search.minimize_failure(search.find_failure(rows())).row == next(rows())
 
 
 def test_a_failure_that_does_not_repeat_says_so():
     search = search_of(lambda _: not search.attempts)
-    assert "1 of 2" in search.describe_failure_rate(search.shrink(search.find_failure(rows())).row)
+    assert "1 of 2" in search.describe_failure_rate(search.minimize_failure(search.find_failure(rows())).row)
 
 
 def test_the_deadline_ends_a_search_and_leaves_pairs_untested():
