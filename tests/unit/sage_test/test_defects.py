@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import subprocess
 import sys
@@ -55,6 +56,27 @@ def test_each_changes_the_managers_and_leaves_python(tmp_path: Path) -> None:
         except (DefectsError, SyntaxError) as error:
             problems.append(f"{defect.name}: {error}")
     assert not problems, "\n".join(problems)
+
+
+def test_no_defect_uses_an_undefined_name(tmp_path):
+    """A name that a rename left behind would crash the managers, so any test would seem to catch the defect."""
+    for defect in DEFECTS:
+        directory = tmp_path / re.sub(r"\W+", "_", defect.name)
+        (directory / defect.file).parent.mkdir(parents=True)
+        shutil.copy(CLUSTER_PACKAGE_DIRECTORY / defect.file, directory / defect.file)
+        defect.apply_to(directory)
+    options = ["--isolated", "--no-cache", "--select=F821", "--target-version=py311", "--output-format=concise"]
+    ruff = subprocess.run(
+        [sys.executable, "-m", "ruff", "check", *options], cwd=tmp_path, capture_output=True, text=True, check=False
+    )
+    assert ruff.returncode == 0, ruff.stdout + ruff.stderr
+
+
+def test_no_defect_uses_an_unknown_private_attribute():
+    for defect in DEFECTS:
+        source = (CLUSTER_PACKAGE_DIRECTORY / defect.file).read_text(encoding="utf-8")
+        known = set(re.findall(r"(?:self\.|def )(_\w+)", source))
+        assert set(re.findall(r"self\.(_[a-z]\w*)\b(?! = )", defect.put)) <= known, defect.name
 
 
 def test_each_is_caught_by_a_test_that_there_is() -> None:
