@@ -43,6 +43,7 @@ class Option:
     choices: tuple[str, ...] = ()
     of_cluster: Literal["", "gcs port", "temp dir"] = ""
     """The name of a cluster setting whose value the Robot suites use in place of ``default``."""
+    allows_zero: bool = True
 
 
 @dataclass(frozen=True)

@@ -76,12 +76,22 @@ def _convert_value(kind: Kind, option: Option, raw_value: object) -> int | float
     if isinstance(value, int | float) and not (
         (option.least is None or value >= option.least) and (option.most is None or value <= option.most)
     ):
-        raise _make_option_error(kind, option, raw_value, f"use {option.least:g} to {option.most:g}")
+        raise _make_option_error(kind, option, raw_value, f"use {_describe_range(option)}")
+    if value == 0 and not option.allows_zero:
+        raise _make_option_error(kind, option, raw_value, "use a positive or negative number; 0 has no effect")
     return value
 
 
 def _make_option_error(kind: Kind, option: Option, raw_value: object, fix: str) -> FaultOptionError:
     return FaultOptionError(f"option {option.name} cannot be {raw_value!r}", where=kind.name, fix=fix)
+
+
+def _describe_range(option: Option) -> str:
+    if option.least is None:
+        return f"at most {option.most:g}"
+    if option.most is None:
+        return f"at least {option.least:g}"
+    return f"{option.least:g} to {option.most:g}"
 
 
 def _describe_type(value_type: type) -> str:

@@ -1,12 +1,13 @@
 """The catalogue, and the options of its faults."""
 
+from dataclasses import replace
 from types import SimpleNamespace
 from typing import cast
 
 import pytest
 
 from sage_lab import Lab
-from sage_lab.faults import Family, FaultKind, FaultOptionError, UnknownFaultError, catalogue, kind_of
+from sage_lab.faults import Family, FaultKind, FaultOptionError, Option, UnknownFaultError, catalogue, kind_of
 from sage_lab.faults.families import link
 from sage_lab.faults.options import parse_duration, parse_options, resolve_options
 
@@ -83,3 +84,18 @@ def test_a_length_of_time(text: str, value: float) -> None:
 def test_what_is_no_length_of_time(text: str) -> None:
     with pytest.raises(FaultOptionError):
         parse_duration(text)
+
+
+@pytest.mark.parametrize(("kind", "option"), [("clock jumped", "seconds"), ("clock drifting", "percent")])
+def test_a_clock_fault_rejects_zero(kind: str, option: str) -> None:
+    assert resolve_options(kind_of(kind), {option: "-1"}) == {option: -1}
+    with pytest.raises(FaultOptionError, match=f"{option} cannot be '0'"):
+        resolve_options(kind_of(kind), {option: "0"})
+
+
+@pytest.mark.parametrize(
+    ("option", "fix"), [(Option("n", 9, "", least=6), "at least 6"), (Option("n", 1, "", most=4), "at most 4")]
+)
+def test_an_option_with_one_bound_names_it(option: Option, fix: str) -> None:
+    with pytest.raises(FaultOptionError, match=fix):
+        resolve_options(replace(kind_of("lossy"), options=(option,)), {"n": 5})

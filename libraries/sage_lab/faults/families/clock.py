@@ -28,7 +28,7 @@ KINDS = (
         Family.CLOCK,
         "Sets the node's clock forward or back.",
         OnNodeInjector(ClockJump, effective_probe=_check_clock_jumped),
-        (Option("seconds", 600.0, "the offset; negative sets it back", least=-1e6, most=1e6),),
+        (Option("seconds", 600.0, "the offset; negative sets it back", least=-1e6, most=1e6, allows_zero=False),),
         needs=Capability.CLOCK,
     ),
     Kind(
@@ -36,7 +36,7 @@ KINDS = (
         Family.CLOCK,
         "Makes the node's clock run fast or slow.",
         OnNodeInjector(DriftingClock),
-        (Option("percent", 5.0, "the drift; negative is slow", least=-9, most=9),),
+        (Option("percent", 5.0, "the drift; negative is slow", least=-9, most=9, allows_zero=False),),
         needs=Capability.CLOCK,
     ),
 )
