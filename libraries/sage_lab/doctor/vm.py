@@ -85,7 +85,7 @@ def check_libvirt_host(topology: Topology) -> list[Finding]:
     """Check that libvirt is accessible and that the host has enough disk space and memory for the topology."""
     return [
         check_libvirtd(),
-        _check_free_disk_space(topology.workers),
+        _check_free_disk_space(topology),
         check_vm_memory(topology, psutil.virtual_memory().available),
     ]
 
@@ -95,7 +95,7 @@ def check_rootless_and_vagrant_requirements(topology: Topology) -> list[Finding]
 
     The checks boot test kernels, but change nothing.
     """
-    return [*check_rootless_requirements(topology), *_run_vagrant_checks(), _check_free_disk_space(topology.workers)]
+    return [*check_rootless_requirements(topology), *_run_vagrant_checks(), _check_free_disk_space(topology)]
 
 
 def check_rootless_requirements(topology: Topology) -> list[Finding]:
@@ -270,14 +270,14 @@ def check_libvirtd() -> Finding:
     return _make_finding("libvirtd", has_access, f"{LIBVIRT_SOCKET} answers" if has_access else detail, fix)
 
 
-def _check_free_disk_space(worker_count: int) -> Finding:
+def _check_free_disk_space(topology: Topology) -> Finding:
     free_bytes = shutil.disk_usage("/var/lib").free
-    needed_bytes = (1 + worker_count) * DISK_BYTES_PER_NODE
+    needed_bytes = (1 + topology.workers + len(topology.spares)) * DISK_BYTES_PER_NODE
     return _make_finding(
         "disk",
         free_bytes >= needed_bytes,
         f"{free_bytes / GIB:.1f} GiB free at /var/lib, {needed_bytes / GIB:.1f} GiB needed",
-        "free space below /var/lib/libvirt, or use fewer workers",
+        "free space below /var/lib/libvirt, or use fewer workers and spares",
     )
 
 

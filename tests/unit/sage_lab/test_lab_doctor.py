@@ -123,3 +123,9 @@ def test_the_quickest_full_machines_that_work_are_taken(
             vm, f"check_{name}", lambda *_, check=check, good=good: Finding("VM lab", check, good, "seen")
         )
     assert vm.choose_fastest_provider() == (provider, why)
+
+
+def test_the_disk_check_counts_spares(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(vm, "check_libvirtd", lambda: Finding("VM lab", "libvirtd", True, "checked"))
+    findings = {finding.check: finding for finding in vm.check_libvirt_host(Topology.of(2, ["extra"]))}
+    assert "16.0 GiB needed" in findings["disk"].found
