@@ -64,7 +64,7 @@ def inject_command(
 ) -> None:
     """Inject a fault, verify its effect, wait, then heal it.
 
-    KIND is a name from `sage-lab faults list`. Ctrl-C or SIGTERM heals the fault immediately.
+    KIND is a name from `sage-lab faults list`. Ctrl-C, SIGTERM or SIGHUP heals the fault immediately.
 
     \b
     Examples:
@@ -81,8 +81,7 @@ def inject_command(
     fault_options: dict[str, Any] = {**parse_options(options)}
     if reserved_names := {"duration", "lease"} & set(fault_options):
         raise click.UsageError(f"{reserved_names.pop()} is not an option of a fault: use --for")
-    previous_handler = signal.signal(signal.SIGTERM, signal.default_int_handler)
-    click.get_current_context().call_on_close(lambda: signal.signal(signal.SIGTERM, previous_handler))
+    _interrupt_on_termination_signals()
     with inject(lab, kind, *nodes, duration=duration_seconds, **fault_options) as fault:
         targets = ", ".join(fault.targets)
         try:  # includes the message, because a script may send its signal as soon as it reads it
@@ -92,6 +91,21 @@ def inject_command(
             click.echo("interrupted: healing now", err=True)
         heal_seconds = fault.heal()
     click.echo(f"healed in {heal_seconds:.1f} s")
+
+
+def _interrupt_on_termination_signals() -> None:
+    """Treat SIGTERM and SIGHUP like Ctrl-C until the command ends. Under nohup, SIGHUP stays ignored."""
+
+    def handle_hangup(*_: object) -> None:
+        signal.signal(signal.SIGHUP, signal.SIG_IGN)  # a closing terminal may send another one during healing
+        raise KeyboardInterrupt
+
+    context = click.get_current_context()
+    previous_term_handler = signal.signal(signal.SIGTERM, signal.default_int_handler)
+    context.call_on_close(lambda: signal.signal(signal.SIGTERM, previous_term_handler))
+    if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:
+        previous_hangup_handler = signal.signal(signal.SIGHUP, handle_hangup)
+        context.call_on_close(lambda: signal.signal(signal.SIGHUP, previous_hangup_handler))
 
 
 @faults.command("active")

@@ -1,6 +1,8 @@
 """The commands for faults: usage, and what needs no lab."""
 
 import json
+import signal
+from unittest.mock import MagicMock
 
 import pytest
 from click.testing import CliRunner
@@ -25,3 +27,21 @@ def test_the_list_needs_no_lab_and_has_every_fault() -> None:
 
 def test_a_fault_without_a_node_is_a_wrong_usage() -> None:
     assert CliRunner().invoke(main, ["faults", "inject", "frozen"]).exit_code == 2
+
+
+@pytest.mark.parametrize("is_nohup", [False, True])
+def test_a_hangup_heals_the_fault_except_under_nohup(is_nohup: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    inject = MagicMock()
+    inject.return_value.__enter__.return_value.heal.return_value = 0.0
+    monkeypatch.setattr("sage_lab.faults.inject", inject)
+    monkeypatch.setattr("sage_lab.lab.Lab.attach", MagicMock())
+    monkeypatch.setattr("sage_lab.cli.faults.wait_while", lambda *_, **__: signal.raise_signal(signal.SIGHUP))
+    handler = signal.SIG_IGN if is_nohup else lambda *_: None
+    previous_handler = signal.signal(signal.SIGHUP, handler)
+    try:
+        result = CliRunner().invoke(main, ["faults", "inject", "frozen", "worker-1"])
+        assert signal.getsignal(signal.SIGHUP) is handler
+    finally:
+        signal.signal(signal.SIGHUP, previous_handler)
+    assert "healed in" in result.output
+    assert ("interrupted" in result.output) is not is_nohup
