@@ -39,7 +39,7 @@ class TriggerWaiter:
         awaited after the block. Raises InconclusiveError if the trigger does not occur in time.
         """
         line_count = self._count_matching_log_lines(trigger.log_text)
-        timeout_seconds = scale_seconds(TRIGGER_TIMEOUT_SECONDS) + extra_timeout_seconds
+        timeout_seconds = trigger.delay_seconds + scale_seconds(TRIGGER_TIMEOUT_SECONDS) + extra_timeout_seconds
         start_time, deadline = time.monotonic(), Deadline(timeout_seconds)
 
         def has_trigger_occurred() -> bool:

@@ -90,3 +90,17 @@ def test_a_long_job_extends_the_wait_for_its_log(found, monkeypatch):
     monkeypatch.setattr("SageLibrary.steps.moments.TRIGGER_TIMEOUT_SECONDS", 0)
     with found.wait_for_trigger("", Moment.parse("log says 'to be draining'"), extra_timeout_seconds=60):
         assert found.context.lab.looks == 4
+
+
+def test_a_delay_may_exceed_the_trigger_timeout(found, monkeypatch):
+    clock = SimpleNamespace(now=0.0)
+
+    def poll_at_the_deadline(condition, deadline, **_):
+        clock.now = deadline
+        return condition()
+
+    monkeypatch.setattr(moments, "time", SimpleNamespace(monotonic=lambda: clock.now))
+    monkeypatch.setattr(moments, "Deadline", float)
+    monkeypatch.setattr(moments, "poll", poll_at_the_deadline)
+    with found.wait_for_trigger("", Moment.parse("90 s")) as elapsed_seconds:
+        assert elapsed_seconds >= 90
