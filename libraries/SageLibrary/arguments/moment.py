@@ -50,7 +50,8 @@ class Moment:
     @classmethod
     def from_delay(cls, seconds: float) -> Self:
         """Create a trigger that injects the fault after a delay of ``seconds``."""
-        return cls(f"{seconds:.3g} s", seconds)
+        number = f"{seconds:.3f}".rstrip("0").removesuffix(".")
+        return cls(f"{number} s", seconds)
 
     def __str__(self) -> str:
         return self.text

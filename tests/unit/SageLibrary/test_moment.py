@@ -12,6 +12,9 @@ from SageLibrary.chinese.readers import parse_moment
     ("text", "moment"),
     [
         ("4.7 s", Moment("4.7 s", 4.7)),
+        ("0 s", Moment()),
+        ("123.4 s", Moment("123.4 s", 123.4)),
+        ("20 min", Moment("1200 s", 1200)),
         ("Worker-2 is Starting", Moment("worker-2 is starting", progress_message="worker-2: starting")),
         ("log says 'HandleDrainNode'", Moment("log says 'HandleDrainNode'", log_text="HandleDrainNode")),
         ("log says  It's here", Moment("log says 'It's here'", log_text="It's here")),
