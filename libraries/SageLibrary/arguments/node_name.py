@@ -12,8 +12,8 @@ from typing import Self
 from sage_cli.data import list_data_files
 from sage_lab import Topology
 from sage_lab.inventory import Inventory
+from sage_lab.model import SPARE
 from sage_results.recording.verdict import InconclusiveError
-from SageLibrary.arguments.spare import SPARE
 from SageLibrary.arguments.vocabulary import format_suggestion
 
 STANDARD_NODE_NAME_PATTERN = re.compile(r"head|worker-[1-9]\d*|new-worker(-[1-9]\d*)?")

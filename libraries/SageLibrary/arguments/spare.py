@@ -12,6 +12,7 @@ from robot.api import SkipExecution
 
 from sage_lab import Lab
 from sage_lab.model import SPARE
+from SageLibrary.arguments.target import Target
 
 __all__ = ["SPARE", "need_nodes", "need_spare", "skip_without"]
 
@@ -27,9 +28,14 @@ def need_spare(lab: Lab, given: Iterable[object]) -> None:
 def need_nodes(lab: Lab, expected: Iterable[str], given: Iterable[object]) -> None:
     """Skip the test if a keyword's arguments name a node that is in ``expected`` but is missing from the lab.
 
-    ``given`` holds the keyword's arguments. An argument may refer to a node as ``host`` or ``host:port``.
+    ``given`` holds the keyword's arguments. An argument may refer to a node as ``host`` or ``host:port``. A target
+    such as ``two workers`` also skips the test if the lab has too few workers.
     """
-    unknown_names = {str(argument).partition(":")[0] for argument in given} - {node.name for node in lab.nodes}
+    arguments = list(given)
+    for argument in arguments:
+        if isinstance(argument, Target) and (missing_workers := argument.list_missing_workers(lab.nodes)):
+            skip_without(lab, missing_workers)
+    unknown_names = {str(argument).partition(":")[0] for argument in arguments} - {node.name for node in lab.nodes}
     if missing_nodes := [name for name in expected if name in unknown_names]:
         skip_without(lab, missing_nodes)
 

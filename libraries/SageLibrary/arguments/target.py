@@ -122,6 +122,7 @@ WORDS: dict[str, Callable[[list[Machine]], list[Machine]]] = {
     ],
     EACH_COMPONENT: _raise_target_not_allowed,
 }
+_MIN_WORKER_COUNTS = {"one worker": 1, "two workers": 2, "all workers": 1, "the busiest worker": 1}
 
 
 class Target(str):
@@ -151,6 +152,12 @@ class Target(str):
             for part in self.parts
             if part.startswith(f"{DEPENDENCY_TARGET_PREFIX} ")
         ]
+
+    def list_missing_workers(self, lab: Sequence[Machine]) -> list[str]:
+        """Return the names of the workers that the lab lacks for a description such as ``two workers``."""
+        required_count = max(_MIN_WORKER_COUNTS.get(part, 0) for part in self.parts)
+        worker_count = sum(node.role == "worker" for node in lab)
+        return [f"worker-{number}" for number in range(worker_count + 1, required_count + 1)]
 
     def resolved(self, lab: Sequence[Machine]) -> Target:
         """Return a copy of this target in which descriptions such as ``one worker`` are replaced by node names.
@@ -187,6 +194,10 @@ def _parse_single_target(text: str) -> str:
 
 
 def _find_matching_nodes(phrase: str, machines: Sequence[Machine]) -> list[str]:
+    if missing_workers := Target(phrase).list_missing_workers(machines):
+        raise NoSuchNodeError(
+            f"this lab has no {', '.join(missing_workers)}, which '{phrase}' needs; use a lab with more workers"
+        )
     cluster_nodes = [node for node in machines if node.role != "spare"]
     if dependencies := Target(phrase).dependencies:
         spares = [node for node in machines if node.role == "spare" and node.health().state == "running"]

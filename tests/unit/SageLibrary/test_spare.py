@@ -10,6 +10,7 @@ from robot.api import SkipExecution
 from sage_lab import Lab, Topology
 from sage_lab.providers.registry import Choice
 from SageLibrary.arguments.spare import SPARE, need_nodes, need_spare
+from SageLibrary.arguments.target import Target
 
 
 @pytest.mark.parametrize("arguments", [["add", SPARE], [f"{SPARE}:22"]])
@@ -28,3 +29,12 @@ def test_a_worker_that_the_run_expects_skips_and_one_that_it_does_not_is_left_to
     with pytest.raises(SkipExecution, match=r"no worker-2; to add: .* --workers 2$"):
         need_nodes(lab, ["worker-1", "worker-2"], ["worker-2"])
     need_nodes(lab, ["worker-1", "worker-2"], ["worker-9"])
+
+
+@pytest.mark.parametrize(("words", "needed"), [("one worker", 1), ("all workers", 1), ("the head + two workers", 2)])
+def test_a_target_that_needs_more_workers_skips(tmp_path: Path, words: str, needed: int) -> None:
+    small_lab = Lab("one", tmp_path, Choice(Topology.of(workers=needed - 1)))
+    with pytest.raises(SkipExecution, match=f"no worker-{needed}; to add: .* --workers {needed}$"):
+        need_nodes(small_lab, [], [Target.parse(words)])
+    need_nodes(small_lab, [], [words, Target.parse("every node")])
+    need_nodes(Lab("two", tmp_path, Choice(Topology.of(workers=needed))), [], [Target.parse(words)])

@@ -108,3 +108,11 @@ def test_rays_own_agents_and_helper_actors_are_no_work():
     helpers += ("ray::ShuffleFileServer", "ray::PushSplitCoordinator.start_epoch", "ray::NodeMonitor")
     node = BusyNode("worker-1", "worker", "c", "h", processes=(*helpers, "ray::ProxyActorOfMine"))
     assert list_tasks_and_actors(node) == ["ProxyActorOfMine"]
+
+
+@pytest.mark.parametrize(
+    ("words", "workers"), [("one worker", 0), ("all workers", 0), ("the busiest worker", 0), ("two workers", 1)]
+)
+def test_a_target_does_not_match_too_few_workers(words, workers):
+    with pytest.raises(AssertionError, match=f"this lab has no worker-{workers + 1}, which '{words}' needs"):
+        Target.parse(words).nodes([*NODES[: workers + 1], NODES[-1]])
