@@ -16,7 +16,7 @@ from collections.abc import Iterable, Sequence
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Literal
+from typing import Literal, NoReturn
 
 from jinja2 import Environment, StrictUndefined, TemplateError
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
@@ -106,6 +106,8 @@ class CommandBasedManager:
         self.head = SimpleNamespace(
             start=lambda: self._run_operation("start head", [self._head_host], NodeState.RUNNING),
             stop=lambda: self._run_operation("stop head", [self._head_host], NodeState.STOPPED),
+            restart=self._skip_head_restart,
+            token=head.token,
             dashboard=head.dashboard,
             client_environ=head.client_environ,
         )
@@ -208,6 +210,9 @@ class CommandBasedManager:
             for name, (state, node_id) in states_after.items()
         )
         return OperationResult(operation_name, tuple(nodes), elapsed_seconds, error)
+
+    def _skip_head_restart(self) -> NoReturn:
+        raise SkipExecution(f"the managers {self._definition_path.stem} have no command for restarting the head")
 
     def _skip_unless_defined(self, operation_name: OperationName) -> None:
         if operation_name not in self._definition.commands:

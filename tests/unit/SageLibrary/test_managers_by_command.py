@@ -31,7 +31,7 @@ class Observer:
     """In the place of sage_cluster's own managers: sees the states that a test gives, one after another."""
 
     states: list[dict[str, NodeState]] = field(default_factory=list)
-    head: Any = field(default_factory=lambda: SimpleNamespace(dashboard=None, client_environ=None))
+    head: Any = field(default_factory=lambda: SimpleNamespace(dashboard=None, client_environ=None, token=lambda: "abc"))
     workers: Any = field(
         default_factory=lambda: SimpleNamespace(
             execute_remote_command=None, simulate_failure=None, list_workers=lambda: ["w1", "w2"]
@@ -177,3 +177,14 @@ class Ended:
 
     def wait(self, _: float) -> int:
         return self.returncode
+
+
+@pytest.mark.usefixtures("observer")
+def test_restarting_the_head_skips(tmp_path: Path) -> None:
+    with pytest.raises(SkipExecution, match="mine have no command for restarting the head"):
+        managers(tmp_path, commands()).head.restart()
+
+
+@pytest.mark.usefixtures("observer")
+def test_the_token_comes_from_the_builtin_manager(tmp_path: Path) -> None:
+    assert managers(tmp_path, commands()).head.token() == "abc"
