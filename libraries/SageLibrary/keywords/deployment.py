@@ -199,9 +199,13 @@ class DeploymentKeywords(Component):
 
         | Number Of Files Sent Should Be Less Than | worker-1 | than=121 |
         """
-        sent_file_count = next(
-            result.details["files_sent"] for result in self.last_result().nodes if result.name == node
-        )
+        result = self.last_result()
+        sent_file_count = next((entry.details.get("files_sent") for entry in result.nodes if entry.name == node), None)
+        if sent_file_count is None:
+            raise AssertionError(
+                f"'{result.operation}' reported no files sent to {node}; "
+                "deploy to that node first, and check the result with 'The Operation Should Succeed'"
+            )
         if not 0 < sent_file_count < than:
             raise AssertionError(
                 f"the files sent to {node} were {format_for_message(sent_file_count)}, "
@@ -254,7 +258,7 @@ class DeploymentKeywords(Component):
         if actual != release:
             raise AssertionError(f"the release of {node} was '{actual}', should be '{release}'")
         incomplete_releases = self._run_as_cluster_user(
-            node, f"for d in {RELEASES_DIRECTORY}/*/; do test -e $d/manifest.json || echo $d; done"
+            node, f"for d in {RELEASES_DIRECTORY}/*/; do test ! -d $d || test -e $d/manifest.json || echo $d; done"
         ).split()
         if incomplete_releases:
             raise AssertionError(
