@@ -47,6 +47,7 @@ def write(run: str, event: str, **details: object) -> None:
         except OSError:
             if directory == LOG_DIRECTORIES[-1]:
                 raise
+    raise OSError(f"only part of an event was written to {LOG_DIRECTORIES[-1]}/sage-work-{run}; free some space there")
 
 
 @contextlib.contextmanager
