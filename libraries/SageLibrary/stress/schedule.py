@@ -96,8 +96,9 @@ class Schedule:
         workloads, promises = ", ".join(self.work), ROBOT_CELL_SEPARATOR.join(promise_phrases)
         if len(self.faults) == 1:
             (fault,) = self.faults
+            delay_cells = [f"when={fault.after:g} s"] if fault.after else []
             return ROBOT_CELL_SEPARATOR.join(
-                ["", fault.kind, fault.target, f"{fault.lasting:g} s", workloads, promises]
+                ["", fault.kind, fault.target, f"{fault.lasting:g} s", workloads, promises, *delay_cells]
             )
         steps = [["Start Workload", workloads]]
         timed_steps = [(fault.after, ["Inject Fault", fault.kind, fault.target]) for fault in self.faults_by_start_time]

@@ -62,3 +62,8 @@ def test_it_is_printed_as_a_suite_says_it() -> None:
         "    Heal Every Fault",
         "    Workload Should Keep Its Promises    lose nothing    be right",
     ]
+
+
+def test_a_single_fault_keeps_its_delay() -> None:
+    schedule = Schedule(("tasks",), (ScheduledFault("isolated", "worker-1", 3.5, 2.0),))
+    assert schedule.to_robot_steps(["be right"]) == "    isolated    worker-1    2 s    tasks    be right    when=3.5 s"
