@@ -19,7 +19,7 @@ import click
 from sage_results.recording.verdict import Outcome
 from sage_results.report.green import PassingRun
 from sage_results.report.summary import FinishedTest
-from sage_test.running.robot_process import USAGE_ERROR_EXIT_CODE, run_robot
+from sage_test.running.robot_process import INTERRUPTED_EXIT_CODE, USAGE_ERROR_EXIT_CODE, run_robot
 from sage_test.running.run import read_finished_tests
 from sage_test.running.side_by_side import RAY_RELEASE_ENV_VAR, make_repeat_options
 
@@ -129,7 +129,10 @@ def _run_variant(test: FinishedTest, variant: RerunVariant, repetitions: int, re
         *make_repeat_options(name, repetitions),
         str(suite),
     ]
-    if run_robot(argv, {**os.environ, **variant.extra_environment}) >= USAGE_ERROR_EXIT_CODE:
+    exit_status = run_robot(argv, {**os.environ, **variant.extra_environment})
+    if exit_status == INTERRUPTED_EXIT_CODE:
+        raise KeyboardInterrupt
+    if exit_status >= USAGE_ERROR_EXIT_CODE:
         return FailureRate(0, 0)
     runs = [run for run in read_finished_tests(results_directory) if run.outcome in {Outcome.PASSED, Outcome.FAILED}]
     return FailureRate(sum(run.outcome is Outcome.FAILED for run in runs), len(runs))

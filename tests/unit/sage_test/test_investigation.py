@@ -8,7 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from sage_test.running.investigation import BASELINE_VARIANT_NAME, FailureRate, describe_likely_cause
+from sage_results.recording.verdict import Outcome
+from sage_results.report.summary import FinishedTest
+from sage_test.running.investigation import (
+    BASELINE_VARIANT_NAME,
+    FailureRate,
+    describe_likely_cause,
+    investigate_failure,
+)
 
 SUITE = """*** Settings ***
 Library    SageLibrary
@@ -56,3 +63,11 @@ def test_a_suite_that_was_changed_is_found(
     assert lines[1].startswith("  the suites of ")
     assert lines[1].endswith(": failed 0 of 2 times")
     assert lines[-1].startswith("  it passes with the suites of ")
+
+
+def test_an_interrupt_ends_the_investigation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sage_test.running.investigation.run_robot", lambda *_: 253)
+    (tmp_path / "one.robot").touch()
+    test = FinishedTest("One.One", Outcome.FAILED, 1.0, flaky=False, message="", place="one.robot:2")
+    with pytest.raises(KeyboardInterrupt):
+        investigate_failure(test, {}, 1, tmp_path, tmp_path)
