@@ -7,7 +7,7 @@ import os
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -48,14 +48,27 @@ class FinishedTest:
     flaky: bool
     message: str
     place: str = ""
+    suite: str = ""
+    """The full name of the test's suite."""
 
     @classmethod
     def from_robot_test(cls, test: TestCase) -> FinishedTest:
         outcome = determine_test_outcome(test.status, test.message, test.tags)
         location = f"{os.path.relpath(test.source)}:{test.lineno}" if test.source else ""
         return cls(
-            test.full_name, outcome, test.elapsed_time.total_seconds(), FLAKY_TAG in test.tags, test.message, location
+            test.full_name,
+            outcome,
+            test.elapsed_time.total_seconds(),
+            FLAKY_TAG in test.tags,
+            test.message,
+            location,
+            test.parent.full_name if test.parent else "",
         )
+
+    @property
+    def short_name(self) -> str:
+        """Return the test's name without its suite. The name itself may contain dots."""
+        return self.name.removeprefix(f"{self.suite}.")
 
     @property
     def failure_summary(self) -> str:
@@ -104,7 +117,17 @@ def format_results_as_json(tests: Sequence[FinishedTest]) -> str:
         "verdict": verdict.value,
         "status": EXIT_STATUS_BY_OUTCOME[verdict],
         "counts": dict(Counter(test.outcome.value for test in tests)),
-        "tests": [{**asdict(test), "seconds": round(test.seconds, 3)} for test in tests],
+        "tests": [
+            {
+                "name": test.name,
+                "outcome": test.outcome,
+                "seconds": round(test.seconds, 3),
+                "flaky": test.flaky,
+                "message": test.message,
+                "place": test.place,
+            }
+            for test in tests
+        ],
     }
     return json.dumps(content, indent=1) + "\n"
 

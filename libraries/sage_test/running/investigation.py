@@ -118,7 +118,7 @@ def _generate_rerun_variants(
 
 
 def _run_variant(test: FinishedTest, variant: RerunVariant, repetitions: int, results_directory: Path) -> FailureRate:
-    suite, name = variant.project_root / test.place.rpartition(":")[0], test.name.rpartition(".")[2]
+    suite, name = variant.project_root / test.place.rpartition(":")[0], test.short_name
     if not suite.exists():
         return FailureRate(0, 0)
     argv = [

@@ -354,7 +354,7 @@ def _print_findings_and_exit(application: str, directory: Path) -> None:
 
     tests = read_finished_tests(directory)
     click.echo(f"\n{application}, fault by fault:")
-    findings = build_findings((test.name.rpartition(".")[2], test.outcome, test.message) for test in tests)
+    findings = build_findings((test.short_name, test.outcome, test.message) for test in tests)
     click.echo("\n".join(format_findings(findings)))
     if (directory / "jobs").is_dir():
         click.echo(f"the output of each run: {(directory / 'jobs').resolve()}")
