@@ -48,7 +48,10 @@ def read_evidence_log_messages(
     for log_path in directory.glob(f"*/{RAY_LOGS_FILE_NAME}"):
         messages += _read_log_messages(log_path, start_time)
     recent_messages = sorted((entry for entry in messages if entry.time >= start_time), key=lambda entry: entry.time)
-    address_pattern = re.compile("|".join(map(re.escape, sorted(names_by_address, key=len, reverse=True))) or "$^")
+    if not names_by_address:
+        return recent_messages
+    alternatives = "|".join(map(re.escape, sorted(names_by_address, key=len, reverse=True)))
+    address_pattern = re.compile(rf"(?<!\d)(?:{alternatives})(?!\d)")
     return [
         message._replace(
             text=address_pattern.sub(lambda address_match: names_by_address[address_match[0]], message.text)
