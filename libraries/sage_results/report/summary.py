@@ -138,10 +138,11 @@ def format_results_as_markdown(tests: Sequence[FinishedTest], title: str) -> str
     The text gives the verdict and the test counts, followed by a table of the unsuccessful and flaky tests.
     """
     verdict = compute_overall_verdict(test.outcome for test in tests)
+    explanation = explain_overall_verdict(tests)
     lines = [
         f"## {escape_markdown(title)}: {verdict.value}",
         "",
-        f"{explain_overall_verdict(tests).capitalize()}. {format_outcome_counts(tests)}.",
+        f"{explanation[:1].upper()}{explanation[1:]}. {format_outcome_counts(tests)}.",
     ]
     failed_or_flaky_tests = [test for test in tests if test.outcome in UNSUCCESSFUL_OUTCOMES or test.flaky]
     if failed_or_flaky_tests:

@@ -9,7 +9,7 @@ from click.testing import CliRunner
 
 from sage_results.recording.verdict import Outcome
 from sage_results.report.comparison import compute_wilson_interval, format_comparison_table
-from sage_results.report.summary import FinishedTest
+from sage_results.report.summary import FinishedTest, format_results_as_markdown
 from sage_test.running.cli import main
 
 
@@ -52,3 +52,7 @@ def test_a_directory_without_a_run_is_named(tmp_path: Path) -> None:
 )
 def test_wilsons_interval(passed: int, ran: int, low: float, high: float) -> None:
     assert compute_wilson_interval(passed, ran) == pytest.approx((low, high), abs=1e-4)
+
+
+def test_the_summary_keeps_the_capitals_of_an_acronym() -> None:
+    assert "CPU" in format_results_as_markdown([ended("Starts", Outcome.INFRA)], "Run")
