@@ -70,14 +70,13 @@ def set_aside_old_results(directory: Path) -> Iterator[Callable[[], None]]:
 
     The files are moved to a backup directory on entry, and deleted on exit. The context manager yields a function that
     moves them back. Call that function if no tests were run.
+
+    If the block raises an exception, the files are moved back. If it has already written new results, the old ones stay
+    in the backup directory instead.
     """
     backup_directory = directory / BACKUP_DIRECTORY_NAME
     _remove_path(backup_directory)
-    old_paths = [
-        path
-        for path in directory.glob("*")
-        if path.name in RESULT_FILE_NAMES or ATTEMPT_DIRECTORY_PATTERN.fullmatch(path.name)
-    ]
+    old_paths = _find_result_paths(directory)
     for path in old_paths:
         backup_directory.mkdir(exist_ok=True)
         path.replace(backup_directory / path.name)
@@ -87,8 +86,22 @@ def set_aside_old_results(directory: Path) -> Iterator[Callable[[], None]]:
             _remove_path(path)
             (backup_directory / path.name).replace(path)
 
-    yield restore_results
+    try:
+        yield restore_results
+    except BaseException:
+        if not _find_result_paths(directory):
+            restore_results()
+            _remove_path(backup_directory)
+        raise
     _remove_path(backup_directory)
+
+
+def _find_result_paths(directory: Path) -> list[Path]:
+    return [
+        path
+        for path in directory.glob("*")
+        if path.name in RESULT_FILE_NAMES or ATTEMPT_DIRECTORY_PATTERN.fullmatch(path.name)
+    ]
 
 
 def _remove_path(path: Path) -> None:

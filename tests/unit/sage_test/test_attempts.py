@@ -11,7 +11,7 @@ from robot.api import ExecutionResult
 from robot.result import TestCase as Test
 
 from sage_results.recording.verdict import Outcome, determine_test_outcome
-from sage_test.running.attempts import merge_output_files, rerun_failed_tests
+from sage_test.running.attempts import merge_output_files, rerun_failed_tests, set_aside_old_results
 
 
 def attempts(tmp_path: Path, steps: Sequence[str]) -> list[Path]:
@@ -69,3 +69,19 @@ def test_nothing_is_run_again_when_all_passed(tmp_path: Path) -> None:
     output = attempts(tmp_path, ["No Operation"])[0]
     assert rerun_failed_tests(output.parent, [], ["no-such-suite"], 3) == 0
     assert not list(output.parent.glob("attempt-*"))
+
+
+@pytest.mark.parametrize("has_new_results", [False, True])
+def test_an_exception_restores_old_results_unless_there_are_new_ones(has_new_results: bool, tmp_path: Path) -> None:
+    output_path = tmp_path / "output.xml"
+    output_path.write_text("old")
+
+    def run_until_interrupted() -> None:
+        if has_new_results:
+            output_path.write_text("new")
+        raise KeyboardInterrupt
+
+    with pytest.raises(KeyboardInterrupt), set_aside_old_results(tmp_path):
+        run_until_interrupted()
+    assert output_path.read_text() == ("new" if has_new_results else "old")
+    assert (tmp_path / ".earlier/output.xml").exists() is has_new_results
