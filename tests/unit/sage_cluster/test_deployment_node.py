@@ -322,3 +322,20 @@ def test_a_file_is_copied_only_for_a_second_mode(node: Node, package: Make, exec
     assert (file.stat().st_nlink, os.access(file, os.X_OK)) == (1, not executable)
     file.touch()
     assert node.deploy(with_mode(package("hello"), not executable))["unchanged"]
+
+
+@pytest.mark.parametrize("content", ["{", "[]", "{}"])
+def test_a_damaged_manifest_prevents_only_a_rollback_to_it(node: Node, package: Make, content: str) -> None:
+    release = node.deploy(package("one"))["release"]
+    (node.store.releases_dir / release / "manifest.json").write_text(content)
+    assert node.deploy(package("two"), keep=2)["removed"] == []
+    with pytest.raises(NodeError, match=r"manifest\.json is damaged.*deploy"):
+        node.nodes.rollback(node.node, 60.0, "")
+    assert node.greeting() == "two"
+
+
+def test_a_damaged_manifest_of_the_current_release_counts_as_a_change(node: Node, package: Make) -> None:
+    release = node.deploy(package("one"))["release"]
+    (node.store.releases_dir / release / "manifest.json").write_text("")
+    (node.store.releases_dir / release / SIGNATURES_FILE_NAME).unlink()
+    assert not node.deploy(package("one"))["unchanged"]

@@ -16,6 +16,7 @@ from sage_cluster.on_node.deploy.signatures import SIGNATURES_FILE_NAME, get_sta
 from sage_cluster.on_node.deploy.store import (
     FORMAT_VERSION,
     MANIFEST_FILE_NAME,
+    DamagedManifestError,
     DeployError,
     ReleaseStore,
     compute_file_sha256,
@@ -116,7 +117,10 @@ def get_signatures_if_release_intact(
 
     Returns the stat signature of each file, keyed by path. Returns None if any file is missing or different.
     """
-    if store.read_manifest(release) != manifest:
+    try:
+        if store.read_manifest(release) != manifest:
+            return None
+    except DamagedManifestError:
         return None
     directory = store.releases_dir / release
     digest_by_path = {path: digest for path, digest, _, _ in manifest["files"]}

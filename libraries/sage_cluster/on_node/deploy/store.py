@@ -50,6 +50,10 @@ class DeployError(CannotError):
     """The deployment failed on this node; the message says why. The current release is unchanged."""
 
 
+class DamagedManifestError(DeployError):
+    """A release's manifest cannot be read or parsed."""
+
+
 class ReleaseStore:
     """The directory under ``sage_home`` that holds uploaded files and the releases built from them."""
 
@@ -78,7 +82,7 @@ class ReleaseStore:
             with suppress(OSError):  # a full disk must not prevent a rollback
                 os.pwrite(lock_fd, f"process {os.getpid()} since {start_timestamp}".encode(), 0)
             for release in self.list_installed_releases():
-                with suppress(OSError, ValueError):  # a damaged manifest matters only when it is used
+                with suppress(DamagedManifestError):  # a damaged manifest matters only when it is used
                     self.read_manifest(release)
             yield
         finally:
@@ -145,13 +149,22 @@ class ReleaseStore:
         return {file.read_text("utf-8") for file in files if file.is_file()}
 
     def read_manifest(self, release: str) -> Manifest:
-        """Read a release's manifest. Raises DeployError if a newer version of sage-cluster-lab wrote it."""
+        """Read a release's manifest.
+
+        Raises DamagedManifestError, or DeployError if a newer version of sage-cluster-lab wrote it.
+        """
         path = self.releases_dir / release / MANIFEST_FILE_NAME
-        content = json.loads(path.read_text("utf-8"))
-        if content.pop("format_version", 0) > FORMAT_VERSION:
-            raise DeployError(
-                f"a newer release of sage-cluster-lab wrote {path}; upgrade this one; nothing was changed"
-            )
+        try:
+            content = json.loads(path.read_text("utf-8"))
+            if content.pop("format_version", 0) > FORMAT_VERSION:
+                raise DeployError(
+                    f"a newer release of sage-cluster-lab wrote {path}; upgrade this one; nothing was changed"
+                )
+            content["files"] = list(content["files"])  # fails if the file list is missing
+        except (OSError, ValueError, KeyError, TypeError, AttributeError) as error:
+            raise DamagedManifestError(
+                f"{path} is damaged ({error}); deploy that version of the project again"
+            ) from error
         manifest: Manifest = content
         return manifest
 
@@ -230,7 +243,8 @@ class ReleaseStore:
     def drop_unused_blobs(self) -> None:
         unused_blobs = set(os.listdir(self.blobs_dir))
         for release in self.list_installed_releases():
-            unused_blobs.difference_update(file[1] for file in self.read_manifest(release)["files"])
+            with suppress(DamagedManifestError):  # the release keeps its files, which are hard links or copies
+                unused_blobs.difference_update(file[1] for file in self.read_manifest(release)["files"])
         for name in filter(BLOB_NAME_PATTERN.fullmatch, unused_blobs):
             os.unlink(f"{self.blobs_dir}/{name}")
 
