@@ -29,11 +29,11 @@ def get_first_worker_port(arguments: Sequence[str]) -> int:
 
 
 def get_option_value(arguments: Sequence[str], option: str) -> str | None:
-    """Return the value of ``option`` in a list of command-line arguments.
+    """Return the value of ``option`` in a list of command-line arguments. As in Ray, the last occurrence wins.
 
     Returns "" if the option has no value, and None if the option is absent.
     """
-    for index, argument in enumerate(arguments):
+    for index, argument in reversed(list(enumerate(arguments))):
         name, separator, value = argument.partition("=")
         if name == option:
             return value if separator else "".join(arguments[index + 1 : index + 2])

@@ -102,3 +102,8 @@ def test_the_error_begins_with_the_line_at_which_the_raylet_aborted(tmp_path, te
     with pytest.raises(RayStartFailedError) as raised:
         start(head_spec(temp_dir, ray))
     assert str(raised.value).splitlines()[1] == cause
+
+
+@pytest.mark.parametrize("arguments", ["--num-cpus=1 --num-cpus 2", "--num-cpus 1 --num-cpus=2"])
+def test_a_repeated_option_has_its_last_value(arguments):
+    assert get_option_value(arguments.split(), "--num-cpus") == "2"
