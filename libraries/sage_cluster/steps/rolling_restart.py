@@ -20,6 +20,10 @@ WAITING_PHASE = "waiting"
 """The phase that is reported for a worker whose restart never began."""
 
 
+class _RequiredWorkerDownError(Exception):
+    """No worker may be stopped, because a required one is down. The message names it."""
+
+
 class RollingRestart:
     """Restarts workers so that at most one is down at a time."""
 
@@ -53,11 +57,16 @@ class RollingRestart:
         results: dict[str, NodeResult] = {}
         failed_node_name = ""
         for node in sorted(workers, key=lambda worker: worker.name in alive_names):
-            result = (
-                make_skipped_result(node.name, f"{failed_node_name} is away")
-                if failed_node_name
-                else self._restart_worker(node, required_alive_names)
-            )
+            try:
+                result = (
+                    make_skipped_result(node.name, f"{failed_node_name} is away")
+                    if failed_node_name
+                    else self._restart_worker(node, required_alive_names)
+                )
+            except _RequiredWorkerDownError as error:
+                return tuple(
+                    results.get(worker.name, make_skipped_result(worker.name, str(error))) for worker in workers
+                )
             results[node.name] = result
             if not result.success and not failed_node_name:
                 failed_node_name = node.name
@@ -75,7 +84,7 @@ class RollingRestart:
                     name for name in required_names if name != node.name and name not in alive_nodes_by_name
                 ]
                 if missing_names:
-                    return make_skipped_result(node.name, f"{', '.join(missing_names)} is away")
+                    raise _RequiredWorkerDownError(f"{', '.join(missing_names)} is away")
                 self._context.journal.record("away", node=node.name)
                 drain_and_stop = partial(
                     self._worker_steps.drain_and_stop, head_address=head_address, node_id=ray_node_info["node_id"]

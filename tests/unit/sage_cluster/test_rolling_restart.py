@@ -134,3 +134,9 @@ def test_without_a_head_nothing_is_touched(cluster: Cluster, tmp_path: Path) -> 
     results = roll(cluster, tmp_path)
     assert all("the head does not run" in result.error and not result.success for result in results.values())
     assert cluster.did == []
+
+
+def test_every_skipped_worker_names_the_one_that_is_down(cluster: Cluster, tmp_path: Path) -> None:
+    for name, result in roll(cluster, tmp_path, [*NAMES, "d"]).items():
+        assert result.error.startswith(f"{name}: not restarted, because d is away")
+    assert cluster.did == []
