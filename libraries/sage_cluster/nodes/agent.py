@@ -321,11 +321,21 @@ class RayNodes:
     ) -> None:
         """Stream a node's log to ``on_output``, starting with the last ``lines`` lines.
 
-        If Ray restarts, continue with the log of the new session.
+        If Ray restarts, continue with the log of the new session. With ``filter_text``, only the lines that contain it
+        are streamed.
         """
+        partial_line = ""
+
+        def forward_matching(text: str) -> None:
+            nonlocal partial_line
+            if filter_text:
+                *complete_lines, partial_line = (partial_line + text).split("\n")
+                text = "".join(f"{line}\n" for line in complete_lines if filter_text in line)
+            if text:
+                on_output(text)
+
         log_tail = self.read_log(node, log, lines, filter_text)
-        if log_tail["text"]:
-            on_output(log_tail["text"])
+        forward_matching(log_tail["text"])
         # With inotify, tail would keep watching the old session's directory, which is moved when the session ends.
         tail_command = [
             "tail",
@@ -341,8 +351,10 @@ class RayNodes:
                 node.target,
                 tail_command,
                 timeout=seconds,
-                on_output=lambda text: on_output(escape_control_characters(text)),
+                on_output=lambda text: forward_matching(escape_control_characters(text)),
             )
+        if partial_line and filter_text in partial_line:
+            on_output(partial_line)
 
     def wait_for_raylet_exit(self, node: RayNode, timeout: float) -> bool:
         """Wait up to ``timeout`` seconds for the node's raylet to exit by itself, and return whether it did."""

@@ -415,3 +415,19 @@ def test_all_nodes_get_the_token_by_standard_input_alone(tmp_path: Path) -> None
 def test_a_node_that_cannot_fork_is_advised_about_its_limit():
     with pytest.raises(NodeError, match="ulimit -u"):
         nodes_over(LocalPool("", 125, "fork: Resource temporarily unavailable")).probe(NODE)
+
+
+def test_a_followed_log_is_filtered_by_whole_lines(tmp_path: Path) -> None:
+    make_session(tmp_path, SESSION, "INFO zero\nERROR o")
+
+    class Pool(LocalPool):
+        def run(self, target: Target, argv: Sequence[str], **options: Any) -> CommandResult:
+            if on_output := options.get("on_output"):
+                for chunk in ("ne\nINFO two\nER", "ROR three\n", "INFO four\n", "ERROR five"):
+                    on_output(chunk)
+                return CommandResult(0, "", "", 0.1)
+            return super().run(target, argv, **options)
+
+    seen: list[str] = []
+    nodes_over(Pool()).follow_log(node_at(tmp_path), "raylet.out", seen.append, 5, 9, "ERROR")
+    assert seen == ["ERROR one\n", "ERROR three\n", "ERROR five"]
