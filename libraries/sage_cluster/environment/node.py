@@ -55,7 +55,7 @@ class NodeEnvironment:
         node = self._node
         if node.spec.get("needs_mark"):  # the probe verifies that the machine belongs to this cluster
             self._context.nodes.probe(node)
-        facts = self._run_script_function("inspect", timeout=node.spec["answer_timeout"])
+        facts = self._run_script_function("inspect", is_query=True)
         platform = Platform.for_node(node.name, facts.get("machine", ""), facts.get("libc") or "an unknown C library")
         if facts.get("installed", platform.machine) != platform.machine:
             raise NodeError(
@@ -116,7 +116,7 @@ class NodeEnvironment:
                     yield chunk
 
     def _run_script_function(
-        self, function: str, *arguments: str, stdin: Iterable[bytes] = (), timeout: float = 0.0
+        self, function: str, *arguments: str, stdin: Iterable[bytes] = (), is_query: bool = False
     ) -> dict[str, str]:
         node, script = self._node, b64encode(files(__package__).joinpath("node.sh").read_bytes()).decode()
         owner_id = zlib.crc32(f"{node.name} {node.spec['temp_dir']}".encode())
@@ -131,14 +131,15 @@ class NodeEnvironment:
             self._name,
             *arguments,
         ]
-        timeout = timeout or self._context.config.load().deploy.timeout
+        timeout = node.spec["answer_timeout"] if is_query else self._context.config.load().deploy.timeout
+        timeout_key = "cluster.answer_timeout" if is_query else "deploy.timeout"
         try:
             result = self._context.pool.run(node.target, argv, timeout=timeout, stdin=stdin)
         except CommandTimeoutError as error:
             raise CommandTimeoutError(
                 f"the step '{function}' for Python and Ray did not end within {timeout:g} s",
                 where=node.name,
-                fix="check the node and its link, then try again; a slow one needs a longer deploy.timeout",
+                fix=f"check the node and its link, then try again; a slow one needs a longer {timeout_key}",
             ) from error
         answers = {
             key: escape_control_characters(value)

@@ -10,7 +10,7 @@ from sage_cluster.config.schema import Config, DeployConfig
 from sage_cluster.environment.lock import EnvironmentLockfile, Platform
 from sage_cluster.environment.node import NodeEnvironment
 from sage_cluster.environment.packages import PackageCache, compute_file_digest
-from sage_cluster.errors import DeploymentError, NodeError
+from sage_cluster.errors import CommandTimeoutError, DeploymentError, NodeError
 from sage_cluster.nodes.spec import get_head_node
 from sage_cluster.on_node.environment import EnvironmentNotFoundError, environment_of
 
@@ -98,3 +98,15 @@ def test_the_nodes_configuration_follows_the_environment(tmp_path):
         (directory / "config.yaml").write_text(name)
         environment(tmp_path, name).activate("")
         assert (home / "config.yaml").read_text() == name
+
+
+def test_a_timeout_names_the_setting_of_its_step(tmp_path):
+    def time_out(*_, **__):
+        raise CommandTimeoutError("too slow")
+
+    node = environment(tmp_path)
+    node._context.pool.run = time_out
+    with pytest.raises(CommandTimeoutError, match=r"longer cluster\.answer_timeout"):
+        node.query_installation_state()
+    with pytest.raises(CommandTimeoutError, match=r"longer deploy\.timeout"):
+        node.activate("")
