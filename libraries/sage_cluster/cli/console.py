@@ -176,12 +176,12 @@ def print_nodes(nodes: Sequence[NodeStatus], supervisor_views: Mapping[str, Supe
 def print_node_problems(nodes: Sequence[NodeStatus]) -> None:
     """Print the nodes' warnings and problems. A problem that several nodes share is printed once."""
     _print_warnings([warning for node in nodes for warning in node.warnings])
-    nodes_by_problem: dict[str, list[str]] = {}
+    nodes_by_problem: dict[tuple[str, ...], list[str]] = {}
     for node in nodes:
         if node.problem:
-            nodes_by_problem.setdefault(node.problem.replace(node.name, "{}"), []).append(node.name)
-    for problem, names in nodes_by_problem.items():
-        click.secho(problem.replace("{}", ", ".join(names)), fg="red")
+            nodes_by_problem.setdefault(tuple(node.problem.split(node.name)), []).append(node.name)
+    for problem_parts, names in nodes_by_problem.items():
+        click.secho(", ".join(names).join(problem_parts), fg="red")
 
 
 def print_incidents(incidents: Mapping[str, Incident]) -> None:

@@ -11,7 +11,7 @@ import pytest
 from rich.console import Console
 
 from sage_cli import print_json
-from sage_cluster.cli.console import STATE_COLOURS, print_result, print_status
+from sage_cluster.cli.console import STATE_COLOURS, print_node_problems, print_result, print_status
 from sage_cluster.cli.progress import ProgressDisplay
 from sage_cluster.model import ClusterStatus, Incident, NodeResult, NodeState, NodeStatus, OperationResult
 
@@ -146,3 +146,8 @@ def test_progress_on_a_terminal_shows_each_node_once_in_its_newest_phase(monkeyp
     frames = file.getvalue().split("worker-2")
     assert "running" in frames[-2]
     assert "starting" not in frames[-2].rpartition("worker-1")[2]
+
+
+def test_braces_in_a_problem_are_kept(lines: Callable[[], list[str]]) -> None:
+    print_node_problems([status(name, problem=name + ": invalid answer {}") for name in ("w1", "w2")])
+    assert lines() == ["w1, w2: invalid answer {}"]
