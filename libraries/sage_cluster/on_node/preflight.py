@@ -40,6 +40,7 @@ from sage_cluster.on_node.sessions import (
     is_owned_by_current_user,
     list_readable_processes,
 )
+from sage_cluster.on_node.timeouts import describe_query_error
 from sage_cluster.on_node.versions import check_versions
 
 if TYPE_CHECKING:
@@ -329,7 +330,10 @@ def _check_no_duplicate_raylet(spec: StartSpec, running_processes: list[Process]
 
 
 def _check_dashboard_packages(environment: RayEnvironment) -> None:
-    missing_modules = _find_missing_modules(environment, "ray", *DASHBOARD_MODULES)
+    try:
+        missing_modules = _find_missing_modules(environment, "ray", *DASHBOARD_MODULES)
+    except subprocess.TimeoutExpired:
+        return  # This check only gives an earlier error, so a slow node may start without it.
     if missing_modules and "ray" not in missing_modules:  # A `ray` wrapper may use a different Python.
         raise StartError(
             f"the Ray of {environment.python} was installed without its dashboard: "
@@ -340,13 +344,19 @@ def _check_dashboard_packages(environment: RayEnvironment) -> None:
 
 def _supports_ray_client(environment: RayEnvironment) -> bool:
     """Return whether this Ray installation can run a Ray Client server, which requires the grpc package."""
-    return not _find_missing_modules(environment, "grpc")
+    try:
+        return not _find_missing_modules(environment, "grpc")
+    except subprocess.TimeoutExpired as error:
+        raise StartError(f"the check for grpc, which Ray Client needs, {describe_query_error(error)}") from error
 
 
 def _find_missing_modules(environment: RayEnvironment, *modules: str) -> list[str]:
-    """Return the names in ``modules`` that are not installed in Ray's Python. Returns every name if the query fails."""
+    """Return the names in ``modules`` that are not installed in Ray's Python.
+
+    Raises TimeoutExpired if the query times out. Returns every name if it fails in another way.
+    """
     python = python_of_script(environment.ray, environment.environ.get("PATH")) or environment.python
-    with suppress(OSError, subprocess.TimeoutExpired):
+    with suppress(OSError):
         argv = [python, "-c", FIND_MISSING_MODULES_PROGRAM, *modules]
         result = run(argv, environment.environ, MODULE_CHECK_TIMEOUT_SECONDS * environment.timeout_factor)
         if not result.returncode:

@@ -85,3 +85,11 @@ def test_python_query_of_a_deployment(spec, monkeypatch):
     monkeypatch.setenv("HANG", "yes")
     with pytest.raises(CannotError, match=ADVICE):
         facts.query_python_info(environment_of(spec))
+
+
+def test_a_module_query_that_times_out_reports_no_missing_module(spec, monkeypatch):
+    monkeypatch.setattr(preflight, "MODULE_CHECK_TIMEOUT_SECONDS", SHORT_TIMEOUT)
+    monkeypatch.setenv("HANG", "yes")
+    preflight._check_dashboard_packages(environment_of(spec))
+    with pytest.raises(CannotError, match=f"grpc.*{ADVICE}"):
+        preflight._supports_ray_client(environment_of(spec))
