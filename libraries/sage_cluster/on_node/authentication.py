@@ -63,7 +63,7 @@ def check_auth_environment(environment: RayEnvironment, environ: Mapping[str, st
     """Check that this node's Ray installation and variables agree with the authentication settings.
 
     Raises TokenError if a token is given but Ray does not support tokens. Also raises it if ``environ`` enables token
-    authentication but no token is given.
+    authentication but no token is given. Raises VersionMismatchError if the installation cannot be queried.
     """
     from sage_cluster.on_node.versions import get_unsupported_option_reason
 

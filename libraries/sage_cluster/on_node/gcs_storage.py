@@ -37,7 +37,8 @@ def remove_storage(temp_dir: str) -> bool:
 def build_gcs_storage_environ(temp_dir: str, environment: RayEnvironment) -> dict[str, str]:
     """Return the environment variables that make the GCS store its tables on disk.
 
-    Raises StorageNotSupportedError if the installed Ray cannot do that.
+    Raises StorageNotSupportedError if the installed Ray cannot do that, and VersionMismatchError if the installation
+    cannot be queried.
     """
     if unsupported_reason := get_unsupported_option_reason(environment, STORAGE_PATH_OPTION):
         raise StorageNotSupportedError(

@@ -101,8 +101,6 @@ def query_ray_versions(environment: RayEnvironment) -> RayAndPythonVersions:
         with suppress(VersionMismatchError):  # Old Ray releases have no _version.py.
             return _query_versions(python, PYTHON_AND_RAY_VERSION_PROGRAM, environment)
     output = _run_version_command([*environment.activate, environment.ray, "--version"], environment).split()
-    if not output:
-        raise VersionMismatchError(f"'{environment.ray} --version' printed nothing")
     if not Path(environment.python).exists():
         raise VersionMismatchError(
             f"{environment.ray} is a wrapper, and no Python is at {environment.python}; set python_path to the Python "
@@ -119,8 +117,6 @@ def get_unsupported_option_reason(environment: RayEnvironment, option: str) -> s
     """
     output = _run_version_command([environment.python, "-c", CHECK_GCS_OPTION_PROGRAM, option], environment)
     version, _, has_option = output.strip().partition(" ")
-    if not version:
-        raise VersionMismatchError(f"the version of Ray cannot be determined: {environment.python} printed nothing")
     return "" if has_option == "True" else f"Ray {version} has not"
 
 
@@ -169,4 +165,8 @@ def _run_version_command(argv: list[str], environment: RayEnvironment) -> str:
     if result.returncode:
         reason = (result.stderr.strip().splitlines() or ["no reason given"])[-1]
         raise VersionMismatchError(f"the version of Ray cannot be determined: {command}: {reason}")
+    if not result.stdout.strip():
+        raise VersionMismatchError(
+            f"the version of Ray cannot be determined: {command} printed nothing; check ray_command and python_path"
+        )
     return result.stdout

@@ -18,6 +18,7 @@ from sage_cluster.on_node.start import start
 from sage_cluster.on_node.versions import (
     VersionMismatchError,
     check_versions,
+    get_unsupported_option_reason,
     query_ray_versions,
     versions_from_environ,
     versions_to_environ,
@@ -174,3 +175,18 @@ def test_a_worker_without_a_token_needs_no_python_that_imports_ray(wrapper_envir
 
 def test_the_token_is_kept_if_support_for_it_cannot_be_queried(wrapper_environment, tmp_path):
     assert get_token_if_supported(wrapper_environment, str(tmp_path), "secret") == "secret"
+
+
+@pytest.mark.parametrize(
+    ("program", "query"),
+    [
+        ("ray", query_ray_versions),
+        ("python", query_ray_versions),
+        ("python", lambda found: get_unsupported_option_reason(found, "option")),
+    ],
+)
+def test_a_query_without_output_is_an_error(tmp_path: Path, program: str, query: Any) -> None:
+    found = environment(tmp_path, "/bin/sh", "2.60.0")
+    make_program(tmp_path / program, "#!/bin/sh\necho\n")
+    with pytest.raises(VersionMismatchError, match=f"determined: {tmp_path / program}.* printed nothing; check"):
+        query(found)
