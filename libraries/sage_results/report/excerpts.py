@@ -20,7 +20,7 @@ class Excerpt(NamedTuple):
     """A block of consecutive lines that the report either shows or collapses."""
 
     lines: list[str]
-    folded: bool
+    is_collapsed: bool
 
 
 def split_message_into_excerpts(message: str) -> list[Excerpt]:
@@ -54,7 +54,7 @@ def _split_into_excerpts(
     for is_shown, indexes in groupby(range(len(lines)), visible_indexes.__contains__):
         excerpt_lines = [lines[index] for index in indexes]
         is_collapsed = not is_shown and len(excerpt_lines) >= MIN_LINES_TO_COLLAPSE
-        if excerpts and not is_collapsed and not excerpts[-1].folded:
+        if excerpts and not is_collapsed and not excerpts[-1].is_collapsed:
             excerpts[-1].lines.extend(excerpt_lines)
         else:
             excerpts.append(Excerpt(excerpt_lines, is_collapsed))

@@ -51,12 +51,12 @@ class TimeAxis:
 
 @dataclass(frozen=True)
 class TimeSpanBar:
-    """A horizontal bar that shows a time span in the chart. ``hint`` is its tooltip, and ``kind`` sets its colour."""
+    """A horizontal bar that shows a time span in the chart. ``kind`` sets its colour."""
 
     left: float
     width: float
     label: str
-    hint: str
+    tooltip: str
     kind: str = ""
 
 
@@ -64,14 +64,14 @@ class TimeSpanBar:
 class NodeLane:
     """The row of the timeline chart that shows one node's states and faults.
 
-    ``moments`` marks events such as a fault's detection and repair, each as (kind, position, tooltip). ``steps`` shows
-    the progress of operations on the node, and is drawn on top of the states.
+    ``event_markers`` marks events such as a fault's detection and repair, each as (kind, position, tooltip). ``steps``
+    shows the progress of operations on the node, and is drawn on top of the states.
     """
 
     node: str
     states: list[TimeSpanBar]
     faults: list[TimeSpanBar]
-    moments: list[tuple[str, float, str]]
+    event_markers: list[tuple[str, float, str]]
     steps: list[TimeSpanBar]
 
 
@@ -80,12 +80,12 @@ class ThroughputChart:
     """An area chart that shows how many answers a workload received per second.
 
     ``areas`` has one polygon for each run of the workload, with coordinates as percentages of the chart's width and
-    height. ``most`` is the highest rate. ``stalls`` marks the longest wait for an answer in each run.
+    height. ``max_rate`` is the highest rate. ``stalls`` marks the longest wait for an answer in each run.
     """
 
     name: str
     areas: list[list[tuple[float, float]]]
-    most: int
+    max_rate: int
     stalls: list[TimeSpanBar]
 
 
@@ -104,13 +104,13 @@ class TimelineLayout:
 
     @property
     def marker_kinds(self) -> list[str]:
-        return list(dict.fromkeys(kind for lane in self.lanes for kind, _, _ in lane.moments))
+        return list(dict.fromkeys(kind for lane in self.lanes for kind, _, _ in lane.event_markers))
 
 
 def render_timeline(recording: Recording, title: str = "States of the nodes over time") -> str:
     """Render a timeline chart as HTML and CSS for Robot's log. Return an empty string if there is nothing to draw."""
     layout = compute_timeline_layout(recording, title)
-    return render_template("timeline_in_log", picture=layout) if layout else ""
+    return render_template("timeline_in_log", timeline=layout) if layout else ""
 
 
 def compute_timeline_layout(

@@ -34,12 +34,12 @@ SUITE_FAILURE_PREFIX = "Parent suite "
 class AttemptReport:
     """The report data for one execution of a test.
 
-    ``picture`` is the timeline chart. If the test failed, ``errors`` maps each node to the first error that it logged,
+    ``timeline`` is the timeline chart. If the test failed, ``errors`` maps each node to the first error that it logged,
     and ``evidence`` is the directory with the collected logs.
     """
 
     test: RecordedTest
-    picture: TimelineLayout | None
+    timeline: TimelineLayout | None
     reason: str
     errors: dict[str, str]
     evidence: str
@@ -65,21 +65,21 @@ class ReportEntry:
     number: int
     test: RecordedTest
     attempts: list[AttemptReport]
-    replay: str
+    rerun_command: str
 
 
 @dataclass(frozen=True)
 class TimingSummary:
     """Statistics on how many seconds it took to detect or to repair faults.
 
-    Only faults with a time limit are included. ``late`` is the number of faults that exceeded their limit.
+    Only faults with a time limit are included. ``over_budget_count`` is the number of faults that exceeded their limit.
     """
 
-    what: str
+    label: str
     median: float
     worst: float
     limits: tuple[float, float]
-    late: int
+    over_budget_count: int
 
 
 def save_run_and_write_report(run: Run, directory: Path) -> Path:

@@ -188,7 +188,7 @@ def test_only_faults_whose_tests_have_a_limit_count_in_the_figures() -> None:
         run_of(a_test(), a_test(of=recording(noticed=0.2, limits=(1, 45))), slow)
     )
     assert (detected.median, detected.worst, detected.limits) == (pytest.approx(0.15), 0.2, (0.2, 1))
-    assert (repaired.worst, repaired.late) == (0, 0)
+    assert (repaired.worst, repaired.over_budget_count) == (0, 0)
     assert summarise_fault_timings(run_of(slow)) == []
 
 
