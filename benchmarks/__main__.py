@@ -42,7 +42,7 @@ from sage_lab.faults import FaultKind
 RESULTS_PATH = Path(__file__).parents[1] / "results" / "benchmarks.json"
 DEFAULT_ROUNDS = 6
 
-lab_option = click.option("--lab", required=True, help="The name of the lab to make for it.")
+lab_option = click.option("--lab", required=True, help="Name of the lab to create.")
 workers_option = click.option("--workers", type=click.IntRange(min=1), required=True)
 repeat_option = click.option("--repeat", type=click.IntRange(min=1), default=DEFAULT_ROUNDS, show_default=True)
 
@@ -50,9 +50,14 @@ repeat_option = click.option("--repeat", type=click.IntRange(min=1), default=DEF
 @click.group(invoke_without_command=True)
 @click.option("--only", help=f"Some of {','.join(BENCHMARK_NAMES)}, with commas.")
 @click.option("--repeat", type=click.IntRange(min=1), help=f"Rounds; {DEFAULT_ROUNDS} when not given, 1 with --quick.")
-@click.option("--quick", is_flag=True, help="Small sizes, one round: does it all work?")
-@click.option("--full", is_flag=True, help="SAGE's way of today too, which takes minutes.")
-@click.option("--output", type=click.Path(path_type=Path), default=RESULTS_PATH, help="Else results/benchmarks.json.")
+@click.option("--quick", is_flag=True, help="Run one round with small sizes, as a smoke test.")
+@click.option("--full", is_flag=True, help="Also time SAGE's sequential start, which takes minutes.")
+@click.option(
+    "--output",
+    type=click.Path(path_type=Path),
+    default=RESULTS_PATH,
+    help="Output file. Default: results/benchmarks.json.",
+)
 @click.pass_context
 def main(context: click.Context, only: str | None, repeat: int | None, quick: bool, full: bool, output: Path) -> None:
     """Run the benchmarks, print tables and write results/benchmarks.json. Creating the labs requires root."""
@@ -85,7 +90,7 @@ def tables_command(file: Path, markdown: bool) -> None:
 @lab_option
 @workers_option
 @repeat_option
-@click.option("--today", is_flag=True, help="Also one worker after another, with SAGE's sleeps.")
+@click.option("--today", is_flag=True, help="Also start the workers sequentially, with SAGE's sleeps.")
 @click.option("--pinned", is_flag=True, help="Give each node a core of its own.")
 def start_command(lab: str, workers: int, repeat: int, today: bool, pinned: bool) -> None:
     """Compare cluster start times with sage-cluster and with plain `ray start`."""
@@ -215,7 +220,9 @@ def failover_command(lab: str, repeat: int) -> None:
 
 
 @main.command("scale")
-@click.option("--workers", type=click.IntRange(min=1), multiple=True, help="10, 100 and 1000 when not given.")
+@click.option(
+    "--workers", type=click.IntRange(min=1), multiple=True, help="Number of workers. Default: 10, 100 and 1000."
+)
 def scale_command(workers: tuple[int, ...]) -> None:
     """Measure how start, status and supervision scale on simulated nodes. Needs neither root nor a lab."""
     _print_json(scale.measure_scale(list(workers or scale.WORKER_COUNTS)))
@@ -226,7 +233,9 @@ def scale_command(workers: tuple[int, ...]) -> None:
 @click.option("--rounds", type=click.IntRange(min=1), default=5, show_default=True)
 @click.option("--markdown", is_flag=True, help="A table of the longest waits instead of JSON.")
 @click.option(
-    "--fault", type=click.Choice([kind.value for kind in survival.FAULT_SECONDS_BY_KIND]), help="Only this one."
+    "--fault",
+    type=click.Choice([kind.value for kind in survival.FAULT_SECONDS_BY_KIND]),
+    help="Measure only this fault.",
 )
 def survival_command(lab: str, rounds: int, markdown: bool, fault: str | None) -> None:
     """Measure how worker faults affect running workloads, with and without a supervisor."""
@@ -239,8 +248,10 @@ def survival_command(lab: str, rounds: int, markdown: bool, fault: str | None) -
 
 @main.command("controller")
 @click.option("--rounds", type=click.IntRange(min=1), default=20, show_default=True)
-@click.option("--kills", type=click.IntRange(min=1), default=50, show_default=True, help="Of each operation.")
-@click.option("--seed", type=click.IntRange(min=0), default=0, show_default=True, help="Of the first round.")
+@click.option("--kills", type=click.IntRange(min=1), default=50, show_default=True, help="Kills per operation.")
+@click.option(
+    "--seed", type=click.IntRange(min=0), default=0, show_default=True, help="Random seed of the first round."
+)
 def controller_command(rounds: int, kills: int, seed: int) -> None:
     """Inject faults into sage-cluster itself, and check that no data is lost. Uses simulated nodes and needs root."""
     result = run_fault_rounds(rounds, kills, seed)

@@ -37,7 +37,7 @@ def measure_machine_boots(lab_name: str, machine_counts: Sequence[int]) -> list[
             memory_bytes = sum(node.memory_used for node in lab.status())
         finally:
             lab.down()
-        usage_before_boot = usage_by_step["network laid"]
+        usage_before_boot = usage_by_step["network created"]
         usage_after_boot = usage_by_step["all machines answer over SSH"]
         rows.append(
             {

@@ -223,7 +223,7 @@ Delayed Operation Does Not Override Another Operator's Stop Command
     [Setup]    The Cluster Is Running
     Given Slow Down Ray Shutdown On    worker-1
     And Configure    cluster.stop_timeout    8
-    And Configure A Second Operator With A Slow Python On    worker-1
+    And Write A Second Configuration Whose Commands Block On    worker-1
     And Start Background Operation    --config    ${OUTPUT DIR}/another.yaml    worker    stop
     And Wait Until Keyword Succeeds    20 s    0.2 s    Run On Node    worker-1    test -e /home/sage/held-up
     When Start Background Operation    worker    stop    worker-1
@@ -262,7 +262,7 @@ Set The Login Script On
     [Arguments]    ${node}    ${script}
     Run On Node    ${node}    cp ~/.bashrc ~/.bashrc.kept && cat > ~/.bashrc <<'END'\n${script}\nEND    user=sage
 
-Configure A Second Operator With A Slow Python On
+Write A Second Configuration Whose Commands Block On
     [Documentation]    Writes a second configuration whose Python waits until a file is removed.
     [Arguments]    ${node}
     VAR    ${python}=    /home/sage/slow-python

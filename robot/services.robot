@@ -32,7 +32,7 @@ Example Shop Loses No Orders During A Live Upgrade
     no fault    every node    0 s    lose nothing    lose no write    upgrade=orders/v2.yaml
     raylet killed    a node with a replica    0 s    lose no write    upgrade=orders/v2.yaml    when=2 s
 
-Lost Orders Are Detected If The Shop Acknowledges Them Too Early
+Service That Confirms Orders Before Saving Them Loses Data
     Given Deploy The Example Shop    orders/early-ack.yaml
     Then Run Keyword And Expect Error    lost * acknowledged writes under 'dependency killed'*before the fault began*
     ...    Service Should Survive    dependency killed    dependency postgresql    2 s    lose no write

@@ -209,7 +209,7 @@ class ClusterReport:
             detail = f" (process {dead_pid} was killed)" if (dead_pid := self._supervisor_process.died()) else ""
             yield f"no supervisor, though recovery is on{detail}: sage-cluster start launches one"
         elif self._supervisor_process.is_outdated():
-            yield "the supervisor is of an earlier release: sage-cluster start replaces it; Ray runs on"
+            yield "the supervisor is of an earlier release: sage-cluster start replaces it; Ray keeps running"
 
     def _iter_desired_state_warnings(self, stopped_node_names: set[str]) -> Iterator[str]:
         intent = self._intent

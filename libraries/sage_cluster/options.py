@@ -16,7 +16,7 @@ def validate_operation_options(
     if isinstance(wait, bool) or not isinstance(wait, int | float):
         raise TypeError(f"wait was {wait!r}, should be seconds")
     if not math.isfinite(wait) or wait < 0:
-        raise ValueError(f"wait was {wait!r}, should be seconds from 0")
+        raise ValueError(f"wait was {wait!r}, should be seconds, 0 or more")
     if names is not None and (isinstance(names, str) or not all(isinstance(name, str) for name in names)):
         raise TypeError(f"names was {names!r}, should be a list of workers' names")
     for option, value in boolean_options.items():

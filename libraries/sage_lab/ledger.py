@@ -143,7 +143,7 @@ class Ledger:
                 continue
             handler = handlers_by_kind[entry.kind]
             if not handler.is_owned_by_lab(self.path.parent, entry.target):
-                failures.append(f"{entry}: a lab of this name cannot own that, it was left alone")
+                failures.append(f"{entry}: it cannot belong to this lab, so it was left alone")
                 continue
             if failures and entry.target == str(self.path.parent):
                 continue

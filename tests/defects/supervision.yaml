@@ -14,7 +14,7 @@
   subtle: true
 - name: a lost login restarts Ray
   file: supervision/health.py
-  find: "\"its sshd does not listen; Ray is well, so nothing is repaired\")"
+  find: "\"its sshd does not listen; Ray is healthy, so nothing is repaired\")"
   put: "\"its sshd does not listen\", RepairAction.FENCE)"
   harm: Work is ended for a login that it does not need.
   caught_by: recovery / SSH Outage Is Reported And Nothing Is Restarted

@@ -61,7 +61,8 @@ POWER_CUT_ADVICE = (
     "set RAY_grpc_client_keepalive_time_ms=60000 in the job's environment, or allow 'finish within 10 min'"
 )
 HANG_ADVICE = (
-    "look for a wait that a lost task or actor never ends, or allow more time with the promise 'finish within 10 min'"
+    "check whether the job waits forever for a lost task or actor, "
+    "or allow more time with the promise 'finish within 10 min'"
 )
 RETRY_ADVICE_MESSAGES = {*TUNE_TRAIN_ADVICE_BY_PATTERN.values(), LOST_TASK_ADVICE, LOST_ACTOR_ADVICE}
 

@@ -69,7 +69,7 @@ class ConfigurationKeywords(Component):
         | Configure | head.dashboard | false |
         """
         if self.context.is_config_key_ignored(key):
-            raise SkipExecution(f"the managers {get_selected_manager()} have nothing that corresponds to {key}")
+            raise SkipExecution(f"the managers {get_selected_manager()} have no equivalent of {key}")
         if not is_known_key(key):
             raise make_unknown_key_error(key)
         parsed_value = parse_value(key, value)

@@ -84,7 +84,7 @@ class SoakKeywords(Component):
                         f"{samples[-1][0] - elapsed:.1f} s"
                     )
             finally:
-                headers = ("at", "fault", "then", "which", "all was well after")
+                headers = ("at", "fault", "then", "which", "recovered after")
                 logger.info(render_table(headers, rows), html=True)
         resource_trends = compute_metric_trends(samples, get_growth_limits(processes))
         self._log_resource_trends(resource_trends, samples)
@@ -113,7 +113,7 @@ class SoakKeywords(Component):
         if not outcome.success:
             logger.info(f"{fault.next_operation} after {fault}: {outcome.error}")
         wait_for_value(
-            "what did not run, by its state and the supervisor's view", self._find_unhealthy_nodes, {}, RECOVERY_TIMEOUT
+            "the unhealthy nodes (status, supervisor's view)", self._find_unhealthy_nodes, {}, RECOVERY_TIMEOUT
         )
         return "succeeded" if outcome.success else "failed"
 

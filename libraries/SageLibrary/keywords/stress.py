@@ -74,7 +74,9 @@ class StressKeywords(Component):
                 report_step,
             )
         finally:
-            logger.info(render_table(("", "operation", "ended", "with the look", "the cluster is"), rows), html=True)
+            logger.info(
+                render_table(("", "operation", "ended", "including the check", "the cluster is"), rows), html=True
+            )
 
     @keyword
     def concurrent_operations_should_keep_the_cluster_consistent(

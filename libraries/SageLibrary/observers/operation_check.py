@@ -104,7 +104,7 @@ def _find_mismatches_on_node(
 ) -> Iterator[str]:
     has_leftovers = new_state.is_running or new_state.directories or new_state.files
     if node.phase in {"stopped", "removed"} and has_leftovers and "note" not in node.details:
-        yield f"{node.name} had {new_state}, should have nothing of Ray"
+        yield f"{node.name} had {new_state}, should have no Ray processes or files"
     if node.phase != "running":
         return
     if len(new_state.raylets) != 1:
@@ -163,7 +163,7 @@ def find_status_mismatches(status: ClusterStatus, snapshot: RayStateByNode) -> I
             if node.state not in {NodeState.UNREACHABLE, NodeState.CUT_OFF}:
                 yield f"the status called {node.name} {node.state.value}, but it is off or frozen"
         elif not PROCESS_CHECK_BY_NODE_STATE[node.state](ray_state):
-            yield f"the status called {node.name} {node.state.value}, but there ran {ray_state}"
+            yield f"the status called {node.name} {node.state.value}, but the node had {ray_state}"
 
 
 def find_local_state_mismatches(

@@ -50,7 +50,8 @@ def find_early_exits(history: History) -> Iterator[Violation]:
     for workload_name in history.start_times:
         if workload_name not in history.end_times:
             yield Violation(
-                f"{workload_name} ended before its order: {history.driver_output.strip() or 'its driver wrote nothing'}"
+                f"{workload_name} ended before it was asked to stop: "
+                f"{history.driver_output.strip() or 'its driver wrote nothing'}"
             )
 
 
@@ -108,7 +109,7 @@ def find_lost_increments(history: History) -> Iterator[Violation]:
             if incarnation_and_count in request_by_answer:
                 message = (
                     f"{request.recipient} answered {request.answer['count']} to "
-                    f"{request_by_answer[incarnation_and_count].id} and to {request.id}, should count on"
+                    f"{request_by_answer[incarnation_and_count].id} and to {request.id}, should never repeat a count"
                 )
                 yield Violation(message, (request_by_answer[incarnation_and_count], request))
             request_by_answer[incarnation_and_count] = request
@@ -131,7 +132,7 @@ def find_duplicate_actors(history: History) -> Iterator[Violation]:
                     and later_lifetime.first_heartbeat_at <= request.ended_at <= earlier_lifetime.last_heartbeat_at + 1
                 )
                 yield Violation(
-                    f"{key} lived twice for {overlap_seconds:.1f} s, "
+                    f"{key} ran in two processes for {overlap_seconds:.1f} s, "
                     f"on {earlier_lifetime.node} and on {later_lifetime.node}",
                     tuple(affected_requests),
                 )

@@ -182,7 +182,7 @@ def read(path: Path) -> History:
         raise ValueError(f"{path}: {problem}; {UPGRADE_ADVICE}")
     history = build_history(events)
     if not history.start_times:
-        raise ValueError(f"{path} has no workload that began, so it is no history of work")
+        raise ValueError(f"{path} is not a workload history: it records no workload start")
     return history
 
 

@@ -57,7 +57,7 @@ def find_hangs_and_non_ray_errors(history: History) -> Iterable[Violation]:
             )
         elif request.outcome is RequestOutcome.FAILED and not request.is_ray_error:
             yield Violation(
-                f"{request.id} failed by {request.error_type}, which is no error of Ray's: {request.error_message}",
+                f"{request.id} failed by {request.error_type}, which is not a Ray error: {request.error_message}",
                 (request,),
             )
 

@@ -75,7 +75,7 @@ class RunningWorkloads:
         """
         result = self._lab.run(node, ["sh", "-c", READ_AND_DELETE_LOG_SCRIPT, f"sage-work-{self._run_id}"])
         if result.returncode:
-            raise InfraError(f"the diary of {node} cannot be read: {result.stderr.strip()}")
+            raise InfraError(f"the execution log of {node} cannot be read: {result.stderr.strip()}")
         return [replace(event, node=node) for event in parse_node_events(self._lab, node, result.stdout)]
 
 

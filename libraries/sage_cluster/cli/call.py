@@ -90,7 +90,7 @@ class SecondsParamType(click.ParamType[float]):
         except ValueError:
             seconds = math.nan
         if not math.isfinite(seconds) or seconds < 0:
-            self.fail(f"{value!r} is not a number of seconds from 0.", param, ctx)
+            self.fail(f"{value!r} is not a number of seconds, 0 or more.", param, ctx)
         return seconds
 
 

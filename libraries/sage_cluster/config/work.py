@@ -38,7 +38,7 @@ def read_serve_config(config_path: Path, serve_config_path: str) -> object:
     (``config_path``).
     """
     path = config_path.resolve().parent / Path(serve_config_path).expanduser()
-    fix = "let work.serve name a file such as 'serve build' writes"
+    fix = "set work.serve to a Serve config, as written by 'serve build'"
     try:
         _, content = YamlReader(ConfigError, RayYamlConstructor).read(path)
     except OSError as error:

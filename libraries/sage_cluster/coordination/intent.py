@@ -118,7 +118,7 @@ class SharedStateCache:
 
     def __init__(self, path: Path) -> None:
         self._file: JsonFile[dict[str, dict[str, VersionedEntry]]] = JsonFile(
-            path, _parse_entries_by_cluster, {}, "the nodes' copies count"
+            path, _parse_entries_by_cluster, {}, "the nodes' copies are used instead"
         )
         self._unsaved_entries: dict[str, dict[str, VersionedEntry]] = {}
         self._change_count = 0

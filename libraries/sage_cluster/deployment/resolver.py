@@ -25,7 +25,7 @@ from sage_cluster.errors import DeploymentError
 DEPENDENCY_ERROR_ADVICE = (
     "put the missing wheels into a directory and name it in deploy.wheels, "
     "or correct the project or its requirements (a constraint is what the node has installed, "
-    "unless deploy.replaceable names it); one with a version from git is deployed as a wheel (--project FILE.whl)"
+    "unless deploy.replaceable names it); if its version comes from git, deploy it as a wheel (--project FILE.whl)"
 )
 UV_COMPILE_COMMAND = (
     *(sys.executable, "-m", "uv", "pip", "compile", "--python", sys.executable, "--no-config", "--color=never"),

@@ -28,7 +28,7 @@ from sage_cluster.errors import DeploymentError
 GIT_IGNORED_REASON = "ignored by git"
 DENYLISTED_REASON = "secret, cache or data"
 DEPLOY_EXCLUDE_MATCH_REASON = "excluded by deploy.exclude"
-EXTERNAL_LINK_REASON = "a link to what is not in the package, or not a regular file"
+EXTERNAL_LINK_REASON = "a link that points outside the package, or not a regular file"
 PRIVATE_KEY_REASON = "contains a private key"
 ACCESS_TOKEN_REASON = "contains an access token"  # noqa: S105 - a reason, not a token
 UNREADABLE_REASON = "cannot be read"

@@ -76,7 +76,7 @@ def parse_answer(command: Callable[[Spec], Answer], text: str, node_name: str) -
             raise RayStartError(answer["problem"], where=node_name, fix=fix)
         if answer["kind"] == InputLostError.__name__:
             raise RemoteStdinConsumedError(
-                answer["problem"], where=node_name, fix="let it do so in interactive shells only"
+                answer["problem"], where=node_name, fix="restrict that to interactive shells"
             )
         raise NodeError(answer["problem"], where=node_name)
     return cast(Answer, answer)

@@ -59,10 +59,10 @@ BOOTSTRAP_TEMPLATE = (
     "print({answer}+sys.argv[3]+json.dumps(dict(kind={kind},problem={problem}%sys.version.split()[0])))"
 )
 PYTHON_TOO_OLD_MESSAGE = (
-    "the Python here is %s, and {}.{} is the oldest that will do; let python_path, ray_command or conda_env name the "
+    "the Python here is %s, and {}.{} or later is required; let python_path, ray_command or conda_env name the "
     "environment that has Ray"
 )
-NO_PYTHON_MESSAGE = "there is none of these Pythons"
+NO_PYTHON_MESSAGE = "none of these Pythons was found"
 LAUNCHER_SCRIPT = (
     "program=$1 command=$2 spec=$3 nonce=$4; shift 4; "
     'for python do case $python in "~/"*) python=$HOME/${python#??};; esac; '

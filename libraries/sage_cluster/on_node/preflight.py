@@ -242,7 +242,7 @@ def check_ports(spec: StartSpec, environment: RayEnvironment, stopping_processes
                 port_by_setting["head.ray_client_server_port"] = client_port
             elif configured_port:
                 raise StartError(
-                    f"head.ray_client_server_port is {configured_port}, but the Ray here has no server for its client; "
+                    f"head.ray_client_server_port is {configured_port}, but the Ray here has no Ray Client server; "
                     "install 'ray[client]', or remove that key"
                 )
     for setting_name, port in port_by_setting.items():

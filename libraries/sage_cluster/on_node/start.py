@@ -497,7 +497,7 @@ def _await_agents(temp_dir: str, deadline: float) -> str:
     return (
         ""
         if wait_until(are_agents_ready_or_raylet_dead, deadline)
-        else "ended well, but Ray's agents were not ready in time"
+        else "succeeded, but Ray's agents were not ready in time"
     )
 
 

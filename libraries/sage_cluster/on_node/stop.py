@@ -149,7 +149,7 @@ def _check_no_other_cluster(processes: Sequence[Process], spec: NodeSpec) -> Non
             raise OtherClusterError(
                 f"Ray works here in {spec['temp_dir']} for another cluster, "
                 f"whose head is {raylet_head_host}, and was left "
-                "alone; give this cluster a temp_dir of its own, or head.host its former value until the stop"
+                "alone; give this cluster a temp_dir of its own, or restore head.host until the node is stopped"
             )
 
 

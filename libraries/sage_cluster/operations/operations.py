@@ -181,7 +181,7 @@ class OperationRunner:
         if holder:
             description = describe_lock_holder(holder)
             if not is_local_holder(holder):
-                hint = f", but from here that cannot be seen: remove {self._lock.path} if it ended there"
+                hint = f", but this machine cannot check that: remove {self._lock.path} if it ended there"
         return ClusterBusyError(
             f"cannot {operation}: the cluster is busy with {description}",
             where=str(self._lock.path),

@@ -175,7 +175,7 @@ class Lock:
         try:
             os.pwrite(descriptor, text.ljust(os.fstat(descriptor).st_size), 0)
         except OSError as error:
-            log.warning("%s: its holder cannot be named there: %s", self.path, error.strerror)
+            log.warning("%s: the lock holder cannot be recorded there: %s", self.path, error.strerror)
 
     def _open_read_only(self) -> int | None:
         try:

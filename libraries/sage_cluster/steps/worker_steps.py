@@ -281,7 +281,7 @@ class WorkerSteps:
             raise NodeError(
                 f"it was drained, but still has work after {timeout:g} s",
                 where=node.name,
-                fix="end its jobs, or Ray on that machine, or put it into the configuration",
+                fix="stop its jobs, stop Ray on that machine, or add it to the configuration",
             )
         return {"drained": True}
 

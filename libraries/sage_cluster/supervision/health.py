@@ -187,7 +187,7 @@ def assess_health(  # noqa: PLR0911, PLR0912 - one return per cause, the most se
     if record.role == "head" and "dashboard" not in heartbeat["running"] and heartbeat["dashboard_wanted"]:
         return HealthVerdict(Health.SUSPECT, "its dashboard ended", RepairAction.DASHBOARD)
     if record.sshd_refuses:
-        return HealthVerdict(Health.SUSPECT, "its sshd does not listen; Ray is well, so nothing is repaired")
+        return HealthVerdict(Health.SUSPECT, "its sshd does not listen; Ray is healthy, so nothing is repaired")
     return HealthVerdict(Health.RUNNING)
 
 

@@ -46,7 +46,7 @@ class SupervisorProcess:
         paths = StatePaths.for_config(config_path)
         self._lock = Lock(paths.supervisor_lock)
         self._states_file: JsonFile[StatesByNode] = JsonFile(
-            paths.supervisor_states, _validate_node_states, {}, "its next change is awaited"
+            paths.supervisor_states, _validate_node_states, {}, "waiting for its next update"
         )
         self.log_path = paths.supervisor_log
 
@@ -61,7 +61,7 @@ class SupervisorProcess:
         while is_service and not wait_until(
             lambda: not self.is_running(), START_TIMEOUT_SECONDS, interval_seconds=LOCK_HOLDER_WAIT_SECONDS
         ):
-            log.warning("%s: another process supervises; this service waits for its end", self._config_path)
+            log.warning("%s: another supervisor is running; waiting for it to exit", self._config_path)
         stop_signals = {signal.SIGTERM, signal.SIGINT}
         with ExitStack() as stack:
             # The lock's holder may be signalled at once, so block signals until their handlers are installed.
@@ -120,7 +120,7 @@ class SupervisorProcess:
             if self.is_outdated():
                 self.end()
         except SageError as error:
-            log.warning("the supervisor of an earlier release runs on: %s", error)
+            log.warning("an earlier release's supervisor is still running: %s", error)
 
     def died(self) -> int:
         """Return the pid of a supervisor that was killed and not replaced, or 0 if there is none."""

@@ -34,7 +34,10 @@ def save_run_if_all_passed(run: Run, directory: Path) -> None:
     stored_runs = _read_last_passing_runs(directory)
     if problem := describe_unsupported_format(stored_runs):
         log.warning(
-            "%s: this run is not remembered, as %s; %s", directory / LAST_PASSING_RUN_FILE_NAME, problem, UPGRADE_ADVICE
+            "%s: this run was not saved, because %s; %s",
+            directory / LAST_PASSING_RUN_FILE_NAME,
+            problem,
+            UPGRADE_ADVICE,
         )
         return
     stored_runs[run.suite] = {

@@ -241,7 +241,7 @@ def _format_coverage_table(planned_tests: Sequence[PlannedTest]) -> list[str]:
     ]
     return [
         "",
-        "faults that meet work",
+        "faults tested with each workload",
         f"  {'':{fault_column_width}}  {'  '.join(workload_names)}",
         *(row.rstrip() for row in rows),
     ]

@@ -89,7 +89,10 @@ class ProgressTracker:
 
     def format_status_line(self) -> str:
         failure_note = f", {self._failed_count} failed" if self._failed_count else ""
-        text = f"{self._finished_count} of {self._test_count} tests over{failure_note}; {self.elapsed_time_text} so far"
+        text = (
+            f"{self._finished_count} of {self._test_count} tests finished{failure_note}; "
+            f"{self.elapsed_time_text} so far"
+        )
         if not self._has_measurements:
             return text
         seconds_left = max(0.0, self._expected_test_end_time - time.monotonic()) + sum(

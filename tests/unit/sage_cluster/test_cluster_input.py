@@ -151,7 +151,7 @@ def test_a_wait_that_is_no_time_is_refused(tmp_path: Path, wait: str, command: l
     file.write_text(GOOD)
     result = call("--config", file, f"--wait={wait}", *command)
     assert result.exit_code == 2
-    assert "is not a number of seconds from 0" in result.output
+    assert "is not a number of seconds, 0 or more" in result.output
 
 
 @pytest.mark.parametrize("path", ["x" * 300, "a/" * 3000])

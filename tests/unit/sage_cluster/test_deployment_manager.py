@@ -66,7 +66,7 @@ def test_what_is_left_out_of_the_package_is_reported_once(
     ]
     assert lines == [
         "not in the package: .env (secret, cache or data)",
-        "not in the package: settings.txt (a link to what is not in the package, or not a regular file)",
+        "not in the package: settings.txt (a link that points outside the package, or not a regular file)",
     ]
 
 

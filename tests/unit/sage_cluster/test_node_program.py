@@ -102,12 +102,10 @@ def test_a_python_that_is_too_old_says_so(tmp_path: Path) -> None:
     make_program(tmp_path / "bin/python3", f'#!/bin/sh\nshift 3\nexec {sys.executable} -I -S -c "{aged}" "$@"\n')
     answer = find_answer(run_there(tmp_path, ["python3"]).stdout, "00ff")
     assert answer
-    with pytest.raises(
-        NodeError, match=r"the Python here is 3\.6\.8, and 3\.9 is the oldest that will do; let python_p"
-    ):
+    with pytest.raises(NodeError, match=r"the Python here is 3\.6\.8, and 3\.9 or later is required; let python_p"):
         parse_answer(logs.read_log, answer, "worker-1")
 
 
 def test_where_no_python_is_the_places_are_named(tmp_path: Path) -> None:
     done = run_there(tmp_path, ["/none/python3", "~/python"])
-    assert (done.returncode, done.stderr) == (127, "there is none of these Pythons: /none/python3 ~/python\n")
+    assert (done.returncode, done.stderr) == (127, "none of these Pythons was found: /none/python3 ~/python\n")

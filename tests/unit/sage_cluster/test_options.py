@@ -75,7 +75,7 @@ def test_a_wrong_type_is_refused_before_anything_is_done(
 
 @pytest.mark.parametrize("wait", [float("nan"), float("inf"), -1.0])
 def test_seconds_that_are_none_are_refused(cluster: ClusterManager, wait: float) -> None:
-    with pytest.raises(ValueError, match="should be seconds from 0"):
+    with pytest.raises(ValueError, match="should be seconds, 0 or more"):
         cluster.start_cluster(wait=wait)
 
 

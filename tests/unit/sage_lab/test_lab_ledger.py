@@ -251,7 +251,7 @@ def test_a_target_that_a_lab_of_this_name_cannot_own_is_left_alone(tmp_path: Pat
         raise AssertionError(f"{kind} {target} was undone")
 
     undoers = {**UNDO_HANDLERS, kind: UndoHandler(never, UNDO_HANDLERS[kind].is_owned_by_lab)}
-    with pytest.raises(SweepError, match="a lab of this name cannot own that, it was left alone"):
+    with pytest.raises(SweepError, match="it cannot belong to this lab, so it was left alone"):
         ledger.undo(undoers)
     assert len(ledger.read_entries()) == 2, "the ledger stays with what was left"
 

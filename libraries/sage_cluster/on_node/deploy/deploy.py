@@ -84,7 +84,7 @@ def rollback(spec: RollbackSpec, channel: Channel) -> DeployResponse:
         if is_same_project and len(nodes := store.get_deployed_node_names(current_release, predecessor)) > 1:
             # Both nodes deployed this project here. With different projects, one node may just have been renamed.
             raise DeployError(
-                f"{store.root} is shared by {' and '.join(sorted(nodes))}, which cannot go back one by one; "
+                f"{store.root} is shared by {' and '.join(sorted(nodes))}, which cannot roll back separately; "
                 "deploy the former project again, and give each node its own directory (sage_home: ~/.sage/{name})"
             )
         install.check_imports(

@@ -76,7 +76,9 @@ class ReleaseStore:
         try:
             if not wait_until(lambda: _try_lock(lock_fd), time.monotonic() + timeout_seconds):
                 holder = os.pread(lock_fd, 200, 0).decode() or "it is just beginning"
-                raise DeployError(f"another deployment is running on this node: {holder}; deploy again after its end")
+                raise DeployError(
+                    f"another deployment is running on this node: {holder}; deploy again when it has finished"
+                )
             os.ftruncate(lock_fd, 0)
             start_timestamp = time.strftime("%Y-%m-%dT%H:%M:%S+00:00", time.gmtime())
             with suppress(OSError):  # a full disk must not prevent a rollback

@@ -159,7 +159,11 @@ class SaturatedSshd(Effect):
             sshd.reload()
 
     def why_not_effective(self) -> str:
-        return "" if lease.find_background_process(self.fault_id) else "the holder of the login slots does not run"
+        return (
+            ""
+            if lease.find_background_process(self.fault_id)
+            else "the process that occupies the login slots is not running"
+        )
 
 
 def _open_idle_connection() -> socket.socket | None:

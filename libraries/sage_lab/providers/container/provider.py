@@ -60,7 +60,7 @@ class ContainerProvider(BaseContainerProvider):
         files.write_lab_config_files(self.directory, self.machines, host_keys, python_prefix=self.ray_environment_path)
         with report_step(report, "base layer provisioned"):
             self._provision_base_layer(user_key)
-        with report_step(report, "network laid"):
+        with report_step(report, "network created"):
             self.network.build(self.machines)
         with report_step(report, f"{len(self.machines)} nodes started"):
             self.layers.mount_shared_directory(self.topology.disk)

@@ -128,7 +128,7 @@ class UmlProvider(ContainerProvider):
             user_key, host_keys = self.create_ssh_keys()
         files.write_lab_config_files(self.directory, self.machines, host_keys, python_prefix=_GUEST_PYTHON_PREFIX)
         self.connection_pool.add_known_hosts(self.machines, host_keys)
-        with report_step(report, "network laid"):
+        with report_step(report, "network created"):
             self.network.build(self.machines)
         with report_step(report, f"{len(self.machines)} machines powered on"):
             spec_template = self.runtime.get_spec_template(self.layers.get_bundle_directory("template"))

@@ -94,7 +94,9 @@ def probe_kvm() -> KvmCheckResult:
         return KvmCheckResult(False, f"no {KVM_DEVICE}", "switch virtualisation on in the firmware, then: modprobe kvm")
     if shutil.which(QEMU_EXECUTABLE, path=commands.SYSTEM_PATH) is None:
         return KvmCheckResult(
-            False, f"{KVM_DEVICE} is there; not tried, without {QEMU_EXECUTABLE}", "apt-get install qemu-system-x86"
+            False,
+            f"{KVM_DEVICE} exists, but cannot be tested without {QEMU_EXECUTABLE}",
+            "apt-get install qemu-system-x86",
         )
     if os.access(KVM_DEVICE, os.R_OK | os.W_OK):
         has_booted, reason = try_boot_with_qemu("kvm")

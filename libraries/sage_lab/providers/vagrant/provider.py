@@ -112,7 +112,7 @@ class VagrantProvider(Provider):
             and "login" in self._saved_settings
             and "lab_port" not in self._saved_settings
         ):
-            return "an earlier release built these machines, without an SSH server of the lab's own"
+            return "an earlier release built these machines, without a management SSH server"
         return super().unsupported_reason(capability)
 
     def build(self, report: ProgressCallback) -> None:

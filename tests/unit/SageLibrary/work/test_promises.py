@@ -68,7 +68,7 @@ def test_an_error_that_is_not_rays_and_no_answer_at_all_are_not_as_documented() 
     written.add(103, "failed", request=written.ask(100, 102, again=False), error="KeyError", by_ray=False, said="'x'")
     written.ask(101, 102, again=False)
     assert [broken.message for broken in evaluate_history(asked(written, "fail as documented")).violations] == [
-        "tasks 100 failed by KeyError, which is no error of Ray's: 'x'",
+        "tasks 100 failed by KeyError, which is not a Ray error: 'x'",
         "tasks 101 had no answer after 1 s, and no error",
     ]
 
@@ -110,7 +110,7 @@ def test_a_history_is_judged_again_from_its_file(tmp_path: Path) -> None:
     history.write(tmp_path / "history.jsonl", written.whole())
     assert history.read(tmp_path / "history.jsonl") == written.as_history()
     (tmp_path / "empty.jsonl").write_text("")
-    with pytest.raises(ValueError, match=r"empty\.jsonl has no workload that began"):
+    with pytest.raises(ValueError, match=r"empty\.jsonl is not a workload history"):
         history.read(tmp_path / "empty.jsonl")
 
 
