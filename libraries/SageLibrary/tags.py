@@ -1,6 +1,6 @@
 """Tags that describe how a keyword affects the cluster.
 
-They are used by `sage-test plan`, by the linter, and to validate the tags of tests.
+`sage-test plan` and the linter read these tags. They are also used to check that each test is tagged correctly.
 """
 
 from __future__ import annotations

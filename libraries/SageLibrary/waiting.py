@@ -1,7 +1,7 @@
 """Polling helpers that wait for a condition or check that it keeps holding.
 
-Suites specify time limits for machines of normal speed. This module is the only place that multiplies them by the
-slowdown factor of a slower lab.
+Suites specify time limits for machines of normal speed. A slower lab has a slowdown factor, and only this module
+multiplies the limits by it.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ def wait_until(
 ) -> Value:
     """Poll ``observe`` until its value satisfies ``is_acceptable``, and return that value. Each change is logged.
 
-    ``timeout`` is multiplied by the lab's slowdown factor. Raises AssertionError when it expires. The error lists every
+    ``timeout`` is multiplied by the lab's slowdown factor. Raises AssertionError on timeout. The error lists every
     observed value with its time.
     """
     timeout_seconds = scale_seconds(timeout)

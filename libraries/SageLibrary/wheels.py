@@ -34,8 +34,8 @@ def start_host_namespace_thread() -> None:
 def run_in_host_network_namespace(function: Callable[[], Result]) -> Result:
     """Call ``function`` in the host's network namespace, where the package index is reachable.
 
-    ``function`` must not call `run_in_host_network_namespace` again. The packaging tools of `sage_cluster` already use
-    it for their subprocesses, so do not wrap calls to those tools.
+    Calls must not be nested. So ``function`` must not use the packaging tools of `sage_cluster`, which already start
+    their subprocesses through `run_in_host_network_namespace`.
     """
     return _host_network_executor.submit(call_on_host, function).result()
 

@@ -135,7 +135,7 @@ class StagedApplication:
         return f"file://{self._archive_path}"
 
     def expand_variables(self, text: str) -> str:
-        """Expand $SHARED_DIR and the dependency address variables, such as $REDIS_URL, in ``text``.
+        """Expand $SHARED_DIR in ``text``, and the variables that hold a dependency's address, such as $REDIS_URL.
 
         Other variables are left unchanged.
         """
@@ -164,9 +164,9 @@ class StagedApplication:
     ) -> Driver:
         """Start a shell command on the head, in a fresh copy of the application's working directory.
 
-        The directory that all nodes share, $SHARED_DIR, is emptied first. ``programs`` are extra Python files that the
-        command can run with ``python -m``. ``variables`` are environment variables for the command itself; its Ray
-        tasks and actors do not inherit them.
+        The shared directory ($SHARED_DIR) is emptied first. ``programs`` are extra Python files that the command can
+        run with ``python -m``. ``variables`` are environment variables for the command itself; its Ray tasks and actors
+        do not inherit them.
         """
         context = self._context
         context.application_logs = log_offsets = LogOffsets()

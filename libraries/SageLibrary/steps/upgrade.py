@@ -21,7 +21,7 @@ MAX_MESSAGE_LINES = 12
 class Upgrade:
     """An upgrade of a running service to a new version.
 
-    Creating this object copies the new version to the nodes. The cluster is restarted if new packages are installed.
+    Creating this object copies the new version to the nodes. If that installs new packages, the cluster is restarted.
     """
 
     def __init__(self, context: Context, new_version: Service, running_application: StagedApplication) -> None:
@@ -39,7 +39,10 @@ class Upgrade:
         return start_event
 
     def await_rollout(self, driver: Driver, timeout_seconds: float) -> Event:
-        """Wait for the rollout, and return an event for its success or failure. Raises AssertionError on timeout."""
+        """Wait for Serve's rolling update to end, and return an event that records whether it succeeded.
+
+        Raises AssertionError on timeout.
+        """
         driver.await_output(
             lambda progress: any(map(_is_upgrade_finished, parse_events(progress.output).events)), timeout_seconds
         )

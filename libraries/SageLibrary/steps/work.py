@@ -51,7 +51,7 @@ class RequestSource(Protocol):
     """A running workload or traffic generator that sends requests until it is stopped."""
 
     def stop(self) -> list[Event]:
-        """Stop sending requests, and return the events of all requests."""
+        """Stop sending requests, and return the events that were logged for them."""
 
 
 class WorkloadRunner:
@@ -69,7 +69,7 @@ class WorkloadRunner:
         self.start_request_source(lambda: self._launch_workload(workload))
 
     def start_request_source(self, start_source: Callable[[], RequestSource]) -> None:
-        """Start a workload by calling ``start_source``.
+        """Call ``start_source`` to start sending requests, and keep its return value as the running workload.
 
         Raises AssertionError if another workload is already running.
         """
@@ -167,10 +167,10 @@ class WorkloadRunner:
     def inject_row_faults(
         self, row: ScenarioRow, *extra_cells: object, run_during_fault: Callable[[], object] = lambda: None
     ) -> None:
-        """Inject and heal the faults of one row of a table-driven test, starting at the time that the row specifies.
+        """Run one row of a table-driven test: wait for the row's trigger, inject its faults, and heal them.
 
-        A copy of the row, with the actual target and start time, is saved in the workload's history so that the run
-        can be reproduced. ``extra_cells`` are extra Robot arguments for that copy, such as the workload's name.
+        To make the run reproducible, the row is saved in the workload's history with the actual target and start time.
+        ``extra_cells`` are more Robot arguments to save with the row, such as the workload's name.
         """
         with self._trigger_waiter.wait_for_trigger(row.concurrent_operation, row.trigger) as elapsed_seconds:
             target = row.target.resolved(self._context.lab.nodes)
@@ -235,9 +235,9 @@ class WorkloadRunner:
             raise classified_error from None
 
     def raise_unless_passed(self, evaluation: WorkloadEvaluation, *advice: str) -> None:
-        """Raise an error unless the workload passed its checks.
+        """Raise an error if the workload failed a check or the run was inconclusive.
 
-        The error is an InfraError if the only failures are late answers caused by CPU starvation on this machine.
+        Raises InfraError if the only failures are answers that came late because this machine was short of CPU.
         """
         try:
             evaluation.raise_unless_passed(*advice)

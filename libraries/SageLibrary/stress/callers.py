@@ -66,8 +66,8 @@ class ConcurrentRound:
     ) -> ConcurrentRound:
         """Create a round of ``caller_count`` random operations, split between threads and processes.
 
-        The threads share one PID, so each gets a different kind of operation. This lets their entries be told apart in
-        the cluster's operation journal.
+        Each thread gets a different action. The threads share one PID, so only the action distinguishes their entries
+        in the cluster's journal.
         """
         thread_actions = rng.sample(
             list(LABEL_AND_ARGS_BY_ACTION), k=min((caller_count + 1) // 2, len(LABEL_AND_ARGS_BY_ACTION))
@@ -104,8 +104,8 @@ class ConcurrentRound:
     def _describe_failure(self, result: ConcurrentCallResult, results: Sequence[ConcurrentCallResult]) -> str:
         """Return a message if an operation failed unexpectedly, or else an empty string.
 
-        One failure is expected when ``self.wait`` is 0: a "busy" error saying that another operation of this round
-        holds the cluster lock.
+        A "busy" error is expected if ``lock_wait_seconds`` is 0 and the error names another operation in ``results`` as
+        the holder of the cluster lock.
         """
         busy_messages = (
             f"busy with '{name}' by process {pid} on "

@@ -1,6 +1,6 @@
 """Run `sage-cluster` on a lab node, so that tests can disconnect or power off the machine that manages the cluster.
 
-Each such controller has its own configuration file.
+Such a node is called a controller, and has its own configuration file.
 """
 
 from __future__ import annotations

@@ -18,7 +18,7 @@ EXIT_TIMEOUT_SECONDS = 15.0
 
 
 class ClusterManagerSubprocess:
-    """A handle for the manager process. Leaving the ``with`` block ends the process."""
+    """A subprocess that runs a `ClusterManager`. Leaving the ``with`` block ends the process."""
 
     def __init__(self, config_path: Path) -> None:
         spawn_context = get_context("spawn")

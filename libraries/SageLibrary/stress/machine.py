@@ -1,4 +1,4 @@
-"""Run random operations on a cluster, and compare it with a model of its expected state after each one."""
+"""Run random operations on a cluster. After each operation, check that the cluster is in the expected state."""
 
 from __future__ import annotations
 

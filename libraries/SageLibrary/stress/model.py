@@ -65,7 +65,7 @@ class ClusterModel:
     detection_deadlines: dict[str, float] = field(default_factory=dict)
 
     def list_candidate_operations(self) -> list[Operation]:
-        """Return the operations from which a stress test picks its next one at random.
+        """Return the operations that a stress test can choose from for its next random step.
 
         Most of them affect a single worker. Operations that are invalid in the current state are included too.
         """

@@ -1,4 +1,4 @@
-"""Samples the resource use of the controller's processes and of the nodes, and detects leaks.
+"""Detects leaks by sampling the resource use of the nodes and of the local processes that manage them.
 
 Growth is measured as the slope over many samples, because two noisy points prove nothing.
 """
@@ -72,7 +72,7 @@ It must run as the cluster's user, because ``log_dir`` may start with ``~``.
 
 
 def get_growth_limits(process_names: Iterable[str]) -> dict[str, GrowthLimit]:
-    """Return the growth limit of each metric, for the nodes and for the named local processes."""
+    """Return how much each resource metric may grow. The metrics cover the nodes and the named local processes."""
     return {
         f"{metric} of the {name}": growth_limit
         for name in process_names
@@ -126,8 +126,8 @@ def _sample_node(lab: Lab, node: str, log_dir: str) -> list[float]:
 class MetricTrend:
     """The growth of one resource metric, such as memory use, during a run. Samples from the warm-up are excluded.
 
-    ``estimated_increase`` is the slope of the samples times their duration. ``allowed_increase`` is the largest
-    increase that does not count as a leak.
+    ``estimated_increase`` is the growth rate multiplied by the time that the samples span. ``allowed_increase`` is the
+    largest increase that does not count as a leak.
     """
 
     name: str
@@ -140,7 +140,7 @@ class MetricTrend:
 
     @property
     def exceeds_limit(self) -> bool:
-        """Whether the metric grew by more than ``allowed_increase``, which is the margin for noise."""
+        """Whether the metric grew by more than ``allowed_increase``, which indicates a leak."""
         return self.estimated_increase > self.allowed_increase
 
 

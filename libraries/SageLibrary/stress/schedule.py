@@ -11,9 +11,9 @@ from SageLibrary.stress.model import Action, Operation
 
 
 def _get_fault_duration_ranges(role: str) -> dict[FaultKind, tuple[float, float]]:
-    """Return the minimum and maximum duration, in seconds, of each random fault for a node with this role.
+    """Return the faults that may be injected at random on a node with ``role``, each with its range of durations.
 
-    The cluster recovers from all of these faults on its own.
+    A range is a (minimum, maximum) pair in seconds. The cluster recovers from all of these faults on its own.
     """
     settings_by_kind = {FaultKind(kind.name): kind.at_random for kind in catalogue()}
     return {kind: settings.seconds for kind, settings in settings_by_kind.items() if settings and settings.role == role}
@@ -30,7 +30,7 @@ ROBOT_CELL_SEPARATOR = "    "
 
 @dataclass(frozen=True)
 class RandomFault:
-    """A fault with its targets, its duration in seconds, and the operation to run after it is healed."""
+    """A randomly chosen fault. ``next_operation`` is the cluster operation to run after the fault is healed."""
 
     kind: FaultKind
     targets: tuple[str, ...]
@@ -62,7 +62,7 @@ def choose_random_fault(rng: random.Random, workers: Sequence[str], spare_node: 
 
 @dataclass(frozen=True)
 class ScheduledFault:
-    """A scheduled fault on one node. ``after`` is its start delay and ``lasting`` is its duration, in seconds."""
+    """A fault on one node. It starts ``after`` seconds into the schedule, and lasts for ``lasting`` seconds."""
 
     kind: str
     target: str
@@ -84,7 +84,7 @@ class Schedule:
 
     @property
     def seconds_until_healed(self) -> float:
-        """The seconds from the start of the schedule to the end of its last fault, when all faults are healed."""
+        """The number of seconds from the start of the schedule until the last fault ends."""
         return max((fault.after + fault.lasting for fault in self.faults), default=0.0)
 
     def to_robot_steps(self, promise_phrases: Sequence[str]) -> str:

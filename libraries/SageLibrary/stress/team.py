@@ -33,9 +33,8 @@ LEASE_HOLDER_OUTPUT_PATTERN = re.compile(r": (starting|stopping)")
 class SharedClusterModel:
     """The expected state of a cluster that is managed from two machines, called controllers.
 
-    ``stopped_nodes`` holds the nodes that were stopped and must stay stopped. Any command other than a stop clears it.
-    ``job_command_by_controller`` maps each controller's node name to the command of the job that the controller has
-    configured.
+    ``stopped_nodes`` holds the nodes that were stopped and must stay stopped. Every command except a stop empties this
+    set. Each controller may configure one job; ``job_command_by_controller`` holds the commands of these jobs.
     """
 
     stopped_nodes: set[str] = field(default_factory=set)
@@ -94,7 +93,7 @@ class MultiControllerRun:
     def _add_or_remove_worker(self, controller: ControllerNode, other_controller: ControllerNode) -> str:
         """Use one controller to add or remove a worker, and then run an operation on the other controller.
 
-        This tests an operation that starts with an outdated configuration file.
+        The other controller's configuration file is then outdated, and its operation must not undo the change.
         """
         self._run_operation(controller, "start")
         worker = self._rng.choice(WORKER_NODES)
@@ -110,7 +109,7 @@ class MultiControllerRun:
     def _edit_job_config(self, controller: ControllerNode, other_controller: ControllerNode) -> str:
         """Use one controller to add, change or remove a job, and then run an operation on the other controller.
 
-        This tests an operation that starts with an outdated configuration file.
+        The other controller's configuration file is then outdated, and its operation must not undo the change.
         """
         if self._model.job_command_by_controller.pop(controller.node_name, "") and self._rng.choice([True, False]):
             controller.run_config_command("unset", f"work.jobs.{controller.node_name}")
@@ -223,8 +222,8 @@ class MultiControllerRun:
     def _run_operation(self, controller: ControllerNode, command: str) -> str:
         """Run a `sage-cluster` command on a controller, wait for it, and return a summary.
 
-        If the command fails because the head has moved, run the fix that the error suggests and retry, as an operator
-        would.
+        If the command fails because the head has moved, run the `head move` command that the error suggests. Then retry
+        the original command, as an operator would.
         """
         for _ in range(len(HEAD_CANDIDATE_NODES) + 1):
             self._start_operation(controller, command)

@@ -19,7 +19,7 @@ MAX_LISTED_REQUESTS = 8
 
 @dataclass(frozen=True)
 class Stall:
-    """A wait of more than ``limit_seconds`` seconds for an answer.
+    """A period in which a workload waited longer than ``limit_seconds`` for an answer.
 
     The wait began at ``start_time`` on the monotonic clock.
     """
@@ -58,7 +58,7 @@ def find_early_exits(history: History) -> Iterator[Violation]:
 def find_wrong_answers(history: History) -> Iterator[Violation]:
     """Check that every answer matches its expected value.
 
-    During an upgrade, the expected value of either version is accepted.
+    While a service is being upgraded, an answer may match either the old or the new version.
     """
     for request in history.requests:
         expected_actual_pairs, upgrade_note = [(request.expected_answer, request.answer)], ""
@@ -77,7 +77,7 @@ def find_wrong_answers(history: History) -> Iterator[Violation]:
 
 
 def find_failed_custom_checks(history: History) -> Iterator[Violation]:
-    """Return a violation for each additional check that failed, such as a user-supplied shell command."""
+    """Return a violation for each "check failed" event, such as a failed upgrade or a user's failed check command."""
     return map(Violation, history.failed_check_messages)
 
 
@@ -98,7 +98,7 @@ def is_answered_by_counter_actor(request: Request) -> bool:
 
 
 def find_lost_increments(history: History) -> Iterator[Violation]:
-    """Check that a counter actor never repeated a count, unless the actor was restarted in between.
+    """Check that no process of a counter actor returned the same count twice.
 
     A repeated count means that an increment was lost.
     """
@@ -163,7 +163,7 @@ def find_cpu_overcommits(history: History) -> Iterator[Violation]:
 
 
 def find_missing_replicas(history: History) -> Iterator[Violation]:
-    """Check that a service got all of its replicas back."""
+    """Check that all replicas of a Serve application were running again after the faults."""
     if history.replicas_restored_at == math.inf:
         yield Violation(f"the replicas did not return in time: {history.driver_output}", is_timing_only=True)
 

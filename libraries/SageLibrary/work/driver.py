@@ -25,8 +25,8 @@ STDERR_POLL_SECONDS = 5.0
 class ProgramResult:
     """The exit status and output of a program that has finished.
 
-    ``status`` is None if the program timed out. ``seconds`` is its run time. ``results`` maps each glob pattern to the
-    contents of the matching files, keyed by path.
+    ``status`` is None if the program timed out. ``seconds`` is its run time. ``results`` holds the files fetched from
+    the node, as ``{glob pattern: {path: content}}``.
     """
 
     status: int | None
@@ -66,9 +66,9 @@ class Driver:
     ) -> None:
         """Copy ``files`` to the node, and start ``python`` there with the arguments ``argv``.
 
-        The first argument must name one of the files. ``wheels`` are unpacked into the subdirectory ``packages``. The
-        call returns once ``workload_count`` workloads have started. If the program exits before then, ApplicationError
-        is raised with its output.
+        ``argv[0]`` is the script to run, and must be one of ``files``. ``wheels`` are unpacked into the subdirectory
+        ``packages``. The call returns once ``workload_count`` workloads have started. If the program exits before then,
+        ApplicationError is raised with its output.
         """
         self._lab = lab
         self._node = node
@@ -103,7 +103,7 @@ class Driver:
         return self._lab.run(self._node, ["cat", f"{self._directory}/{name}"], user="sage").stdout
 
     def write_file(self, name: str, text: str) -> None:
-        """Create a file in the program's directory atomically. Raises InfraError."""
+        """Create a file in the program's directory atomically. Raises InfraError if the write fails."""
         argv = ["sh", "-c", 'cat >"$0.new" && mv "$0.new" "$0"', f"{self._directory}/{name}"]
         if (process := self._lab.run(self._node, argv, user="sage", stdin=text)).returncode:
             raise InfraError(f"{name} cannot be written on {self._node}: {process.stderr.strip()}")

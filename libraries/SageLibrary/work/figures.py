@@ -97,9 +97,9 @@ def _find_longest_stall(
 ) -> tuple[float, float]:
     """Return the start time and the duration of a workload's longest wait for an answer, ignoring the warm-up.
 
-    A wait begins when a request is sent, and normally ends with that request's answer. If the request got no answer,
-    the wait ends with the next answer from the same recipient (``request.key``), such as an actor. That rule applies to
-    every request if ``is_service`` is true, which means that the workload sends HTTP requests.
+    A wait begins when a request is sent, and normally ends with that request's answer. For an unanswered request, it
+    ends with the next answer from the same recipient, such as an actor. For an HTTP workload (``is_service``), every
+    wait ends with the recipient's next answer to any request.
     """
     answer_times_by_key: dict[str, list[float]] = defaultdict(list)
     for request in sorted(requests, key=lambda request: request.ended_at):
@@ -120,7 +120,7 @@ def _find_longest_stall(
 def _compute_recovery_seconds(
     answers_per_second: Sequence[int], fault_bucket: int, baseline_rate: float | None, fault_offset_seconds: float
 ) -> float | None:
-    """Return how many seconds after the fault the throughput recovered without dropping again.
+    """Return the number of seconds from the start of the fault until the throughput was back to normal for good.
 
     Return None if it never recovered, or if the throughput before the fault is unknown.
     """

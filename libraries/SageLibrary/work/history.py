@@ -48,7 +48,7 @@ class Request:
     """One request that a workload sent to the cluster. Times are in seconds on the monotonic clock.
 
     ``recipient`` identifies what the request was sent to, such as an actor. ``expected_answer`` is the correct answer,
-    if known. ``is_retryable`` is true if Ray may retry the request, in which case the request must not be lost.
+    if known. ``is_retryable`` is true if Ray may retry the request. A retryable request must not be lost.
     ``error_type`` is the name of the exception type, and ``is_ray_error`` is true if Ray itself raised the exception.
     """
 
@@ -137,7 +137,7 @@ class History:
 
     @property
     def reference_time(self) -> float:
-        """The moment that messages show as time zero.
+        """The time from which the timestamps in messages are counted.
 
         This is the start of the test. If that is unknown, it is the start of the first workload.
         """
@@ -154,7 +154,7 @@ def fault_to_event(fault: Fault) -> Event:
 
 
 def make_promises_event(timestamp: float, promises: Iterable[object]) -> Event:
-    """Create a history event that lists the requirements, such as ``lose nothing``, that the workload must meet."""
+    """Create a history event that lists the workload's requirements, such as ``lose nothing``."""
     return Event(timestamp, "should", "", {"promises": [str(promise) for promise in promises]})
 
 
@@ -242,7 +242,7 @@ def _build_request(
 ) -> Request:
     """Build a request from the events that logged its start and its end.
 
-    If the request ended before its start was logged, pass its end event as both ``start_event`` and ``end_event``.
+    If no start was logged for the request, pass its end event as both ``start_event`` and ``end_event``.
     """
     start_details, end_details = start_event.details, end_event.details if end_event else {}
     return Request(

@@ -135,7 +135,7 @@ class Promise:
         return list(CHECK_BY_PROMISE_PHRASE[self.phrase](history))
 
     def get_unverifiable_reason(self, history: History) -> str:
-        """Return the reason why this requirement cannot be checked against a history, or an empty string if it can."""
+        """Explain why ``history`` lacks the data to check this requirement. Return "" if it can be checked."""
         requests = history.requests
         if self.phrase in writes.WRITE_PROMISE_PHRASES and (reason := writes.get_unverifiable_reason(history)):
             return f"'{self}' {reason}"

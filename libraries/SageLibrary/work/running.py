@@ -40,8 +40,9 @@ class RunningWorkloads:
     ) -> None:
         """Start the workloads, and return once all of them are sending requests.
 
-        ``python`` is an interpreter on the head that has Ray installed. ``gcs_address`` is the GCS address. Ray
-        distributes ``wheels`` to all nodes. If the driver exits early, AssertionError is raised with its output.
+        The workloads run in one Ray driver on the head, which connects to ``gcs_address``. ``python`` is the driver's
+        interpreter, and must have Ray installed. Ray distributes ``wheels`` to all nodes. If the driver exits early,
+        AssertionError is raised with its output.
         """
         self._lab = lab
         self._run_id = secrets.token_hex(4)
@@ -82,8 +83,8 @@ class RunningWorkloads:
 def parse_node_events(lab: Lab, node: str, text: str) -> list[Event]:
     """Parse a node's events, and convert their timestamps to this machine's monotonic clock.
 
-    A node that shares this machine's kernel, such as a container, already uses that clock. A reboot resets a node's
-    monotonic clock, so events from before the last reboot are converted from their wall-clock time instead.
+    Containers share this machine's clock and need no conversion. For events from before the node's last reboot, the
+    wall-clock time is used, because a reboot resets the monotonic clock.
     """
     query_time = time.monotonic()
     uptime, _, boot_id = lab.run(node, ["cat", "/proc/uptime", str(BOOT_ID_PATH)]).stdout.split()

@@ -17,7 +17,7 @@ IDEMPOTENCY_ADVICE = (
 
 
 def find_lost_writes(history: History) -> Iterator[Violation]:
-    """Check that every acknowledged write can be read back. A failed or timed-out write may or may not be stored."""
+    """Check that every acknowledged write can be read back. Failed and timed-out writes are not checked."""
     acknowledged_writes = [write for write in history.writes if write.is_acknowledged]
     if missing_writes := [write for write in acknowledged_writes if write.copy_count == 0]:
         heading = f"lost {len(missing_writes)} of {len(acknowledged_writes)} acknowledged writes"

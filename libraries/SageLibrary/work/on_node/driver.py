@@ -53,7 +53,7 @@ class Request:
         self._log_event("asked", expects=expects, key=key, again=again)
 
     async def perform(self) -> None:
-        """Send the request, await the answer, and log the outcome. A cancelled request's outcome is unknown."""
+        """Send the request, await the answer, and log the outcome. A cancelled request is logged as unanswered."""
         self._workload.pending_start_times[self.id] = self._sent_at
         try:
             answer = await self._workload.program.answer(self)
@@ -93,7 +93,7 @@ class RunningWorkload:
     async def send_requests(self) -> None:
         """Send requests at a steady rate until asked to stop.
 
-        After the stop request, keep sending until the latency is back to normal or a timeout expires.
+        Once asked to stop, keep sending until the latency is back to normal or a timeout expires.
         """
         await self._call_hook("begin")
         print_event("begun", work=self.name)

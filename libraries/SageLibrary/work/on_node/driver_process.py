@@ -50,7 +50,7 @@ MAX_RESULT_BYTES = 50_000_000
 
 
 def start_program(directory: Path, request: dict[str, Any]) -> dict[str, Any]:
-    """Start the program, and wait until all of its workloads are sending requests or it exits."""
+    """Start the program, and wait until all of its workloads are sending requests. Return early if it exits."""
     directory.mkdir(mode=0o700)
     for name, text in request["files"].items():
         (directory / name).write_text(text, encoding="utf-8")
@@ -124,7 +124,7 @@ def _is_program_running(directory: Path) -> bool:
 def _read_matching_files(directory: Path, pattern: str) -> dict[str, str]:
     """Return the base64-encoded contents of the files that match a glob pattern, keyed by path.
 
-    Once the total size exceeds MAX_RESULT_BYTES, each further file is represented by its checksum.
+    Once the total size exceeds MAX_RESULT_BYTES, a checksum is returned instead of each file's contents.
     """
     files, bytes_left = {}, MAX_RESULT_BYTES
     for name in sorted(glob.glob(str(Path(glob.escape(str(directory)), pattern)), recursive=True)):  # noqa: PTH207 - it may be absolute

@@ -26,7 +26,7 @@ HEARTBEAT_SECONDS = 0.1
 def write(run: str, event: str, **details: object) -> None:
     """Append an event to this node's execution log for the given run.
 
-    Raises OSError if the log can be written neither on disk nor in shared memory.
+    If writing to disk fails, the event goes to /dev/shm. Raises OSError if that fails too.
     """
     # The monotonic clock restarts at each boot, so the wall-clock time is recorded too.
     clock_fields = {
@@ -52,7 +52,7 @@ def write(run: str, event: str, **details: object) -> None:
 
 @contextlib.contextmanager
 def log_execution(run: str, request: str, cpus: float = 0.0) -> Iterator[None]:
-    """Log the start and end of a request's execution on this node, with the CPUs that it reserves."""
+    """Log when a request starts and stops running on this node. ``cpus`` is the number of CPUs that it reserves."""
     execution_id = uuid.uuid4().hex
     write(run, "execution began", request=request, execution=execution_id, cpus=cpus)
     yield
