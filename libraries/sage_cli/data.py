@@ -81,9 +81,9 @@ def find_data_path(directory: str, name: str | Path, suffix: str = "") -> Path:
 
 
 def get_cache_directory() -> Path:
-    """Return the directory for large files that can be rebuilt.
+    """Return the cache directory, which holds large files that can be rebuilt.
 
-    In a source checkout, this is ``results``. An installed package uses the user's cache directory.
+    A source checkout uses its ``results`` directory. An installed package uses the user's cache directory.
     """
     if root := find_checkout_root():
         return root / "results"

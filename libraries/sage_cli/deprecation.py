@@ -17,14 +17,17 @@ ArgumentConverter = Callable[[list[Any], dict[str, Any]], None]
 
 
 def warn_deprecated(deprecated_name: str, replacement: str, *, stack_depth: int = 1) -> None:
-    """Issue a DeprecationWarning. It points to the line that is ``stack_depth`` frames above the caller."""
+    """Issue a DeprecationWarning that recommends ``replacement`` instead of ``deprecated_name``.
+
+    ``stack_depth`` selects the source line that the warning shows: 0 is the caller, and 1 is the caller's caller.
+    """
     warnings.warn(f"{deprecated_name} is deprecated: use {replacement}", DeprecationWarning, stacklevel=2 + stack_depth)
 
 
 def accept_deprecated_positional(*names: str) -> Callable[[Callable[Parameters, Result]], Callable[Parameters, Result]]:
-    """Return a decorator that lets callers still pass the named keyword-only arguments by position.
+    """Return a decorator that lets old callers pass keyword-only arguments by position, with a warning.
 
-    These arguments follow the function's regular positional arguments. Passing them this way issues a warning.
+    ``names`` lists these arguments in order. They come after the function's regular positional arguments.
     """
 
     def decorate(function: Callable[Parameters, Result]) -> Callable[Parameters, Result]:
@@ -70,8 +73,8 @@ def accept_deprecated_arguments(
     ``convert_arguments(args, kwargs)`` is called before the constructor, and must replace the deprecated arguments in
     place.
 
-    ``optional_parameter`` names a required parameter that old callers omit, because they pass a deprecated argument
-    instead. The constructor's reported signature shows that parameter as optional.
+    Old callers may pass a deprecated argument instead of a required one. Name the required one in
+    ``optional_parameter``, so that `inspect.signature` shows it as optional.
     """
 
     def decorate(cls: ClassT) -> ClassT:

@@ -24,8 +24,7 @@ def quiet_option() -> Callable[[CommandFunction], CommandFunction]:
 def log_options(package: str, more: str) -> Callable[[CommandFunction], CommandFunction]:
     """Return a decorator that adds the `--verbose` and `--debug` options to a command.
 
-    Both options enable the logger named by ``package``. `--debug` also enables the logger named by
-    ``more``.
+    ``package`` names the logger that both options enable. ``more`` names a second logger that only `--debug` enables.
     """
 
     def enable_verbose_output(_: click.Context, __: click.Parameter, is_set: bool) -> None:

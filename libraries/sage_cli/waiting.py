@@ -46,6 +46,6 @@ def poll(
 def wait_while(observe: Callable[[], Value], deadline: Deadline, *, interval_seconds: float = 0.02) -> Value:
     """Call ``observe`` repeatedly until it returns a false value or the deadline passes.
 
-    Return the last value. If that value is true, the wait timed out.
+    Return the last result of ``observe``. A truthy result means that the wait timed out.
     """
     return poll(observe, deadline, operator.not_, interval_seconds=interval_seconds)

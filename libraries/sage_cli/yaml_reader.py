@@ -36,7 +36,7 @@ class YamlError(ExplainedError, ValueError):
 
 @dataclass(frozen=True)
 class YamlReader:
-    """A YAML reader for one kind of file.
+    """A safe YAML reader with configurable limits and error reporting.
 
     ``error_class`` is the exception class to raise for invalid content. ``location_format`` is the format string for
     the file name and line number in that exception.
@@ -74,7 +74,10 @@ class YamlReader:
             raise self._make_error_with_location(source_name, error) from error
 
     def compose_root_node(self, text: str) -> Node | None:
-        """Return the root node of YAML text without resolving merge keys. Validate the text with `parse` first."""
+        """Return the YAML node tree as written, with merge keys (``<<``) unexpanded.
+
+        Call `parse` first to validate the text.
+        """
         root: Node | None = _SizeLimitedLoader(self, text).get_single_node()
         return None if isinstance(root, ScalarNode) and root.value == "" and root.style is None else root
 
@@ -147,7 +150,8 @@ class _SizeLimitedLoader(yaml.SafeLoader):
     def fetch_flow_collection_start(self, TokenClass: Any) -> None:  # noqa: ANN401, N803 - PyYAML's signature
         """Check the nesting depth at each opening bracket.
 
-        The scanner needs its own check, because its lookahead takes quadratic time on deeply nested input.
+        Checking only in `compose_node` would be too late: PyYAML scans ahead, which takes quadratic time on deeply
+        nested input.
         """
         self._check_limit(self.flow_level, self._reader.max_depth, "levels")
         super().fetch_flow_collection_start(TokenClass)

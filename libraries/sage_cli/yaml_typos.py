@@ -39,16 +39,16 @@ class Typo:
 
 
 def needs_quotes(text: str) -> bool:
-    """Return whether a value needs quotes to keep `find_typo` from reporting one of its characters as a typo."""
+    """Return whether ``text`` contains a character that `find_typo` may report unless the text is quoted."""
     return bool(_SUSPECT_CHARACTER_PATTERN.search(text))
 
 
 def find_typo(text: str, make_loader: Callable[[str], yaml.SafeLoader]) -> Typo | None:
     """Return the first typo in YAML text, or None.
 
-    First look for Unicode characters that resemble ASCII, except in quotes and comments. Then look for a value that a
-    comma cuts short. Syntax errors are left to the parser. ``make_loader`` creates the scanner, so that the caller's
-    size limits apply.
+    First look for Unicode characters that resemble ASCII, except in quotes and comments. Then look for an unquoted
+    comma in a value, as in ``{CARDS: 0,1}``. Syntax errors are left to the parser. ``make_loader`` creates the YAML
+    loader that tokenises the text and enforces the caller's size limits.
     """
     if not needs_quotes(text) and not ("{" in text and "," in text):
         return None
