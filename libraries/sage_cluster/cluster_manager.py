@@ -1,4 +1,4 @@
-"""Operations on the whole cluster, which handle the head and all workers in the right order."""
+"""Starts, stops and scales the whole cluster, handling the head and the workers in the right order."""
 
 from __future__ import annotations
 
@@ -165,8 +165,8 @@ class ClusterManager:
 
         Running nodes keep their current settings. To apply new settings to running workers, use a rolling restart.
 
-        If another operator has changed a setting and the local file still has the old value, the change stays in
-        effect. Pass ``from_file`` to use the file's value instead.
+        Settings that another operator has changed take precedence over outdated values in the local file. With
+        ``from_file``, the local file takes precedence.
         """
         validate_operation_options(wait=wait, dry_run=dry_run, from_file=from_file)
         pack_declared_workloads(self._shared_config)
@@ -347,7 +347,7 @@ class ClusterManager:
         Nothing is started if ``result`` shows that the operation failed on all nodes. Returns ``result``, with an error
         added if the supervisor failed to start.
 
-        The head and worker managers do not start the supervisor, so wrap their calls in this method:
+        The head and worker managers do not start the supervisor, so pass their results to this method:
         ``cluster.supervised(cluster.head.start())``.
         """
         if not _any_node_succeeded(result):
@@ -384,7 +384,7 @@ class ClusterManager:
         self._context.close()
 
     def _dry_run(self, operation: str, make_plan: OperationBody) -> OperationResult:
-        """Call ``make_plan`` and return its result as a dry run. No lock is taken and the journal is not written."""
+        """Return the steps that ``make_plan`` plans, without taking the cluster lock or writing to the journal."""
         self._coordinator.fetch_shared_config()
         return run_and_collect_results(operation, make_plan, dry_run=True)
 
@@ -417,7 +417,10 @@ class ClusterManager:
         return replace(result, nodes=tuple(install_failure_by_node.get(node.name, node) for node in result.nodes))
 
     def _make_environment_rollout(self, *, is_restart: bool = False, check: bool = True) -> EnvironmentRollout | None:
-        """Create an `EnvironmentRollout` that installs Python and Ray. Return None if the nodes provide their own."""
+        """Create an `EnvironmentRollout`, which installs Python and Ray on the nodes.
+
+        Return None if the cluster uses the nodes' existing Python and Ray.
+        """
         if not self._shared_config.load().uses_managed_environment:
             return None
         from sage_cluster.environment_rollout import EnvironmentRollout  # noqa: PLC0415 - loads deployment code
@@ -579,8 +582,8 @@ class ClusterManager:
     def _stop(self, force: bool) -> list[OperationResult]:
         """Stop the supervisor and all nodes.
 
-        A failure to stop the supervisor is reported, but does not abort the operation. The supervisor never restarts
-        nodes that an operator has stopped.
+        If the supervisor cannot be stopped, the error is reported and the nodes are still stopped. This is safe because
+        the supervisor never restarts nodes that an operator has stopped.
         """
         supervisor_result = self._stop_supervisor_unless_service()
         self._context.membership.mark_all_unwanted()

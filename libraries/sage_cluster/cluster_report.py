@@ -87,10 +87,11 @@ class ClusterReport:
         return lease is not None and lease["is_live"] and lease["holder"]["controller"] != self._controller_id
 
     def _get_desired_node_names(self) -> set[str]:
-        """Return the names of the nodes that should be running, according to the shared state or to this machine.
+        """Return the names of the nodes that should be running.
 
-        An older sage-cluster starts nodes without updating the cluster's shared state. So a running node that was
-        started from this machine is included even if the shared state marks it as stopped.
+        The names come from the cluster's shared state and from this machine's list of started nodes. A running node on
+        that list counts even if the shared state marks it as stopped, because older versions of sage-cluster start
+        nodes without updating the shared state.
         """
         running_names = {node.name for node, probe in self._successful_probes if probe["raylet"]}
         locally_desired_nodes = {
@@ -110,7 +111,7 @@ class ClusterReport:
         )
 
     def _get_supervised_node_states(self) -> dict[str, SupervisorView]:
-        """Return each node's state as seen by the active supervisor. The result is empty if that data is stale."""
+        """Return each node's state as the supervisor reports it, or {} if there is no up-to-date report."""
         if self._supervisor_lease is None or not self._is_held_by_other_controller(self._supervisor_lease):
             return (
                 {}

@@ -288,8 +288,8 @@ def make_unknown_key_error(key: str, extra_advice: str = "") -> ConfigError:
 def _get_previous_value(manager: ConfigManager, key: str) -> object:
     """Return the current value of a key that is about to be edited.
 
-    If the configuration is invalid, return a placeholder. Raising an error would prevent the user from fixing the file
-    with this edit.
+    If the configuration is invalid, return a placeholder. No error is raised, because the user may be making this edit
+    to fix the file.
     """
     try:
         return manager.get(key)

@@ -75,7 +75,7 @@ def print_result(result: OperationResult, print_nodes: Callable[[OperationResult
 def print_plan(result: OperationResult) -> None:
     """Print the result of a dry run.
 
-    A table shows the steps planned for each node, or that the node failed. The commands that would run follow.
+    A table shows each node's planned steps, or FAILED. The planned commands are printed below the table.
     """
     rows = [
         (

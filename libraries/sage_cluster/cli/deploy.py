@@ -61,9 +61,9 @@ def print_deployment(result: OperationResult) -> None:
 
 
 def print_releases(result: OperationResult) -> None:
-    """Print a table with each node's outcome, release, transfer counts and duration.
+    """Print a table with each node's outcome, release, files and bytes sent, and duration.
 
-    Skipped files are those that the node already had.
+    The SKIPPED column counts the files that the node already had.
     """
     from sage_cluster.cli.console import format_outcome
 

@@ -36,8 +36,8 @@ RESTORE_PATH_SCRIPT = """exec sh -c 'PATH=$sage_ray_path:$PATH; unset sage_ray_p
 def get_user_and_known_hosts(target: Target, settings: SshConfig) -> tuple[str, str]:
     """Return the configured SSH user name and the path of the known hosts file.
 
-    A value that is not configured is returned as "". ssh then takes it from ~/.ssh/config, as sage-cluster does for its
-    own connections.
+    Each is "" if it is not configured, so that ssh falls back on ~/.ssh/config. The connections that sage-cluster opens
+    itself have the same fallback.
     """
     explicit_fields = settings.model_fields_set
     user = target.user or (settings.user if "user" in explicit_fields else "")

@@ -93,7 +93,7 @@ class _LogReader:
     def follow_log(self, manager: ClusterManager, line_count: int) -> None:
         """Print the end of the log, then keep printing new lines.
 
-        If the node fails, the error is printed and the other nodes' logs continue.
+        If reading fails, the error is printed instead of raised, so that the other nodes' logs can still be followed.
         """
         try:
             if self._node.role == "head":

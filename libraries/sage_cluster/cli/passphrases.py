@@ -22,7 +22,7 @@ MAX_PASSPHRASE_ATTEMPTS = 3
 def ask_for_passphrases(call: CliInvocation) -> None:
     """Prompt for the passphrase of each SSH key that needs one. Do nothing if stdin is not a terminal.
 
-    Other problems with a key are ignored here, because the SSH login reports them later.
+    Key errors other than a missing passphrase are ignored here. The SSH login reports them later.
     """
     if not sys.stdin.isatty():
         return

@@ -1,4 +1,4 @@
-"""Computes and prints each node's effective settings and their sources."""
+"""Computes and prints each node's effective settings and where each one was set."""
 
 from __future__ import annotations
 

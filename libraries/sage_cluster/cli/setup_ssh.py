@@ -60,8 +60,8 @@ def setup_ssh(call: CliInvocation) -> None:
 def _choose_private_key(call: CliInvocation) -> Path:
     """Return the path of the private SSH key to use.
 
-    The configured key is preferred, then the first of ssh's default keys that exists. If there is neither, return the
-    path at which to create a new key.
+    Use the configured key if there is one. Otherwise, use the first default key file of ssh that exists. If none
+    exists, return the path for a new key.
     """
     from sage_cluster.ssh.client_config import DEFAULT_KEY_FILES
 

@@ -1,8 +1,8 @@
-"""Converts between a configuration and the cluster definition.
+"""Extracts a cluster's shared settings from a configuration, and applies them to a configuration.
 
-Several people can manage one cluster, each with their own configuration file. The cluster definition holds the settings
-that they share. It is a flat mapping with one key per worker, variable, job and application, so that changes to
-different items do not conflict.
+Several people can manage one cluster, each with their own configuration file. The settings that they share are called
+the cluster definition. The definition is a flat mapping with one key per worker, variable, job and application, so that
+changes to different items do not conflict.
 
 SSH credentials, timeouts, and local paths and commands are not shared.
 """
@@ -98,14 +98,14 @@ def apply_overrides(
     *,
     mark_cluster_logins: bool,
 ) -> dict[str, Any]:
-    """Apply settings that were read from the cluster to the local configuration, and return the result as a dict.
+    """Return ``config`` as a dict, overridden with settings that were read from the cluster.
 
     ``changes`` holds the cluster's settings; a value of None removes a setting. Local-only settings in ``changes``,
     such as SSH keys, are ignored, because remote nodes must not control them. ``file_settings`` must be the result of
     `extract_shared_settings` for ``config``.
 
-    If ``mark_cluster_logins`` is true, each worker whose SSH host, port and user match no worker in ``config`` gets the
-    flag ``is_learned``. The flag shows that its login came from the cluster.
+    With ``mark_cluster_logins``, a worker is flagged ``is_learned`` if its SSH login (host, port and user) came from
+    the cluster and is not in ``config``.
     """
     data, worker_entries = _dump_explicit_settings(config), _dump_workers_by_name(config)
     configured_logins = {_get_ssh_login(worker_entry) for worker_entry in worker_entries.values()}

@@ -1,7 +1,7 @@
 """Edits values in YAML text while preserving comments, key order, quotes and spacing.
 
 PyYAML's node graph supplies the positions to edit. Some values, such as those reached through an alias, cannot be
-edited in place. To detect this, the caller must parse the new text and compare it with the intended data.
+edited in place. To detect a failed edit, the caller must parse the new text and compare it with the intended data.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ def are_strictly_equal(first_value: object, second_value: object) -> bool:
 
 
 def to_plain_data(value: Any, path: Path) -> Any:  # noqa: ANN401 - any value that YAML can hold
-    """Convert a value to plain dicts, lists and scalars, as if read from a file. Raises ConfigError."""
+    """Convert a value to plain dicts, lists and scalars. Raises ConfigError for an unsupported type."""
     if isinstance(value, Mapping):
         return {key: to_plain_data(item, path) for key, item in value.items()}
     if isinstance(value, list | tuple):
@@ -92,9 +92,8 @@ class _YamlEditor:
     ) -> None:
         """Record the text edits that change a YAML node's value from ``old_data`` to ``new_data``.
 
-        If the node is the value in ``key: value``, ``offset_after_colon`` is the offset after the colon; otherwise it
-        is None. ``is_in_flow_collection`` is true inside ``[...]`` or ``{...}``, where strings that contain commas need
-        quotes.
+        ``offset_after_colon`` is the text position after the colon in ``key: value``, or None if the node has no key.
+        ``is_in_flow_collection`` is true inside ``[...]`` or ``{...}``, where strings that contain commas need quotes.
         """
         if are_strictly_equal(old_data, new_data):
             return
@@ -277,7 +276,7 @@ class _YamlEditor:
 
 
 class _QuotingDumper(yaml.SafeDumper):
-    """A YAML dumper that quotes a string if the configuration reader might otherwise reject it as a typo."""
+    """A YAML dumper that quotes strings with characters such as a no-break space, so they are not reported as typos."""
 
     def represent_scalar(self, tag: str, value: Any, style: str | None = None) -> ScalarNode:  # noqa: ANN401 - PyYAML's
         return super().represent_scalar(tag, value, style or ('"' if needs_quotes(value) else None))
@@ -286,8 +285,8 @@ class _QuotingDumper(yaml.SafeDumper):
 def _key_node_to_dict_key(key: Node, data: dict[Any, Any]) -> object:
     """Convert a YAML key node to the matching dict key in ``data``.
 
-    A key written as ``1`` is normally the integer 1, but as a label name it is read as the string "1". So return the
-    key's text if ``data`` contains it, and otherwise the value that YAML parses from it.
+    Return the key's text if ``data`` has that key, and otherwise its parsed value. For example, the key ``1`` is
+    normally an integer, but the name of a label is always a string.
     """
     return key.value if key.value in data else yaml.SafeLoader("").construct_object(key)
 

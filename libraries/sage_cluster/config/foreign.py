@@ -77,7 +77,7 @@ def convert_foreign_file(
     """Convert another tool's parsed cluster file, and return the text of a sage-cluster configuration.
 
     The text begins with comments that list everything that was not imported. ``pool`` selects a SkyPilot pool or an
-    Ansible group. ``cluster_settings`` holds extra keys for the `cluster_settings` section.
+    Ansible group. ``cluster_settings`` holds extra keys for the `cluster` section.
 
     Raises ConfigError if the file lists no machines.
     """

@@ -44,7 +44,7 @@ def read_ssh_defaults(inventory_path: Path, draft: DraftConfig) -> dict[str, str
 
 
 def _find_ansible_cfg(inventory_path: Path) -> Path | None:
-    """Find ansible.cfg in Ansible's search order, or near the inventory.
+    """Find ansible.cfg in Ansible's usual locations, or in the inventory's directory and the two above it.
 
     Like Ansible, this skips world-writable directories.
     """

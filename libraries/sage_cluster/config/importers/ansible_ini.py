@@ -53,7 +53,7 @@ def parse_ini(file_name: str, text: str) -> dict[str, Any]:
 
 
 def _try_parse_entry(line: str, section_kind: str, entries: dict[str, Any]) -> bool:
-    """Parse a host, child group or variable line into ``entries``. Return False if the line is malformed."""
+    """Add the host, child group or variable on ``line`` to ``entries``. Return False if the line is malformed."""
     if section_kind == "vars":
         key, equals_sign, value = (text.strip() for text in line.partition("="))
         quoted_match = re.fullmatch(r"""(["'])(.*)\1\s*(#.*)?""", value)

@@ -76,7 +76,7 @@ class DraftConfig:
         self.omissions.append(f"{redact_secrets(item)}: {reason}")
 
     def record_omitted_keys(self, data: Mapping[Any, Any], imported_keys: Collection[str], prefix: str = "") -> None:
-        """Record an omission for each key of ``data`` that is missing from ``imported_keys``.
+        """Record the keys of ``data`` as not imported, except for those in ``imported_keys``.
 
         Keys with empty values are skipped.
         """
@@ -90,7 +90,7 @@ class DraftConfig:
         """Render the configuration as YAML text.
 
         The text begins with comments that give the importer's notes and the items that were not imported.
-        ``cluster_settings`` holds extra keys for the `cluster_settings` section.
+        ``cluster_settings`` holds extra keys for the `cluster` section.
         """
         omission_lines = ["Left out:", *dict.fromkeys(self.omissions)] if self.omissions else []
         lines = [f"Imported from {source_file_name} by 'sage-cluster config import'.", *self.notes, *omission_lines]
