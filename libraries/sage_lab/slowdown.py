@@ -42,8 +42,8 @@ def measure_slowdown(
 ) -> float:
     """Benchmark the head node, and return the factor by which to multiply the lab's timeouts.
 
-    ``run_python(source, timeout)`` must run a Python program on the head. The measured factor is multiplied by
-    ``cpu_contention``, which accounts for nodes that share CPUs, and is saved in ``lab_directory``.
+    ``run_python(source, timeout)`` must run a Python program on the head. ``cpu_contention`` is an extra multiplier for
+    labs whose nodes share CPUs. The result is also saved in ``lab_directory``.
 
     Raises NodeNotReadyError if the head cannot import Ray.
     """

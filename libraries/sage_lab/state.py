@@ -165,7 +165,7 @@ def get_lab_directory(name: str | None) -> Path:
 
 @contextlib.contextmanager
 def lock_lab(directory: Path) -> Iterator[None]:
-    """Hold the exclusive lock for building or removing the lab. Raises LabBusyError."""
+    """Hold the exclusive lock for building or removing the lab. Raises LabBusyError if the lock is taken."""
     try:
         with lock.hold_file_lock(directory.with_suffix(".lock")):
             yield
@@ -188,7 +188,11 @@ def remove_lab_resources(directory: Path) -> list[str]:
 
 @register_undo_handler("directory", is_owned_by_lab=lambda lab, target: target == str(lab))
 def remove_lab_directory(target: str) -> bool:
-    """Remove the lab's directory, deleting the ledger last. Raises SweepError if anything is still mounted in it."""
+    """Remove a lab's directory, and return whether it existed.
+
+    The ledger, which lists the lab's resources, is deleted last. Raises SweepError if anything is still mounted in the
+    directory.
+    """
     directory = Path(target)
     if not directory.exists():
         return False

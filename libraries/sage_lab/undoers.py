@@ -1,4 +1,4 @@
-"""Import all modules that define cleanup functions, so that the functions are registered for `Ledger.undo`."""
+"""Imports every module that registers a cleanup function. `Ledger.undo` calls these functions to remove a lab."""
 
 from sage_lab.faults import lease, undo
 from sage_lab.machine import cgroups, mounts

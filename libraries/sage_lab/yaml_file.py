@@ -29,9 +29,9 @@ def read_yaml(path: Path) -> tuple[yaml.MappingNode, dict[Any, Any]]:
 
 
 class VerbatimScalarConstructor(SafeConstructor):
-    """A YAML constructor that keeps a scalar as a string if converting it would change its spelling.
+    """A YAML constructor that preserves the spelling of values such as ``010``, ``1:30``, ``2.50`` and ``no``.
 
-    Examples are ``010``, ``1:30``, ``2.50`` and ``no``.
+    Such values stay strings. Standard YAML would turn these examples into 8, 90, 2.5 and False.
     """
 
     def construct_object(self, node: yaml.Node, deep: bool = False) -> Any:  # noqa: ANN401 - any value of YAML

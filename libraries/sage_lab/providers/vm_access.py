@@ -64,7 +64,7 @@ class VmConnectionPool:
     def add_known_hosts(self, nodes: Sequence[LabNode], host_keys: Sequence[str]) -> None:
         """Add the nodes' SSH host keys to the lab's known_hosts file.
 
-        Each key belongs to the SSH server through which the lab manages that node.
+        ``host_keys`` holds the public key of each node's management SSH server, in the same order as ``nodes``.
         """
         with (self._lab_directory / "known_hosts").open("a", encoding="utf-8") as known_hosts:
             for node, key in zip(nodes, host_keys, strict=True):

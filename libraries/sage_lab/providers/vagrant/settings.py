@@ -37,8 +37,8 @@ def make_cluster_mac_address(node: LabNode) -> str:
 def load_requested_topology(project: VagrantProject) -> Topology:
     """Return the topology that ``vagrant up`` should create.
 
-    If $SAGE_LAB_TOPOLOGY is not set, existing machines keep their topology, and a new lab gets the default one.
-    Raises TopologyError.
+    If $SAGE_LAB_TOPOLOGY is not set, existing machines keep their topology, and a new lab gets the default one. Raises
+    TopologyError if the topology is invalid.
     """
     # The former variable, SAGE_TOPOLOGY, wins: scripts for earlier releases may set the two to different files.
     path = os.environ.get("SAGE_TOPOLOGY") or os.environ.get("SAGE_LAB_TOPOLOGY")
@@ -122,7 +122,8 @@ def prepare_vagrant_up(project: VagrantProject, topology: Topology, report_progr
 def _choose_lab_name(project: VagrantProject, *, is_new_lab: bool) -> str:
     """Return the lab name for a Vagrant project.
 
-    The default name is unique to the project's directory, because libvirt names are shared by all users of a host.
+    The default name includes a hash of the project's directory. This avoids name clashes with other users' labs in
+    libvirt.
     """
     unique_name = f"vagrant-{hashlib.sha256(os.fsencode(project.state_directory)).hexdigest()[:6]}"
     return get_lab_directory(os.environ.get("SAGE_LAB") or (unique_name if is_new_lab else LEGACY_LAB_NAME)).name
@@ -185,7 +186,7 @@ def _create_console_log(
 ) -> str:
     """Create a machine's console log file and return its path.
 
-    If libvirt created the file instead, the current user could not read it.
+    The file is created before libvirt can create it, so that the current user can read it.
     """
     if node.name in existing_machines:
         path = next(
