@@ -47,8 +47,8 @@ class ParsedEventFile:
 def read_events(path: Path) -> ParsedEventFile:
     """Read an event file together with its rotated ``.old.jsonl`` file. A missing file has no events.
 
-    A line is skipped and counted as unreadable if it lacks a time or name, or was truncated because its writer was
-    killed.
+    Unreadable lines are skipped and counted. A line is unreadable if it has no time or event name, or if a killed
+    process left it incomplete.
     """
     files = (file for file in (path.with_suffix(".old.jsonl"), path) if file.exists())
     return parse_events("\n".join(file.read_text(encoding="utf-8", errors="replace") for file in files))

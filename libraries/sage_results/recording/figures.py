@@ -51,9 +51,9 @@ class NodeTimings:
 class FaultTimings:
     """The detection and repair times of one fault, in seconds after its injection.
 
-    ``number`` is the fault's position in the recording, starting at 1. ``watched`` is how long the fault was observed.
-    Observation ends with the recording, or earlier if another fault hits one of the same nodes. ``ray_noticed`` is when
-    Ray itself first declared a target node DEAD.
+    ``number`` is the fault's position in the recording, starting at 1. ``watched`` is the time from the injection until
+    the next fault on one of the same nodes. If there is no such fault, it is the time until the recording ends.
+    ``ray_noticed`` is when Ray itself first declared a target node DEAD.
     """
 
     number: int
@@ -95,7 +95,7 @@ class FaultTimings:
 
     @property
     def repaired_kept(self) -> BudgetVerdict:
-        """Return a verdict on whether all target nodes recovered within the test's time limit.
+        """Compare the nodes' recovery time with the test's time limit, and return the verdict.
 
         The limit is measured from the end of the fault.
         """
@@ -107,7 +107,7 @@ class FaultTimings:
     def repaired_after(self) -> float | None:
         """Return the seconds from the end of the fault until all affected nodes had recovered.
 
-        A test's recovery limit is measured in the same way. The result is 0 if the nodes recovered before the fault
+        This is the value to compare with `repaired_limit`. The result is 0 if the nodes recovered before the fault
         ended, and None if they did not recover.
         """
         return None if self.repaired is None else max(self.repaired - self._fault_duration_seconds, 0.0)
@@ -240,8 +240,8 @@ def _measure_timings_without_supervisor(
 ) -> NodeTimings:
     """Compute how long a node took to recover from a fault in a cluster that has no supervisor.
 
-    The recovery time is the last time that the node entered the running state. If that was before the fault ended, the
-    end of the fault is used instead, because the test does not poll the node until then.
+    The node counts as recovered when it last entered the running state, but no earlier than the end of the fault. The
+    test only starts to poll the node once the fault has ended.
     """
     poll_start_time = fault.injected if fault.healed is None else fault.healed
     node_observations = [
@@ -263,8 +263,8 @@ def measure_ray_detection_time(
 ) -> float | None:
     """Return the seconds from a fault's injection until Ray first declared one of the target nodes DEAD.
 
-    Return None if Ray never did. ``faults`` lists the faults of the test run. If a later fault hit the same raylet
-    before Ray declared it dead, the death is not attributed to ``fault``.
+    Return None if Ray never did. ``faults`` lists all faults of the run, and is used to rule out other causes: a
+    raylet's death is ignored if a later fault had also hit that raylet.
 
     ``observations`` must cover the whole test run, oldest first, because Ray may report a dead raylet long after its
     node has been repaired.

@@ -1,7 +1,7 @@
 """Parses the test messages of a `sage-test try` run into one `Finding` per injected fault.
 
-A finding consists of a verdict, the fault's effect, the affected components, and advice. Tests put these details in
-their messages, because Robot preserves nothing else when it reruns tests and merges results.
+A finding consists of a verdict, the fault's effect, the affected components, and advice. Tests store these details in
+their messages, so that the details survive when Robot reruns tests and merges results.
 """
 
 from __future__ import annotations

@@ -80,7 +80,7 @@ class Fault:
 
     Times are in seconds on the monotonic clock. ``injected`` is when the injection began, and ``injected_at`` is when
     it reached each node, if that is known. ``effective`` is when the fault took effect, and ``healed`` is when it
-    ended. Either is None if its event never happened.
+    ended. These two fields are None if the fault has not reached that stage.
 
     If the fault had no effect, ``ineffective`` is true, and ``healed`` is the time at which this was discovered.
     ``limits`` is None if the test set no time limits.
@@ -113,8 +113,8 @@ class Recording:
     Node states come from three sources: the cluster manager (``observations``), the supervisor (``supervisor_view``)
     and Ray (``ray``). Each of these sequences starts with the initial states of the nodes.
 
-    ``journal`` holds the cluster's events, going back to the injection of the oldest active fault. ``unreadable`` is
-    the number of lines in the event files that could not be parsed.
+    ``journal`` holds the cluster's events. If a fault was already active at ``begin``, the events go back to its
+    injection. ``unreadable`` is the number of lines in the event files that could not be parsed.
     """
 
     begin: float
@@ -277,8 +277,8 @@ def _extract_faults(events: Iterable[Event]) -> list[Fault]:
 
 
 def _is_earlier_ineffective_fault(fault: Fault, start_time: float) -> bool:
-    """Return whether a fault was injected before the time ``start_time`` and had no effect.
+    """Return whether a fault had no effect and was injected before ``start_time``.
 
-    Such a fault can be ignored.
+    Such a fault is left out of a recording that begins at ``start_time``.
     """
     return fault.ineffective and fault.injected < start_time

@@ -35,8 +35,8 @@ def format_row_label(suite_path: str, line_number: int, arguments: Sequence[str]
 def add_row_labels(message: str, failed_rows: Sequence[tuple[str, str]]) -> str:
     """Prefix each failure in a test's message with the label of the table row that caused it.
 
-    ``failed_rows`` holds a (label, failure message) pair for each failed row. ``message`` is returned unchanged unless
-    it consists of exactly the failure messages in ``failed_rows``.
+    ``failed_rows`` holds a (label, failure message) pair for each failed row. If these failures do not exactly match
+    those in ``message``, no labels are added.
     """
     row_failures = [(row_label, failure) for row_label, message in failed_rows for failure in split_failures(message)]
     test_message, separator, teardown_message = message.partition(TEARDOWN_FAILURE_HEADING)

@@ -148,7 +148,8 @@ class Run:
         """Write the run's summary and test results to ``path`` as JSON, for use by other programs.
 
         Each test has its outcome, node states, operations and fault timings. Times are in seconds since the test
-        started. The complete data that `read` loads is written to ``run.json`` in the same directory.
+        started. A second file, ``run.json``, is written next to ``path``. It holds the complete run, which `read` can
+        load.
 
         Raises ValueError if ``path`` was written by a newer release.
         """

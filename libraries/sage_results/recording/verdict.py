@@ -98,7 +98,10 @@ def is_application_failure(messages: Iterable[str]) -> bool:
 
 
 def explain_verdict(verdict: Outcome, failure_messages: Iterable[str]) -> str:
-    """Return a sentence that explains a test run's verdict, taking the messages of its failed tests into account."""
+    """Return a sentence that explains a test run's verdict.
+
+    If all ``failure_messages`` report an ApplicationError, the sentence blames the application instead of the cluster.
+    """
     if verdict is Outcome.FAILED and is_application_failure(failure_messages):
         return "the application failed without any fault: this says nothing about the cluster or its managers"
     return OUTCOME_EXPLANATIONS[verdict]
@@ -109,10 +112,10 @@ def determine_test_outcome(status: str, message: str, tags: Collection[str] = ()
 
     A test that passed is FLAKY if it has the tag ``flaky``, which means that it passed only on a rerun.
 
-    For a failed test, the error decides. InfraError gives INFRA. InconclusiveError and Ctrl-C give INCONCLUSIVE. Any
-    other error is blamed on the cluster, and gives FAILED.
+    The outcome of a failed test depends on the type of its error. InfraError gives INFRA. InconclusiveError and Ctrl-C
+    give INCONCLUSIVE. Any other error is blamed on the cluster, and gives FAILED.
 
-    If a test has several errors, the most severe one decides. An additional error in the teardown is ignored.
+    If a test has several errors, the most severe outcome is returned. An additional error in the teardown is ignored.
     """
     if status == "PASS":
         return Outcome.FLAKY if FLAKY_TAG in tags else Outcome.PASSED

@@ -50,7 +50,8 @@ def mark_new_messages(results_directory: Path, test_name: str, messages: Sequenc
 def get_run_directory(results_directory: Path) -> Path:
     """Return the top-level output directory of a test run.
 
-    ``results_directory`` is either that directory itself or the subdirectory of a rerun or a parallel suite.
+    For example, both ``results`` and ``results/attempt-2`` give ``results``. So does the subdirectory of a suite that
+    ran in parallel.
     """
     return Path(SUBRUN_DIRECTORY_PATTERN.sub("", str(results_directory)))
 

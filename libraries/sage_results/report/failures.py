@@ -106,8 +106,8 @@ def read_logs_since_test_start(ray_logs_path: Path) -> Iterator[tuple[str, str]]
 
     ``ray_logs_path`` is the file in which the node's logs were collected. Ray's state dumps are skipped.
 
-    All times are on the node's clock. A line without a timestamp takes the time of the previous line. At the start of a
-    log, the log file's modification time is used instead.
+    All times are on the node's clock. A line without a timestamp takes the time of the previous line. Lines before a
+    log's first timestamp take the modification time of the log file.
     """
     test_start_time = test_start_unix_time = timestamp = log_name = ""
     for line in ray_logs_path.read_text(encoding="utf-8", errors="replace").splitlines():
@@ -138,10 +138,9 @@ def write_evidence_page(
 ) -> None:
     """Write an HTML page with the diagnostics of a failed test into ``directory``.
 
-    The page shows the test's failure message and application output, the log messages, and the files in the directory.
-
-    ``failed_test`` is the record of the test. ``test_start_time`` is its start time, from which all displayed times are
-    measured. ``report_path`` is the path of the main report, which the page links to.
+    The page shows ``log_messages``, the files in the directory, and the failure message and application output of
+    ``failed_test``. Times are shown relative to ``test_start_time``. ``report_path`` is the path of the main report,
+    which the page links to.
     """
     files_by_node = _read_evidence_files(directory)
     message_rows = [

@@ -57,7 +57,7 @@ def save_run_if_all_passed(run: Run, directory: Path) -> None:
 def load_last_passing_run(directory: Path, suite: str) -> PassingRun | None:
     """Return the suite's most recent run in which all tests passed, or None if there is none.
 
-    Call this before the current run is saved, or the run would be compared with itself.
+    Call this before `save_run_if_all_passed`. Otherwise, the result may be the current run itself.
     """
     stored_runs = _read_last_passing_runs(directory)
     return (

@@ -178,7 +178,7 @@ def _build_lane(node: str, recording: Recording, fault_timings: Sequence[FaultTi
 
 
 def _is_node_absent(lane: NodeLane) -> bool:
-    """Return whether a lane's node was never observed, or had left the cluster before the recording began."""
+    """Return whether the node in a timeline row was never observed, or left the cluster before the recording began."""
     return all(bar.label in REMOVED_STATES for bar in lane.states)
 
 

@@ -36,8 +36,7 @@ def write_report_with_reruns(merged_output_path: Path, attempt_output_paths: Seq
     ``merged_output_path`` is the merged output.xml, and the report is written next to it. ``attempt_output_paths``
     lists the output.xml of each attempt, oldest first.
 
-    The recorded events of the first attempt are read from the directory of ``merged_output_path``. The recorded events
-    of a rerun are read from the directory of that rerun's output.xml.
+    Each rerun has its recorded events next to its own output.xml. The first attempt has them next to the merged file.
     """
     directories = [
         merged_output_path.parent,
@@ -119,7 +118,7 @@ def _read_run(directory: Path, results_directory: Path) -> Run:
 def _build_placeholder_test(test: FinishedTest, suite: str) -> RecordedTest:
     """Create a report entry for a test that has no recorded events.
 
-    This happens if the test used no SageLibrary keyword, or if its process was killed.
+    A test has no events if it used no SageLibrary keyword, or if its process was killed.
     """
     name = test.name.removeprefix(f"{suite}.")
     return RecordedTest.from_recording(name, suite, test.outcome, test.message, Recording(0, test.seconds))

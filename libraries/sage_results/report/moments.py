@@ -99,9 +99,9 @@ def _read_log_messages(log_path: Path, start_time: datetime) -> Iterator[LogMess
 
 
 def _compute_clock_offset(log_path: Path, start_time: datetime) -> timedelta:
-    """Return how far a node's log timestamps are ahead of UTC on the machine that runs the tests.
+    """Return the offset to subtract from a node's log timestamps to get UTC times on this machine's clock.
 
-    The result includes any time zone offset.
+    The offset covers both the node's time zone and any difference between the two clocks.
     """
     test_start_match = re.search(
         rf"^{LOG_HEADER_PREFIX}(.+) {TEST_START_MARKER}$",

@@ -194,9 +194,10 @@ def _build_timing_summary(
 
 
 def _build_anchors(entries: Sequence[ReportEntry]) -> dict[int, str]:
-    """Map test numbers to HTML anchors in the report. A test's evidence page links back to the test's anchor.
+    """Return the HTML anchor of each test that has an evidence page, keyed by test number.
 
-    Anchors are based on test names, because the numbers change when runs are merged.
+    The evidence page uses the anchor to link back to the report. Anchors are based on test names, because the numbers
+    change when runs are merged.
     """
     entries_with_evidence = [entry for entry in entries if any(attempt.evidence for attempt in entry.attempts)]
     test_number_by_evidence_path = {

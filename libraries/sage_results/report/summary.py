@@ -74,8 +74,8 @@ class FinishedTest:
     def failure_summary(self) -> str:
         """Return a one-line summary of the test's first failure, followed by the number of further failures.
 
-        The summary is the first line of the failure message, plus the exception of any traceback. In a message without
-        a traceback, a first line that ends with a colon is joined with the second line.
+        The summary is the first line of the failure message, plus the exception of any traceback. If there is no
+        traceback and the first line ends with a colon, the second line is added.
         """
         first_failure, *other_failures = split_failures(self.message)
         summary, *lines = to_plain_text_lines(first_failure) if first_failure else ["no message"]

@@ -11,10 +11,11 @@ CHAINED_EXCEPTION_PHRASES = ("During handling of the above exception", "The abov
 
 
 def find_exception_line_indexes(lines: Sequence[str]) -> list[int]:
-    """Return the indexes of the lines that name the exception at the end of a traceback.
+    """Return the index of each traceback's exception line, such as "ValueError: bad input".
 
-    For chained exceptions, only the last one is included. Tracebacks are recognised by their frame lines, so the header
-    may be missing. Lines may have a prefix, such as the one that Ray adds to the output of workers.
+    For chained exceptions, only the last one is included. Tracebacks are recognised by their ``File "...", line N``
+    lines, so the "Traceback" header may be missing. Lines may have a prefix, such as the one that Ray adds to the
+    output of workers.
     """
     indexes: list[int] = []
     frame_prefix = None
