@@ -50,7 +50,7 @@ class StatusPageServer(ThreadingHTTPServer):
     def is_valid_host_header(self, host: str) -> bool:
         """Return whether a request's Host header names this server.
 
-        Any other host name means that a page of another website sent the request.
+        This check rejects requests from the pages of other websites, which carry a different host name.
         """
         return host in {f"{name}:{self.server_address[1]}" for name in ("127.0.0.1", "localhost")}
 

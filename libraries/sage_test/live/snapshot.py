@@ -68,8 +68,8 @@ class LabStatusCollector:
         """Return the data for the live status page. After the lab is taken down, return the last known values.
 
         The keys are ``lab``, ``nodes``, ``problem``, ``supervisor``, ``faults``, ``run`` and ``events``. ``nodes``
-        holds the health of each node (see NodeHealth), and ``supervisor`` holds the state that the supervisor reports
-        for each.
+        holds the health of each node (see NodeHealth), and ``supervisor`` holds each node's state according to the
+        supervisor.
         """
         directory = self._lab.directory
         if self._last_snapshot and not directory.exists():
@@ -94,7 +94,8 @@ class LabStatusCollector:
     def _describe_faults(self) -> list[dict[str, object]]:
         """Return a description of each active fault.
 
-        The description includes the fault's age, its remaining time, and its detection time, all in seconds.
+        A description includes how long the fault has been active, how long it may still last, and how long it took to
+        detect. All times are in seconds.
         """
         try:
             faults = active(self._lab)

@@ -66,7 +66,7 @@ def lab_network(lab: Lab) -> Iterator[None]:
 def config_manager(lab: Lab) -> Iterator[ConfigManager]:
     """Provide the cluster's configuration.
 
-    After the test, any workers that it added are stopped, and the configuration file is restored.
+    Afterwards, any workers that the test added are stopped, and the configuration file is restored.
     """
     from sage_test.pytest_plugin.managers import preserve_configuration
 
@@ -155,7 +155,7 @@ def pytest_runtest_teardown(item: pytest.Item) -> Generator[None, None, None]:
 def _get_lab_of_test(item: pytest.Item) -> Lab | None:
     """Return this plugin's lab if the test uses it, or None otherwise.
 
-    The fixture's name alone is not enough, because a project may define an unrelated fixture named ``lab``.
+    A project may define an unrelated fixture named ``lab``, so the fixture's value is checked as well as its name.
     """
     lab = item.config.stash.get(_LAB_STASH_KEY, None)
     uses_lab = (getattr(item, "funcargs", None) or {}).get("lab") is lab

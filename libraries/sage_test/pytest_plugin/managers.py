@@ -37,7 +37,7 @@ def open_cluster_manager(lab: Lab, config: ConfigManager) -> Iterator[ClusterMan
 def preserve_configuration(lab: Lab) -> Iterator[ConfigManager]:
     """Yield the lab's configuration, and restore the configuration file on exit.
 
-    Workers that were added in the ``with`` block are stopped first, unless the block raised an exception.
+    If the ``with`` block ends without an exception, any workers that it added are stopped before the file is restored.
     """
     config = ConfigManager(lab.config_path)
     original_content, original_workers = lab.config_path.read_bytes(), config.get_workers_ssh_hosts()

@@ -15,10 +15,10 @@ from SageLibrary import keep_lab, lab_choice
 def open_session_lab(
     topology: Topology, lab_name: str | None, has_any_test_failed: Callable[[], bool]
 ) -> Iterator[Lab]:
-    """Yield the lab for a pytest session. The lab is chosen in the same way as for Robot suites.
+    """Yield the lab for a pytest session. An existing lab is reused if possible, and otherwise a new one is built.
 
-    On exit, the cluster is stopped, and the lab is removed if this session built it. The environment variable KEEP_LAB
-    can prevent both steps.
+    On exit, the cluster is stopped, and the lab is removed if this session built it. With KEEP_LAB=1, the cluster and
+    the lab stay up. With KEEP_LAB=on-fail, they stay up only if ``has_any_test_failed()`` is true.
 
     Raises LabError if the lab cannot be set up, ValueError if KEEP_LAB is invalid, and AssertionError if the cluster
     cannot be stopped.

@@ -71,8 +71,8 @@ def set_aside_old_results(directory: Path) -> Iterator[Callable[[], None]]:
     The files are moved to a backup directory on entry, and deleted on exit. The context manager yields a function that
     moves them back. Call that function if no tests were run.
 
-    If the block raises an exception, the files are moved back. If it has already written new results, the old ones stay
-    in the backup directory instead.
+    If the block raises an exception before writing new results, the old files are moved back. If it raises one later,
+    they stay in the backup directory.
     """
     backup_directory = directory / BACKUP_DIRECTORY_NAME
     _remove_path(backup_directory)
@@ -118,7 +118,7 @@ def rerun_failed_tests(directory: Path, options: Sequence[str], suites: Sequence
     ``directory``. Tests that pass on a rerun are tagged ``flaky``. If a test fails several times, its most severe
     failure is reported.
 
-    Returns robot's exit status, which is the number of tests that still fail unless robot was aborted.
+    Returns robot's exit status. After a complete rerun, this is the number of tests that still fail.
     """
     exit_status = 0
     for _ in range(max_reruns):

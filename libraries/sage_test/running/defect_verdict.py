@@ -30,7 +30,8 @@ IMPORT_ERROR_PREFIX = "Error in file"
 class DefectVerdict(StrEnum):
     """The result of running tests against code with a deliberately added defect.
 
-    The members are in order of precedence. For example, a whole run counts as CAUGHT if any of its tests does.
+    If the tests of a run have different verdicts, the one listed first here wins. For example, one CAUGHT test makes
+    the whole run CAUGHT.
     """
 
     CAUGHT = "caught"

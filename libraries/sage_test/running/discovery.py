@@ -129,8 +129,8 @@ def _choose_working_directory(script: Path, arguments: Sequence[str]) -> Path:
     """Choose the working directory for a script.
 
     Use the current directory if it contains the script and its input files. Otherwise, use the script's nearest parent
-    directory that has a dependency file, such as requirements.txt. If there is none, use the directory from which the
-    script imports its modules.
+    directory that has a dependency file, such as requirements.txt. If there is none, use the current directory if it
+    contains the script and the script imports local modules. The last resort is the script's own directory.
     """
     cwd = Path.cwd().resolve()
     parents_within_cwd = [folder for folder in script.parents if folder.is_relative_to(cwd)]

@@ -1,4 +1,4 @@
-"""Print Robot's errors and warnings in a dry run that has no console."""
+"""Print Robot's errors and warnings during a dry run, in which Robot's own console output is turned off."""
 
 from __future__ import annotations
 
@@ -21,8 +21,7 @@ class MessagePrinter:
     def mark_suites_parsed(self) -> None:
         """Record that Robot has finished parsing the suites, so that earlier messages are not printed.
 
-        Robot prints parsing errors itself, and later sends them to this listener too. They would otherwise appear
-        twice.
+        This avoids duplicates: Robot prints parsing errors itself, and later also sends them to this listener.
         """
         self._suites_parsed_at = datetime.now()
 

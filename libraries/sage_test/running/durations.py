@@ -1,7 +1,7 @@
 """Estimate how long tests will take.
 
-An estimate comes from an earlier local run if there is one. Otherwise it comes from the measurements that are bundled
-with the package or, as a last resort, from the test's tags.
+An estimate uses the first available source: an earlier local run, the measurements bundled with the package, or the
+test's tags.
 
 `python -m sage_test.running.durations results` copies the local measurements into the bundled file.
 """
@@ -48,7 +48,7 @@ def find_recording_files(directory: Path) -> list[Path]:
 def read_recorded_durations(files: Iterable[Path]) -> DurationsByTest:
     """Return the most recent duration of each test in the given recordings of earlier runs.
 
-    Runs in which the test passed are preferred. Malformed files are skipped.
+    If a test has ever passed, only its passing runs count. Malformed files are skipped.
     """
     passed_test_durations: DurationsByTest = {}
     fallback_durations: DurationsByTest = {}

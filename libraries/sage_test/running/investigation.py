@@ -1,7 +1,7 @@
 """Find out which change made a test fail.
 
-The test is first rerun unchanged. It is then rerun with the suites, the `sage_cluster` code and the Ray release of the
-last passing run, one at a time.
+The test is first rerun unchanged. Then the suites, the `sage_cluster` code and Ray are reverted, one at a time, to
+their versions in the last passing run. The test is rerun each time.
 """
 
 from __future__ import annotations
@@ -72,7 +72,7 @@ def investigate_failure(
 def describe_likely_cause(failure_rate_by_variant: Mapping[str, FailureRate]) -> str:
     """Return a sentence that states the likely cause of a failure.
 
-    The cause is inferred from the rerun variants in which the test passed.
+    For example, if the test passes only with the older Ray release, the sentence points to Ray.
     """
     baseline_failure_rate = failure_rate_by_variant[BASELINE_VARIANT_NAME]
     if baseline_failure_rate.failure_count < baseline_failure_rate.run_count:

@@ -39,8 +39,8 @@ FAULT_NAMES = {ROLLING_RESTART, *(kind.value for kind in FaultKind)}
 class PlannedTest:
     """A test found by a dry run, with the nodes and faults that it uses.
 
-    ``problem`` says why the test cannot run, or is empty. ``met`` lists (fault, workload) pairs. A pair is listed if a
-    single step of the test both runs the workload and injects the fault.
+    ``problem`` says why the test cannot run, or is empty. ``met`` lists the (fault, workload) pairs that the test
+    combines in a single step.
     """
 
     suite: str
@@ -85,7 +85,7 @@ def plan_tests(
 def list_invalid_character_errors(paths: Sequence[str | Path]) -> list[str]:
     """Check the suites for text that Robot would misread, and return a message for each problem.
 
-    A problem is either a wrong file encoding or a look-alike character.
+    The check finds wrong file encodings, and Unicode characters that look like ASCII ones.
     """
     return [f"{format_location(file, line)}: {cause}" for file, line, cause in find_character_errors(map(Path, paths))]
 
@@ -174,7 +174,7 @@ def _make_planned_test(
 
 
 def _normalize_case_and_spaces(text: str) -> str:
-    """Normalise case and spaces, but keep hyphens, which fault and target names may contain."""
+    """Convert text to lowercase and collapse whitespace. Hyphens are kept, because fault and target names use them."""
     return " ".join(text.lower().split())
 
 
@@ -250,7 +250,7 @@ def _format_coverage_table(planned_tests: Sequence[PlannedTest]) -> list[str]:
 def format_plan_as_json(planned_tests: Sequence[PlannedTest]) -> str:
     """Format planned tests as a JSON object with the keys ``tests`` and ``seconds`` (the total duration).
 
-    The estimate for each test includes the keys ``seconds`` and ``known``.
+    Each test has an ``expected`` object, which holds the fields of its `DurationEstimate`.
     """
     total_seconds = sum(test.expected.seconds for test in planned_tests)
     return json.dumps({"seconds": total_seconds, "tests": [asdict(test) for test in planned_tests]}, indent=1)

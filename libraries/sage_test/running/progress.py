@@ -43,8 +43,8 @@ STYLES_BY_STATUS = {"PASS": "green", "FAIL": "bold red", "SKIP": "yellow"}
 class ProgressTracker:
     """Tracks how many tests of a run have finished, and estimates the remaining time.
 
-    The elapsed time is measured from the start of the run. The estimate ignores suite setups, because they are short
-    compared with the tests.
+    ``elapsed_seconds`` is how long the run has already taken when the tracker is created. The estimate ignores suite
+    setups, because they are short compared with the tests.
     """
 
     def __init__(

@@ -73,5 +73,8 @@ def make_row_and_repeat_options(test_names: Sequence[str], repetitions: int = 1)
 
 
 def _split_into_words(cells: Sequence[object]) -> list[str]:
-    """Split the cells of a row into lowercase words. The optional word "on" is left out."""
+    """Split the cells of a table row into lowercase words, for comparison with a ``--test`` value.
+
+    The word "on" is dropped, so that "raylet killed on worker-1" matches the cells "raylet killed" and "worker-1".
+    """
     return [word for cell in cells for word in str(cell).lower().split() if word != "on"]

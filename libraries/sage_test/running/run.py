@@ -39,8 +39,8 @@ def run_suites(directory: Path, options: Sequence[str], suites: Sequence[str], p
 def _make_suite_name_option(suites: Sequence[str]) -> list[str]:
     """Return a ``--name`` option that gives the top-level suite the same name in every shard of a run.
 
-    Without it, Robot would derive the name from the suites in each shard, and results with different names cannot be
-    merged. Returns an empty list if there is only one suite, or if ROBOT_OPTIONS already sets a name.
+    Results can be merged only if their names match. By default, Robot would name each shard after the suites in it.
+    Returns an empty list if there is only one suite, or if ROBOT_OPTIONS already sets a name.
     """
     names = [TestSuite.name_from_source(Path(suite).absolute()) for suite in suites]
     name_option_match = re.search(r"(^|\s)(--name|-N)", os.environ.get("ROBOT_OPTIONS", ""))
@@ -50,7 +50,7 @@ def _make_suite_name_option(suites: Sequence[str]) -> list[str]:
 def exit_if_no_results(robot_exit_status: int, directory: Path) -> None:
     """Exit the program if robot left no complete results.
 
-    This happens if robot was given invalid options or ended early.
+    Results are missing or incomplete if robot was given invalid options or ended early.
     """
     if robot_exit_status == USAGE_ERROR_EXIT_CODE:
         sys.exit(2)

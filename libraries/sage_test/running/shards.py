@@ -30,7 +30,7 @@ class ShardSelector(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
     def __init__(self, shard_number: str, shard_count: str, *filters: str) -> None:
         """Select shard ``shard_number`` of ``shard_count``.
 
-        Each filter is a test selection such as ``exclude=slow``.
+        ``filters``, such as ``exclude=slow``, select the tests to divide among the shards.
         """
         self._shard_number, self._shard_count = int(shard_number), int(shard_count)
         self._filters: dict[str, list[str]] = {}
@@ -63,7 +63,7 @@ def make_shard_options(shard_spec: str | None, filters: Mapping[str, Sequence[st
 
 
 def parse_shard(text: str) -> tuple[int, int]:
-    """Parse "K/N" into the shard's number and the number of shards. Raises click.UsageError."""
+    """Parse text such as "2/3" into (shard number, shard count). Raises click.UsageError if the text is invalid."""
     match = re.fullmatch(r"([1-9]\d*)/([1-9]\d*)", text)
     if not match or int(match[1]) > int(match[2]):
         raise click.UsageError(f"--shard is {text}, expected K/N, such as 2/3")

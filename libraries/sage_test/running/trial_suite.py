@@ -20,8 +20,7 @@ def make_cluster_settings(
 ) -> dict[str, object]:
     """Return the cluster settings for `sage-test try`, keyed by dotted names such as ``head.num_cpus``.
 
-    ``resource_settings`` holds further settings with such keys. They are added to the result, except those whose value
-    is None.
+    The result includes each entry of ``resource_settings`` whose value is not None.
     """
     settings: dict[str, object] = {"recovery.enabled": "${SUPERVISED}", "recovery.stable_after": 2}
     if keepalive_ms == FAST_KEEPALIVE_MS:

@@ -88,7 +88,7 @@ def plan(suites: tuple[str, ...], results: Path, **robot_options: tuple[str, ...
 def _plan_tests_and_print_errors(
     suites: tuple[str, ...], durations: DurationsByTest, **robot_options: tuple[str, ...]
 ) -> tuple[list[PlannedTest], bool]:
-    """Plan the tests, and print Robot's errors and warnings. Return the tests and whether there were such errors."""
+    """List the tests with a dry run, and print Robot's errors and warnings. Return (tests, has_errors)."""
     from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
 
     from sage_test.running.dry_run_messages import MessagePrinter

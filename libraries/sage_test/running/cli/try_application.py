@@ -263,9 +263,8 @@ def _choose_guarantees(
 ) -> tuple[str, ...]:
     """Return the guarantees to check for the application: the requested ones, followed by any defaults.
 
-    The defaults are the write guarantees that can be verified, such as "lose no write".
-    They apply only to a service that receives write requests. No default is added if the user has requested a write
-    guarantee.
+    A service gets default write guarantees, such as "lose no write", if its writes can be read back and verified. No
+    default is added if the user has already requested a write guarantee.
 
     Raises ValueError if the service or its requests are invalid.
     """
