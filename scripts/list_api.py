@@ -42,7 +42,10 @@ def _format_list_item(code: str, docstring: str | None = None) -> str:
 
 
 def _format_signature(function: ast.FunctionDef, class_name: str = "") -> str:
-    """Format a function's signature, or a property's name and type. ``class_name`` is the name of a method's class."""
+    """Format a function's signature, or a property's name and type.
+
+    ``class_name`` is shown in place of ``__init__``, and as a prefix of class methods and static methods.
+    """
     decorators = {ast.unparse(decorator).rpartition(".")[2] for decorator in function.decorator_list}
     arguments = re.sub(r"^(self|cls)\b(, )?", "", ast.unparse(function.args))
     return_type = ast.unparse(function.returns) if function.returns else "None"

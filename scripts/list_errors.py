@@ -93,7 +93,7 @@ def find_error_messages(package: str) -> Iterator[ErrorMessage]:
 def read_error_descriptions(package: str) -> dict[str, str]:
     """Return the description of each error class, keyed by class name.
 
-    If several packages define the same name, the class in ``package`` is used.
+    The classes of all packages are included. If two classes have the same name, the one in ``package`` wins.
     """
     descriptions = dict(EXTERNAL_ERROR_DESCRIPTIONS)
     for defining_package in (*SECTION_TITLES_BY_PACKAGE, package):

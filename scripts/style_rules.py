@@ -129,12 +129,12 @@ class NodeScriptChecker(VisitorChecker):
         super().__init__()
 
     def visit_File(self, node: File) -> None:  # noqa: N802 - robocop calls it by this name
-        """Reset the state for each suite or resource file."""
+        """Check a suite or resource file, after clearing the variables and test template of the previous file."""
         self._variables, self._has_run_on_node_template = {}, False
         self.generic_visit(node)
 
     def visit_TestCase(self, node: Block) -> None:  # noqa: N802 - robocop calls it by this name
-        """Visit a test or keyword, then restore the variables and template setting of the enclosing scope."""
+        """Check a test or keyword. Its local variables and test template are forgotten afterwards."""
         outer_state = dict(self._variables), self._has_run_on_node_template
         self.generic_visit(node)
         self._variables, self._has_run_on_node_template = outer_state
@@ -274,9 +274,9 @@ class SuiteStyleChecker(VisitorChecker):
 
 
 def _find_commands_with_ignored_failure(script: str) -> Iterator[str]:
-    """Yield each command in a shell script whose failure would go unnoticed.
+    """Yield the shell commands whose failure would go unnoticed.
 
-    A failure goes unnoticed if the next command runs regardless.
+    In ``a; b``, for example, ``a`` is yielded, because ``b`` runs even if ``a`` fails.
     """
     masked_script = QUOTED_TEXT_PATTERN.sub(lambda match: "_" * len(match[0]), script)
     separator_positions = [match.start() for match in COMMAND_SEPARATOR_PATTERN.finditer(masked_script)]

@@ -45,11 +45,11 @@ class KeywordUsageListener:
         self.used_argument_values: set[str] = set()
 
     def start_library_keyword(self, data: running.Keyword, keyword: running.LibraryKeyword, _: result.Keyword) -> None:
-        """Record a library keyword."""
+        """Record the name and arguments of a call to a library keyword."""
         self._record_call(data, keyword.name)
 
     def start_user_keyword(self, data: running.Keyword, keyword: running.UserKeyword, _: result.Keyword) -> None:
-        """Record a user keyword."""
+        """Record the name and arguments of a call to a user keyword."""
         self._record_call(data, keyword.name)
 
     def _record_call(self, keyword_call: running.Keyword, name: str | None) -> None:
