@@ -41,7 +41,7 @@ class Operation:
     def applies_config_edits(self) -> bool:
         """Whether the operation applies edits of the configuration file to the cluster.
 
-        If such an operation is interrupted, another operator needs those edits to complete it.
+        Another operator can complete such an operation after an interruption only if their file has the same edits.
         """
         return self.kind in {Kind.CLUSTER, Kind.NODES, Kind.MOVE} and "stop" not in self.arguments[:2]
 

@@ -55,10 +55,10 @@ def get_head_node_at_address(config: Config, host: str, port: int) -> RayNode:
 
 
 def copy_node_with_next_head(node: RayNode, head_host: str) -> RayNode:
-    """Return a copy of ``node`` that is marked as about to join the cluster whose head is ``head_host``.
+    """Return a copy of ``node`` for joining another cluster. ``head_host`` is the head of that cluster.
 
-    A request sent to a worker with this copy creates a marker file on its machine. The file identifies the machine as a
-    member of that cluster.
+    Any request made with the copy creates a marker file on the worker's machine. The file records that the machine
+    belongs to the new cluster.
     """
     return replace(node, spec={**node.spec, "next_cluster": head_host})
 
@@ -71,8 +71,8 @@ def select_peer_hosts(config: Config) -> list[str]:
 def get_worker_node(config: Config, worker: Worker, *, other_new_workers: Sequence[Worker] = ()) -> RayNode:
     """Build the `RayNode` for a worker, which need not be in the configuration yet.
 
-    ``other_new_workers`` lists other workers that are being added at the same time. The node's name comes from
-    `Config.worker_names`; adding workers later does not change it.
+    ``other_new_workers`` are being added at the same time, and are considered when this worker is named. The node's
+    name comes from `Config.worker_names`; adding workers later does not change it.
 
     Raises ConfigError if ``worker`` matches several configured workers, or if it is new and its name is taken.
     """
@@ -87,7 +87,7 @@ def get_worker_nodes(config: Config, limit: int | None = None) -> list[RayNode]:
 
 
 def get_worker_nodes_by_name(config: Config, names: Iterable[str]) -> list[RayNode]:
-    """Build a `RayNode` for each named worker only, in the given order. Raises KeyError for an unknown name."""
+    """Return the workers with these ``names``, in the same order. Raises KeyError for an unknown name."""
     workers_by_name = {config.names_by_place[worker.place]: worker for worker in config.workers}
     return [_build_worker_node(config, workers_by_name[name], name) for name in names]
 
@@ -196,7 +196,7 @@ def _set_managed_environment(spec: NodeSpec, name: str) -> None:
 
 
 def _get_legacy_temp_dir(role: Role, name: str, ssh_address: tuple[str, int], settings: NodeSettings) -> str:
-    """Return the node's default ``temp_dir`` as it was in the first release of sage-cluster-lab.
+    """Return the default ``temp_dir`` that the first release of sage-cluster-lab used for this node.
 
     Return "" if the node has a custom ``temp_dir``. Also return "" if it has a custom name, which that release did not
     support.

@@ -74,7 +74,7 @@ def build_head_status(head: RayNode, probe: ProbeResponse | SageError) -> NodeSt
 def build_node_status(node: RayNode, probe: ProbeResponse | SageError, node_table: NodeTableIndex) -> NodeStatus:
     """Build a node's status from Ray's node table and the result of probing the node.
 
-    The raylet is looked up by node id, so that it is not confused with the node's earlier, dead entries.
+    The table is searched by the raylet's node id, because the node's earlier, dead raylets have the same name.
     """
     make_status = partial(NodeStatus, node.name, node.target.host, node.target.port, node.role)
     if isinstance(probe, SageError):
@@ -121,9 +121,10 @@ class UnknownNode:
 
 
 def select_unknown_nodes(rows: Sequence[RayNodeInfo], statuses: Sequence[NodeStatus]) -> tuple[UnknownNode, ...]:
-    """Return the nodes that are ALIVE in Ray's node table (``rows``) but are not configured (``statuses``).
+    """Return the nodes that Ray reports as ALIVE but that are missing from the configuration.
 
-    A row may have an unknown node id but the name of a configured node. Its address then decides:
+    ``rows`` is Ray's node table, and ``statuses`` describes the configured nodes. If a row has a configured node's name
+    but an unknown node id, their addresses are compared:
 
     - The same address means an old raylet whose death Ray has not noticed yet. The row is skipped.
     - A different address means another machine that used to have the name. The row is returned.

@@ -60,8 +60,8 @@ def add_agent_port_arguments(
     """Return the `ray start` arguments, extended with port numbers for Ray's agent processes.
 
     Ports that are already set are kept. A node gets the same ports at each start, as long as they are free. If too few
-    ports are free, the arguments are returned unchanged. Ports held by the processes in ``stopping_pids`` count as
-    free.
+    ports are free, the arguments are returned unchanged. The processes in ``stopping_pids`` will be stopped first, so
+    their ports count as free.
     """
     options = (AGENT_LISTEN_PORT_OPTION, *RANDOM_AGENT_PORT_OPTIONS)
     unset_options = [
@@ -101,7 +101,7 @@ def write_agent_port_file(temp_dir: str, raylet: Process, arguments: Sequence[st
 def agents_are_ready(temp_dir: str, raylet: Process) -> bool:
     """Return whether the dashboard agent and the runtime environment agent have written their port files.
 
-    An unmodified `ray start` waits for the same condition.
+    Without this module's workaround, `ray start` itself would wait for these files.
     """
     try:
         return all(

@@ -62,8 +62,8 @@ def get_token_if_supported(environment: RayEnvironment, temp_dir: str, token: st
 def check_auth_environment(environment: RayEnvironment, environ: Mapping[str, str], token: str) -> None:
     """Check that this node's Ray installation and variables agree with the authentication settings.
 
-    Raises TokenError if a token is given but Ray does not support tokens. Also raises it if ``environ`` enables token
-    authentication but no token is given. Raises VersionMismatchError if the installation cannot be queried.
+    Raises TokenError if a token is given but Ray does not support tokens. Raises TokenError if ``environ`` enables
+    token authentication but ``token`` is empty. Raises VersionMismatchError if the installation cannot be queried.
     """
     from sage_cluster.on_node.versions import get_unsupported_option_reason
 
@@ -136,7 +136,7 @@ def get_auth_environ(temp_dir: str) -> dict[str, str]:
 def get_driver_auth_hint(temp_dir: str, ray_version: str) -> str:
     """Return a hint about the authentication variables to set before calling `ray.init()` on this node.
 
-    Returns "" if no variables are needed. A node that has no token and an unknown Ray version is assumed to need none.
+    Returns "" if no variables are needed. Also returns "" if the node has no token and its Ray version is unknown.
     """
     import shlex
 

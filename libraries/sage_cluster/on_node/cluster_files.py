@@ -94,7 +94,7 @@ def fsync_directory(directory: str) -> None:
 
 
 def list_file_names_after_prefix(spec: NodeSpec, prefix: str) -> list[str]:
-    """List the file names in the cluster data directory that start with ``prefix``. The prefix is stripped."""
+    """Find the cluster data files whose names start with ``prefix``, and return the rest of each name."""
     try:
         names = os.listdir(get_cluster_data_dir(spec))
     except OSError:

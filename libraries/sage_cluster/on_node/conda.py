@@ -24,9 +24,9 @@ QUERY_TIMEOUT_SECONDS = 30.0
 def find_conda_env(name: str, environ: Mapping[str, str], timeout_factor: float = 1.0) -> tuple[Path, Path | None]:
     """Find a conda environment, and return its directory and the path of conda's activation script.
 
-    The script is None if no matching conda is installed. Common locations are searched first, because that needs no
-    subprocess. Next, the search is repeated with a login shell's variables. Finally, conda itself is asked. Raises
-    EnvironmentNotFoundError.
+    The script's path is None if no installed conda can activate the environment. Common locations are searched first,
+    because that needs no subprocess. Next, the search is repeated with a login shell's variables. Finally, conda itself
+    is asked. Raises EnvironmentNotFoundError.
     """
     searched_paths: dict[Path, None] = {}
     install_dirs: list[Path] = []
@@ -88,9 +88,9 @@ def _list_install_roots(environ: Mapping[str, str]) -> list[Path]:
 
 
 def _list_candidate_env_dirs(name: str, environ: Mapping[str, str]) -> list[Path]:
-    """Return the directories in which the conda environment ``name`` may be.
+    """Return the possible paths of the conda environment ``name``.
 
-    They come from conda's environment variables, its installation directories, ``~/.conda/envs`` and
+    The paths come from conda's environment variables, its installation directories, ``~/.conda/envs`` and
     ``~/.conda/environments.txt``.
     """
     env_directories = [

@@ -28,8 +28,8 @@ MIN_FREE_FRACTION = 0.05
 def has_missing_session_files(raylet: Process) -> bool:
     """Return whether one of the raylet's sockets or its log directory has been deleted.
 
-    No new task or driver can start in that case. Returns False for a raylet that is still starting and has not bound
-    its sockets yet.
+    Without these files, no new task or driver can start. Returns False for a raylet that is still starting and has not
+    bound its sockets yet.
     """
     socket_path = raylet.options.get("--raylet-socket-name", "")
     required_paths = (socket_path, raylet.options.get("--store-socket-name"), raylet.options.get("--log-dir"))
@@ -99,7 +99,7 @@ def get_oom_warnings(temp_dir: str) -> list[str]:
 def get_storage_warnings(spec: NodeSpec, raylet: Process | None) -> list[str]:
     """Return warnings about low disk space, large logs and an object store that does not fit in shared memory.
 
-    ``raylet`` is None if Ray has not started yet. The configured settings are checked in that case.
+    Before Ray has started, pass None as ``raylet`` to check the directory and object store size in ``spec``.
     """
     warnings = []
     directory = raylet.options.get("--temp-dir", spec["temp_dir"]) if raylet else spec["temp_dir"]

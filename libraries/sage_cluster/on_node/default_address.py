@@ -25,8 +25,8 @@ def get_address_file_path() -> Path:
 def write_address_file(address: str) -> list[str]:
     """Write the GCS address to the file in which `ray.init()` looks for a running cluster.
 
-    The file is left unchanged if it points to another GCS that is still running. Returns a list with one warning in
-    that case, or if the file cannot be written.
+    Returns a list with one warning, and leaves the file unchanged, if the file cannot be written or points to another
+    GCS that is still running.
     """
     path, stored_address = get_address_file_path(), _read_address_file()
     advice = f"ray.init() here needs RAY_ADDRESS={address}"
@@ -56,9 +56,9 @@ def write_address_file(address: str) -> list[str]:
 
 
 def remove_address_file(port: int) -> None:
-    """Remove Ray's cluster address file if the address in it uses ``port`` and the GCS there has stopped.
+    """Remove Ray's cluster address file if it points to a stopped GCS on ``port``.
 
-    Otherwise `ray.init()` would wait for that GCS. A file that belongs to another user is not removed.
+    A stale file would make `ray.init()` wait for the stopped GCS. A file that belongs to another user is not removed.
     """
     stored_address = _read_address_file()
     if (

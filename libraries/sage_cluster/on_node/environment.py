@@ -52,9 +52,9 @@ class RayEnvironment:
     """A Ray installation on this node, and the settings needed to run its programs.
 
     ``ray`` and ``python`` are the paths of the executables. ``activate`` is a command prefix that activates the Python
-    environment. ``shell_state`` is a prefix that goes before ``activate`` when Ray itself is run. It restores the
-    resource limits, umask and working directory that the ``setup_commands`` set. ``timeout_factor``
-    multiplies the timeout of each query about this installation.
+    environment. ``shell_state`` is a command prefix that restores the ulimits, umask and working directory set by
+    ``setup_commands``. Put it before ``activate`` when running Ray. ``timeout_factor`` multiplies the timeout of each
+    query about this installation.
     """
 
     def __init__(self, ray: str, python: str, activate: tuple[str, ...], environ: dict[str, str]) -> None:
@@ -118,8 +118,8 @@ def find_environment(
     """Find the Ray installation that the given settings describe. An empty string means "not configured".
 
     A login shell runs the ``setup_commands`` first, and their changes to the environment are kept. If ``conda_env`` is
-    set, that environment is activated. ``ray_command`` always decides which Ray is run, and may start with a launcher
-    such as ``uv run``.
+    set, that environment is activated. If ``ray_command`` is set, it selects the `ray` executable regardless of the
+    other settings. It may start with a launcher such as ``uv run``.
 
     If nothing is configured, Ray is looked up on the current PATH and then on a login shell's PATH. Raises
     EnvironmentNotFoundError.

@@ -1,6 +1,6 @@
-"""Detects whether Ray is still running in the old default ``temp_dir``.
+"""Finds a Ray session that is still in the legacy ``temp_dir``.
 
-That directory was the default in the first release of sage-cluster-lab.
+The legacy ``temp_dir`` was the default in the first release of sage-cluster-lab.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Works around Ray versions before 2.55, which ignore ``--temp-dir`` on workers.
 
-These versions create a worker's session directory at the same path as the head's. This module puts a symlink to it in
-the worker's ``temp_dir``, so that the logs can be found even after a crash.
+These versions create a worker's session directory at the same path as the head's. This module links to that directory
+from the worker's ``temp_dir``, so that the logs can be found even after a crash.
 
 Nodes on the same machine share that session directory. `sage_cluster.on_node.session_files` removes it when the last of
 them stops.
@@ -30,9 +30,9 @@ FIRST_VERSION_WITH_WORKER_TEMP_DIR = (2, 55)
 
 
 def get_inherited_temp_dir(spec: StartSpec, environment: RayEnvironment) -> str:
-    """Return the head's ``temp_dir`` if Ray will use it on this worker instead of the worker's own.
+    """Return the head's ``temp_dir`` if Ray will use that path on this worker, and "" otherwise.
 
-    Ray does that before version 2.55. Returns "" in all other cases.
+    Before version 2.55, Ray ignores a worker's own ``temp_dir``. Also returns "" if the two paths are the same.
     """
     head_temp_dir = spec["head_raylet"].get("temp_dir", "") if spec["head_raylet"] else ""
     if not head_temp_dir or os.path.normpath(head_temp_dir) == os.path.normpath(spec["temp_dir"]):

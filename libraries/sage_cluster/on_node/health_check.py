@@ -37,7 +37,7 @@ def check_health(spec: NodeSpec) -> HealthCheckResult:
 
 
 def run_health_check(spec: NodeSpec, environment: RayEnvironment) -> str:
-    """Run this node's health check, and return a message with the reason and the output if it fails.
+    """Run this node's health check. If it fails, return the reason followed by the check's output.
 
     Returns "" if the check passes or if no check is configured.
     """

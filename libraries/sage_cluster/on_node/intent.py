@@ -39,7 +39,7 @@ def merge_entries(*replicas: Mapping[str, VersionedEntry]) -> VersionedEntries:
     A node's entry is dropped if the whole cluster was stopped after that entry was written.
 
     Each copy records its cluster's creation time, called the epoch. A copy with an older epoch comes from an earlier
-    cluster of the same name. Only those of its entries that were written since the newest epoch are merged.
+    cluster of the same name. Its entries are ignored if they were written before the newest cluster was created.
     """
     latest_entries: VersionedEntries = {}
     epoch = max((replica.get(EPOCH_KEY, EMPTY_ENTRY)[0] for replica in replicas), default=0)
@@ -57,9 +57,9 @@ def merge_entries(*replicas: Mapping[str, VersionedEntry]) -> VersionedEntries:
 
 
 def copy_with_epoch(entries: Mapping[str, VersionedEntry], clock: int) -> VersionedEntries:
-    """Return a copy of ``entries`` with the epoch set to ``clock``.
+    """Return a copy of ``entries`` that records ``clock`` as the cluster's creation time (its "epoch").
 
-    The epoch is the logical time at which the cluster was created. Entries older than the epoch are kept.
+    ``clock`` is a logical timestamp. Entries that were written before that time are kept.
     """
     return {**entries, EPOCH_KEY: (clock, 0, "", "")}
 
@@ -75,7 +75,7 @@ def get_node_entry(entries: Mapping[str, VersionedEntry], node: str) -> Versione
 def compute_entries_checksum(entries: Mapping[str, VersionedEntry]) -> str:
     """Return a checksum for detecting whether two copies of ``entries`` differ, or "" if there are no entries.
 
-    The checksum covers only keys and versions, so it reveals nothing about the values.
+    The checksum covers only keys and timestamps, so it reveals nothing about the values.
     """
     versions = sorted((key, *entry[:2]) for key, entry in entries.items())
     return f"{zlib.crc32(json.dumps(versions).encode()):08x}" if entries else ""

@@ -99,7 +99,7 @@ def _get_error_message(run: dict[str, Any], raylet: Process) -> str:
     """Return the error message for a failed job run.
 
     The last exception in the driver's log is put in front of Ray's message, unless that message already contains it.
-    Ray's message alone may not show the cause: after a node is lost, it ends with many unrelated log lines.
+    Ray's message alone may hide the cause, because it ends with many unrelated log lines after a node is lost.
     """
     reason = shorten_ray_message(run.get("message"))
     path = f"{raylet.options.get('--log-dir')}/job-driver-{run['submission_id']}.log"

@@ -1,8 +1,8 @@
 """Configures gRPC keepalive pings, which let Ray's processes detect that a peer machine has lost power.
 
-Ray's servers reject a client with "too many pings" if its ping interval is shorter than their own. The interval is
-therefore set in the head's system config, which reaches every raylet and driver. Environment variables could differ
-between processes.
+A Ray server rejects a client with "too many pings" if the client's ping interval is shorter than the server's. All
+processes therefore get the same interval from the head's system config. Environment variables are not used, because
+they could differ between processes.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
 """Speeds up `ray start` by reducing the time spent on imports.
 
-A small launcher program imports Ray's CLI and then runs the `ray` script. It skips `ray serve`, `ray job` and `ray
-list`, which account for half of the imports. A worker can do the remaining imports while it waits for the head to
-start. If the launcher fails or might change Ray's behaviour, a plain `ray start` runs instead.
+A small launcher program imports Ray's CLI and then runs the `ray` script. It does not import the subcommands
+`ray serve`, `ray job` and `ray list`, which account for half of the imports. A worker can do the remaining imports
+while it waits for the head to start. If the launcher fails or might change Ray's behaviour, a plain `ray start` runs
+instead.
 """
 
 from __future__ import annotations

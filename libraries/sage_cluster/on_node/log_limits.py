@@ -64,7 +64,7 @@ def prune_session_logs(session_dirs: Sequence[Path], max_bytes: int | None, max_
 
 
 def _shrink_logs(session_dir: Path, available_bytes: int, *, may_delete_files: bool) -> int:
-    """Try to make a session's logs fit into ``available_bytes``, and return their size."""
+    """Try to shrink a session's logs to ``available_bytes``, and return their remaining size in bytes."""
     original_stat = session_dir.stat()
     size_by_path = {path: size for size, path in sorted(_iter_file_sizes(str(session_dir)), reverse=True)}
     total_bytes, tail_bytes = sum(size_by_path.values()), min(MAX_KEPT_TAIL_BYTES, available_bytes // 10)

@@ -40,8 +40,8 @@ def login_environ(commands: tuple[str, ...], launcher: str = "", timeout_factor:
     """Run ``commands`` in a login shell, and return the resulting environment variables.
 
     If a ``launcher`` such as ``uv run`` is given, the result includes the variables that it sets. Raises
-    EnvironmentNotFoundError if a command or the launcher fails. If neither was given and the shell fails, an empty dict
-    is returned.
+    EnvironmentNotFoundError if a command or the launcher fails. With no commands and no launcher, a failure of the
+    shell returns an empty dict instead.
     """
     has_user_commands = bool(commands or launcher)
     # UV_NO_SYNC keeps a status query or a dry run from changing the environment of a running Ray.

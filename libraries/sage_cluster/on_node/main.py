@@ -62,6 +62,6 @@ def handle_json_request(command: Callable[[Any], Any], spec_json: str) -> str:
 
 
 def write_prefixed_line(text: str, prefix: str) -> None:
-    """Write one line to standard output. ``prefix`` is a prefix that distinguishes it from other output."""
+    """Write one line to standard output, starting with ``prefix`` to distinguish it from other output."""
     sys.stdout.write(f"{prefix}{text}\n")
     sys.stdout.flush()

@@ -1,7 +1,7 @@
 """Manages a marker file which proves that this machine belongs to the cluster.
 
-The file is created when an operator starts a worker here. It is required of any worker that is listed in the cluster's
-shared state but not in the operator's own configuration.
+The file is created when an operator starts a worker here. The controller checks for the file if it knows a worker only
+from the cluster's shared state, and not from the operator's own configuration.
 
 The shared state is stored on nodes, where any job could edit it. Without the marker, a forged entry could make the
 controller use the operator's SSH key on a machine outside the cluster.
@@ -29,7 +29,7 @@ class NotAMemberError(CannotError):
 def write_member_marker(spec: NodeSpec) -> None:
     """Create the marker file that identifies this machine as a member of its cluster.
 
-    If ``spec`` has a ``next_cluster`` that the machine is about to join, the marker is created for that cluster.
+    If the machine is about to join another cluster (``spec["next_cluster"]``), the marker is created for that one.
     """
     with suppress(OSError):  # The marker is not needed if the operator's configuration lists this worker.
         directory = cluster_files.make_cluster_data_dir(

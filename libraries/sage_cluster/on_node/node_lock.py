@@ -69,8 +69,8 @@ def with_node_lock_unless_stopped(command: Callable[[Spec], Answer]) -> Callable
     """Decorate a start command so that it takes the node lock and rejects outdated requests.
 
     A request is outdated if an operator stopped the node after the request was made. This is checked both before and
-    after locking. The first check is needed because taking the lock kills any older command that holds it, and an
-    outdated start must not kill a stop that is in progress.
+    after locking. Taking the lock kills any older holder, so without the first check an outdated start could kill a
+    stop that is in progress.
     """
 
     @wraps(command)
@@ -105,7 +105,8 @@ def hold_node_lock(temp_dir: str, node: str = "") -> Iterator[None]:
 def _kill_older_lock_holders(lock_name: str, temp_dir: str) -> None:
     """Kill any processes that hold the node lock and were started before this one.
 
-    The caller must claim the lock first. This ensures that two simultaneous callers cannot both miss each other.
+    The caller must first set its own process name to ``lock_name``. If two callers run simultaneously, at least one
+    then sees the other.
     """
     deadline = time.monotonic() + LOCK_TIMEOUT_SECONDS
     while holders := _find_other_lock_holders(lock_name):
@@ -155,9 +156,9 @@ def _is_controller_disconnected() -> bool:
 
 
 def is_used_by_another_node(temp_dir: str, node: str) -> bool:
-    """Return whether ``temp_dir`` is locked on behalf of a node other than ``node``.
+    """Return whether a start or stop command for a different node holds the lock on ``temp_dir``.
 
-    That can happen if two nodes are configured with the same machine and the same directory.
+    Two nodes conflict in this way if they are configured with the same machine and the same directory.
     """
     lock_name = _make_lock_process_name(temp_dir, node)
     return any(
@@ -170,7 +171,7 @@ def is_used_by_another_node(temp_dir: str, node: str) -> bool:
 def has_other_local_nodes(stopping_pids: Collection[int] = ()) -> bool:
     """Return whether another Ray node is running or starting in this network namespace.
 
-    The processes in ``stopping_pids`` are ignored.
+    The processes in ``stopping_pids`` are ignored, because they will be stopped before this node starts.
     """
     other_processes = (process for process in list_all_processes() if process.pid not in {os.getpid(), *stopping_pids})
     return any(

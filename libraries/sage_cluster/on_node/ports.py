@@ -55,8 +55,8 @@ def diagnose_raylet_connection(raylet: RayletEndpoint, source_address: str) -> s
     Returns an error message, or "" if all ports are reachable. ``source_address`` is this node's address, and appears
     in the message.
 
-    One of the ports for worker processes is tested too, because nodes exchange objects through them. That port may have
-    no listener yet, so it passes the test even if the connection is refused.
+    The first port for Ray's worker processes is tested too, because nodes exchange objects through those ports. A
+    refused connection to that port counts as success, because the port may not be in use yet.
     """
     address, worker_port = raylet["address"], raylet["worker_port"]
     for port in filter(None, (*raylet["ports"], worker_port)):

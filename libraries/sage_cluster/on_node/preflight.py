@@ -62,7 +62,7 @@ class PreflightResult:
     """The result of the checks that run before Ray is started on a node.
 
     - ``raylet``: the healthy raylet that is already running, or None.
-    - ``running_processes``: the node's Ray processes. They must be killed before the start if ``raylet`` is None.
+    - ``running_processes``: the node's Ray processes. If ``raylet`` is None, they are leftovers and must be killed.
     - ``gcs_storage_environ``: the environment variables that make the GCS store its tables on disk.
     - ``versions``: the Ray and Python versions. They are set only for a head that is about to start.
     - ``token``: Ray's authentication token.
@@ -218,8 +218,8 @@ def _check_disk_space(temp_dir: str, existing_ancestor: str) -> None:
 def check_ports(spec: StartSpec, environment: RayEnvironment, stopping_processes: Sequence[Process] = ()) -> None:
     """Raise StartError if a port that Ray needs is unavailable.
 
-    Ray would fail too, but its message does not say which process has the port or what to do. Ports held by the
-    ``stopping_processes`` count as free.
+    Ray's own error would not say which process has the port or what to do. The ``stopping_processes`` will be stopped
+    before Ray starts, so their ports count as free.
     """
     ports_from_ray_args = (
         (f"{option} in {spec['role']}.ray_args", get_port_option(spec["ray_args"], option))
@@ -353,7 +353,7 @@ def _supports_ray_client(environment: RayEnvironment) -> bool:
 def _find_missing_modules(environment: RayEnvironment, *modules: str) -> list[str]:
     """Return the names in ``modules`` that are not installed in Ray's Python.
 
-    Raises TimeoutExpired if the query times out. Returns every name if it fails in another way.
+    Raises TimeoutExpired if the query times out. After any other failure, all modules are reported as missing.
     """
     python = python_of_script(environment.ray, environment.environ.get("PATH")) or environment.python
     with suppress(OSError):

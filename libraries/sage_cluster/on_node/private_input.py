@@ -1,6 +1,6 @@
 """Receives a node's environment variables on standard input.
 
-They may hold secrets, and every user of the machine could read them on a command line.
+The variables may hold secrets, and every user of the machine could read them on a command line.
 """
 
 from __future__ import annotations

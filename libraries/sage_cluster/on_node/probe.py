@@ -1,6 +1,6 @@
 """Reports this node's status: its Ray processes, their health, the load and the free disk space.
 
-Keep the imports here light. Apart from starting Python, they take most of the time of a status query.
+Avoid slow imports in this module: a status query spends most of its time starting Python and importing modules.
 """
 
 from __future__ import annotations

@@ -143,8 +143,8 @@ class ProcessHandle:
 def open_pidfd(pid: int) -> int:
     """Open a pidfd for a process. Raises OSError.
 
-    The system call is made directly if os.pidfd_open is missing. That is the case in conda's Python, which is built for
-    old systems.
+    The system call is made directly if os.pidfd_open is missing. Conda's Python lacks that function, because it is
+    built for old systems.
     """
     return os.pidfd_open(pid) if hasattr(os, "pidfd_open") else _invoke_syscall(SYS_PIDFD_OPEN, pid, 0)
 

@@ -112,7 +112,7 @@ class RayletEndpoint(TypedDict):
     """The address and ``ports`` at which other nodes reach a raylet.
 
     ``worker_port`` is the first port for worker processes on that node, or 0 if they may use any port. ``temp_dir`` is
-    set only for a head, and is the directory that it uses.
+    the head's temporary directory, and is omitted for a worker.
     """
 
     node_id: str
@@ -170,7 +170,7 @@ class StopSpec(NodeSpec):
 class ProbeSpec(NodeSpec):
     """A request for a node's status.
 
-    If ``versions`` is true, the Ray and Python versions are included. That may need an extra Python process.
+    If ``versions`` is true, the Ray and Python versions are included. Finding them may need an extra Python process.
     """
 
     versions: bool
@@ -187,7 +187,7 @@ class RepeatedProbeSpec(ProbeSpec):
 
 
 class HeadSpec(NodeSpec):
-    """A request to the head. The head queries Ray at ``address``, which is its own address."""
+    """A request to the head. ``address`` is the head's own IP address, which it uses to query Ray."""
 
     address: str
 
@@ -322,7 +322,7 @@ class FailedJob(TypedDict):
 
 
 class FailedJobs(TypedDict):
-    """The declared jobs that are in the state FAILED."""
+    """The configured jobs whose latest run has failed."""
 
     failed: FailFastList[FailedJob]
 
@@ -377,7 +377,7 @@ class LeaseRequest(TypedDict):
 class LeaseState(TypedDict):
     """The state of a lease, as stored on one node.
 
-    ``age`` is a lower bound on the seconds since the last renewal. ``clock`` is the newest logical timestamp that any
+    At least ``age`` seconds have passed since the last renewal. ``clock`` is the newest logical timestamp that any
     previous holder of the lease used.
     """
 
@@ -391,7 +391,7 @@ class LeaseState(TypedDict):
 
 
 class StateSyncSpec(NodeSpec):
-    """A request to synchronise the controller's and a node's copies of the cluster's shared state.
+    """A request to synchronise the cluster's shared state between the controller and a node.
 
     ``entries`` is the controller's copy of the desired state, compressed. The shared cluster configuration may be sent
     too, in the ``env`` field.
@@ -440,8 +440,8 @@ class ServiceSpec(NodeSpec):
 class ServiceResponse(TypedDict):
     """The result of preparing or starting the supervisor's systemd service on the head.
 
-    ``directory`` holds the supervisor's files, and ``key`` is its public SSH key. The ``done`` field holds either the
-    word "prepared" or, if the service was started, a command for viewing its log.
+    ``directory`` holds the supervisor's files, and ``key`` is its public SSH key. ``done`` is "prepared" after the
+    service was prepared. After a start, it is the command that shows the service's log.
     """
 
     directory: str
@@ -523,8 +523,8 @@ class ProcessRow(TypedDict):
 class StartResponse(RayletIdentity):
     """The result of starting Ray on a node.
 
-    ``cleared`` lists the leftovers of an earlier crash that were removed. ``command`` is the `ray start` command line,
-    and is empty if Ray was already running.
+    ``cleared`` lists what was cleaned up from an earlier crash. ``command`` is the `ray start` command line, and is
+    empty if Ray was already running.
     """
 
     already_running: bool
@@ -710,14 +710,14 @@ class MissingFilesMessage(TypedDict):
 
 @final
 class ReleaseReadyMessage(TypedDict):
-    """The node's message that a release has passed its test and can become the current release."""
+    """A node's message that a release has passed the import check and can become the current release."""
 
     ready: bool
 
 
 @final
 class DeployHeartbeatMessage(TypedDict):
-    """A node's message that tells the controller that a deployment is still running."""
+    """A periodic message from a node, to show the controller that the deployment is still running."""
 
     heartbeat: bool
 
@@ -760,9 +760,10 @@ class Manifest(TypedDict):
 class ControllerDeployMessage(TypedDict, total=False):
     """A message from the controller to a node during a deployment.
 
-    The first message has ``begin`` and Ray's ``env``. The second has the ``manifest_digest``. If the node asks for the
-    manifest, a message with its ``length`` follows. Each missing file is then announced with ``blob`` (its digest),
-    ``deflated`` and ``length``. The last message has ``switch``.
+    The first message sets ``begin`` and holds Ray's environment variables in ``env``. The second holds the
+    ``manifest_digest``. If the node asks for the manifest, a message with its ``length`` follows. Each missing file is
+    then announced with ``blob`` (its digest), ``deflated`` (whether it is compressed) and ``length``. The last message
+    sets ``switch``, which tells the node to make the release current.
 
     A message with a ``length`` is followed by that many raw bytes.
     """

@@ -58,7 +58,7 @@ def get_resource_amount(configured_amount: int | None, arguments: Sequence[str],
 def get_gpu_count_error(num_gpus: int | None, arguments: Sequence[str], environ: Mapping[str, str]) -> str:
     """Return an error message if more GPUs are requested than CUDA_VISIBLE_DEVICES lists, and "" otherwise.
 
-    Ray refuses to start in that case.
+    Ray refuses to start with too few visible GPUs.
     """
     requested_gpus = get_resource_amount(num_gpus, arguments, "--num-gpus") or 0
     visible_devices = environ.get("CUDA_VISIBLE_DEVICES")

@@ -90,8 +90,8 @@ def query_ray_nodes(
     answer in either case. A failed query is also repeated, because the head may only be busy. Raises
     RayDoesNotAnswerError if the last query failed.
 
-    The public state API is tried first, but it needs the dashboard. The first fallback is a direct call to the GCS. The
-    second is Ray's own client, which costs an import of Ray.
+    The public state API is tried first, but it needs the dashboard. Next, the GCS is called directly. Ray's own client
+    is the last resort, because importing Ray is slow.
     """
     awaited_ids = set(awaited_node_ids)
 
@@ -147,8 +147,8 @@ def get_dashboard_host(spec: NodeSpec, address: str) -> str:
 def drain(spec: DrainSpec) -> DrainResponse:
     """Tell Ray to give the node ``node_id`` no more work, as `ray drain-node` does. Raises RayDoesNotAnswerError.
 
-    Ray's own client is only the fallback: workers are drained in parallel, and one import of Ray for each of them
-    overloads the head.
+    The GCS is called directly, and Ray's own client is used only if that fails. Workers are drained in parallel, and
+    importing Ray once per worker would overload the head.
     """
     address, port, timeout = spec["address"], spec["head_port"], spec["answer_timeout"]
     token = read_stored_token(spec["temp_dir"])
@@ -241,7 +241,7 @@ def _query_nodes_with_fallbacks(spec: NodeSpec, address: str) -> list[RayNodeInf
 def _get_query_timeout(spec: NodeSpec) -> float:
     """Return the timeout in seconds for a single query to the dashboard or the GCS.
 
-    The timeout also covers importing Ray, if the query needs that.
+    If a query uses Ray's own client, the time to import Ray counts towards this timeout.
     """
     return spec["answer_timeout"] / 3
 

@@ -99,10 +99,10 @@ def read_succeeded_job_keys(spec: NodeSpec) -> set[str]:
 def _add_config_to_record(
     spec: NodeSpec, record: SharedStateRecord, controller_checksum: str | None
 ) -> SharedStateRecord:
-    """Add the checksum of this node's copy of the cluster configuration to ``record``, and return ``record``.
+    """Add the checksum of the locally stored cluster configuration to ``record``, and return ``record``.
 
-    The configuration itself is added too if its checksum differs from ``controller_checksum``, the checksum of the
-    controller's copy. Pass None to add only the checksum.
+    If ``controller_checksum`` differs, the controller has a different configuration, so the whole local configuration
+    is added too. If ``controller_checksum`` is None, only the checksum is added.
     """
     definition = _read_versioned_entries(spec, CLUSTER_DEFINITION_KEY)
     record["definition_tag"] = local_checksum = intent.compute_entries_checksum(definition)
@@ -182,7 +182,7 @@ def _get_lease_state(lease: dict[str, Any]) -> LeaseState:
 def _is_head_running_despite_stop(spec: NodeSpec, entries: intent.VersionedEntries) -> bool:
     """Return whether this node is a head that is still running although it should be stopped.
 
-    That happens if an operator's stop command never reached the node.
+    A head keeps running if an operator's stop command never reached it.
     """
     clock, step, desired_state, _ = intent.get_node_entry(entries, spec["name"])
     if (

@@ -97,8 +97,8 @@ class RayRestClient:
     def fetch_latest_job_runs(self, submission_ids: list[str] | None) -> dict[str, dict[str, Any]]:
         """Return the latest run of each configured job, keyed by job identifier.
 
-        Pass the submission ids as ``submission_ids`` if they are known. Otherwise Ray's whole job list is fetched,
-        which is not paginated and takes seconds after thousands of jobs.
+        If ``submission_ids`` is given, only those runs are fetched. Otherwise Ray's whole job list is fetched. The list
+        is not paginated, so fetching thousands of jobs takes seconds.
         """
         jobs = (
             self.fetch_job_runs()

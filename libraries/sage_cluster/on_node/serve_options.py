@@ -1,4 +1,4 @@
-"""Detects changes to the options that Ray Serve reads only at startup. A running Serve accepts but ignores them."""
+"""Detects changes to Ray Serve's startup options. Serve silently ignores such changes until it restarts."""
 
 from __future__ import annotations
 

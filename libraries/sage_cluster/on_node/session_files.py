@@ -66,10 +66,9 @@ def create_session_symlinks(temp_dir: str, session_dir: str) -> None:
 
 
 def symlink_external_session_dirs(temp_dir: str, processes: Sequence[Process]) -> None:
-    """Create a symlink in ``temp_dir`` to each external session directory that these processes use.
+    """Add a symlink in ``temp_dir`` for each session directory that ``processes`` use outside ``temp_dir``.
 
-    A session directory is external if it is outside ``temp_dir``. The symlinks can be missing if an earlier version of
-    sage-cluster-lab started Ray.
+    These symlinks can be missing if an earlier version of sage-cluster-lab started Ray.
     """
     for session in {process.external_session_dir for process in processes} - {
         "",
@@ -103,7 +102,7 @@ def remove_sessions(temp_dir: str, log_dir: str, keep_count: int, limits: LogLim
     sessions.
 
     The logs of the newest ``keep_count`` sessions are retained. Logs that cannot be moved stay in ``temp_dir`` until
-    the next call. The ``limits`` apply to the logs in both directories together.
+    the next call. ``limits`` caps the age and the total size of the logs in ``temp_dir`` and ``log_dir``.
     """
     initial_unarchived_logs = list_unarchived_logs(temp_dir)
     links = find_session_symlinks(temp_dir).items()

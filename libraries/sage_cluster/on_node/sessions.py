@@ -3,7 +3,7 @@
 One of this user's processes belongs to a session if any of the following is true:
 
 - It is a Ray program whose options name the session directory.
-- It is a Ray program whose options give the same node id as such a program.
+- It is a Ray program that has the same node id as a program found by the first rule.
 - It is a Ray agent that has one of the session's files open. (Agents overwrite their options and environment when
   they set their process title.)
 - It has an environment variable, possibly inherited, that holds the pid of the session's raylet or shows that
@@ -63,7 +63,7 @@ ROLE_BY_SCRIPT = {
 class ForeignRayError(CannotError):
     """Another user is running Ray in this node's ``temp_dir``.
 
-    That Ray was not touched. The message names the user and one of the processes.
+    The other user's processes were left running. The message names the user and one of the processes.
     """
 
 
@@ -253,8 +253,8 @@ def _belongs_to_other_node(process: Process, process_by_pid: dict[int, Process],
 def _find_orphaned_ray_agents(process_by_pid: dict[int, Process], temp_dir: str) -> list[Process]:
     """Return this node's Ray agent processes whose raylet has exited.
 
-    Such an agent can be recognised only by its open files. One of them must be in a Ray session directory that
-    ``temp_dir`` links to.
+    An orphaned agent can be recognised only by its open files. It belongs to this node if it has a file open in a
+    session directory that is symlinked from ``temp_dir``.
     """
     orphans = [
         process
@@ -272,9 +272,9 @@ def _find_orphaned_ray_agents(process_by_pid: dict[int, Process], temp_dir: str)
 
 
 def _find_session_name(paths: Sequence[str], temp_dir: str) -> str:
-    """Find the first of ``paths`` that is in a Ray session directory under ``temp_dir``, and return the session's name.
+    """Return the name of the Ray session under ``temp_dir`` whose directory contains one of ``paths``.
 
-    Returns "" if there is no such path.
+    The first matching path is used. Returns "" if no path matches.
     """
     prefix = temp_dir.rstrip("/") + "/"
     names = (path.removeprefix(prefix).partition("/")[0] for path in paths if path.startswith(f"{prefix}session_"))

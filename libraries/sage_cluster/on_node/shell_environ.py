@@ -27,7 +27,8 @@ They either belong to the login that started Ray, or would make `stop` mistake t
 def export_environ(spec: NodeSpec) -> EnvironResponse:
     """Write Ray's environment variables to file descriptor 3 as shell `export` commands.
 
-    The return value is sent to the controller, so it deliberately omits them. Raises EnvironmentNotFoundError.
+    The variables are deliberately not returned, because the return value is sent to the controller. Raises
+    EnvironmentNotFoundError.
     """
     raylet = next((process for process in find_session_processes(spec["temp_dir"]) if process.role == "raylet"), None)
     if raylet:

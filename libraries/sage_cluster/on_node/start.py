@@ -365,8 +365,8 @@ def _raylet_waits_for_port_files(spec: StartSpec, preflight_result: preflight.Pr
 def _get_free_port_arguments(spec: StartSpec, stopping_pids: Collection[int] = ()) -> list[str]:
     """Return the arguments that make Ray choose free ports instead of its default ports.
 
-    They are needed only if another node or process on this machine might use the defaults. The processes in
-    ``stopping_pids`` are ignored.
+    The list is empty unless another node or process on this machine might use the default ports. The processes in
+    ``stopping_pids`` do not count, because they will be stopped first.
     """
     default_agent_port = DEFAULT_PORT_BY_OPTION[AGENT_LISTEN_PORT_OPTION]
     if not has_other_local_nodes(stopping_pids) and (

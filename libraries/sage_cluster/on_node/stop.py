@@ -121,7 +121,7 @@ def kill_raylet(spec: NodeSpec) -> KillResponse:
 
 
 def force_stop(temp_dir: str) -> list[int]:
-    """Kill all Ray processes of ``temp_dir`` with SIGKILL, and return their pids.
+    """Send SIGKILL to all processes of the Ray sessions in ``temp_dir``, and return their pids.
 
     This repeats until no process is left or a timeout expires, so that newly spawned processes are killed too.
     """

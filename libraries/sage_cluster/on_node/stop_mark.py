@@ -33,8 +33,8 @@ def list_stop_timestamps(spec: NodeSpec) -> list[list[int]]:
 def write_stop_marker(spec: NodeSpec) -> None:
     """Create a marker file which records that an operator stopped this node.
 
-    Does nothing if ``spec`` has no ``version`` timestamp. That is the case for a temporary stop, such as the one in a
-    restart. Write errors are ignored, so that the node can still be stopped.
+    A temporary stop, such as the one in a restart, has no ``version`` timestamp in ``spec`` and creates no marker.
+    Write errors are ignored, so that the node can still be stopped.
     """
     if stop_timestamp := spec.get("version"):
         old_timestamps = [

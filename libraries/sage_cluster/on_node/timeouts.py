@@ -1,4 +1,4 @@
-"""Scales the timeouts of queries about a node's Python environment with ``cluster.answer_timeout``.
+"""Gives queries about a node's Python environment more time if ``cluster.answer_timeout`` is increased.
 
 Activating an environment or importing Ray can take minutes on an emulated machine or a network file system.
 """

@@ -57,9 +57,9 @@ def check_versions(spec: StartSpec, environment: RayEnvironment) -> RayAndPython
 
     On a worker, the versions must match ``spec["head_versions"]`` if that is set. The result is an empty dict.
 
-    On the head, the `ray` executable must have the same versions as the interpreter at ``python_path``, because that
-    interpreter is used to query Ray. The result holds the versions that the workers must have, or is empty if version
-    checks are off.
+    On the head, Ray is queried through the interpreter at ``python_path``. That interpreter and the `ray` executable
+    must therefore use the same Ray and Python versions. The result holds the versions that the workers must have, or is
+    empty if version checks are off.
     """
     if spec["role"] == "worker":
         if spec["head_versions"]:
@@ -110,9 +110,9 @@ def query_ray_versions(environment: RayEnvironment) -> RayAndPythonVersions:
 
 
 def get_unsupported_option_reason(environment: RayEnvironment, option: str) -> str:
-    """Return the reason why a configuration option cannot be used with the installed GCS, or "" if it can.
+    """Return "" if the installed GCS supports ``option``, and otherwise a phrase that names the Ray version.
 
-    The caller inserts the reason into an error message. The GCS binary is searched for the option's name, because the
+    The caller inserts the phrase into an error message. The GCS binary is searched for the option's name, because the
     GCS silently ignores unknown options. Raises VersionMismatchError if the installation cannot be queried.
     """
     output = _run_version_command([environment.python, "-c", CHECK_GCS_OPTION_PROGRAM, option], environment)

@@ -141,8 +141,8 @@ class RayProcessMonitor:
     def _save_dashboard_command(self, dashboard: Process) -> None:
         """Save the dashboard's command line and environment, so that it can be restarted after a crash.
 
-        They go into a file, because this monitoring process may have been replaced by then. Only this user can read the
-        file.
+        A file is used because this monitoring process may be replaced before the dashboard crashes. Only this user can
+        read the file.
         """
         environ = dict(variable.split("=", 1) for variable in dashboard.environ if "=" in variable)
         with suppress(OSError):  # If the disk is this full, a restarted dashboard would fail anyway.

@@ -132,7 +132,8 @@ def _replace_jobs_and_apps_or_revert(
 ) -> list[str]:
     """Apply the jobs and Serve applications in ``declared_work``, and restore ``previous_work`` on failure.
 
-    ``is_previous_work_running`` says whether this head is currently running ``previous_work``.
+    If ``is_previous_work_running`` is false, as on a new head, a failure starts ``previous_work`` from scratch.
+    ``last_good_work`` is saved as a fallback, in case Ray accepts ``declared_work`` but cannot start it.
     """
     current_work = previous_work if is_previous_work_running else None
     try:
@@ -233,7 +234,7 @@ def _find_failed_job_or_app(
 
 @contextmanager
 def lock_work_config_file(spec: NodeSpec) -> Iterator[dict[str, Any]]:
-    """Lock the file in which the head saves its configured jobs and Serve applications, and yield the file's content.
+    """Lock the head's saved configuration of jobs and Serve applications, and yield the file's content.
 
     The lock is needed because a command from an interrupted controller may still be running. Raises WorkError.
     """
@@ -251,7 +252,8 @@ def lock_work_config_file(spec: NodeSpec) -> Iterator[dict[str, Any]]:
 def get_work_status_rows(spec: NodeSpec, raylet: Process) -> list[WorkStatusRow]:
     """Return the status of each configured job and Serve application. Raises WorkError.
 
-    If nothing has been submitted to this head, Ray is not queried. That saves the dashboard from importing Ray Serve.
+    If nothing has been submitted to this head, Ray is not queried, because a query would make the dashboard import Ray
+    Serve.
     """
     stored_work = cluster_files.read_json(spec, WORK_CONFIG_FILE_NAME)
     ray_api = (

@@ -53,8 +53,8 @@ def store_package(spec: PackageUploadSpec) -> PackageUploadResponse:
 def replace_paths_with_uploads(work: dict[str, Any], stored_work: dict[str, Any] | None) -> list[str]:
     """Replace the local paths in ``work`` with references to archives that were uploaded earlier.
 
-    ``work`` is a configuration of jobs and Serve applications, and ``stored_work`` is an earlier one that supplies the
-    references. Returns the names of the jobs and applications that have no earlier upload.
+    ``work`` is a configuration of jobs and Serve applications. The references are copied from ``stored_work``, an
+    earlier configuration. Returns the names of the jobs and applications that have no earlier upload.
     """
     stored_references, missing_uploads = find_path_references(stored_work) if stored_work else {}, []
     for location, reference in find_path_references(work).items():
@@ -80,10 +80,10 @@ def publish_packages(spec: NodeSpec, ray_api: RayRestClient, work: dict[str, Any
 
 
 def remove_unused_packages(spec: NodeSpec, address: str, *active_work_configs: dict[str, Any] | None) -> None:
-    """Delete the uploaded code archives that no job or Serve application in ``active_work_configs`` uses.
+    """Delete all uploaded code archives except those used by ``active_work_configs``.
 
-    The archives are deleted from the disk and from the GCS. If the GCS uses TLS, its copies cannot be deleted from
-    here, and remain until it restarts.
+    The archives are deleted from the disk and from the GCS. The gRPC client here does not support TLS, so a GCS that
+    uses TLS keeps its copies until it restarts.
     """
     used_names = {name for work in active_work_configs if work for name in _get_package_names(work)}
     for name in set(cluster_files.list_file_names_after_prefix(spec, PACKAGE_FILE_PREFIX)) - used_names:

@@ -22,7 +22,7 @@ that cleanup is case-sensitive, so ``GCS://`` packages stay until sage-cluster d
 class PathReference:
     """A value in a Ray runtime environment that may name a file or directory, such as ``working_dir``.
 
-    The value is ``environment[field]``, or ``environment[field][item]`` if ``index_or_key`` is given.
+    The value is ``runtime_env[field]``, or ``runtime_env[field][index_or_key]`` if ``index_or_key`` is given.
     """
 
     def __init__(self, runtime_env: dict[str, Any], field: str, index_or_key: int | str | None = None) -> None:

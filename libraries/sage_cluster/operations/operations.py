@@ -54,7 +54,8 @@ class OperationRunner:
     journal are stored next to the configuration file. If that directory is shared, the lock file may name a process on
     another machine. Such a process cannot be checked, so it is assumed to be running.
 
-    ``coordination`` provides a cluster-wide lease, which also excludes processes that use another configuration file.
+    ``coordination`` provides a cluster-wide lease, which also locks out processes that use a different configuration
+    file.
     """
 
     def __init__(
@@ -135,7 +136,7 @@ class OperationRunner:
         return self._lock.get_current_holder()
 
     def interrupted(self) -> LockHolder | None:
-        """Return the details of the last operation if it was interrupted, that is, if its process died partway through.
+        """Return the details of the last operation if its process died before finishing it.
 
         Returns None if that operation finished, or if another one has begun since.
         """

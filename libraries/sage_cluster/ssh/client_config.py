@@ -131,7 +131,7 @@ def _load_host_options(host: str, port: int, settings: SshConfig) -> Mapping[str
 def _get_config_file_arguments() -> tuple[str, ...]:
     """Return the `-F` arguments that point ssh to ~/.ssh/config, or an empty tuple if they are not needed.
 
-    They are needed when HOME differs from the home directory in the passwd database, because ssh ignores HOME.
+    The arguments are needed when HOME differs from the home directory in the passwd database, because ssh ignores HOME.
     """
     user_config = Path("~/.ssh/config").expanduser()
     try:

@@ -1,7 +1,7 @@
 """Runs commands with timeouts over an SSH connection to one node.
 
-Some paramiko calls have no timeout, so `sage_cluster.ssh.watchdog` interrupts them by shutting down the connection.
-Nothing is lost by this, because a connection that has stopped responding is unusable anyway.
+Some paramiko calls have no timeout, so `sage_cluster.ssh.watchdog` interrupts them by shutting down the connection. The
+shutdown does no harm, because a connection that has stopped responding is already unusable.
 """
 
 from __future__ import annotations
@@ -212,7 +212,7 @@ class SshConnection:
         )
 
     def query_persistent_command(self, argv: Sequence[str], marker: str) -> str | None:
-        """Ask a long-lived command on the node for its next reply, and return the line that contains ``marker``.
+        """Request a reply from a command that stays running on the node. Return the output line with ``marker``.
 
         Return None if there is no reply (see `PersistentCommands.query_command`) or no SSH session is free. The request
         counts towards the connection's session limit, so other commands may have to wait for it.
@@ -353,7 +353,7 @@ class SshStream:
 
         The next call to `read_lines` returns the matching line. Lines without the marker are discarded during the wait.
 
-        ``repeated_input`` is sent to the command at intervals during the wait.
+        ``repeated_input``, such as Ctrl-D, is sent at intervals to unblock a login script that is reading input.
         """
         deadline = Deadline(timeout_seconds)
         while not deadline.has_expired():
@@ -378,7 +378,7 @@ class SshStream:
         return self._transport
 
     def is_readable(self) -> bool:
-        """Return whether `read_lines` would not block, because data has arrived or the stream has ended."""
+        """Return whether output has arrived or the stream has ended. If so, `read_lines` will not block."""
         channel = self._channel
         return bool(self._pending_lines or channel.recv_ready() or channel.eof_received or channel.closed)
 
@@ -395,8 +395,9 @@ class SshStream:
     def upload(self, data: bytes, deadline: Deadline, idle_timeout: float) -> None:
         """Write data to a command that may be slow to read it.
 
-        A blocked write is retried until ``deadline``, provided that the command produces output at least every
-        ``idle_timeout`` seconds. Raises ConnectionLostError.
+        A blocked write is retried until ``deadline``. The upload fails earlier if the command neither reads input nor
+        produces output for ``idle_timeout`` seconds (or the connection's ``answer_timeout``, if that is longer). Raises
+        ConnectionLostError.
         """
         send_timeout_seconds = max(idle_timeout, self._connection.answer_timeout)
         self._channel.settimeout(send_timeout_seconds)

@@ -1,1 +1,1 @@
-"""The node's side of a deployment."""
+"""Receives a deployed project from the controller, and installs it on this node."""

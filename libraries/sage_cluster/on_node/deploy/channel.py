@@ -32,8 +32,8 @@ END_OF_INPUT = b"\x04"
 class Channel:
     """A message connection to the controller over standard input and output.
 
-    Each outgoing line starts with the prefix ``line_prefix``. The controller counts as disconnected if it sends nothing
-    for RECEIVE_TIMEOUT_SECONDS.
+    Each outgoing line starts with ``line_prefix``, to distinguish it from other output. The controller counts as
+    disconnected if it sends nothing for RECEIVE_TIMEOUT_SECONDS.
     """
 
     def __init__(self, line_prefix: str) -> None:

@@ -101,10 +101,10 @@ def rollback(spec: RollbackSpec, channel: Channel) -> DeployResponse:
 
 
 def _get_import_check_environment(spec: NodeSpec, store: ReleaseStore) -> RayEnvironment:
-    """Return the Python environment and the variables with which to test a release.
+    """Return the environment for checking that a release can be imported.
 
-    The variables are those that Ray starts with, because the project may read them on import. Deployed releases are
-    removed from PYTHONPATH, because a new release must work without them.
+    The check gets the same environment variables as Ray, because the project may read them on import. Deployed releases
+    are removed from PYTHONPATH, because a new release must work without them.
     """
     environment = environment_of(spec)
     environ = {**os.environ, **environment.environ}
@@ -201,8 +201,8 @@ def _find_intact_and_missing_blobs(
 ) -> tuple[dict[str, str], dict[str, int]]:
     """Check which of the manifest's files are already stored on this node.
 
-    Returns two dicts that are keyed by file digest. The first holds the stat signatures of the intact files. The second
-    holds the sizes of the missing or damaged files.
+    Returns two dicts that are keyed by file digest. The first holds the signatures (inode, size, mtime) of the intact
+    files. The second holds the sizes of the missing or damaged files.
     """
     size_by_digest = {digest: size for _, digest, size, _ in manifest["files"]}
     intact_blob_signatures = store.find_intact_blobs(size_by_digest, saved_signatures.blobs)
@@ -229,7 +229,7 @@ def _link_config_and_report_restart_needed(spec: NodeSpec, store: ReleaseStore, 
 
 
 def _receive_blob(store: ReleaseStore, channel: Channel, digest: str) -> None:
-    """Receive one blob into a temporary file, and rename the file only if its digest is correct."""
+    """Receive one file from the controller, and add it to the store only if its SHA-256 matches ``digest``."""
     header = channel.receive()
     decompressor = zlib.decompressobj(RAW_DEFLATE_WBITS) if header["deflated"] else None
     hasher = hashlib.sha256()

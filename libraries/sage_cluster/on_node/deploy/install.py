@@ -74,8 +74,8 @@ def create_release_files(
 ) -> dict[str, str]:
     """Fill a release directory with hard links to the uploaded files, and generate the release's scripts.
 
-    The scripts use the interpreter ``python``. ``blob_signatures`` maps the digest of each uploaded file to its stat
-    signature. Returns the stat signature of each created file, keyed by path.
+    The scripts use the interpreter ``python``. Returns the signature (inode, size, mtime) of each created file, keyed
+    by path. Hard-linked files reuse the signatures in ``blob_signatures``, which is keyed by digest.
     """
     scripts = _generate_scripts(store, release_dir, manifest, python)
     paths = [*(file[0] for file in manifest["files"]), *scripts]
@@ -97,7 +97,8 @@ def create_release_files(
 def _link_or_copy(blob_path: str, target: str, mode: int) -> bool:
     """Hard-link the file ``blob_path`` to ``target`` if possible, and copy it otherwise. Returns True if it was linked.
 
-    Hard links share one file mode, so a file that is already linked with a different executable bit has to be copied.
+    All hard links to a file share its permissions. A copy is therefore needed if the file already has another link and
+    ``mode`` would change its executable bit.
     """
     blob_stat = os.stat(blob_path)
     if (blob_stat.st_mode ^ mode) & stat.S_IXUSR:
@@ -115,7 +116,8 @@ def get_signatures_if_release_intact(
 ) -> dict[str, str] | None:
     """Check that the files of an installed release match ``manifest``.
 
-    Returns the stat signature of each file, keyed by path. Returns None if any file is missing or different.
+    Returns the signature (inode, size, mtime) of each file, keyed by path. Returns None if any file is missing or
+    different.
     """
     try:
         if store.read_manifest(release) != manifest:

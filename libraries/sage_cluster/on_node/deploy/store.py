@@ -66,8 +66,8 @@ class ReleaseStore:
     def hold_lock(self, timeout_seconds: float) -> Iterator[None]:
         """Hold an exclusive lock on the deployment directory. The lock is also released if this process dies.
 
-        Raises DeployError if the lock is still taken after ``timeout_seconds`` seconds, or if a stored release has a
-        newer format.
+        Raises DeployError if the lock is still taken after ``timeout_seconds``, or if a stored release has a newer
+        format.
         """
         for directory in (self.blobs_dir, self.releases_dir):
             directory.mkdir(parents=True, exist_ok=True)
@@ -113,9 +113,8 @@ class ReleaseStore:
     def get_previous_release(self, release: str) -> str:
         """Return the name of the release that was current before ``release``, or "" if there is none.
 
-        The predecessor's name is recorded when ``release`` is deployed. Release numbers alone are not enough, because
-        the user may have rolled back the release with the next lower number. That release is only the fallback for when
-        the recorded predecessor has been deleted.
+        Each deployment records which release it replaced, because release numbers do not show this after a rollback. If
+        the recorded release has been deleted, the release with the next lower number is returned.
         """
         installed_releases = self.list_installed_releases()
         with suppress(FileNotFoundError):
@@ -178,8 +177,8 @@ class ReleaseStore:
     def find_intact_blobs(self, digests: Iterable[str], verified_signatures: Mapping[str, str]) -> dict[str, str]:
         """Check which of the files with these ``digests`` are in the store and undamaged.
 
-        Returns the stat signature of each such file, keyed by digest. A file whose signature matches its entry in
-        ``verified_signatures`` is not hashed again.
+        Returns the signature (inode, size, mtime) of each intact file, keyed by digest. A file whose signature matches
+        its entry in ``verified_signatures`` is not hashed again.
         """
         intact_signatures = {}
         for digest in digests:
@@ -202,7 +201,7 @@ class ReleaseStore:
             )
 
     def set_current_release(self, release: str) -> None:
-        """Make a release the current one, atomically and durably."""
+        """Atomically point the ``current`` symlink at ``release``, and flush the change to disk."""
         sync_file_system(self.root)
         link = self.root / f".{CURRENT_LINK_NAME}.new"
         link.unlink(missing_ok=True)
@@ -263,8 +262,8 @@ class ReleaseStore:
     def needs_ray_restart(self, release: str, temp_dir: str) -> bool:
         """Return whether the Ray running in ``temp_dir`` must be restarted to use ``release``.
 
-        That is the case if the release is missing from the PYTHONPATH of the raylet or the GCS. Ray's Python processes
-        cannot be checked, because setting a process title overwrites the environment shown in /proc.
+        A restart is needed if the release is missing from the PYTHONPATH of the raylet or the GCS. Ray's Python
+        processes cannot be checked, because setting a process title overwrites the environment shown in /proc.
         """
         site_dir = str(self.releases_dir.resolve() / release / "site")
         environs = [
