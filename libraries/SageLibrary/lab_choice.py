@@ -25,8 +25,8 @@ _LAB_CREATOR_PID_FILE = "built-by-suite"
 def choose_topology(workers: int) -> Topology:
     """Return the topology that the lab for this test run should have.
 
-    If SAGE_LAB_TOPOLOGY names a file, that file is loaded. Otherwise the topology has ``workers`` workers and normally
-    a spare node. Raises TopologyError if a topology file is invalid.
+    If SAGE_LAB_TOPOLOGY names a file, that file is loaded. Otherwise, ``workers`` sets the number of workers, and a
+    spare node is added unless the lab uses existing machines. Raises TopologyError if a topology file is invalid.
     """
     if file := os.environ.get("SAGE_LAB_TOPOLOGY"):
         return Topology.load(file)

@@ -154,7 +154,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
         self._operation_start_time = 0.0
 
     def run_keyword(self, name: str, args: Sequence[Any], kwargs: Mapping[str, Any] | None = None) -> Any:  # noqa: ANN401
-        """Run a keyword, or skip the test if it names a node that the lab lacks.
+        """Run a keyword. Skip the test instead if an argument names a node that the lab does not have.
 
         Raises the keyword's error, converted to InfraError or InconclusiveError if the cluster is not the cause.
         """
@@ -177,14 +177,15 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
                 self._operation_start_time = start_time
 
     def check_keyword(self, name: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
-        """Validate a keyword's converted arguments without running the keyword. Raises ValueError if any is invalid."""
+        """Validate a keyword's arguments without running the keyword. Raises ValueError if any is invalid."""
         check_arguments(self._keywords_by_normalised_name[normalise_name(name)], args, kwargs)
 
     def _reclassify_if_lab_failed(self, error: Exception, keyword_start_time: float) -> Exception:
         """Return an InfraError if the lab was removed or starved of CPU during a keyword. Otherwise, return ``error``.
 
-        CPU starvation is normally measured from ``keyword_start_time``. A keyword that fails almost at once is assumed
-        to have only checked the last operation's result, so starvation is then measured from that operation's start.
+        CPU starvation is normally measured from ``keyword_start_time``. If the keyword failed almost at once, it
+        probably only checked the result of the last cluster operation. Starvation is then measured from the start of
+        that operation.
         """
         if not self.context.has_lab:
             return error

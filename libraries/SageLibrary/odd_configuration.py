@@ -1,6 +1,6 @@
 """Randomizes the cluster's configuration.
 
-With default values, a test could not notice that the cluster manager fails to pass a setting to Ray.
+If the cluster manager fails to pass a setting to Ray, a test can notice only if the value differs from the default.
 """
 
 from __future__ import annotations

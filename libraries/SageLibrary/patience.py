@@ -81,7 +81,7 @@ def scale_timeouts(config_path: Path, slowdown: float) -> None:
 
 
 def _scale_ray_setting(default: float, slowdown: float) -> str:
-    """Return the scaled value of a Ray setting. Integer settings stay integers, because Ray rejects fractions."""
+    """Multiply a Ray setting's default by ``slowdown``. Integers stay integers, because Ray rejects fractions."""
     return str(round(default * slowdown, None if isinstance(default, int) else 3))
 
 

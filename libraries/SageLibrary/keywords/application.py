@@ -68,10 +68,10 @@ class ApplicationKeywords(Component):
     @keyword
     @with_argument_check(_parse_requirements)
     def install_requirements(self, *requirements: str) -> None:
-        """Installs packages and requirements files, with their dependencies, on every node until the suite ends.
+        """Installs Python packages, named directly or in requirements files, on every node until the suite ends.
 
-        They are downloaded and cached on this machine, and a running cluster is restarted. Fails if they cannot be
-        resolved or need another Ray than the nodes have.
+        The packages and their dependencies are downloaded and cached on this machine. A running cluster is restarted.
+        Fails if the packages cannot be resolved, or if they conflict with the Ray version on the nodes.
 
         | Install Requirements | etl/requirements.txt | ray[serve] |
         """
@@ -91,10 +91,10 @@ class ApplicationKeywords(Component):
     ) -> None:
         """Runs a server on a spare node until the test ends. In a suite setup, the server runs until the suite ends.
 
-        ``postgresql`` and ``redis`` are built in; any other needs a shell ``command`` and its ``port``. Fails if the
-        program is missing or the port is not ready within ``timeout``. Later jobs and services get the address in
-        variables such as ``REDIS_HOST``, ``REDIS_PORT`` and ``REDIS_URL``. Faults can target ``dependency redis``; the
-        server is then restarted with its data.
+        ``postgresql`` and ``redis`` are built in; any other server needs a shell ``command`` and its ``port``. Fails if
+        the program is missing or the port is not ready within ``timeout``. Later jobs and services get the address in
+        variables such as ``REDIS_HOST``, ``REDIS_PORT`` and ``REDIS_URL``. To inject a fault into the server, use a
+        target such as ``dependency redis``. A server that a fault kills is restarted with its data.
 
         | Start Dependency | postgresql | init=orders/schema.sql |
         | Start Dependency | cache | command=memcached -l $HOST -p $PORT | port=11211 |
@@ -106,7 +106,7 @@ class ApplicationKeywords(Component):
     def set_worker_resources_and_labels(
         self, worker: NodeName, *, cpus: int | None = None, gpus: int | None = None, memory: str = "", labels: str = ""
     ) -> None:
-        """Sets a worker's Ray resources and labels until the test ends. In a suite setup, they last for the suite.
+        """Sets a worker's Ray resources and labels for the current test, or for the suite if used in a suite setup.
 
         Resources are logical: a GPU needs no hardware. If the cluster is running, the worker is restarted. Fails if the
         node is not a configured worker or the restart fails. Faults can then target ``a node with a GPU`` or
@@ -124,8 +124,8 @@ class ApplicationKeywords(Component):
     ) -> None:
         """Waits until ``text`` appears in a log. Fails after ``within``.
 
-        The logs are the job's output, Ray's own logs, and the logs of tasks, actors and replicas. Searches the
-        ``target`` nodes, and only lines written since the last job or service started.
+        Searches the job's output and, on the ``target`` nodes, the logs of Ray, tasks, actors and replicas. Lines
+        written before the last job or service started are ignored.
 
         | Log Should Contain | resumed from checkpoint | within=30 s |
         """
@@ -149,7 +149,7 @@ class ApplicationKeywords(Component):
     def metric_should_be(
         self, metric: Metric, comparison: Comparison, *, target: Target = EVERY_NODE, within: timedelta = METRIC_TIMEOUT
     ) -> None:
-        """Fails unless a Prometheus metric of Ray or your application satisfies the comparison in time.
+        """Waits until a Prometheus metric of Ray or your application satisfies ``comparison``. Fails after ``within``.
 
         The value is the sum of all matching samples on the ``target`` nodes; a metric without samples never passes. Ray
         publishes new values about every 10 seconds.

@@ -24,7 +24,8 @@ SIGINT_EXIT_STATUS = 128 + signal.SIGINT
 class BackgroundKeywords(Component):
     """Background operations.
 
-    Put `Kill Background Operations` or `Clean Up After The Test` in the teardown of a test that begins one.
+    A test that starts a background operation needs `Kill Background Operations` or `Clean Up After The Test` in its
+    teardown.
     """
 
     def __init__(self, context: Context) -> None:
@@ -35,7 +36,7 @@ class BackgroundKeywords(Component):
     def start_background_operation(self, *words: str) -> None:
         """Starts ``sage-cluster`` with these arguments in the background, one argument per cell.
 
-        Does not fail if the operation does: follow it with `Background Operation Should End` and
+        Does not wait for the result. To check the result, use `Background Operation Should End` and
         `The Operation Should Succeed`.
 
         | Start Background Operation | scale | add | new-worker |

@@ -21,8 +21,8 @@ DEFAULT_TIMEOUT = timedelta(minutes=1)
 class ClusterKeywords(Component):
     """Cluster operations.
 
-    An operation that fails on a node does not fail its keyword: `The Operation Should Succeed` and
-    `The Operation Should Fail` check the result. The cluster is busy while another operation is running.
+    These keywords pass even if the operation fails on a node. Check the result with `The Operation Should Succeed` or
+    `The Operation Should Fail`. The cluster is busy while another operation is running.
     """
 
     @keyword(tags=[OPERATION_TAG])
@@ -40,7 +40,8 @@ class ClusterKeywords(Component):
     def ensure_the_cluster_is_running(self) -> None:
         """Starts every node that is not running, as a precondition. Fails if the start fails on any node.
 
-        Without a supervisor, a healthy cluster gets no start command, because some cluster managers would restart it.
+        Does nothing if the cluster is already healthy and has no supervisor, because the start command of some cluster
+        managers restarts a running cluster.
 
         | Ensure The Cluster Is Running |
         """
@@ -50,8 +51,8 @@ class ClusterKeywords(Component):
     def ensure_the_cluster_is_stopped(self) -> None:
         """Stops the cluster, as a precondition. Fails if any node cannot be stopped.
 
-        Uses ``sage-cluster`` even if a command-based cluster manager is under test, because that manager's leftovers
-        could break later tests.
+        If the cluster manager under test is an external command, ``sage-cluster`` stops the cluster instead. The
+        external command might leave processes or files behind that break later tests.
 
         | Ensure The Cluster Is Stopped |
         """

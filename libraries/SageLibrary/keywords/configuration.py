@@ -64,7 +64,8 @@ class ConfigurationKeywords(Component):
         """Sets a key in the cluster's configuration file. ``value`` is read as YAML.
 
         Fails if the key is unknown or the value is invalid. Skips the test if the cluster manager does not support the
-        key. Timeouts are multiplied by the lab's slowdown. `Restore The Configuration` undoes the change.
+        key. If the key is a timeout, its value is multiplied by the lab's slowdown factor. `Restore The Configuration`
+        undoes the change.
 
         | Configure | head.dashboard | false |
         """
@@ -112,7 +113,8 @@ class ConfigurationKeywords(Component):
     def add_worker_to_the_configuration(self, worker: Host) -> None:
         """Adds a worker to the configuration file as a text editor would, without starting it.
 
-        The file is missing for half a second, as with editors that replace it. Fails if the worker is already listed.
+        The file disappears for half a second, to imitate an editor that saves by replacing the file. Fails if the
+        worker is already listed.
 
         | Add Worker To The Configuration | new-worker |
         """
@@ -155,9 +157,9 @@ class ConfigurationKeywords(Component):
 
     @keyword
     def limit_the_number_of_configured_workers_to(self, most: int) -> None:
-        """Removes all but the first ``most`` workers from the configuration file. Stops nothing.
+        """Shortens the list of workers in the configuration file to the length ``most``. Stops no worker.
 
-        Does not fail if there are fewer workers.
+        The first workers are kept. Does not fail if the list is already shorter.
 
         | Limit The Number Of Configured Workers To | 10 |
         """
@@ -243,8 +245,8 @@ class ConfigFileKeywords(Component):
     def changing_a_setting_should_update_the_config_file(self, before: str, key: str, value: str, after: str) -> None:
         """Fails unless setting the key changes a configuration file from ``before`` to exactly ``after``.
 
-        ``value`` is read as YAML; with an empty ``key`` it is the whole configuration. The file must keep its mode and
-        owner.
+        ``value`` is read as YAML. If ``key`` is empty, ``value`` replaces the whole configuration. The file must keep
+        its mode and owner.
 
         | Changing A Setting Should Update The Config File | head: {host: a} | head.host | b | head: {host: b} |
         """
@@ -284,8 +286,9 @@ class ConfigFileKeywords(Component):
     def command_with_custom_config_should_exit_with(self, text: str, status: int, command: str, *parts: str) -> None:
         """Like `Command Should Exit With`, but uses a configuration file that contains ``text``. Needs no lab.
 
-        If ``text`` is empty, the command starts without a configuration file. If ``command`` contains the placeholder
-        ``FILE``, it also starts without one, and ``FILE`` becomes the path of a separate file that contains ``text``.
+        To test a command that creates the configuration file, leave ``text`` empty or put ``FILE`` in ``command``. In
+        both cases, no configuration file exists beforehand. ``FILE`` is replaced with the path of an input file that
+        contains ``text``.
 
         Also fails if the command changes the configuration file's permissions, or creates one that others can read.
 
@@ -303,8 +306,8 @@ class ConfigFileKeywords(Component):
     def command_should_wait_for_the_cluster_lock(self, command: str, text: str = "") -> None:
         """Runs a ``sage-cluster`` command with ``--wait``. Fails unless it waits for the cluster's lock.
 
-        The lock is first held by this machine, and then by another machine that shares the configuration directory.
-        ``text`` is appended to the configuration file. Needs no lab.
+        The command runs twice: once while this machine holds the lock, and once while the lock file names another
+        machine. ``text`` is appended to the configuration file. Needs no lab.
 
         | Command Should Wait For The Cluster Lock | head restart |
         """
@@ -325,9 +328,9 @@ class ConfigFileKeywords(Component):
 
     @keyword
     def command_should_prompt(self, text: str, command: str, *parts: str) -> None:
-        """Runs a ``sage-cluster`` command in a terminal, on a configuration file with this ``text``.
+        """Runs a ``sage-cluster`` command in a terminal, using a configuration file that contains ``text``.
 
-        Fails unless it shows all ``parts`` within 20 seconds. The prompt is never answered.
+        Fails unless the command prints all ``parts`` within 20 seconds. The prompt is never answered.
 
         | Command Should Prompt | head: {host: a} | stop | Stop the cluster |
         """
@@ -380,7 +383,7 @@ class ConfigFileKeywords(Component):
 
     @keyword
     def imported_config_should_equal(self, text: str, expected: str) -> None:
-        """Imports another tool's cluster file with this ``text``. Fails unless the result equals the YAML ``expected``.
+        """Imports ``text`` as another tool's cluster file. Fails unless the result equals ``expected``, given as YAML.
 
         | Imported Config Should Equal | pool: {hosts: [a, b]} | {head: {host: a}, workers_ssh_hosts: [{host: b}]} |
         """
@@ -416,9 +419,10 @@ class ConfigFileKeywords(Component):
 
     @keyword
     def python_api_call_should_reject_option(self, command: str, value: str, *parts: str) -> None:
-        """Calls the cluster manager's Python method ``command`` with the option ``value`` (``name: value`` in YAML).
+        """Checks that a Python method of the cluster manager rejects an invalid keyword argument.
 
-        Fails unless the call is rejected with an error containing all ``parts``. Needs no lab.
+        ``command`` is the method's name. ``value`` is the argument, written in YAML as ``name: value``. Fails unless
+        the call is rejected with an error containing all ``parts``. Needs no lab.
 
         | Python Api Call Should Reject Option | stop_cluster | force: "no" | True or False |
         """
@@ -435,9 +439,10 @@ class ConfigFileKeywords(Component):
 
     @keyword
     def python_api_call_should_leave_all_workers_unchanged(self, command: str, value: str) -> None:
-        """Calls the worker manager's Python method ``command`` with the option ``value`` (``name: value`` in YAML).
+        """Calls a Python method of the worker manager, and checks that no worker is affected.
 
-        Fails unless the call succeeds without acting on any worker. Needs no lab.
+        ``command`` is the method's name. ``value`` is a keyword argument, written in YAML as ``name: value``. Fails
+        unless the call succeeds without acting on any worker. Needs no lab.
 
         | Python Api Call Should Leave All Workers Unchanged | stop_workers | names: [] |
         """

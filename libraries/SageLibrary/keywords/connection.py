@@ -96,7 +96,7 @@ class ConnectionKeywords(Component):
         known_hosts: str | None = None,
         host_keys: str = "strict",
     ) -> None:
-        """Fails unless an SSH login fails with this ``problem`` and the error names the host and a fix.
+        """Expects an SSH login to fail with ``problem``. Fails unless the error names the host and suggests a fix.
 
         ``problem`` is unknown host, refused, no answer, wrong key, unknown host key or changed host key.
 
@@ -128,10 +128,10 @@ class ConnectionKeywords(Component):
 
     @keyword
     def slow_command_should_time_out(self, node: NodeName, deadline: timedelta, command: str = "exec") -> None:
-        """Runs an hour-long ``sleep`` over SSH with the timeout ``deadline``.
+        """Runs an hour-long ``sleep`` over SSH, and expects it to time out after ``deadline``.
 
-        Fails unless it times out at most three seconds late and leaves no process on the node. ``command`` is shell
-        text to put before the ``sleep``, such as ``trap '' TERM;``.
+        Fails if the timeout is more than three seconds late, or if the ``sleep`` keeps running on the node. ``command``
+        is shell text to put before the ``sleep``, such as ``trap '' TERM;``.
 
         | Slow Command Should Time Out | worker-1 | 2 s |
         """
@@ -154,7 +154,7 @@ class ConnectionKeywords(Component):
 
     @keyword
     def command_should_not_rerun_after_a_disconnect(self, node: NodeName) -> None:
-        """Breaks the SSH connection during a command. Fails unless the error says so and the command ran only once.
+        """Breaks the SSH connection during a command. Fails unless the break is reported and the command ran once.
 
         | Command Should Not Rerun After A Disconnect | worker-1 |
         """
@@ -255,9 +255,10 @@ class ConnectionKeywords(Component):
 
     @keyword
     def new_host_key_should_be_accepted_and_kept(self, node: NodeName, known_hosts: Path) -> None:
-        """Logs in with ``host_keys: accept-new``, then again with the usual check. Fails if either login fails.
+        """Checks that a login with ``host_keys: accept-new`` saves the node's host key for later logins.
 
-        The file ``known_hosts`` is first overwritten with a comment that has no final newline.
+        Logs in with that setting and then without it. Fails if either login fails. The file ``known_hosts`` is first
+        overwritten with a comment that lacks a final newline, to check that the key gets its own line.
 
         | New Host Key Should Be Accepted And Kept | worker-1 | ${OUTPUT DIR}/known_hosts |
         """
@@ -278,7 +279,7 @@ class ConnectionKeywords(Component):
     ) -> None:
         """Runs a command with the worker manager's ``execute_remote_command``. Fails unless the result is ``answer``.
 
-        The answer is ``yes`` if the command succeeds on the node in the time ``within``, otherwise ``no``.
+        The result is ``yes`` if the command succeeds in time, and ``no`` otherwise. ``within`` is the time limit.
 
         | Remote Command Result Should Be | worker-1 | true | yes |
         """
@@ -335,9 +336,9 @@ class ConnectionKeywords(Component):
     def login_should_use_the_ssh_config_and_agent(self, node: NodeName) -> None:
         """Fails unless ``sage-cluster setup-ssh`` can log in using only ``~/.ssh/config`` and an SSH agent.
 
-        The keyword creates both. The config sets a user name, a jump host and a hashed known hosts file. The agent
-        holds the correct key, which has a passphrase. Before that key, the agent lists enough wrong keys to exceed the
-        server's limit on login attempts.
+        The keyword writes a temporary SSH config and starts the agent. The config sets a user name, a jump host and a
+        hashed known hosts file. The agent holds the correct key, which has a passphrase. Before that key, the agent
+        lists enough wrong keys to exceed the server's limit on login attempts.
 
         | Login Should Use The Ssh Config And Agent | worker-1 |
         """
@@ -376,7 +377,7 @@ class ConnectionKeywords(Component):
 
     @keyword
     def use_a_key_with_a_passphrase(self) -> None:
-        """Configures a passphrase-protected copy of the lab's SSH key, unlocked for this run only.
+        """Makes the cluster use a passphrase-protected copy of its SSH key. The copy is unlocked for this run only.
 
         Fails if ``ssh-keygen`` cannot protect the copy. `Restore The Configuration` undoes the change.
 
@@ -420,7 +421,7 @@ class SshLoginKeywords(Component):
 
     @keyword
     def log_in_to_node(self, node: NodeName) -> None:
-        """Opens an SSHLibrary connection to the node over the control link. Needs ``resources/ssh.resource``.
+        """Logs in to the node with SSHLibrary, bypassing the cluster's network. Needs ``resources/ssh.resource``.
 
         SSHLibrary's keywords then act on this node, until `Log Out Of Every Node`. The connection's alias for
         ``Switch Connection`` is the node's name. Fails with an infrastructure error if the login is refused.

@@ -40,8 +40,8 @@ class DeploymentKeywords(Component):
     def fetch_wheels(self, *requirements: str) -> None:
         """Downloads packages and their dependencies on this machine. Later deployments use only these wheels.
 
-        Fails with an infrastructure error if pip cannot download them. If ``sage-cluster`` is the only argument, it
-        caches the wheels that ``supervisor install --on head`` needs.
+        Fails with an infrastructure error if pip cannot download them. If ``sage-cluster`` is the only argument, the
+        keyword instead caches the wheels that ``supervisor install --on head`` needs.
 
         | Fetch Wheels | isage>=0.3.2,<0.4 | flit_core>=3.9,<4 |
         """
@@ -59,7 +59,7 @@ class DeploymentKeywords(Component):
 
     @keyword
     def use_a_wheel_as_the_project(self, name: str) -> None:
-        """Selects a wheel as the project to deploy. Fails unless `Fetch Wheels` fetched exactly one of this name.
+        """Selects a package's wheel as the project to deploy. Fails unless `Fetch Wheels` fetched exactly one match.
 
         | Use A Wheel As The Project | isage |
         """
@@ -129,7 +129,8 @@ class DeploymentKeywords(Component):
     def put_random_files_into_the_project(self, count: int) -> None:
         """Adds ``count`` incompressible files of 1 MB to the project selected by `Use A Directory As The Project`.
 
-        Fails if the project has no directory ``src/NAME``, or already has such files.
+        The files go into a new directory, ``src/NAME/random``, where NAME is the project's name. Fails if that
+        directory already exists or ``src/NAME`` is missing.
 
         | Put Random Files Into The Project | 30 |
         """
@@ -281,7 +282,7 @@ class DeploymentKeywords(Component):
 
     @keyword
     def module_should_be_importable(self, module: str, *nodes: NodeName) -> None:
-        """Fails unless Ray's Python on each of these nodes can import the module with the current release on its path.
+        """Imports the module on each given node, using Ray's Python and the deployed release. Fails on any error.
 
         | Module Should Be Importable | greeting | head | worker-1 |
         """

@@ -79,7 +79,8 @@ class ExpectationKeywords(Component):
     def workers_should_have_started_in_parallel(self) -> None:
         """Fails unless the last operation began to start a second worker before the first one was running.
 
-        Passes with fewer than two workers, and with command-based cluster managers, which report no progress.
+        Always passes if there are fewer than two workers. Also passes if the cluster manager is an external command,
+        which does not report when each node starts.
 
         | Workers Should Have Started In Parallel |
         """
@@ -97,9 +98,9 @@ class ExpectationKeywords(Component):
 
     @keyword
     def number_of_parallel_starts_should_be(self, count: int) -> None:
-        """Fails unless the peak number of nodes starting in parallel in the last operation was exactly ``count``.
+        """Checks how many nodes the last operation started at the same time. Fails unless the peak was ``count``.
 
-        Passes with command-based cluster managers, which report no progress.
+        Always passes if the cluster manager is an external command, which does not report when each node starts.
 
         | Number Of Parallel Starts Should Be | 2 |
         """
@@ -135,7 +136,7 @@ class ExpectationKeywords(Component):
 
     @keyword
     def node_should_be(self, node: NodeName, state: NodeState, within: timedelta = NO_WAIT) -> None:
-        """Fails unless the node is in this state, or reaches it in the time ``within``.
+        """Fails unless the node is in this state. If ``within`` is given, waits up to that long for the state.
 
         ``state`` is running, stopped, unreachable, cut off, unregistered, hung or incomplete.
 
@@ -145,7 +146,7 @@ class ExpectationKeywords(Component):
 
     @keyword
     def node_state_should_remain(self, node: NodeName, state: NodeState, lasting: timedelta) -> None:
-        """Fails unless the node is in this state now and throughout the time ``lasting``.
+        """Fails unless the node is in this state and stays in it. ``lasting`` is how long to keep checking.
 
         | Node State Should Remain | worker-1 | stopped | 10 s |
         """
@@ -153,7 +154,7 @@ class ExpectationKeywords(Component):
 
     @keyword
     def every_node_should_be(self, state: NodeState, within: timedelta = NO_WAIT) -> None:
-        """Fails unless the head and all configured workers are in this state, or reach it in the time ``within``.
+        """Fails unless the head and all configured workers are in this state. ``within`` is how long to wait for it.
 
         | Every Node Should Be | running | within=2 minutes |
         """
@@ -173,7 +174,7 @@ class ExpectationKeywords(Component):
 
     @keyword
     def get_ray_session(self) -> str:
-        """Returns the name of the head's Ray session. Does not fail if the head is stopped: the name is then empty.
+        """Returns the name of the head's Ray session. Does not fail on a stopped head, but returns an empty string.
 
         | ${session}= | Get Ray Session |
         """

@@ -34,13 +34,14 @@ class ExplorationKeywords(Component):
 
     @keyword(tags=make_fault_tags("faults at random"))
     def work_should_survive_random_faults(self, lasting: timedelta, seed: str = "", *should: Promise) -> None:
-        """Runs random combinations of workloads and faults for the time ``lasting``.
+        """Runs random combinations of workloads and faults. ``lasting`` is how long to keep trying.
 
         Each run is checked as in `Workload Should Keep Its Promises`. At the first violation, the keyword fails and
         prints a minimal reproduction as Robot steps.
 
-        A run does not count if the lab does not support its faults. Nor does it count if the workload also fails
-        without faults, which points to an overloaded machine. The test is inconclusive if no run counts.
+        A run is skipped if the lab does not support its faults. A failed run is ignored if the workload also fails
+        without faults, which suggests an overloaded machine. The test is inconclusive if all runs are skipped or
+        ignored.
 
         To resume a search, rerun it with the same ``seed`` and output directory.
 

@@ -54,8 +54,8 @@ processes first, so that none can start a new one. Processes that have already e
 class FaultKeywords(Component):
     """Fault injection.
 
-    A test is skipped if the lab does not support its fault, and inconclusive if the fault has no effect. Every keyword
-    with the argument ``options`` takes the fault's options, such as ``percent=30``.
+    A test is skipped if the lab does not support its fault, and inconclusive if the fault has no effect. The
+    ``options`` argument takes the fault's own settings, such as ``percent=30``.
     """
 
     @keyword(tags=make_fault_tags())
@@ -72,8 +72,8 @@ class FaultKeywords(Component):
         """Injects a fault, heals it after ``lasting``, and expects the supervisor to repair the cluster.
 
         ``noticed`` is the time limit for detecting the fault. ``repaired`` is the time limit for all nodes to run again
-        after the fault ends. Fails if a limit is exceeded or nothing is repaired. A repaired node must have a new
-        raylet, unless only its dashboard was repaired. Without a supervisor, only ``repaired`` is checked.
+        after the fault ends. Fails if a limit is exceeded or nothing is repaired. Every repair must start a new raylet
+        on its node, except a repair of the dashboard. Without a supervisor, only ``repaired`` is checked.
 
         ``lasting`` starts when the fault reaches its full effect, for example once the disk has filled up. The same
         applies to the other keywords that inject a fault for a given time.
@@ -208,8 +208,8 @@ class FaultKeywords(Component):
     ) -> None:
         """Starts the cluster, injects a fault, checks the state of ``node``, and heals the fault.
 
-        Fails unless the node reaches ``state`` in the time ``within``. Turn the supervisor off first, or it may repair
-        the node.
+        Fails unless the node reaches ``state`` in time. ``within`` is the time limit. Turn the supervisor off first, or
+        it may repair the node.
 
         | Fault Should Put The Node In State | gcs stopped | the head | worker-1 | unregistered |
         """
@@ -294,7 +294,8 @@ class FaultKeywords(Component):
     ) -> list[str]:
         """Inject a fault, wait until it is detected, remove it, and wait until the cluster recovers.
 
-        Return the repairs that the supervisor decided on.
+        Return the supervisor's repair decisions as "node: action" strings. If there is no supervisor, detection is not
+        checked, and the names of the restarted nodes are returned.
         """
         if not self.context.is_supervised:
             return self._inject_fault_without_supervisor(kind, target, duration, recovery_timeout, options)
@@ -339,7 +340,7 @@ class FaultKeywords(Component):
     def _inject_fault_without_supervisor(
         self, kind: FaultKind, target: Target, duration: timedelta, recovery_timeout: timedelta, options: FaultOptions
     ) -> list[str]:
-        """Inject and remove a fault, then wait until all nodes are running. Return the nodes whose raylet changed."""
+        """Inject and remove a fault, and wait until all nodes run. Return the nodes on which Ray was restarted."""
         ensure_cluster_running(self.context)  # damage from an earlier fault must not count against this one
         node_ids_before = {node.name: node.node_id for node in self.context.cluster.status_cluster().nodes}
         process_names_before = {name: self._list_process_names(name) for name in node_ids_before}

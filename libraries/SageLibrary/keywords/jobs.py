@@ -77,8 +77,8 @@ class DriverScriptKeywords(Component):
     def start_driver_script(self, script: str, *arguments: str) -> None:
         """Starts a driver script from ``resources/jobs`` on the head and waits until it prints ``running``.
 
-        The script gets the GCS address, then ``arguments``. Fails if it exits first or takes over 60 seconds to print
-        that. Check its result with `Driver Script Output Should Be`.
+        The script gets the GCS address, then ``arguments``. Fails unless the script prints ``running`` within 60
+        seconds. Check its result with `Driver Script Output Should Be`.
 
         | Start Driver Script | sum_with_retries.py |
         """
@@ -116,9 +116,10 @@ class DriverScriptKeywords(Component):
 
     @keyword
     def result_from_each_node_should_be(self, answers: str, answer: str, *nodes: NodeName) -> None:
-        """Fails unless the last line of ``answers`` is a JSON object that maps exactly these nodes to ``answer``.
+        """Fails unless a driver script reported results for exactly these nodes, and each result equals ``answer``.
 
-        ``answers`` is the output of `Run Driver Script`; ``answer`` is read as JSON.
+        ``answers`` is the output of `Run Driver Script`. Its last line must be a JSON object that maps node names to
+        results. ``answer`` is read as JSON.
 
         | ${output}= | Run Driver Script | sage_on_every_node.py |
         | Result From Each Node Should Be | ${output} | [1, 4, 9, 16, 25] | head | worker-1 | worker-2 |

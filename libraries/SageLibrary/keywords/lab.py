@@ -46,11 +46,11 @@ class LabKeywords(Component):
 
     @keyword
     def bring_the_lab_up(self, workers: int | None = None) -> None:
-        """Creates a lab with a head, ``workers`` workers and the spare ``new-worker``. Does not start Ray.
+        """Creates a lab with a head, the given number of workers and a spare node, ``new-worker``. Does not start Ray.
 
         Fails if the lab cannot be built. A lab that is already up (``sage-lab up``, ``vagrant up``) is used as it is
-        and stays up; tests that need a node it lacks are skipped. Suites can nest: the outermost `Tear Down The Lab`
-        takes the lab down.
+        and stays up. If that lab lacks a node that a test needs, the test is skipped. Suites can nest: the outermost
+        `Tear Down The Lab` takes the lab down.
 
         These variables (``robot --variable NAME:value``) apply:
         - ``WORKER_COUNT``: the default for ``workers``, normally 2.
@@ -93,8 +93,8 @@ class LabKeywords(Component):
         """Stops the cluster and removes the lab.
 
         The lab stays up if an outer suite still uses it, if this run did not build it, or if the environment has
-        ``KEEP_LAB=1``. ``KEEP_LAB=on-fail`` keeps it only after a failed test. In that case the supervisor is stopped,
-        and the cluster is left as it is.
+        ``KEEP_LAB=1``. ``KEEP_LAB=on-fail`` keeps the lab only if a test failed. It then stops the supervisor but not
+        the cluster, so that you can inspect the failure.
 
         Fails if the lab cannot be removed. If the cluster cannot be stopped, only a warning is logged.
 
@@ -137,7 +137,7 @@ class LabKeywords(Component):
     def disconnect_node_from_the_network(self, node: NodeName) -> None:
         """Disconnects the node from the cluster network until `Reconnect Node To The Network`.
 
-        The lab's control link stays up.
+        The lab can still run commands on the node, over its separate control link.
 
         Fails if the link cannot be changed. Skips the test if the lab does not support it.
 
@@ -175,8 +175,9 @@ class LabKeywords(Component):
     def the_nodes_have_no_python(self) -> None:
         """Denies the cluster's user access to Python and Ray on every node, until the test or suite ends.
 
-        Stop the cluster first. To start it again, set ``cluster.python_version`` and ``cluster.ray_version``, so that
-        it installs its own Python and Ray. These are removed at the end. Fails if a node's programs are read-only.
+        Stop the cluster first. Before you start it again, set ``cluster.python_version`` and ``cluster.ray_version``,
+        so that the cluster manager installs Python and Ray itself. These installations are removed when the test or
+        suite ends. Fails if the permissions of a node's Python or Ray cannot be changed.
 
         | The Nodes Have No Python |
         """

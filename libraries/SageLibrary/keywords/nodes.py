@@ -42,7 +42,7 @@ class NodeKeywords(Component):
 
     @keyword
     def node_should_have_stale_session_files(self, node: NodeName) -> None:
-        """Checks that a Ray session's socket files remain on the node. Fails if none do, or if a cluster process runs.
+        """Fails unless the node still has the socket files of a Ray session, but runs no cluster process.
 
         | Node Should Have Stale Session Files | worker-1 |
         """
@@ -146,7 +146,7 @@ class NodeKeywords(Component):
     def ray_session_logs_should_be_archived(self, session: str, *nodes: NodeName) -> None:
         """Fails unless the logs of an ended Ray session are in the configured ``log_dir`` on these nodes.
 
-        Not checked if the cluster manager does not support ``log_dir``.
+        Always passes if the cluster manager does not support ``log_dir``.
 
         | ${session}= | Get Ray Session |
         | Stop The Cluster |
@@ -167,7 +167,7 @@ class NodeKeywords(Component):
     def start_ray_manually(self, worker: NodeName) -> float:
         """Runs a plain ``ray start`` on a stopped worker, bypassing the cluster manager. Returns the seconds it took.
 
-        Fails if ``ray start`` fails. The report shows the time next to the repair times.
+        Fails if ``ray start`` fails. The report shows this duration for comparison with the supervisor's repair times.
 
         | ${seconds}= | Start Ray Manually | worker-1 |
         """
@@ -198,7 +198,7 @@ class NodeKeywords(Component):
 
     @keyword
     def ray_should_stay_stopped_on(self, node: NodeName, lasting: timedelta) -> None:
-        """Fails if a raylet runs on the node now or at any check during the time ``lasting``.
+        """Checks the node repeatedly, and fails if a raylet is running. ``lasting`` is how long to keep checking.
 
         | Ray Should Stay Stopped On | worker-2 | 15 s |
         """

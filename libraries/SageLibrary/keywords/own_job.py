@@ -59,9 +59,9 @@ class OwnJobKeywords(Component):
         """Runs a job without faults, as ``ray job submit`` does, and returns its output.
 
         Fails unless the job exits with ``status`` within ``timeout``, has ``expect`` in its output or result files, and
-        writes all ``results``. This run is the baseline for `Job Should Survive`. Without ``working_dir`` only the
-        command's script is uploaded. ``$SHARED_DIR`` is a directory that all nodes share, empty at the start of each
-        run.
+        writes all files listed in ``results``. This run is the baseline for `Job Should Survive`. Without
+        ``working_dir`` only the command's script is uploaded. ``$SHARED_DIR`` is a directory that all nodes share,
+        empty at the start of each run.
 
         | Submit Job | python sums.py --tasks 24 | working_dir=sums | expect=total 276 |
         """
@@ -95,10 +95,11 @@ class OwnJobKeywords(Component):
     ) -> None:
         """Reruns the job submitted with `Submit Job`, and injects a fault while the job is running work on the target.
 
-        Fails unless the job ends as `Submit Job` requires, writes the same result files as without faults, and keeps
-        the promises in ``should``: ``same output``, ``finish within 60 s``. The message suggests a Ray setting if one
-        is known to help. The test is inconclusive if the fault missed the job. For the other arguments, see
-        `Work Should Survive`. For ``check`` and ``check_during``, see `Service Should Survive`.
+        Fails unless the job passes the checks of `Submit Job` and writes the same result files as without faults.
+        ``should`` lists further promises to check, such as ``same output`` or ``finish within 60 s``. A failure message
+        suggests a Ray setting if one is known to help. The test is inconclusive if the fault hit none of the job's
+        tasks or actors. For the other arguments, see `Work Should Survive`. For ``check`` and ``check_during``, see
+        `Service Should Survive`.
 
         | Job Should Survive | power cut | the busiest worker | 5 s | same output | finish within 2 min |
         | Job Should Survive | rolling restart | all workers | 0 s |

@@ -34,7 +34,7 @@ class ScalingKeywords(Component):
 
     @keyword
     def stop_and_remove_all_workers_except(self, *workers: str) -> None:
-        """Stops Ray on all other workers and spares, and makes these the only workers in the configuration file.
+        """Keeps only the given workers in the configuration file, and stops Ray on all other workers and spare nodes.
 
         Starts nothing. Fails if a node cannot be stopped.
 

@@ -74,12 +74,12 @@ class ServiceKeywords(Component):
     ) -> None:
         """Deploys a Ray Serve config, RayService manifest, import path or script, replacing the previous service.
 
-        Fails unless all replicas run within ``timeout`` and a test request succeeds. ``ask`` is that request. Its
-        response must have the given ``status``, and ``expect`` in its body or in the JSON ``field``.
-        `Service Should Survive` sends this request ``rate`` times a second.
+        Fails unless all replicas run within ``timeout`` and a test request succeeds. ``ask`` specifies the test
+        request. The response must have the HTTP status ``status`` and contain ``expect``, either in its body or in the
+        JSON field named by ``field``. `Service Should Survive` sends this request ``rate`` times a second.
 
-        ``ray[serve]`` and the config's ``pip`` packages are installed automatically. The service is deleted at the end
-        of the test, or of the suite if the suite setup deployed it.
+        ``ray[serve]`` and the config's ``pip`` packages are installed automatically. The service is deleted when the
+        test ends. If a suite setup deployed it, it stays until the suite ends.
 
         ``requests`` is a CSV file of several weighted requests. In a request, ``{{column}}`` becomes a value from the
         CSV file ``data``, and ``{{unique}}`` becomes a new number each time. In ``headers``, ``{{env.NAME}}`` becomes a
@@ -128,14 +128,15 @@ class ServiceKeywords(Component):
     ) -> None:
         """Sends requests to the service deployed by `Serve Application` while a fault is injected and healed.
 
-        Fails on a wrong answer, if a replica does not return, or if a promise in ``should`` is broken:
-        ``answer at least 99 %``, ``stall at most 5 s`` (the longest gap between answers), ``p99 at most 500 ms``,
-        ``replicas return within 60 s``, ``lose no write``, ``duplicate no write``. The test is inconclusive if the
-        target had no replica, or is a dependency that the service was not using. Requests go from this machine to a
-        proxy that the fault does not hit.
+        Fails if a response is wrong, a lost replica does not recover, or a promise in ``should`` is broken. Promises
+        include ``answer at least 99 %``, ``stall at most 5 s`` (the longest gap between answers),
+        ``p99 at most 500 ms``, ``replicas return within 60 s``, ``lose no write``, ``duplicate no write``. The test is
+        inconclusive if the target had no replica, or is a dependency that the service was not using. Requests go from
+        this machine to a proxy that the fault does not hit.
 
-        ``check_during`` and ``check`` are shell commands that must succeed during the fault and after the recovery.
-        ``upgrade`` deploys another version meanwhile. For the other arguments, see `Work Should Survive`.
+        ``check_during`` is a shell command that must succeed during the fault, and ``check`` is one that must succeed
+        after the recovery. ``upgrade`` is another version of the service to deploy while the requests are being sent.
+        For the other arguments, see `Work Should Survive`.
 
         | Service Should Survive | power cut | a node with a replica | 10 s | answer at least 99 % | stall at most 5 s |
         | Service Should Survive | power cut | dependency postgresql | 5 s | lose no write | duplicate no write |

@@ -37,11 +37,12 @@ class SoakKeywords(Component):
 
     @keyword(tags=make_fault_tags("faults at random"))
     def soak_test_should_find_no_leak(self, lasting: timedelta, seed: str = "") -> None:
-        """Injects random faults into a running, supervised cluster for the time ``lasting``, and looks for leaks.
+        """Injects random faults into a running, supervised cluster, and looks for resource leaks.
 
-        After each fault, a long-lived cluster manager runs one operation. Fails if the cluster does not recover within
-        five minutes, or if resource usage keeps growing. Threads, file descriptors, connections and memory are measured
-        for the manager and the supervisor. Processes and files are counted on the nodes.
+        ``lasting`` is the duration of the test. One cluster operation runs after each fault, always in the same cluster
+        manager process, so that leaks add up. Fails if the cluster does not recover within five minutes, or if resource
+        usage keeps growing. Threads, file descriptors, connections and memory are measured for the manager and the
+        supervisor. Processes and files are counted on the nodes.
 
         | Soak Test Should Find No Leak | 2 hours | seed=4711 |
         """

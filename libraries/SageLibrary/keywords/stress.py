@@ -38,8 +38,8 @@ class StressKeywords(Component):
     def get_max_worker_count(self, wanted: int = 0) -> int:
         """Returns the number of workers that fit in half of this machine's free memory, up to 60.
 
-        Fails with an infrastructure error if fewer than ten fit. If ``wanted`` is not 0, it is returned instead and the
-        memory is not checked.
+        Fails with an infrastructure error if fewer than ten fit. To skip the memory check, pass a worker count other
+        than 0 as ``wanted``. That count is returned unchanged.
 
         | ${count}= | Get Max Worker Count |
         """
@@ -50,7 +50,7 @@ class StressKeywords(Component):
 
     @keyword
     def random_operations_should_keep_the_cluster_consistent(self, number: int, seed: str = "") -> None:
-        """Runs ``number`` random operations, beginning with a stopped cluster.
+        """Runs the given number of random cluster operations, beginning with a stopped cluster.
 
         Fails as soon as the cluster status, Ray or a node's processes differ from a model of the expected state.
 
@@ -84,9 +84,10 @@ class StressKeywords(Component):
     ) -> None:
         """Runs random operations on a running cluster from several threads and processes at once.
 
-        ``callers`` is their total number. In odd rounds, callers do not wait for the cluster's lock: each must succeed
-        or get an error that names the lock's holder. In even rounds, all callers wait and must succeed. Also fails if
-        the cluster is not in the expected state after a round.
+        ``callers`` is the total number of threads and processes, and ``rounds`` is how often they run. In odd rounds,
+        callers do not wait for the cluster's lock: each must succeed or get an error that names the lock's holder. In
+        even rounds, all callers wait and must succeed. Also fails if the cluster is not in the expected state after a
+        round.
 
         | Concurrent Operations Should Keep The Cluster Consistent | 8 | 4 | seed=4711 |
         """
@@ -114,7 +115,7 @@ class StressKeywords(Component):
 
     @keyword(tags=make_fault_tags("faults at random"))
     def cluster_should_stay_consistent_when_two_operators_manage_it(self, number: int, seed: str = "") -> None:
-        """Runs ``number`` random steps in which two machines, called controllers, manage the same cluster.
+        """Manages one cluster from two machines, called controllers, for the given number of random steps.
 
         A step may run an operation, add or remove a worker or job, or kill or disconnect a controller. Fails if a stop,
         an addition or a removal is later undone, or if two heads stay up. Needs a stopped cluster and five workers, two

@@ -52,9 +52,10 @@ class SupervisorKeywords(Component):
 
     @keyword(tags=make_fault_tags("supervisor stopped"))
     def supervisor_should_tolerate_being_suspended(self, lasting: timedelta) -> None:
-        """Suspends the supervisor for the time ``lasting``, as when a laptop sleeps.
+        """Suspends the supervisor, as when a laptop sleeps, and resumes it after ``lasting``.
 
-        Fails unless it notices the pause, raises no alarm about any node, and all nodes run afterwards.
+        Fails if the supervisor does not notice the pause, if it raises an alarm about a node, or if a node is not
+        running afterwards.
 
         | Supervisor Should Tolerate Being Suspended | 5 s |
         """
@@ -162,8 +163,9 @@ class SupervisorKeywords(Component):
     def supervisor_should_see_all_nodes_running(self, within: timedelta = HEALTH_TIMEOUT) -> None:
         """Waits until the supervisor sees all nodes running. Fails after ``within``.
 
-        Also fails if the cluster status is not healthy at that point. Without a supervisor, waits for the cluster
-        status alone. `Every Node Should Run` does not wait, but also checks Ray and the nodes' processes.
+        Also fails if the cluster status is not healthy at that point. Without a supervisor, waits until the cluster
+        status shows all nodes running. For an immediate check that also covers Ray and the nodes' processes, use
+        `Every Node Should Run`.
 
         | Supervisor Should See All Nodes Running | within=60 s |
         """

@@ -32,8 +32,9 @@ class KnownRayBugKeywords(Component):
     def ray_bug_should_affect_only_listed_releases(self, issue: int, since: str = "0", until: str = "") -> None:
         """Tries to reproduce a Ray issue in a new lab, using a script from ``resources/track-record``.
 
-        Fails if the bug is missing on a release from ``since`` to ``until``, or shows on any other. Omit ``until`` for
-        a bug that is not fixed. The test is inconclusive if the reproduction cannot run.
+        The bug is expected in the Ray releases from ``since`` to ``until``, inclusive, and in no others. Fails if the
+        lab's release behaves differently. Omit ``until`` for a bug that is not fixed. The test is inconclusive if the
+        reproduction cannot run.
 
         | Ray Bug Should Affect Only Listed Releases | 63566 | since=2.51.0 | until=2.58.2 |
         """

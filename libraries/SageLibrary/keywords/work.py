@@ -46,13 +46,14 @@ class WorkloadKeywords(Component):
     ) -> None:
         """Runs a workload on a running cluster, injects a fault, heals it after ``lasting``, and checks the work.
 
-        Fails as `Workload Should Keep Its Promises` does, or if the supervisor does not get all nodes running again.
-        Without a supervisor, the keyword starts the nodes after the check. A failure message ends with a test row that
-        reproduces the failure.
+        Fails if a check of `Workload Should Keep Its Promises` fails, or if the supervisor does not get all nodes
+        running again. Without a supervisor, the keyword itself starts any stopped nodes after checking the workload. A
+        failure message ends with a test row that reproduces the failure.
 
-        ``during`` is a ``sage-cluster`` operation to run meanwhile; its result is not checked. ``when`` triggers the
-        fault: after a delay, when a node reaches a given phase of that operation, or when a text appears in a Ray log.
-        Join simultaneous faults with ``+``, and give either one target for all faults or one target per fault.
+        ``during`` is a ``sage-cluster`` operation to run during the workload; its result is not checked. ``when`` sets
+        the time of the injection: after a delay, when a node reaches a given phase of that operation, or when a text
+        appears in a Ray log. Join simultaneous faults with ``+``, and give either one target for all faults or one
+        target per fault.
 
         | Work Should Survive | raylet killed | one worker | 0 s | tasks | lose nothing | stall at most 10 s |
         | Work Should Survive | reboot | worker-1 | 0 s | tasks | be right | during=restart --rolling | when=9 s |

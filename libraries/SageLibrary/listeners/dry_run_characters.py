@@ -1,6 +1,6 @@
 """Finds file encodings and look-alike characters that Robot cannot parse.
 
-They typically come from Windows editors and Chinese input methods.
+Such problems typically come from Windows editors and Chinese input methods.
 """
 
 from __future__ import annotations

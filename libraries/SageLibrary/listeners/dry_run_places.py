@@ -23,8 +23,9 @@ INVALID_STEP_ERROR_PATTERN = re.compile(r"No keyword with name |Keyword '.*' exp
 class ErrorLocationListener:
     """Adds the file name and line number to each error message in a dry run.
 
-    In a real run, the log already shows the location, so most messages stay unchanged. If the likely cause is a
-    non-ASCII character, such as a full-width space, the message gets the location and an explanation.
+    In a real run, the log already shows the location, so most messages stay unchanged. The exception is an error that a
+    look-alike character, such as a full-width space, has probably caused. Its message gets the location and an
+    explanation.
     """
 
     ROBOT_LISTENER_API_VERSION = 3

@@ -190,7 +190,7 @@ def _describe_failed_step(test: running.TestCase, result: result.TestCase) -> st
 
 
 def _collect_log_messages(lab: Lab, directory: Path, start_time: float) -> list[LogMessage]:
-    """Return the messages logged since ``start_time``, read from the collected node logs and the local event files."""
+    """Read the collected node logs and the local event files, and return the messages since ``start_time``."""
     copy_event_logs(lab, directory)
     return read_evidence_log_messages(
         directory, _monotonic_to_datetime(start_time - 1), {node.cluster_address: node.name for node in lab.nodes}

@@ -18,7 +18,8 @@ NO_OP_MODE_ENV_VAR = "SAGE_IDLE"
 class NoOpWhenStepListener:
     """Disables cluster operations during each `When` step and the `And` steps that follow it.
 
-    Tests that are tagged as idempotent or have no `When` step are skipped, because they would pass anyway.
+    A test that still passes does not really check its action. Two kinds of test are skipped: those without a `When`
+    step, and those tagged ``idempotent``, whose action is meant to change nothing.
     """
 
     ROBOT_LISTENER_API_VERSION = 3

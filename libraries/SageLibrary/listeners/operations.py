@@ -44,7 +44,7 @@ class OperationVerifier:
         self._operation_start_time = time.monotonic()
 
     def verify_after_keyword(self, *, injects_fault: bool = False, may_change_nodes: bool) -> None:
-        """Compare the last keyword's operation result or cluster status, if any, with the state of the nodes.
+        """Check any operation result or cluster status from the last keyword against the actual state of the nodes.
 
         Set ``may_change_nodes`` if the keyword may have modified the nodes directly. The cached snapshot of the nodes
         is then discarded, and the cluster status is not verified.
@@ -64,7 +64,7 @@ class OperationVerifier:
                 self._snapshot = None
 
     def discard_snapshot(self) -> None:
-        """Discard the snapshot of the nodes."""
+        """Discard the cached state of the nodes, so that the next check inspects them again."""
         self._snapshot = None
 
     def pop_problems(self) -> list[str]:

@@ -54,10 +54,10 @@ class TimeoutScalingListener:
             )
 
     def end_library_keyword(self, data: running.Keyword, keyword: running.LibraryKeyword, _: result.Keyword) -> None:
-        """Restore the unscaled timeout of `Wait Until Keyword Succeeds` after that keyword has run.
+        """Restore the original timeout of `Wait Until Keyword Succeeds`, so that a rerun does not scale it twice.
 
-        The first time that any library keyword ends with a lab up, also multiply every test's timeout by the lab's
-        slowdown factor.
+        This hook also multiplies the timeouts of all tests by the lab's slowdown factor. It does so only once, as soon
+        as a lab is up.
         """
         if keyword.full_name == RETRY_KEYWORD:  # the same step may run again
             data.args = self._unscaled_retry_arguments.pop()

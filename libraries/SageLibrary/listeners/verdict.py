@@ -83,7 +83,7 @@ class VerdictListener:
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:
         """Fail the test if it leaked resources or an operation reported a wrong result.
 
-        A test that ends with an infrastructure error or is inconclusive also gets a tag that says so.
+        Also tag the test if it was inconclusive or had an infrastructure error.
         """
         if BuiltIn().dry_run_active:
             return
@@ -127,7 +127,7 @@ class VerdictListener:
 
 
 def _label_failed_rows(test: running.TestCase, result: result.TestCase) -> None:
-    """Prefix each failure message of a templated test with the label of its row."""
+    """Prefix each failure message of a templated test with the location and cells of the row that failed."""
     rows = []
     for row, outcome in zip(test.body, result.body, strict=False):
         if outcome.failed and row.source and row.source.suffix == ".robot":

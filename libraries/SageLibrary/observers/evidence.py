@@ -58,7 +58,8 @@ def collect(
 ) -> None:
     """Write the state of every node into ``directory``. For an unreachable node, write the error instead.
 
-    ``start_time`` is the local monotonic time at which the test began. Each node converts it to its own clock.
+    ``start_time`` is the local monotonic time at which the test began. Ray logs that have not changed since then are
+    left out.
     """
 
     def collect_from_node(node: str) -> None:

@@ -15,7 +15,7 @@ STALL_THRESHOLD_SECONDS = 0.5
 
 
 class StallMonitor(threading.Thread):
-    """A thread that detects host stalls by waking every 0.1 s and recording how late it woke.
+    """A thread that detects stalls (pauses of this machine) by waking every 0.1 s and measuring how late it woke.
 
     ``get_starved_seconds`` is a function that returns the total time that the lab has spent waiting for a CPU.
     """
@@ -52,7 +52,8 @@ class StallMonitor(threading.Thread):
     def subtract_stall_and_starvation_time(self, start_time: float, seconds: float) -> float:
         """Return the length of an interval in seconds, minus the time lost to host stalls and CPU starvation.
 
-        The interval begins at the monotonic time ``start_time`` and lasts ``seconds``. The result is a lower bound.
+        The interval begins at the monotonic time ``start_time`` and lasts ``seconds``. The result may be too low,
+        because lost time is only sampled periodically.
         """
         end_time = start_time + seconds + 2 * SAMPLE_INTERVAL_SECONDS
         return (

@@ -49,7 +49,8 @@ def find_node_mismatches(
 ) -> Iterator[str]:
     """Yield a message for each mismatch between an operation's result and the actual state of the nodes.
 
-    ``snapshot_before`` is None if something other than the operation may have changed the nodes.
+    ``snapshot_before`` shows the nodes before the operation. Pass None if something else, such as a repair, may also
+    have changed them. The before-and-after comparisons are then skipped.
     """
     names = [node.name for node in result.nodes]
     if (
@@ -131,7 +132,7 @@ def find_journal_mismatches(
 ) -> Iterator[str]:
     """Yield a message for each mismatch between an operation's result and its journal events.
 
-    ``elapsed_seconds`` is the time that has passed since the operation began.
+    ``elapsed_seconds`` is the time since the operation began. The result must not report a longer duration.
     """
     operation_events = [event for event in events if event.get("operation") == result.operation]
     if result.dry_run and not operation_events:  # the operation was read-only
@@ -243,7 +244,7 @@ def find_supervisor_pids(config_path: Path) -> list[int]:
 def find_leftover_files(config_path: Path) -> list[str]:
     """Return the names of temporary files that were left next to the configuration file.
 
-    A file counts if it is named after the configuration file and is not a known state or lock file.
+    These are all files that are named after the configuration file, except the known state and lock files.
     """
     state_files = {config_path, *StatePaths.for_config(config_path).list_all_paths()}
     expected_names = {path.name for path in state_files | {get_lock_path(path) for path in state_files}}

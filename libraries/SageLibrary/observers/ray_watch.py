@@ -142,7 +142,8 @@ class RayNodeMonitor(threading.Thread):
         """Report the nodes whose state has changed since the previous poll.
 
         ``previous_response_time`` and ``response_time`` are the monotonic times of the previous and the current
-        response. ``wall_time`` is the current time in seconds since the epoch.
+        response. ``wall_time`` is the current time in seconds since the epoch. The three times are used to convert
+        Ray's timestamp of a node's death to monotonic time.
         """
         for row in node_records:
             node_id, state = str(row["node_id"]), str(row["state"])

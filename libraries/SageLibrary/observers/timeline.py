@@ -127,8 +127,8 @@ class Timeline:
     ) -> Recording:
         """Return everything that was recorded since the monotonic time ``start_time``.
 
-        By default, the recording starts at the first observation. If ``journal_path`` and ``fault_log_path`` are given,
-        the operations, the supervisor's node states and the faults are read from those files and included.
+        By default, the recording starts at the first observation. Pass ``journal_path`` to include the cluster
+        operations and the supervisor's node states. Pass ``fault_log_path`` to include the faults.
         """
         now = time.monotonic()
         limits = {fault: fault_limits for fault, (_, fault_limits) in self._time_limits_by_fault_id.items()}

@@ -41,7 +41,7 @@ def skip_unless_faults_supported(context: Context, faults: Faults) -> None:
 def notify_observers_and_inject(
     context: Context, kind: FaultKind, target: Target, duration: timedelta, options: FaultOptions | None = None
 ) -> Fault:
-    """Notify the registered fault observers, and then inject a fault into the target's nodes.
+    """Tell the registered observers which nodes are about to get a fault, and then inject the fault.
 
     Raises SkipExecution if the lab does not support the fault.
     """

@@ -18,7 +18,7 @@ HEALTH_TIMEOUT = timedelta(seconds=120)
 def query_status(context: Context) -> ClusterStatus:
     """Query the cluster status, and record each node's state in the timeline.
 
-    Raises AssertionError if the status lists a configured node among the unknown nodes.
+    Raises AssertionError if the status wrongly reports a configured node as unknown.
     """
     context.last_status = status = context.cluster.status_cluster()
     for node in status.nodes:

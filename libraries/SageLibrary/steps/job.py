@@ -78,9 +78,10 @@ class _FaultInjection:
 
 
 def _took_effect_too_late(fault: recording.Fault, run: JobRun) -> bool:
-    """Return whether a gradual fault reached its full effect only after the job's work had ended.
+    """Return whether a gradual fault, such as a filling disk, reached its full effect after the job's work ended.
 
-    Work on any node counts, because Ray moves work away from a node that is running out of memory.
+    The work on all nodes is considered, not only on the target, because Ray moves work away from a node that is running
+    out of memory.
     """
     if fault.kind not in GRADUAL_FAULTS or fault.effective is None:
         return False
@@ -284,7 +285,8 @@ class SubmittedJob:
     def _inject_faults_when_target_busy(self, row: ScenarioRow, injection: _FaultInjection, job: RunningJob) -> None:
         """Wait until the job is running work on the target nodes, and then inject the faults.
 
-        The injection is postponed until ``row.trigger`` if that is set, or by ``injection.delay`` seconds otherwise.
+        If ``row`` has a trigger or a concurrent operation, the injection first waits for ``row.trigger``. If it has
+        neither, the job first gets ``injection.delay_seconds`` to work on the target undisturbed.
         """
 
         def run_check_during_fault() -> None:

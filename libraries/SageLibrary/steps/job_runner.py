@@ -63,8 +63,8 @@ class RunningJob:
     def query_placement(self, kind: str) -> Placement:
         """Return the nodes on which the job's tasks or actors are running now.
 
-        If ``kind`` is `TASK_KIND`, tasks are read from the workers' process tables. Otherwise, the GCS is queried. Only
-        one of these sources is used, because the caller is about to inject a fault and must not be delayed.
+        ``kind`` selects what to look for. Tasks (`TASK_KIND`) are found in the workers' process tables, and actors in
+        the GCS. Querying both would delay the fault that the caller is about to inject.
         """
         if kind != TASK_KIND:
             return PlacementHistory.from_events(

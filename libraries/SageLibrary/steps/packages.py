@@ -94,9 +94,10 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
 
 
 def _adapt_to_ray_release(requirements: Requirements, release: str) -> Requirements:
-    """Adapt the requirements to the Ray release that is installed on the nodes.
+    """Check that the requirements allow the Ray release on the nodes, and return the requirements to install.
 
-    If the user selected that release with SAGE_LAB_RAY, a conflicting Ray version in the requirements is ignored.
+    A conflict raises InconclusiveError. If the user chose the release with SAGE_LAB_RAY, the conflicting version
+    constraint is removed instead.
     """
     if not release or (allowed_versions := get_allowed_ray_versions(requirements)).contains(release, prereleases=True):
         return requirements
@@ -159,7 +160,7 @@ def _resolve_and_download_wheels(context: Context, specifiers: list[str], platfo
 def make_requirements_error(problem: str, python_version: str) -> ApplicationError:
     """Convert the package resolver's error message to an ApplicationError that suggests a fix.
 
-    If two requirements conflict, the first line names them. uv's own message does so only after a long explanation.
+    If two requirements conflict, the first line names them. uv's own message names them only after a long explanation.
     """
     if conflict := REQUIREMENTS_CONFLICT_PATTERN.search(" ".join(problem.split())):
         problem = f"{conflict[1]} conflicts with {conflict[2]}\n{problem}"

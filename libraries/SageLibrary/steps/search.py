@@ -52,7 +52,8 @@ class FaultSearch:
     def run(self, time_limit: timedelta, seed: int, faults: Sequence[str]) -> str:
         """Run the search, and return a report if the application survived every fault.
 
-        Raises WrongResultError if a fault broke the application, or InconclusiveError if the runs gave no verdict.
+        Raises WrongResultError if a fault broke the application, or InconclusiveError if no fault is supported or the
+        last runs neither passed nor failed.
         """
         search = ScenarioSearch(self._run_attempt, Deadline(time_limit.total_seconds()))
         search_space = self._application.get_search_space()

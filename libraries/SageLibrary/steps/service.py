@@ -210,7 +210,7 @@ class ServedApplication:
         return replica_counts
 
     def _find_colocated_deployments(self) -> list[str]:
-        """Return the deployments that were spread over several nodes at first, but now have all replicas on one node.
+        """Return the deployments whose replicas started on several nodes but now all run on one node.
 
         This can happen after a fault, because Serve does not rebalance replicas.
         """
@@ -237,7 +237,7 @@ class ServedApplication:
 
     @cached_property
     def _baseline_history(self) -> history.History:
-        """The request history of a few seconds of fault-free traffic at the full request rate."""
+        """The requests and responses recorded during a few seconds without faults, at the full request rate."""
         logger.info(f"{STEP_MESSAGE_PREFIX}measuring the service without faults")
         deadline = Deadline(
             scale_seconds(
