@@ -51,8 +51,8 @@ class CpuUsage:
     def background_cores_since(self, start_usage: CpuUsage) -> float:
         """Return the average number of cores that other programs have used since ``start_usage`` was read.
 
-        Kernel threads count as other programs. The kernel counts in ticks of 10 ms, so intervals under a second give
-        mostly rounding noise.
+        "Other programs" means everything except the lab and this process, including kernel threads. CPU time is counted
+        in ticks of 10 ms, so intervals under a second give mostly rounding noise.
         """
         background_cpu_seconds = (
             (self.machine_cpu_seconds - start_usage.machine_cpu_seconds)

@@ -1,6 +1,6 @@
-"""Compares sage-cluster's recommended keepalive interval with Ray's default.
+"""Compares task failover with sage-cluster's recommended gRPC keepalive interval and with Ray's default interval.
 
-The recommended interval is the one written to new configuration files. The benchmark measures how long a power cut
+sage-cluster writes the recommended interval to new configuration files. The benchmark measures how long a power cut
 delays a task, and the task throughput when there are no faults.
 """
 

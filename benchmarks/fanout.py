@@ -27,8 +27,9 @@ CLIENT_TIMEOUT_SECONDS = 120.0
 def measure_fanout(lab_name: str, workers: int, repeat: int, cases: tuple[tuple[str, int], ...]) -> dict[str, Any]:
     """Benchmark each SSH client ``repeat`` times, using a new process for each run.
 
-    Each item of ``cases`` gives the kind and number of connections, such as ``("fresh", 50)``. A sample is labelled
-    with its client and case, for example "asyncssh fresh 50".
+    Each item of ``cases`` gives the kind and number of connections, such as ``("fresh", 50)``. "fresh" connections are
+    opened during the timed run, and "warm" ones before it. A sample is labelled with its client and case, for example
+    "asyncssh fresh 50".
     """
     samples: list[Sample] = []
     clients = (*CLIENT_NAMES, *([ANSIBLE_CLIENT] if ANSIBLE_PLAYBOOK_EXECUTABLE.exists() else []))

@@ -1,4 +1,4 @@
-"""Builds the result tables for sage-cluster versus `ray up` and rsync, for scaling, and for command start-up."""
+"""Builds the result tables of four benchmarks: `ray up`, deployment, scaling and command start-up."""
 
 from __future__ import annotations
 

@@ -29,7 +29,7 @@ METRIC_PANELS = (
 
 
 def plot_scale(measurement: dict[str, Any], output: Path) -> None:
-    """Plot one log-log panel per metric. The grey line shows linear growth."""
+    """Plot each metric against the number of workers, on log-log axes. The grey line shows linear growth."""
     figure = Figure(figsize=(11, 3.2), layout="constrained")
     for axes, (key, label, unit_factor) in zip(figure.subplots(1, len(METRIC_PANELS)), METRIC_PANELS, strict=True):
         for operation in sorted({row["operation"] for row in measurement["rows"]}):
@@ -74,7 +74,7 @@ def plot_tool_comparison(measurements: dict[str, Any], output: Path) -> None:
 
 
 def _save_svg(figure: Figure, output: Path) -> None:
-    """Save the figure as reproducible SVG."""
+    """Save the figure as SVG without a date or random IDs, so that the same data always gives the same file."""
     mpl.rcParams["svg.hashsalt"] = output.stem
     figure.savefig(output, metadata={"Date": None, "Creator": None})
 

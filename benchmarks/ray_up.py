@@ -83,7 +83,7 @@ class RayClusterLauncher:
         return {"returned": command_seconds}
 
     def stop_cluster(self) -> dict[str, Any]:
-        """Run `ray down`, and report anything that it left on a node."""
+        """Run `ray down`, and return a description of any leftover Ray processes or session directories."""
         self._run_ray("down", "--yes")
         try:
             check_no_ray_leftovers(self._lab, self._config)

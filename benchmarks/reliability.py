@@ -94,7 +94,7 @@ def run_robot_once(run_number: int, arguments: Sequence[str], directory: Path) -
 
 
 def terminate_robot_process(process: subprocess.Popen[bytes]) -> None:
-    """Stop a run with SIGTERM, then with SIGKILL if necessary."""
+    """Stop a Robot Framework process with SIGTERM, then with SIGKILL if necessary."""
     process.terminate()
     try:
         process.wait(SHUTDOWN_TIMEOUT_SECONDS)
@@ -106,7 +106,8 @@ def terminate_robot_process(process: subprocess.Popen[bytes]) -> None:
 def read_run_results(run_number: int, directory: Path) -> dict[str, Any]:
     """Load the results of a finished Robot Framework run.
 
-    They include each test's outcome, message and duration, the injected faults, and any error in reading the output.
+    The results include each test's outcome, message and duration, the injected faults, and any error in reading the
+    output.
     """
     run: dict[str, Any] = {"run": run_number, "tests": {}, "faults": [], "measures": {}, "error": ""}
     try:

@@ -67,7 +67,7 @@ def summarise_runs(runs: Sequence[dict[str, Any]]) -> dict[str, Any]:
 def drop_overlapping_faults(faults: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
     """Filter out the faults that were injected while an earlier fault of the same test was still active.
 
-    Their detection and repair times would reflect both faults.
+    When two faults overlap, the earlier one distorts the detection and repair times of the later one.
     """
 
     def is_active_at(earlier_fault: dict[str, Any], timestamp: float) -> bool:

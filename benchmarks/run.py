@@ -74,7 +74,7 @@ def run_benchmark_suite(
 def _plan_benchmarks(
     benchmark_names: Sequence[str], repeat: int, *, is_quick_run: bool, is_full_run: bool
 ) -> Iterator[tuple[str, list[str], list[str]]]:
-    """Yield ``(name, labs, arguments)`` for each benchmark to run. ``labs`` names the labs that it will create."""
+    """Yield a tuple for each benchmark to run: its name, the names of its labs, and its command-line arguments."""
     repeat_option = ["--repeat", str(repeat)]
     for worker_count in sorted(
         {

@@ -60,7 +60,8 @@ def measure_call(
     """Call ``function`` once, and return its timing as a Sample.
 
     The function's result is stored in `Sample.details`. If it raises BenchmarkError, SageError or LabError, the message
-    is stored in `Sample.error`. ``include_children`` is passed to `CpuUsage.now`.
+    is stored in `Sample.error`. If ``include_children`` is true, the CPU time of child processes does not count as
+    background load.
     """
     load_average = os.getloadavg()[0]
     details: dict[str, Any] = {}
@@ -101,7 +102,10 @@ def select_valid_samples(samples: Iterable[Sample], variant: str) -> list[Sample
 
 
 def compute_median_seconds(samples: Sequence[Sample], variant: str) -> float | None:
-    """Return the median wall time of the valid samples labelled ``variant``, or None if there are none."""
+    """Return the median wall time of the samples labelled ``variant``.
+
+    Samples that failed or were taken under background load are ignored. Return None if no sample remains.
+    """
     values = [sample.seconds for sample in select_valid_samples(samples, variant)]
     return median(values) if values else None
 
@@ -109,7 +113,7 @@ def compute_median_seconds(samples: Sequence[Sample], variant: str) -> float | N
 def compute_time_ratios(samples: Sequence[Sample], variant: str, baseline: str) -> list[float]:
     """Return the wall time of ``variant`` divided by that of ``baseline``, for each benchmark round.
 
-    A round is skipped unless both have a valid sample.
+    A round counts only if both variants succeeded without background load.
     """
     baseline_seconds_by_round = {sample.round: sample.seconds for sample in select_valid_samples(samples, baseline)}
     return [
@@ -148,7 +152,7 @@ def format_ratio(samples: Sequence[Sample], variant: str, baseline: str) -> str:
 
 
 def count_rounds_without_background_load(samples: Sequence[Sample]) -> int:
-    """Count the rounds in which no sample had background load. Rounds with failed samples count too."""
+    """Count the rounds that ran entirely on an otherwise idle machine, whether they succeeded or failed."""
     rounds = {sample.round for sample in samples}
     return len(rounds - {sample.round for sample in samples if sample.has_background_load})
 

@@ -55,7 +55,7 @@ def measure_scale(worker_counts: list[int]) -> dict[str, Any]:
 
 
 def find_superlinear_growth(rows: list[dict[str, Any]]) -> list[str]:
-    """Describe each metric that grew faster than the number of nodes between two consecutive sizes."""
+    """Return a message for each metric that grew faster than the worker count from one cluster size to the next."""
     violations = []
     for operation in OPERATIONS:
         operation_rows = [row for row in rows if row["operation"] == operation]

@@ -76,7 +76,7 @@ class ClusterStarter:
         return sample
 
     def wrap_with_smoke_test(self, start_cluster: Callable[[], dict[str, Any]]) -> Callable[[], dict[str, Any]]:
-        """Return a function that calls ``start_cluster``, then runs a task on every node from the head."""
+        """Return a function that calls ``start_cluster``, then checks that a Ray task can run on every node."""
         source = find_data_path("resources/jobs", "task_on_every_node.py", ".py").read_text(encoding="utf-8")
         address = f"{self._lab.node('head').cluster_address}:{self.config.head.head_port}"
         argv = [
@@ -108,7 +108,7 @@ class ClusterStarter:
         self.stop()
 
     def stop(self) -> dict[str, Any]:
-        """Stop the cluster, however it was started, and check each node for leftovers. Raises BenchmarkError."""
+        """Stop the cluster, however it was started. Raises BenchmarkError if Ray processes or session files remain."""
         manager = ClusterManager(ConfigManager(self._lab.config_path))
         result = manager.stop_cluster()
         manager.close()
@@ -147,8 +147,8 @@ class ClusterStarter:
     def _start_manually(self) -> dict[str, Any]:
         """Run `ray start` on the head, then on the workers in parallel.
 
-        The cluster manager's concurrency limit applies here too, because raylets abort when too many compete for the
-        CPU.
+        At most ``cluster.start_concurrency`` workers start at once, as with sage-cluster, because raylets abort when
+        too many compete for the CPU.
         """
         seconds_by_node = {self._head.name: self.run_ray_start(self._head)}
         with ThreadPoolExecutor(max_workers=self.config.cluster.start_concurrency) as executor:

@@ -41,8 +41,8 @@ def measure_survival(lab_name: str, rounds: int, selected_fault: FaultKind | Non
     """Inject faults into one of three workers, and measure the effect on running workloads.
 
     Each fault is injected ``rounds`` times with a supervisor and ``rounds`` times without one. If ``selected_fault`` is
-    given, only that fault is used. Returns the median results for each combination, and any workload guarantees that
-    were violated.
+    given, only that fault is used. Returns the median results for each fault and workload, with and without a
+    supervisor. The result also lists the workload checks that failed.
     """
     samples_by_case: dict[tuple[str, str, str], list[dict[str, Any]]] = defaultdict(list)
     violations: dict[tuple[str, str], list[str]] = defaultdict(list)

@@ -35,10 +35,10 @@ COMMENT_TO_PRESERVE = "# what its operator says of this cluster\n"
 
 
 def run_fault_rounds(rounds: int, kill_count: int, seed: int) -> dict[str, Any]:
-    """Run several rounds of fault injection. Each round kills every operation ``kill_count`` times.
+    """Run several rounds of fault injection. Each round kills every tested command ``kill_count`` times.
 
-    Return the ``seed``, ``seconds`` and ``problem`` of each round. ``problem`` is empty if no data was lost. Raises
-    BenchmarkError.
+    Return each round's random seed, duration and error message (``problem``), which is empty if the round passed.
+    Raises BenchmarkError.
     """
     if os.geteuid():
         raise BenchmarkError("mounting the test disk needs root", where="controller", fix="run it as root")

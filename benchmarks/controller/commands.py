@@ -34,8 +34,8 @@ UNREADABLE_SUFFIX = ".unreadable"
 class ControllerHarness:
     """Runs `sage-cluster` commands with one configuration file.
 
-    Command output is written to the file ``output_path``. It must be on a different disk from the configuration,
-    because one test fills the configuration's disk. ``spare_host`` is an extra node that can be added as a worker.
+    Command output is written to the file ``output_path``. Keep that file off the disk that holds the configuration,
+    because one fault fills that disk. ``spare_host`` is an extra node that can be added as a worker.
     """
 
     def __init__(self, config_path: Path, output_path: Path, spare_host: str) -> None:
@@ -113,7 +113,10 @@ class ControllerHarness:
         return OperationRunner(self.config.path).journal.last(1000)
 
     def check_no_data_lost(self, last_fault: str) -> None:
-        """Raise BenchmarkError if any data was lost. ``last_fault`` is included in the error message."""
+        """Raise BenchmarkError if the configuration, the event journal or a state file has lost data.
+
+        The error message names ``last_fault`` as the fault that preceded the loss.
+        """
         text = self.config.path.read_text()
         losses = [f"the line '{line}'" for line in sorted(self.required_comments - set(text.splitlines()))]
         losses += [
@@ -134,7 +137,8 @@ class ControllerHarness:
     def reset_data_loss_check(self) -> None:
         """Make `check_no_data_lost` ignore the damage done so far. Call this after corrupting files on purpose.
 
-        Later checks compare the event journal with its current content. All ``*.unreadable`` files are deleted.
+        The event journal's current content becomes the baseline for later checks. The corrupt state files that
+        sage-cluster set aside (``*.unreadable``) are deleted.
         """
         self._last_journal_content = self.paths.journal.read_bytes()
         for file in self.config.path.parent.iterdir():

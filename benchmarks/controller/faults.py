@@ -71,7 +71,7 @@ def run_and_kill_commands(controller: ControllerHarness, rng: Random, kill_count
 
 
 def inject_supervisor_kill(controller: ControllerHarness, _: Random) -> None:
-    """Kill the supervisor, and check that the next start launches exactly one new one."""
+    """Kill the supervisor, and check that the next `sage-cluster start` launches exactly one new supervisor."""
     os.kill(controller.supervisor_process.pid(), signal.SIGKILL)
     controller.run_checked("start")
     if len(controller.find_supervisor_pids()) != 1:
@@ -104,8 +104,8 @@ def inject_suspend(controller: ControllerHarness, rng: Random) -> None:
 def inject_clock_jump(controller: ControllerHarness, rng: Random) -> None:
     """Simulate a clock jump of up to a day, and check that sage-cluster still recognises its running supervisor.
 
-    A real jump shifts the boot time in /proc/stat, and with it the start times that identify processes. This function
-    fakes only the boot time, and leaves the system clock unchanged.
+    Process start times are computed from the boot time in /proc/stat, so a clock jump can make a process look like a
+    different one. This function fakes only the boot time, and leaves the system clock unchanged.
     """
     lines = Path("/proc/stat").read_text().splitlines()
     jump_seconds = rng.randint(-SECONDS_PER_DAY, SECONDS_PER_DAY)

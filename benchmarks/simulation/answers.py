@@ -63,8 +63,8 @@ class SimulatedCluster:
     def _handle_state_exchange(self, _: str, spec: JsonObject) -> JsonObject:
         """Reply to a request to synchronise the cluster's shared state.
 
-        Only one sage-cluster instance uses the simulated nodes, so the reply never reports a competing lease or a
-        change made by someone else.
+        Only one sage-cluster instance uses the simulated nodes, so the reply never reports that another instance holds
+        a lease or has changed the state.
         """
         echoed_fields: JsonObject = {key: spec[key] for key in ("entries", "definition_tag") if key in spec}
         return {**echoed_fields, "leases": {}, "outcome": "kept", "missed_stop": False}
