@@ -60,8 +60,7 @@ def is_timeout_error(error: Exception) -> bool:
 def reclassify_if_cpu_starved(error: Exception, starved_seconds: float, elapsed_seconds: float) -> Exception:
     """Convert a timeout error to InfraError if CPU starvation explains it. Other errors are returned unchanged.
 
-    ``elapsed_seconds`` is the elapsed time, and ``starved_seconds`` is the part of that time in which the lab got no
-    CPU.
+    The failed step took ``elapsed_seconds``. For ``starved_seconds`` of that time, the lab got no CPU.
     """
     if not is_timeout_error(error) or starved_seconds < max(
         MIN_CPU_STARVED_SECONDS, MIN_CPU_STARVED_TIME_FRACTION * elapsed_seconds
@@ -73,10 +72,10 @@ def reclassify_if_cpu_starved(error: Exception, starved_seconds: float, elapsed_
 def reclassify_if_starvation_caused_stalls(
     error: Exception, violations: Sequence[Violation], monitor: StallMonitor
 ) -> Exception:
-    """Return an InfraError if CPU starvation explains all the violations. Otherwise, return ``error`` unchanged.
+    """Convert a workload's ``error`` to InfraError if the workload failed only because the lab got too little CPU.
 
-    Starvation can explain only a workload stall that exceeded its time limit. The time that the lab spent without CPU
-    during the stall is subtracted from the stall's duration, and the remainder must be within the limit.
+    ``violations`` lists the workload's failed checks. Each must be a stall that would have met its time limit without
+    the CPU starvation. Otherwise, ``error`` is returned unchanged.
     """
     classified_error = error
     for violation in violations:
@@ -119,7 +118,7 @@ def reclassify_if_lab_failed(error: Exception, context: Context, start_time: flo
 def is_raised_by_lab(error: BaseException) -> bool:
     """Return whether an error originated in `sage_lab` rather than in `sage_cluster`.
 
-    The innermost traceback frame that belongs to either package decides.
+    If the traceback passes through both packages, the one closer to the ``raise`` counts as the origin.
     """
     modules = [frame.f_globals.get("__name__", "").partition(".")[0] for frame, _ in walk_tb(error.__traceback__)]
     return next((module for module in reversed(modules) if module in {"sage_lab", "sage_cluster"}), "") == "sage_lab"

@@ -109,7 +109,7 @@ class Context:
         return hasattr(self.cluster, "supervision") and self.cluster.config.get("recovery.enabled") is not False
 
     def skip_unless_supervised(self) -> None:
-        """Skip the test by raising SkipExecution if the cluster has no supervisor to report faults."""
+        """Skip the test if the cluster has no supervisor, or if the configuration disables it."""
         if not self.is_supervised:
             raise SkipExecution("there is no supervisor to report it")
 
@@ -117,14 +117,14 @@ class Context:
     def uses_external_commands(self) -> bool:
         """Return whether the cluster is managed through external shell commands, such as ``ray up``.
 
-        Such a manager does not report its progress or its actions for individual nodes.
+        These commands report neither their progress nor what they did on each node.
         """
         return isinstance(self.cluster, CommandBasedManager)
 
     def is_config_key_ignored(self, key: str) -> bool:
         """Return whether the cluster manager under test ignores this configuration key.
 
-        Only managers that are defined by shell commands can ignore keys.
+        Keys can be ignored only if the cluster is managed through external shell commands, such as ``ray up``.
         """
         return isinstance(self.cluster, CommandBasedManager) and self.cluster.ignores_config_key(key)
 
@@ -224,9 +224,9 @@ class Context:
         self.lab.config_path.write_bytes(self._saved_config)
 
     def reset_configuration(self) -> None:
-        """Reset the configuration file and its saved copy to their content at the time when the lab was attached.
+        """Undo all changes made to the configuration file since `attach_lab`.
 
-        Changes saved by `save_configuration` are lost.
+        The copy saved by `save_configuration` is reset too.
         """
         self._saved_config = self._initial_config
         self.restore_configuration()

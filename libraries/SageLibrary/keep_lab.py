@@ -29,7 +29,7 @@ KEEP_MODES_BY_ENV_VALUE = {
 
 
 def read_keep_lab_mode() -> str:
-    """Return the KEEP_LAB mode, or an empty string if labs are not kept. Raises ValueError if it is invalid."""
+    """Return when to keep the lab: "always", "on-fail" or "" (never). Raises ValueError if KEEP_LAB is invalid."""
     value = os.environ.get(KEEP_LAB_VARIABLE, "")
     if value.lower() not in KEEP_MODES_BY_ENV_VALUE:
         raise ValueError(
@@ -47,8 +47,8 @@ def should_keep_lab(*, has_failed: bool) -> bool:
 def find_suspect_nodes(failure_messages: Sequence[str], nodes: Sequence[str], states: Mapping[str, str]) -> list[str]:
     """Return the nodes that are worth inspecting after a test failure.
 
-    These are the nodes that the failure messages mention. If none is mentioned, the nodes that are not running are
-    returned. If all are running, all are returned.
+    The result is the first non-empty group of these: the nodes named in ``failure_messages``, the nodes that are not
+    running, and all nodes.
     """
     mentioned_nodes = {
         node for node in nodes for text in failure_messages if re.search(rf"(?<![\w-]){re.escape(node)}(?![\w-])", text)

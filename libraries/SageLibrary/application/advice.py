@@ -68,7 +68,7 @@ RETRY_ADVICE_MESSAGES = {*TUNE_TRAIN_ADVICE_BY_PATTERN.values(), LOST_TASK_ADVIC
 
 
 class RunConditions(Enum):
-    """The kind of fault, if any, under which an application ran. It determines which advice is relevant."""
+    """The fault conditions of an application's run, used to select relevant troubleshooting advice."""
 
     NO_FAULT = auto()
     FAULT = auto()

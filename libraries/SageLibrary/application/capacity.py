@@ -22,7 +22,7 @@ MIN_QUEUED_REQUEST_FRACTION = 0.1
 
 
 def describe_overload(history: History, rate: float) -> str:
-    """Return a message with advice if the request history shows an overloaded service, or else an empty string."""
+    """Return a message that suggests a lower ``rate`` if the service was overloaded, or else an empty string."""
     requests = sorted(history.requests, key=lambda request: request.sent_at)
     failed_requests = [request for request in requests if request.outcome is not RequestOutcome.ANSWERED]
     window_size = max(len(requests) // 3, 1)
@@ -83,9 +83,9 @@ def describe_congestion(evaluation: WorkloadEvaluation, rate: float) -> str:
 
 
 def _describe_rate(rate: float) -> str:
-    """Format the actual request rate for a message.
+    """Format a request rate for a message, such as "10 requests a second".
 
-    On a slow lab, the actual rate is ``rate`` divided by the lab's slowdown factor.
+    A slow lab sends fewer requests: ``rate`` is divided by its slowdown factor. The text then gives both rates.
     """
     if (slowdown := scale_seconds(1)) == 1:
         return f"{rate:g} requests a second"

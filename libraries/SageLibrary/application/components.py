@@ -18,7 +18,10 @@ _GENERATED_NAME_PATTERN = re.compile(r"[0-9a-f]{8}|#")
 
 
 class Component(NamedTuple):
-    """A Serve deployment, actor class, placement group or task function. Its instances are interchangeable."""
+    """One part of an application: a Serve deployment, actor class, placement group or task function.
+
+    A component can have several interchangeable instances, such as the replicas of a deployment.
+    """
 
     kind: str
     name: str
@@ -96,7 +99,7 @@ class PlacementHistory:
         return peak_instance_counts
 
     def seconds_on_workers(self, end_time: float) -> dict[Component, float]:
-        """Return, for each component, the number of seconds during which it had an instance on any worker."""
+        """Return how many seconds each component ran on at least one worker."""
         seconds: dict[Component, float] = defaultdict(float)
         intervals = pairwise([*(timestamp for timestamp, _ in self.snapshots), end_time])
         for (interval_start, interval_end), (_, placement) in zip(intervals, self.snapshots, strict=True):

@@ -10,7 +10,7 @@ ByteCountsByClient = Mapping[str, int | None]
 
 
 def parse_connection_byte_counts(output: str, server: str, clients: Collection[str]) -> ByteCountsByClient:
-    """Parse the output of ``ss -HOtina``, and return the connections from ``clients`` to ``server``.
+    """Parse the output of ``ss -HOtina``, and return the byte count of each connection from ``clients`` to ``server``.
 
     ``clients`` contains IP addresses. ``server`` has the form ``address:port``.
     """

@@ -18,8 +18,9 @@ MAX_FAULT_ATTEMPTS_PER_COMPONENT = 3
 class FaultCoverage:
     """Tracks which components of an application have been hit by a fault.
 
-    Each fault scenario of a test must hit every deployment, actor class and placement group. It needs to hit only one
-    task function, because a pipeline may have dozens. Successive scenarios target different task functions.
+    Each fault scenario of a test must hit every deployment, actor class and placement group. An application may have
+    dozens of task functions, so a scenario needs to hit only one of them. Successive scenarios target different task
+    functions.
     """
 
     def __init__(self) -> None:
@@ -41,7 +42,8 @@ class FaultCoverage:
     def record_job_finished_before_fault(self, target: Component, run_times: Mapping[Component, float]) -> None:
         """Record how long each component ran in a job that ended before the fault could be injected.
 
-        If ``target`` is a task that was never observed, it is considered too short-lived and is not targeted again.
+        ``target`` is the component that the fault should have hit. A target task that is missing from ``run_times``
+        counts as too short-lived, and is not targeted again.
         """
         self.record_components(Counter(), {target: 0.0, **run_times} if target.kind == TASK_KIND else run_times)
 
@@ -63,7 +65,7 @@ class FaultCoverage:
 
     @property
     def remaining_targets(self) -> list[Component]:
-        """The components that a fault still has to hit, in the order in which to target them.
+        """The components that still have to be hit by a fault, in priority order.
 
         Components with fewer instances come first. The list includes at most one task function, which comes last.
         """

@@ -24,7 +24,8 @@ DEBIAN_PACKAGE_BY_PROGRAM = {
 class Dependency:
     """The definition of a server, such as a database, that an application needs.
 
-    The shell commands run in the server's data directory, with $HOST, $PORT and $CLIENTS set.
+    ``command`` and the ``*_command`` fields are shell commands. They run in the server's data directory, with $HOST,
+    $PORT and $CLIENTS set.
     """
 
     name: str
@@ -88,8 +89,8 @@ BUILT_IN_DEPENDENCIES = {dependency.name: dependency for dependency in (POSTGRES
 def create_dependency(name: str, command: str = "", port: int | None = None, init_file: str = "") -> Dependency:
     """Create the definition of a dependency server.
 
-    If ``name`` is a built-in dependency, the other arguments override its defaults. Raises ValueError for invalid
-    arguments.
+    If ``name`` is a built-in server, such as ``redis``, the other arguments override its defaults. Raises ValueError
+    for invalid arguments.
     """
     name = name.lower()
     if not re.fullmatch(r"[a-z][a-z0-9_-]*", name):

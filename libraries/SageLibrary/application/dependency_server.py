@@ -86,7 +86,7 @@ class DependencyServer:
             self.node.run(["rm", "-rf", "--", self._directory], user="sage")
 
     def read_connection_byte_counts(self) -> ByteCountsByClient:
-        """Return the client connections to this server.
+        """Return the number of bytes transferred over each client connection to this server.
 
         All nodes are queried, because a closed connection stays visible only on the side that closed it first.
         """

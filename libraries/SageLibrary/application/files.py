@@ -69,7 +69,10 @@ def create_archive(source: Path, config: ConfigManager | None = None) -> archive
 
 
 def log_omitted_files(source_archive: archive.Archive) -> None:
-    """Log the files that are not uploaded. A dotenv file gets a warning, because many applications fail without it."""
+    """Log the application files that were left out of the archive, and so will not reach the nodes.
+
+    An omitted ``.env`` file is logged as a warning, because many applications need its variables.
+    """
     for line in source_archive.omission_summary:
         if ".env" in line:
             logger.warn(f"not sent to the nodes: {line}; pass the variables that the application needs in environment=")

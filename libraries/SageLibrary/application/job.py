@@ -94,7 +94,7 @@ class Job:
         )
 
     def describe_problem(self, result: ProgramResult, conditions: RunConditions = RunConditions.SLOW_FAILOVER) -> str:
-        """Return a message that says how a run differed from the expected result, or an empty string if it did not."""
+        """Describe how a run differs from the job's expected result. Return an empty string if they match."""
         if problem := problem_of(result, "", self.expected_status, conditions):
             return problem
         if unmatched_patterns := [pattern for pattern, files in result.results.items() if not files]:

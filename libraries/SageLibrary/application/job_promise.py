@@ -69,9 +69,9 @@ class ApplicationPromise(str):
 def extract_driver_output(result: ProgramResult, baseline_lines: Collection[str] | None = None) -> list[str]:
     """Return the lines that the job's driver printed, excluding lines that Ray forwarded from other processes.
 
-    Forwarded lines are recognised by a prefix such as ``(raylet)``. A multi-line raylet message has that prefix only
-    on its first line. To drop its other lines too, pass the output of a fault-free run as ``baseline_lines``. The
-    message is then assumed to continue until the next line that also occurs in ``baseline_lines``.
+    Forwarded lines are recognised by a prefix such as ``(raylet)``. A multi-line raylet message has that prefix only on
+    its first line. ``baseline_lines``, the output of a fault-free run, is used to find the end of such a message: lines
+    are dropped until one matches a baseline line.
     """
     lines, is_in_raylet_message = [], False
     for line in filter(str.strip, ANSI_ESCAPE_PATTERN.sub("", result.output).splitlines()):

@@ -47,7 +47,8 @@ class JobRun:
 class JobRunChecker:
     """Checks a job's runs under faults against a fault-free baseline run.
 
-    ``get_control_run`` returns a second fault-free run. It is called only if a run differs from the baseline.
+    If a run differs from the baseline, ``get_control_run`` is called for a second fault-free run. That run shows
+    whether the job's results also vary without faults.
     """
 
     job: Job
@@ -138,8 +139,8 @@ class JobRunChecker:
     def _find_lost_work(self, run: JobRun) -> dict[str, str]:
         """Return the work that was lost in this run but not in the fault-free baseline.
 
-        The result maps a description of each loss to advice. Raises InconclusiveError if the amount of lost work also
-        varies between two fault-free runs.
+        The result maps a description of each loss to advice on preventing it. Raises InconclusiveError if the amount of
+        lost work also varies between two fault-free runs.
         """
         baseline_counts = self.baseline.outcome_counts
         lost_work = run.outcome_counts.find_lost_work(baseline_counts)
@@ -177,7 +178,7 @@ class JobRunChecker:
         return differences
 
     def _did_fault_change_results(self, run: JobRun) -> bool:
-        """Return whether the fault, rather than the job's nondeterminism, caused a run's unexpected results.
+        """Return whether a run's unexpected results were caused by the fault and not by the job's nondeterminism.
 
         The baseline run is compared with a second fault-free run. If those two runs differ only in the order of their
         results, order is ignored for ``run`` too. Raises InconclusiveError if they differ in content, or if the second

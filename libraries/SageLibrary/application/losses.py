@@ -22,8 +22,8 @@ _TUNE_FAILURE_PATTERN = re.compile(r"Trial task failed for trial")
 class OutcomeCounts:
     """Counts of the work that finished or was lost in one run of a job.
 
-    ``lost_trials`` counts Ray Tune trials, and ``lost_blocks`` counts Ray Data blocks. The counters hold the outcomes
-    of the application's tasks and actors, keyed by name.
+    ``lost_trials`` counts Ray Tune trials, and ``lost_blocks`` counts Ray Data blocks. The ``*_tasks`` and ``*_actors``
+    fields count the application's tasks by function name and its actors by class name.
     """
 
     lost_trials: int
@@ -53,8 +53,8 @@ class OutcomeCounts:
     def find_lost_work(self, baseline: OutcomeCounts) -> dict[str, str]:
         """Return the work that was lost in this run but not in ``baseline``.
 
-        The result maps a description of each loss to advice. A failed task does not count as lost if the application
-        resubmitted it.
+        The result maps a description of each loss, such as "2 Tune trials", to advice on preventing it. A failed task
+        does not count as lost if the application resubmitted it.
         """
         advice_by_loss = {}
         if (lost_trials := self.lost_trials - baseline.lost_trials) > 0:

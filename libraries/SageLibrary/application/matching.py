@@ -16,7 +16,7 @@ def contains_text(text: str, expected: str) -> bool:
 
 
 def explain_partial_number_match(text: str, expected: str) -> str:
-    """Return a note for an error message if ``expected`` occurs in ``text`` only as part of a longer number.
+    """Return a note for an error message, which explains that ``expected`` matched only part of a longer number.
 
     Call this function after `contains_text` has returned False. The note is empty if ``expected`` does not occur.
     """

@@ -73,8 +73,8 @@ class Response:
 class Probe:
     """An HTTP request and its expected response.
 
-    If the request stores data, ``unique_value`` is the value that it stores, and ``read_back_call`` is a request that
-    retrieves that value.
+    For a write request, ``unique_value`` is the value to store, and ``read_back_call`` is the request that checks
+    whether it was stored.
     """
 
     call: HttpCall

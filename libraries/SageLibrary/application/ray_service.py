@@ -13,8 +13,8 @@ from sage_cluster.config.ray_yaml import RayYamlConstructor
 def read_ray_service_config(file: Path) -> Any:  # noqa: ANN401 - the caller validates it
     """Return the Serve config from a RayService manifest, or None if the file contains no RayService.
 
-    Environment variables that the manifest's containers set to literal values are added to the config. Raises OSError
-    if the file is unreadable, and ValueError if it is invalid.
+    The containers' environment variables are copied into the config if they have literal values. Raises OSError if the
+    file is unreadable, and ValueError if it is invalid.
     """
     reader, line_offset = YamlReader(), 0
     for document in re.split(r"(?m)^(?=---)", reader.read_text(file)):

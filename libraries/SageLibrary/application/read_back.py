@@ -61,7 +61,8 @@ class WriteVerifier:
     def verify(self, writes: Sequence[SentWrite], endpoint: Endpoint) -> list[Event]:
         """Read the writes back, and return events that record how many copies of each are stored.
 
-        An unacknowledged write is skipped if there is no way to look it up.
+        Reading a write back may need a field of its response, such as a record ID. A failed write that lacks this field
+        gets no event.
         """
         events: dict[str, Event] = {}
         pending_writes = list(writes)

@@ -26,7 +26,8 @@ class RequestMix:
     def __init__(self, arguments: Mapping[str, object], application_path: Path) -> None:
         """Build the request mix from the arguments of the `Serve Application` keyword.
 
-        Files are looked up in the application's directory first. Raises ValueError for invalid arguments.
+        Request, body and data files are looked up in the application's directory first. Raises ValueError for invalid
+        arguments.
         """
         settings = {name: str(value) for name, value in arguments.items() if str(value)}
         self.rate = float(settings.get("rate", DEFAULT_REQUESTS_PER_SECOND))
@@ -68,7 +69,7 @@ class RequestMix:
     def next_template(self) -> RequestTemplate:
         """Return the next request template, using smooth weighted round-robin.
 
-        Unlike random selection, this keeps the proportions accurate even during a short fault.
+        Unlike random selection, this method follows the templates' weights even over the few requests of a short fault.
         """
         self._round_robin_credits = [
             credit + entry.weight for credit, entry in zip(self._round_robin_credits, self.templates, strict=True)

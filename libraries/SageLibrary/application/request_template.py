@@ -48,12 +48,12 @@ A 15-digit value is valid both as text and as a number, and converts to floating
 
 
 class RequestTemplate:
-    """An HTTP request with ``{{name}}`` placeholders. The attribute ``unfilled_probe`` holds the unfilled request."""
+    """An HTTP request with ``{{name}}`` placeholders, which get new values each time the request is sent."""
 
     def __init__(self, defaults: Mapping[str, str], row: Mapping[str, str], directory: Path) -> None:
         """Build a template from one row of a requests file, using ``defaults`` for missing settings.
 
-        Files are looked up in ``directory`` first. Raises ValueError for an invalid setting.
+        Body and data files are looked up in ``directory`` first. Raises ValueError for an invalid setting.
         """
         settings = {
             **dict.fromkeys(REQUEST_SETTING_NAMES, ""),
@@ -94,12 +94,13 @@ class RequestTemplate:
     def load_secrets(self) -> None:
         """Read the environment variables that the request headers refer to.
 
-        This is a separate step because a dry run does not need them. Raises ValueError if a variable is unset.
+        The constructor does not read them, so that a dry run works without secrets. Raises ValueError if a variable is
+        unset.
         """
         self._secrets = load_header_secrets(self.unfilled_probe.headers)
 
     def next_probe(self) -> Probe:
-        """Build a request, filling its placeholders with the next data row and a newly generated unique value."""
+        """Build a request. Placeholders are filled from the data file's next row, and ``{{unique}}`` is random."""
         unfilled_probe, unique_value = (
             self.unfilled_probe,
             str(MIN_UNIQUE_VALUE + secrets.randbelow(9 * MIN_UNIQUE_VALUE)),

@@ -45,7 +45,7 @@ class Script:
 
     @property
     def possible_input_paths(self) -> set[str]:
-        """The string literals in the script that could be input paths.
+        """The string literals in the script that could name a file or directory that it reads.
 
         Paths that the script creates, and paths inside them, are excluded.
         """
@@ -65,7 +65,7 @@ class Script:
 
     @property
     def connects_to_ray_on_import(self) -> bool:
-        """Whether importing the script would call a driver-only function such as ``ray.init``."""
+        """Whether the script connects to Ray when imported, through a top-level call such as ``ray.init``."""
         values = (node.value for node in self._tree.body if isinstance(node, ast.Expr | ast.Assign | ast.AnnAssign))
         return bool(self._find_called_function_names(values) & {*SERVE_RUN_FUNCTIONS, "ray.init", "ray.serve.start"})
 

@@ -26,7 +26,7 @@ FaultTargetPair = tuple[str, str]
 
 @dataclass(frozen=True)
 class SearchSpace:
-    """The targets and start times from which a fault search can choose.
+    """The fault targets and start times to try when searching for a fault that breaks an application.
 
     ``start_window_seconds`` is the length of the time window in which a fault may start.
     """
@@ -37,7 +37,7 @@ class SearchSpace:
     start_window_seconds: float
 
     def list_fault_target_pairs(self, faults: Sequence[str] = ()) -> list[FaultTargetPair]:
-        """Return all applicable ``(fault, target)`` pairs. If ``faults`` is empty, the default faults are used."""
+        """Pair each fault with every target that it can hit. If ``faults`` is empty, the default faults are used."""
         faults = faults or (*NODE_FAULTS, *DEPENDENCY_FAULTS, *(STORAGE_FAULTS if self.uses_storage else ()))
         return [(fault, target) for fault in faults for target in self._list_targets_for(fault)]
 
@@ -51,7 +51,7 @@ class SearchSpace:
 
 
 class SupportsFaultSearch(Protocol):
-    """The interface that a job or service must provide for a fault search."""
+    """The interface that a job or service needs in order to be tested with randomly generated fault scenarios."""
 
     def get_search_space(self) -> SearchSpace: ...
 
@@ -59,7 +59,7 @@ class SupportsFaultSearch(Protocol):
 
 
 def get_implied_target(fault: str) -> str:
-    """Return the target that a fault implies, such as "the head" for a GCS fault, or else an empty string."""
+    """Return a fault's fixed target, such as "the head" for a GCS fault. Return an empty string if it has none."""
     if fault in NON_FAULT_NAMES:
         return "all workers" if fault == ROLLING_RESTART else "every node"
     return "the head" if fault.startswith(("gcs", "dashboard")) or fault in STORAGE_FAULTS else ""

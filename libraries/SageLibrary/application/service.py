@@ -179,8 +179,8 @@ def _has_import_path(application: object) -> bool:
 def _find_working_directory(config: Mapping[str, Any], file: Path) -> Path:
     """Return the working directory for a Serve config file.
 
-    This is the nearest parent directory within the project that contains the first application's module. If there is
-    none, the config file's directory is used.
+    The file's parent directories are searched, up to the project root, for the module of the config's first
+    application. If the module is not found, the file's own directory is returned.
     """
     module = _module_path_without_suffix(config["applications"][0]["import_path"])
     parents = [directory for directory in file.parents if directory.is_relative_to(find_project_root().resolve())]

@@ -23,9 +23,9 @@ GIB = 1024**3
 
 
 def describe_persistent_resource_shortage(events: Sequence[Event], *, is_service: bool = False) -> str:
-    """Return a message with advice if a resource shortage has stalled the application, or else an empty string.
+    """Describe a resource shortage that has stalled the application, and suggest a fix.
 
-    ``events`` is the output of `on_node/gcs_observer.py`.
+    ``events`` is the output of `on_node/gcs_observer.py`. Return an empty string if there is no lasting shortage.
     """
     demand_events = [event for event in events if event.name == "demand"]
     if not demand_events or not (problem := describe_resource_shortage(demand_events[-1].details)):
@@ -144,7 +144,7 @@ def _describe_blocked_demand(demand: Mapping[str, Any]) -> str:
 
 
 def _is_waiting_for_actor_startup(shape: ResourceShape, demand: Mapping[str, Any]) -> bool:
-    """Return whether a request is pending only because its actor is still starting, not for lack of resources.
+    """Return whether a resource request is pending only because its actor is still starting.
 
     Ray lists such a request as pending until the actor's process is running.
     """

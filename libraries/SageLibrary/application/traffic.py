@@ -21,7 +21,7 @@ SERVE_ERROR_STATUSES = {408, 500, 503}
 class TrafficGenerator:
     """Sends requests at a steady rate, without waiting for earlier responses.
 
-    The thread that creates this object must be able to reach the nodes.
+    Create this object in a thread that can reach the nodes, because the sending threads inherit its network namespace.
     """
 
     def __init__(self, mix: RequestMix, endpoint: Endpoint, write_verifier: WriteVerifier) -> None:

@@ -71,8 +71,8 @@ def drop_test_tool_requirement(requirements: Requirements) -> Requirements:
 def get_extra_serve_constraints(requirements: Requirements, release: str) -> list[str]:
     """Return the extra pip constraints that Ray Serve needs in the given Ray release.
 
-    Some Ray releases accept the newest versions of their dependencies, but fail with those versions. The returned
-    list is empty unless the requirements include Ray Serve.
+    The constraints exclude newer dependency versions that this release allows but does not work with. The returned list
+    is empty unless the requirements include Ray Serve.
     """
     uses_serve = any(
         requirement.name == "ray" and "serve" in requirement.extras
@@ -84,7 +84,7 @@ def get_extra_serve_constraints(requirements: Requirements, release: str) -> lis
 def find_tool_only_dependencies() -> set[str]:
     """Return the names of the packages that this test tool depends on but Ray does not.
 
-    setuptools counts as one of them, because it may come with the tool's virtual environment.
+    setuptools is treated as a dependency of the tool, because it may come with the tool's virtual environment.
     """
     return (
         {*_find_transitive_dependencies(DISTRIBUTION), "setuptools"}

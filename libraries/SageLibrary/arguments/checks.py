@@ -21,7 +21,7 @@ The function receives a mapping of argument names to values, which includes the 
 
 
 def with_argument_check(check: ArgumentCheck) -> Callable[[MethodT], MethodT]:
-    """Return a decorator that attaches an argument check to a keyword."""
+    """Return a decorator that registers ``check`` as the validator of a Robot keyword's arguments."""
 
     def attach_check(method: MethodT) -> MethodT:
         vars(method)["argument_check"] = check
@@ -31,7 +31,7 @@ def with_argument_check(check: ArgumentCheck) -> Callable[[MethodT], MethodT]:
 
 
 def check_arguments(method: Callable[..., Any], args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
-    """Validate a keyword's arguments with the function that `with_argument_check` attached to it, if there is one.
+    """Validate a Robot keyword's arguments, if the keyword is decorated with `with_argument_check`.
 
     Raises ValueError if the arguments are invalid.
     """

@@ -60,11 +60,10 @@ class Faults(str):
 def group_options_by_fault(
     faults: Sequence[str], options: Mapping[str, object], other_argument_names: Sequence[str] = ()
 ) -> dict[str, dict[str, object]]:
-    """Return the options that each fault accepts, keyed by fault name. One option can apply to several faults.
+    """Group ``options`` by the name of the fault that accepts them. One option can apply to several faults.
 
-    Raises ValueError if an option has an invalid value or an unknown name. For an unknown name, the error suggests a
-    similar name from the faults' options or from ``other_argument_names``, the names of the Robot keyword's other
-    arguments.
+    Raises ValueError if an option has an invalid value or an unknown name. ``other_argument_names`` lists the Robot
+    keyword's other arguments, so that the error can also suggest one of them for a misspelt name.
     """
     kinds = {name: kind_of(name) for name in faults if name not in NON_FAULT_NAMES}
     option_names = {name: [option.name for option in kind.options] for name, kind in kinds.items()}

@@ -26,10 +26,10 @@ def need_spare(lab: Lab, given: Iterable[object]) -> None:
 
 
 def need_nodes(lab: Lab, expected: Iterable[str], given: Iterable[object]) -> None:
-    """Skip the test if a keyword's arguments name a node that is in ``expected`` but is missing from the lab.
+    """Skip the test if a keyword needs a node that the lab lacks.
 
-    ``given`` holds the keyword's arguments. An argument may refer to a node as ``host`` or ``host:port``. A target
-    such as ``two workers`` also skips the test if the lab has too few workers.
+    ``given`` holds the keyword's arguments, which may name nodes as ``host`` or ``host:port``. Only the node names in
+    ``expected`` are checked. A target such as ``two workers`` also skips the test if the lab has too few workers.
     """
     arguments = list(given)
     for argument in arguments:

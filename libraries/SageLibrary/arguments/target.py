@@ -57,7 +57,7 @@ class NoSuchNodeError(AssertionError):
 def _find_node_with_named_item(
     nodes: Sequence[Machine], required_name: str, description: str, list_names: Callable[[Machine], set[str]]
 ) -> Machine:
-    """Return the first node that has an item called ``required_name``. An item is, for example, an actor or a label.
+    """Return the first node that has an item (such as an actor, replica or label) named ``required_name``.
 
     ``list_names(node)`` returns the names of a node's items. If ``required_name`` is empty, any item matches. Raises
     NoSuchNodeError if no node matches.
@@ -130,7 +130,8 @@ class Target(str):
 
     The descriptions are: the head, one worker, two workers, all workers, every node, the busiest worker, a node with a
     replica, a node with a replica of DEPLOYMENT, a node with a GPU, a node with label NAME=VALUE, the node of actor
-    CLASS, dependency NAME, and for a job or service: each component. Only a name or a dependency targets a spare.
+    CLASS, dependency NAME, and for a job or service: each component. To target a spare node (one outside the cluster),
+    use its name or dependency NAME.
     """
 
     __slots__ = ()
@@ -154,7 +155,7 @@ class Target(str):
         ]
 
     def list_missing_workers(self, lab: Sequence[Machine]) -> list[str]:
-        """Return the names of the workers that the lab lacks for a description such as ``two workers``."""
+        """Return the names of the missing workers if the lab is too small for a target such as ``two workers``."""
         required_count = max(_MIN_WORKER_COUNTS.get(part, 0) for part in self.parts)
         worker_count = sum(node.role == "worker" for node in lab)
         return [f"worker-{number}" for number in range(worker_count + 1, required_count + 1)]

@@ -15,7 +15,10 @@ MAX_LISTED_VALUES = 12  # the maximum number of valid values that an error lists
 
 
 def normalise_name(text: str) -> str:
-    """Normalise case, separators and full-width characters for comparison. A minus sign is kept."""
+    """Normalise a name for comparison: convert it to lower case, and turn hyphens and underscores into spaces.
+
+    Full-width characters become ASCII. The minus sign in a text such as ``within -5 s`` is kept.
+    """
     return " ".join(re.split(r"(?:[\s_]|(?<!\s)-|-(?![\d.]))+", to_half_width(text).strip().lower()))
 
 

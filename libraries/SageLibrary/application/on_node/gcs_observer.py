@@ -94,7 +94,7 @@ class GcsReader:
         }
 
     def count_task_and_actor_outcomes(self) -> dict[str, Any]:
-        """Count the outcomes of the application's own tasks and actors, by name."""
+        """Count the application's finished and failed tasks, and its dead and restarted actors, by name."""
         actors = [
             actor_data
             for actor_data in self._list_actors(None)

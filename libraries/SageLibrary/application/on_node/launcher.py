@@ -6,7 +6,7 @@ The settings are read from the environment variable SAGE_LAUNCH, a JSON object w
 - ``environment``: the command's environment variables.
 - ``archive``: the zipped working directory.
 - ``ray_directory``: Ray's directory on the node, which is used to find the cluster's raylet.
-- ``shared``: a shared directory to empty first, if any.
+- ``shared``: an optional shared directory, which is emptied before the command runs.
 
 If an archive is given on the command line, the script only unpacks that archive.
 """
