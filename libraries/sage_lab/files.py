@@ -70,7 +70,7 @@ def write_lab_config_files(
 
     ``host_keys`` has the public host key of each node in ``nodes``. ``controller_addresses`` maps this machine's host
     names to its addresses. ``python_prefix`` is the Python environment in which Ray is installed on the nodes. If
-    ``enable_dashboard`` is false, Ray starts only its essential processes.
+    ``enable_dashboard`` is false, Ray runs without its dashboard, log monitor and autoscaler monitor.
     """
     public_keys = {node.name: key for node, key in zip(nodes, host_keys, strict=True)}
     key, known_hosts_path = directory / "keys" / CLUSTER_USER, directory / "known_hosts"

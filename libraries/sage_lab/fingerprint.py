@@ -1,4 +1,4 @@
-"""A fingerprint of the code that builds a lab."""
+"""Hash the code that builds a lab, so that a lab built by different code is not reused."""
 
 from __future__ import annotations
 

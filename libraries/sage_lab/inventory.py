@@ -1,4 +1,4 @@
-"""The inventory of existing machines for the static provider."""
+"""The inventory: a list of existing machines that the ``static`` provider uses as a lab."""
 
 from __future__ import annotations
 

@@ -75,9 +75,9 @@ class Lab(compat.DeprecatedLabMixin):
     ) -> Lab:
         """Build a lab, or reuse an identical one that is up and healthy.
 
-        By default, an existing lab with the same name is removed first if it cannot be reused. With ``replace=False``,
-        a lab that is up is never removed: LabExistsError is raised instead, and describes the difference. Machines
-        created by running ``vagrant up`` directly are never removed: they are used as they are.
+        If a lab with the same name exists but cannot be reused, it is removed first. With ``replace=False``, a running
+        lab is kept instead, and LabExistsError says why it cannot be reused. Machines that the user created with
+        ``vagrant up`` are always used as they are.
 
         ``provider`` selects the kind of machine. ``vm`` picks the fastest virtual machines that work on this host.
         ``static`` uses the machines in ``inventory``, which must include the topology's workers and spares. ``report``
@@ -217,7 +217,7 @@ class Lab(compat.DeprecatedLabMixin):
 
     @property
     def nodes(self) -> tuple[Machine, ...]:
-        """The head, workers and spares, in that order. Dynamic addresses are known only once the lab is up."""
+        """The head, workers and spares, in that order. Their addresses may be placeholders until the lab is up."""
         return self._provider.machines
 
     def node(self, name: str) -> Machine:
@@ -243,8 +243,8 @@ class Lab(compat.DeprecatedLabMixin):
     def entered(self) -> Iterator[None]:
         """Enter the lab's network for the duration of a ``with`` block.
 
-        Only root can leave a network namespace after entering it. For other users, this method therefore raises
-        LabError if it would have to switch to the lab's network namespace.
+        Only root can leave a network namespace. Other users get a LabError, unless the thread is already in the lab's
+        network or the lab has no network namespace.
         """
         if not self._provider.can_leave_network() and not self._is_in_lab_network():
             raise LabError(
@@ -260,8 +260,8 @@ class Lab(compat.DeprecatedLabMixin):
     def inside(self, work: Callable[[], Result], *, resolve_names: bool = False) -> Result:
         """Call ``work`` in a separate thread inside the lab's network, and return its result.
 
-        Sockets opened by ``work`` can reach the nodes, but the file system is unchanged. With ``resolve_names``, node
-        names also resolve. The calling thread stays in its current network.
+        ``work`` can reach the nodes by IP address. With ``resolve_names``, it also sees the lab's /etc/hosts and can
+        use node names. The calling thread stays in its current network.
         """
         if not resolve_names:
             return self._provider.call_in_lab_network(work)
@@ -391,7 +391,7 @@ class Lab(compat.DeprecatedLabMixin):
             files.scale_timeouts(self.config_path, self.ssh_config_path, slowdown_factor)
 
     def _is_reusable(self) -> bool:
-        """Return whether an identical lab is already up, with healthy nodes and no active faults."""
+        """Return whether the running lab matches the requested one, and has healthy nodes and no active faults."""
         if read_lab_description(self.directory) != self._make_lab_description() or self._has_active_faults():
             return False
         try:

@@ -47,7 +47,8 @@ UndoFunction = TypeVar("UndoFunction", bound=UndoCallback)
 class UndoHandler(NamedTuple):
     """The cleanup functions for one kind of resource.
 
-    ``undo`` removes a resource. ``is_owned_by_lab`` checks that the resource could belong to the lab.
+    ``undo`` removes a resource. ``is_owned_by_lab`` is called first, and prevents the removal if the resource's name or
+    path cannot belong to the lab.
     """
 
     undo: UndoCallback
@@ -58,7 +59,7 @@ UNDO_HANDLERS: dict[str, UndoHandler] = {}
 
 
 def register_undo_handler(kind: str, is_owned_by_lab: OwnershipCheck) -> Callable[[UndoFunction], UndoFunction]:
-    """Register the decorated function as the undo function for ledger entries of this kind."""
+    """Return a decorator that registers a function to remove resources of this ``kind`` during cleanup."""
 
     def register(undo: UndoFunction) -> UndoFunction:
         UNDO_HANDLERS[kind] = UndoHandler(undo, is_owned_by_lab)

@@ -48,10 +48,10 @@ class Option:
 
 @dataclass(frozen=True)
 class RandomInjectionSettings:
-    """Settings that tell randomized tests how to inject a fault.
+    """Settings that tell randomized tests where to inject a fault, and for how long.
 
-    ``role`` is the kind of node to target, and ``seconds`` is the minimum and maximum duration. Faults that require
-    manual recovery have no such settings.
+    ``role`` is the kind of node to target, and ``seconds`` is the minimum and maximum duration. A fault that requires
+    manual recovery has no such settings, so randomized tests skip it.
     """
 
     role: Literal["head", "worker"] = "worker"
@@ -68,7 +68,7 @@ class Injector(Protocol):
     def on_node(self) -> bool:
         """Return whether the fault is injected by code on the target node, rather than from outside the node.
 
-        If so, the timer that heals the fault also runs on the node. Otherwise the timer runs on this machine.
+        The timer that heals the fault runs on the node if this is true, and on this machine if it is false.
         """
 
     @property
@@ -78,7 +78,7 @@ class Injector(Protocol):
     def prepare(self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:
         """Return the data that is needed to inject and undo the fault. The node is not changed.
 
-        ``fault`` is the fault's id.
+        ``fault`` is the fault's id. ``targets`` names all nodes that get the fault, including ``node``.
         """
 
     def inject(self, lab: Lab, node: str, fault: str, plan: Plan, lease: float) -> float:
@@ -98,7 +98,7 @@ class Injector(Protocol):
 
 
 def accept_any_lab(_: Lab) -> str:
-    """Accept every lab, by returning an empty string instead of an error message.
+    """Return an empty string, which means that the lab supports the fault.
 
     This is the default check (``Kind.besides``) for faults that have no special requirements.
     """

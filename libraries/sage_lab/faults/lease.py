@@ -30,15 +30,16 @@ _PROCESS_EXIT_TIMEOUT_SECONDS = 5.0
 def start_heal_timer(directory: Path, fault: str, seconds: float) -> None:
     """Start a background process that heals the fault after ``seconds``.
 
-    The process is recorded in the lab's ledger before it starts its timer, so that removing the lab also kills it.
+    ``fault`` is the fault's id, and ``directory`` is the lab's directory. The process is registered for cleanup before
+    its timer starts, so removing the lab also kills the process.
     """
     call_on_host(lambda: _spawn_heal_timer_process(directory, fault, seconds))
 
 
 def cancel_heal_timer(directory: Path, fault: str) -> None:
-    """Kill the fault's watcher process, which would otherwise heal the fault when the time limit expires.
+    """Kill the timer process that would heal the fault when its time limit expires.
 
-    If the watcher itself calls this function, it is left to exit normally.
+    Does nothing when called by the timer process itself.
     """
     for entry in Ledger(directory).read_entries():
         watches_this_fault = entry.kind == LEDGER_KIND and entry.target.endswith(f" {fault}")
@@ -50,7 +51,7 @@ def cancel_heal_timer(directory: Path, fault: str) -> None:
     LEDGER_KIND, is_owned_by_lab=lambda _, target: re.fullmatch(r"\d{1,9} \d{1,18} \w+", target) is not None
 )
 def kill_heal_timer_process(target: str) -> bool:
-    """Kill a fault's watcher process, and return whether it was running.
+    """Kill the timer process that would heal a fault, and return whether the process was running.
 
     ``target`` has the form ``<pid> <start time> <fault id>``.
     """

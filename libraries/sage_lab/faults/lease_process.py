@@ -2,7 +2,8 @@
 
 Usage: ``python -m sage_lab.faults.lease_process LAB FAULT SECONDS``
 
-The watcher prints its pid and waits until the caller has recorded the pid. It then sleeps until the lease expires.
+The watcher prints its pid, so that the caller can register it for cleanup. Once the caller confirms this on stdin, the
+watcher sleeps until the lease expires.
 """
 
 from __future__ import annotations

@@ -23,10 +23,10 @@ PrepareHook = Callable[[Lab, str, str, tuple[str, ...], Options], Plan]
 class OnNodeInjector:
     """Injects a fault by running an `Effect` subclass on the target node.
 
-    The node looks the class up by name, and passes it the fault's options and ``fixed_parameters``.
+    The subclass, ``effect_class``, receives the fault's options and ``fixed_parameters``.
 
-    The fault's effect is verified twice: by a new process on the node, and then by ``effective_probe`` from this
-    machine. Recovery is verified in the same way, with ``recovered_probe``.
+    Injection and recovery are each checked twice. A new process on the node checks first. This machine then calls
+    ``effective_probe`` after injection, or ``recovered_probe`` after healing.
     """
 
     effect_class: type[Effect]

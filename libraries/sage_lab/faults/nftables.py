@@ -1,4 +1,4 @@
-"""Builds the nftables tables that drop or reject packets on a node's cluster link."""
+"""Builds the nftables tables that drop or reject a node's packets on the cluster network."""
 
 from __future__ import annotations
 
@@ -18,7 +18,8 @@ def make_table_name(fault_id: str) -> str:
 class PacketFilter(NamedTuple):
     """The nftables rules for a node's incoming and outgoing cluster traffic.
 
-    Each rule omits the interface match, which is added later. Examples are ``drop`` and ``ip saddr 198.18.1.11 drop``.
+    The rules name no network interface, because the render methods add it. Examples are ``drop`` and
+    ``ip saddr 198.18.1.11 drop``.
     """
 
     input_rules: Sequence[str] = ()
@@ -67,7 +68,7 @@ def make_port_filter(port: int) -> PacketFilter:
 
 
 def make_reject_filter() -> PacketFilter:
-    """Return a filter that rejects all traffic immediately."""
+    """Return a filter that rejects all packets, so that connections fail at once instead of timing out."""
     reject_rules = ["meta l4proto tcp reject with tcp reset", "reject"]
     # Let the rejections of incoming packets leave the node.
     reply_rules = ["tcp flags & rst == rst accept", "icmp type destination-unreachable accept"]

@@ -38,7 +38,7 @@ class FaultRecord:
 
 
 def write(lab_directory: Path, record: FaultRecord) -> None:
-    """Save a fault's record, and add the file to the lab's ledger for cleanup. Call this before changing any node."""
+    """Save a fault's record to a file, and register the file for cleanup. Call this before injecting the fault."""
     path = get_record_path(lab_directory, record.id)
     path.parent.mkdir(mode=0o700, exist_ok=True)
     Ledger(lab_directory).record(LEDGER_KIND, path)

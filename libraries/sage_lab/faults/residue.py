@@ -25,7 +25,7 @@ MAX_CLOCK_SHIFT_SECONDS = 1.0
 
 
 class Origin(StrEnum):
-    """The cause of a change that was left behind on a node."""
+    """The source of a leftover change on a node: the test, the lab, or unknown."""
 
     TEST = "test"
     """The test or the cluster caused the change."""
@@ -63,8 +63,8 @@ _FAULT_MARKER_PATTERN = re.compile(
 class NodeSnapshot:
     """A snapshot of one node's state.
 
-    ``observed`` is None unless the node is running. ``clock`` holds a lower and an upper bound, in seconds, for the
-    offset between the node's clock and this machine's clock.
+    ``observed`` holds the details collected on the node, or None if the node is not running. ``clock`` is the offset of
+    the node's clock from this machine's clock, as a (min, max) range in seconds.
     """
 
     state: State
@@ -165,11 +165,10 @@ def _find_node_leaks(
 
 
 def _determine_leak_origin(leak_description: str) -> Origin:
-    """Return the origin of a firewall table, mount or process that was left behind on a node.
+    """Determine whether a fault created a leftover firewall table, mount or process.
 
-    Faults put a marker in the name of everything that they create. Returns ``Origin.LAB`` if ``leak_description``
-    contains the marker, and ``Origin.UNKNOWN`` otherwise. The cluster is never blamed, because it lacks the privileges
-    to create such items.
+    Returns ``Origin.LAB`` if ``leak_description`` contains a name that faults use, and ``Origin.UNKNOWN`` otherwise.
+    The result is never ``Origin.TEST``, because the cluster lacks the privileges to create such items.
     """
     return Origin.LAB if _FAULT_MARKER_PATTERN.search(leak_description) else Origin.UNKNOWN
 

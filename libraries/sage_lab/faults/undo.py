@@ -23,10 +23,10 @@ from sage_lab.state import is_lab_complete, read_lab_description
 def discard_fault(target: str) -> bool | NotCleanedUpMessage:
     """Delete the record of an active fault while its lab is being removed. ``target`` is the record's path.
 
-    Nodes that are destroyed with the lab need no healing. Machines that outlive the lab are healed first.
+    If the machines will still exist after the lab is removed, the fault is healed first.
 
-    Returns whether the record existed. If a machine is unreachable and cannot be healed, the record is still deleted,
-    and a message about the unhealed fault is returned instead.
+    Returns whether the record existed. If a machine is unreachable, deletes the record anyway and returns a message
+    that names the unhealed fault.
     """
     path = Path(target)
     if not path.exists():
@@ -41,7 +41,7 @@ def discard_fault(target: str) -> bool | NotCleanedUpMessage:
 
 
 def _heal_fault_on_reachable_nodes(record_path: Path) -> NotCleanedUpMessage | None:
-    """Heal a fault on each of its target nodes that is reachable. ``record_path`` is the fault's record file.
+    """Heal the fault that is recorded in ``record_path``, skipping unreachable nodes.
 
     Returns a message if any target is unreachable, and None otherwise. Raises SweepError if healing fails.
     """

@@ -16,7 +16,7 @@ def run(script: Path, *arguments: str, directory: Path, report: ProgressCallback
     """Run a script that builds an image in ``directory``, and pass each line of its output to ``report``.
 
     The script inherits this process's environment, including proxy and package index settings. If the script fails,
-    raises HostCommandError with the end of the output and with ``failure_advice`` as advice.
+    raises HostCommandError with the last lines of output, and suggests ``failure_advice`` as the fix.
     """
     lines: list[str] = []
     with subprocess.Popen(

@@ -26,8 +26,8 @@ _REMOVAL_TIMEOUT_SECONDS = 10.0
 def list_hierarchies(mountinfo_path: Path = Path("/proc/thread-self/mountinfo")) -> list[Path]:
     """Return the mount point of each cgroup hierarchy, as listed in proc_pid_mountinfo(5).
 
-    A hierarchy may be mounted several times, as in a chroot or container. The mount whose root is closest to the top of
-    the hierarchy is then used.
+    In a chroot or container, a hierarchy may be mounted several times. The mount that shows the largest part of the
+    hierarchy is returned.
 
     Returns an empty list if the lab runs without root, because only root may change the hierarchies.
     """
@@ -108,8 +108,8 @@ def limit_processes(name: str, max_processes: int) -> None:
 def disable_swap(name: str) -> None:
     """Disable swap for a cgroup, so that exceeding its memory limit triggers the OOM killer.
 
-    Kernels without swap accounting do not support swap limits. On those kernels, a swappiness of 0 has the same effect
-    under cgroup v1, but a v2 cgroup can still swap.
+    A swap limit needs a kernel with swap accounting. On other kernels, a v1 cgroup relies on a swappiness of 0, and a
+    v2 cgroup can still swap.
     """
     for hierarchy in list_hierarchies():
         cgroup_path = hierarchy / name
@@ -123,7 +123,7 @@ def disable_swap(name: str) -> None:
 
 
 def set_cpu_shares(name: str, shares: int) -> None:
-    """Set the CPU shares of a lab's cgroup, and update the shares of the parent cgroup to match."""
+    """Set the CPU shares of a lab's cgroup. The parent cgroup then gets the highest shares of any lab."""
     with lock.hold_host_lock():
         for hierarchy in list_hierarchies():
             _write_cpu_shares(hierarchy / name, shares)
@@ -131,7 +131,7 @@ def set_cpu_shares(name: str, shares: int) -> None:
 
 
 def _update_parent_cpu_shares() -> None:
-    """Set the CPU shares of the labs' parent cgroup to the highest CPU shares of any lab.
+    """Find the highest CPU shares of any lab, and set that value on the parent cgroup of all labs.
 
     All labs together then have the CPU weight of a single lab, so that they cannot starve other programs.
     """

@@ -19,7 +19,8 @@ def list_python_mount_directories() -> list[Path]:
     interpreter is a chain of symlinks, every installation along the chain is included. /usr is omitted because nodes
     already have it.
 
-    Each directory must be mounted at the same path as on the host. Raises LabError if Ray could not run from there.
+    Each directory must be mounted at the same path as on the host. Raises LabError if the environment's path contains
+    whitespace, or if other users cannot access the environment.
     """
     if any(character.isspace() for character in sys.prefix):
         raise LabError(

@@ -55,9 +55,9 @@ def require_root(action: str) -> None:
 def enter_lab_namespaces(netns_path: Path | None, hosts_file: Path, labs_directory: Path) -> None:
     """Move the calling thread into a lab's namespaces. Repeated calls are harmless.
 
-    ``netns_path`` is the network namespace to join, if any. ``hosts_file`` is the file to mount as /etc/hosts.
-    The labs' disks below ``labs_directory`` are unmounted in the thread's new mount namespace, so that the thread does
-    not keep the disks busy.
+    ``netns_path`` is the network namespace to join, if any. ``hosts_file`` is the file to mount as /etc/hosts. The
+    thread gets its own mount namespace, without the mounts below ``labs_directory``. Otherwise the thread would keep
+    the nodes' disks busy.
 
     Raises LabError if /etc/hosts does not exist or the caller is not root.
     """
@@ -155,7 +155,7 @@ def call_in_network_namespace(netns_path: Path, function: Callable[[], Result]) 
 def call_in_thread(switch_namespaces: Callable[[], None], function: Callable[[], Result]) -> Result:
     """Call ``function`` in a new thread, and return its result.
 
-    The thread first calls ``switch_namespaces`` to switch namespaces.
+    The new thread calls ``switch_namespaces`` first, so the caller's own namespaces do not change.
     """
     results: list[Result] = []
     errors: list[BaseException] = []

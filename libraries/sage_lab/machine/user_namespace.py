@@ -47,8 +47,8 @@ def become_root(labs_directory: Path, call_on_host: Callable[[Callable[[], None]
     Does nothing for the real root user. All labs in ``labs_directory`` share one user namespace. The first call creates
     the namespace, along with an idle process that keeps the namespace alive.
 
-    ``call_on_host`` is a function that runs a callback in the host's namespaces. The idle process is started through
-    that function, because the caller may still be inside the namespaces of a removed lab.
+    ``call_on_host`` is used to start the idle process in the host's namespaces, because the caller may still be inside
+    the namespaces of a removed lab.
 
     Raises LabError if the host forbids user namespaces or this process has several threads.
     """
@@ -127,7 +127,7 @@ def _has_labs(labs_directory: Path) -> bool:
 
 
 def _switch_namespaces_once_single_threaded(switch_namespaces: Callable[[], None]) -> None:
-    """Wait for all other threads to exit, then call ``switch_namespaces`` to switch namespaces.
+    """Wait for all other threads to exit, then call ``switch_namespaces``.
 
     The kernel only lets a single-threaded process enter a user namespace.
     """

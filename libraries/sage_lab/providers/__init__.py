@@ -60,7 +60,7 @@ class Machine(LabNode, ABC):
 
     @property
     def filtered_at(self) -> str:
-        """The name of this node's port on the host's bridge. Firewall rules for the node are installed on that port.
+        """The name of the host's bridge port where firewall rules filter this node's packets.
 
         The name is empty if the node can run its own firewall.
         """
@@ -179,7 +179,7 @@ class Provider(ABC):
 
     @abstractmethod
     def get_build_settings(self) -> Mapping[str, Any]:
-        """Return the build settings as JSON-serializable values. An existing lab is reused only if they match."""
+        """Return the settings that an existing lab must match to be reused, as JSON-serializable values."""
 
     @abstractmethod
     def build(self, report: ProgressCallback) -> None:
@@ -192,7 +192,7 @@ class Provider(ABC):
     def prepare(self, report: ProgressCallback) -> None:  # noqa: B027 - most providers have nothing to prepare
         """Build or download the prerequisites that all labs of this provider share.
 
-        This runs with the calling user's own privileges. Raises LabError on failure.
+        This runs as the calling user, before `acquire_privileges` makes the process root. Raises LabError on failure.
         """
 
     def collect_log_files(self) -> list[Path]:
@@ -222,7 +222,7 @@ class Provider(ABC):
         return self.scale_timeout(_SSH_BANNER_TIMEOUT_SECONDS)
 
     def estimate_cpu_contention(self) -> float:
-        """Return the factor by which the machines slow each other down by sharing this host's CPUs, at least 1."""
+        """Estimate how many times slower the machines run because they share this host's CPUs. The minimum is 1."""
         cpu_count = os.cpu_count() or 1
         if cpu_count == 1:
             return len(self.machines)

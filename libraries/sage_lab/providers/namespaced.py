@@ -27,7 +27,7 @@ NODE_STATE_BY_CONTAINER_STATUS: Mapping[str, State] = {"running": "running", "pa
 
 
 class User(NamedTuple):
-    """A user account on a node; ``uid`` is the uid."""
+    """A user account on a node. ``uid`` is also used as the group ID."""
 
     name: str
     uid: int
@@ -95,9 +95,9 @@ class BaseContainerProvider(Provider):
         return {"environment": [sys.prefix, sys.base_prefix]}
 
     def install_topology_ray_release(self, report: ProgressCallback) -> None:
-        """Create the cache directory for Ray releases, and install the topology's release if it is missing.
+        """Install the Ray release that the topology requests, if any, unless the release is already cached.
 
-        Raises LabError on failure.
+        The cache directory is always created, because the nodes mount it. Raises LabError on failure.
         """
         other_ray.RAY_CACHE_DIRECTORY.mkdir(parents=True, exist_ok=True)
         if self.topology.ray:
@@ -128,7 +128,7 @@ class BaseContainerProvider(Provider):
 
 @dataclass(frozen=True, kw_only=True)
 class BaseContainerMachine(Machine):
-    """A node in a container. Subclasses implement power control and unplugging."""
+    """A node in a container. Subclasses start and kill the container, and disconnect it from the cluster network."""
 
     provider: BaseContainerProvider = field(repr=False, compare=False)
 
@@ -166,7 +166,7 @@ class BaseContainerMachine(Machine):
 
     @runs_in_host_namespaces
     def power_off(self) -> None:
-        """Kill all of the node's processes. The node's peers receive no packet from it, and its disk is preserved."""
+        """Simulate a power cut: kill all of the node's processes without notifying its peers. The disk is kept."""
         with lock.hold_file_lock(self.provider.directory.with_suffix(".lock")):
             self._kill_container()
 

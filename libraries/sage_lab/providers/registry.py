@@ -43,7 +43,7 @@ def load_provider_class(name: str) -> type[Provider]:
 
 @dataclass(frozen=True)
 class Choice:
-    """The specification of a lab: a topology and a provider, or an inventory of existing machines."""
+    """The specification of a lab: its topology, its provider, and any existing machines that it uses."""
 
     topology: Topology
     provider: str = DEFAULT_PROVIDER

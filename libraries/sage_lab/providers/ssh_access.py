@@ -206,7 +206,7 @@ class MachineSshClient:
         return channel.exit_status
 
     def _open_channel(self, user: str, open_channel: Callable[[paramiko.Transport], ChannelT]) -> ChannelT:
-        """Open a channel, reconnecting once if the connection has died."""
+        """Call ``open_channel`` on the SSH connection of ``user``. If the connection is dead, reconnect once."""
         for _ in range(2):
             client = self._get_client(user)
             transport = client.get_transport()

@@ -109,10 +109,10 @@ class _Timex(ctypes.Structure):
 
 
 def _get_or_set_tick_length(tick_microseconds: int | None) -> int:
-    """Set the length of the kernel's clock tick, and return the current length.
+    """Return the length of the kernel's clock tick in microseconds, optionally setting it first.
 
-    If ``tick_microseconds`` is None, the length is only read. Lengths are in microseconds, and there are 100 ticks per
-    second.
+    Pass None to leave the length unchanged. There are 100 ticks per second, so a length above 10,000 makes the clock
+    run fast.
     """
     timex = _Timex(modes=0 if tick_microseconds is None else _ADJ_TICK, tick=tick_microseconds or 0)
     if ctypes.CDLL(None, use_errno=True).adjtimex(ctypes.byref(timex)) < 0:

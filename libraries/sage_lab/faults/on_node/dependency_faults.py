@@ -31,7 +31,7 @@ class DependencySignalEffect(SignalEffect):
 
 
 def kill_dependency(request: dict[str, str]) -> dict[str, str]:
-    """Kill all processes of the dependency that the request names, and wait until they have exited."""
+    """Kill all processes of the server ``request["name"]``, such as a database, and wait until they have exited."""
 
     def kill_and_check_exited() -> bool:
         return not sum(
@@ -46,8 +46,8 @@ def kill_dependency(request: dict[str, str]) -> dict[str, str]:
 def _find_processes(dependency_name: str) -> list[list[int]]:
     """Return the pid and start time of each process of the named server, such as a database.
 
-    These are the processes that run in the server's directory, and all their descendants. Process titles and process
-    groups would be unreliable, because servers change them.
+    A process matches if it or an ancestor runs in the server's directory. Matching by process title or process group
+    would be unreliable, because servers change both.
     """
     directory = Path(DEPENDENCIES_DIRECTORY, dependency_name)
     pids_in_directory = {pid for pid in processes.iter_pids() if _runs_in_directory(pid, directory)}

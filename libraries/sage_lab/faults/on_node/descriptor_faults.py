@@ -116,7 +116,7 @@ def _read_open_file_limits(pid: int) -> tuple[int, int]:
 def _set_open_file_limits(pid: int, soft_limit: int, hard_limit: int) -> None:
     """Set a process's limits on open files.
 
-    The change is made as the cluster's user, because root may lack the permission in a container.
+    This runs as the cluster's user, because root in a container may be unable to change another user's limits.
     """
     error_number = run_as_cluster_user(lambda: resource.prlimit(pid, resource.RLIMIT_NOFILE, (soft_limit, hard_limit)))
     if error_number and processes.read_start_time(pid):

@@ -19,8 +19,9 @@ _FREE_SPACE_TOLERANCE_BYTES = 64 * 1024
 class FullDisk(Effect):
     """Fills a file system until only the requested number of bytes is free.
 
-    The parameter ``directory`` selects the file system, and ``leave`` is the number of bytes to keep free. Filling the
-    root file system also fills Ray's temporary directory (the parameter ``ray``), if that is on a separate disk.
+    The parameter ``directory`` selects the file system, and ``leave`` is the number of bytes to keep free. The
+    parameter ``ray`` is Ray's temporary directory. If that directory is a separate disk, it is filled together with the
+    root file system.
     """
 
     @property
@@ -56,7 +57,7 @@ class FullDisk(Effect):
             path.unlink(missing_ok=True)
 
     def why_not_effective(self) -> str:
-        """Return why a disk is not full, or an empty string if all filled disks are full.
+        """Return why a target disk is not full, or an empty string if all target disks are full.
 
         A disk is full if it has at most the requested free space, plus a small tolerance. If zero free space was
         requested, a test write by the cluster's user must also fail.

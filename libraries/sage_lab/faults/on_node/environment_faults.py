@@ -123,9 +123,10 @@ class EmptiedTempDir(Effect):
 
     @property
     def _marker_file(self) -> Path:
-        """The path of a marker file. The fault creates this file after emptying the directory.
+        """The path of the marker file that this fault creates after emptying Ray's temporary directory.
 
-        The marker distinguishes the fault from a normal cluster shutdown, which also deletes Ray's session files.
+        Missing session files alone do not prove that the fault was injected, because a normal cluster shutdown also
+        deletes them.
         """
         return Path(self.plan["directory"], f".sage-fault-{self.fault_id}")
 
@@ -184,7 +185,7 @@ class MissingPath(Effect):
         _move_path(Path(self.plan["path"]), self._backup_path)
 
     def heal(self) -> None:
-        """Move the backup to its original path, replacing anything that is there. Delete any incomplete backup."""
+        """Restore ``path`` from its backup, overwriting anything at that path. A half-copied backup is deleted."""
         if _get_partial_copy_path(self._backup_path).exists():
             shutil.rmtree(_get_partial_copy_path(self._backup_path))
         if not self._backup_path.exists():

@@ -46,10 +46,7 @@ def start_heal_timer(effect: Effect, seconds: float) -> None:
 
 
 def cancel_heal_timer(fault_id: str) -> None:
-    """Kill a fault's timer process and its background process, if they are still running.
-
-    The background process is the one that keeps the fault active.
-    """
+    """Kill the timer process that would heal a fault, and any background process that keeps the fault active."""
     path = LEASE_DIRECTORY / f"{fault_id}.json"
     if not path.exists():
         return

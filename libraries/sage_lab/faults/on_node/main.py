@@ -29,7 +29,7 @@ def run(function: Callable[[Any], object], request_json: str) -> str:
 def prepare(request: EffectRequest) -> dict[str, dict[str, Any]]:
     """Collect the data that is needed to inject and heal the requested fault.
 
-    Returns ``{"plan": data}``, where the data also includes the fault's options.
+    Returns the data, merged with the fault's options, under the key ``plan``.
     """
     return {"plan": {**request["plan"], **_create_effect(request).prepare()}}
 
@@ -56,7 +56,7 @@ def heal(request: EffectRequest) -> dict[str, str]:
 def effective(request: EffectRequest) -> dict[str, str]:
     """Check whether the requested fault is in effect.
 
-    Returns ``{"seen": problem}``. The problem is an empty string if the fault is in effect.
+    The result's ``seen`` entry says why the fault is not in effect, or is an empty string if it is.
     """
     return {"seen": _create_effect(request).why_not_effective()}
 
@@ -64,13 +64,13 @@ def effective(request: EffectRequest) -> dict[str, str]:
 def recovered(request: EffectRequest) -> dict[str, str]:
     """Check whether the node has recovered from the requested fault.
 
-    Returns ``{"seen": problem}``. The problem is an empty string if the node has recovered.
+    The result's ``seen`` entry says why the node has not recovered, or is an empty string if it has.
     """
     return {"seen": _create_effect(request).why_not_recovered()}
 
 
 def _create_effect(request: EffectRequest) -> Effect:
-    """Instantiate the requested effect class."""
+    """Create the `Effect` object that implements the requested fault."""
     module_name, class_name = request["effect"]
     effect_class: type[Effect] = getattr(sys.modules[module_name], class_name)
     return effect_class(request["fault"], request["plan"])

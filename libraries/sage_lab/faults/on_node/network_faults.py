@@ -61,7 +61,7 @@ class LinkDown(Effect):
     """Takes the cluster interface down. Healing brings it up and restores its routes."""
 
     def prepare(self) -> dict[str, Any]:
-        """Record the interface's routes, except those that the kernel adds by itself."""
+        """Record the interface's routes so that healing can restore them. Kernel-generated routes are skipped."""
         routes = json.loads(_run_command(["ip", "-json", "route", "show", "dev", CLUSTER_INTERFACE]) or "[]")
         return {"routes": [route for route in routes if route.get("protocol") != "kernel"]}
 
@@ -103,7 +103,7 @@ def list_all_qdiscs() -> list[str]:
 
 
 def probe_kernel_feature(request: dict[str, str]) -> dict[str, str]:
-    """Test whether the kernel supports a network feature, by briefly using the feature in a harmless way.
+    """Test whether the kernel supports the network feature ``request["what"]``, by adding and removing it.
 
     Returns ``{"refused": error}``. The error is an empty string if the feature works.
     """

@@ -54,9 +54,9 @@ _SERVICE_CGROUP_PATTERN = re.compile(r":/(?:init\.scope|system\.slice/(?:[^/]+\.
 def collect_node_state(_: object) -> NodeObservation:
     """Return a snapshot of this node's state, for detecting changes that a fault has left behind.
 
-    Ray's session directories, log files, and deleted files that are still open are counted as free disk space. They
-    grow in normal operation, and must not be mistaken for a fault's leftovers. (Ray stores objects in deleted files
-    when shared memory is full.)
+    Files that grow in normal operation count as free disk space, so that their growth is not blamed on a fault. These
+    are Ray's session files, logs, and deleted files that are still open. (Ray stores objects in deleted files when
+    shared memory is full.)
     """
     disk_path = "/var/tmp"  # noqa: S108 - on the node, where / may be read-only
     disk_stats = os.statvfs(disk_path)
@@ -113,7 +113,7 @@ def cluster_processes(_: object) -> dict[str, list[tuple[int, str]]]:
 def _find_unexpected_processes() -> dict[str, str]:
     """Return the command lines of unexpected processes, keyed by ``<pid>.<start time>``.
 
-    A process is unexpected unless it belongs to the cluster's user, the operating system or this program.
+    The expected processes are those of the cluster's user, the operating system, the SSH server and this program.
     """
     uid = pwd.getpwnam(processes.CLUSTER_USER).pw_uid
     excluded_pids = sshd.find_server_pids() | set(processes.iter_pid_and_ancestors(os.getpid()))
@@ -176,8 +176,8 @@ def is_system_process(cgroup_lines: Iterable[str], executable_paths: Iterable[st
     ``cgroup_lines`` holds the lines of the process's /proc/PID/cgroup. ``executable_paths`` holds the executables of
     the process and its ancestors.
 
-    Membership in the SSH service's cgroup does not make a process a system process. If sshd runs without PAM, that
-    cgroup also contains everything that users have started over SSH.
+    The SSH service's cgroup does not count as part of the operating system. If sshd runs without PAM, that cgroup also
+    contains the commands that users run over SSH.
     """
     is_systemd_service = any(_SERVICE_CGROUP_PATTERN.search(line) for line in cgroup_lines)
     return is_systemd_service or any(program.rpartition("/")[2] in _CRON_PROGRAM_NAMES for program in executable_paths)

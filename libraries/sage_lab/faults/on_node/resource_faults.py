@@ -77,8 +77,8 @@ class MemoryHog(Effect):
     def why_not_effective(self) -> str:
         """Return why the fault is not in effect, or an empty string if it is.
 
-        Normally, the fault is in effect once the requested amount of memory is in use. A request above the node's
-        memory limit is in effect once the OOM killer has killed a process.
+        The fault is in effect once the requested amount of memory is in use. If that amount exceeds the node's memory
+        limit, the OOM killer must have killed a process instead.
         """
         if self.plan["bytes"] > self.plan["limit"]:
             return "" if self._count_oom_kills() > self.plan["killed"] else "the OOM killer has not killed any process"
@@ -102,9 +102,9 @@ class MemoryHog(Effect):
 
 
 def _allocate_memory_chunk() -> mmap.mmap:
-    """Allocate a chunk of memory and make it resident.
+    """Allocate a chunk of memory, and write to each page so that the chunk occupies real RAM.
 
-    MAP_POPULATE avoids page faults, which make the allocation 17 times slower on User Mode Linux.
+    MAP_POPULATE maps all pages at once. Without it, the allocation is 17 times slower on User Mode Linux.
     """
     chunk = mmap.mmap(-1, _MEMORY_CHUNK_BYTES, flags=_PRIVATE_MMAP_FLAGS | _MAP_POPULATE)
     chunk[:: mmap.PAGESIZE] = b"x" * (_MEMORY_CHUNK_BYTES // mmap.PAGESIZE)  # the kernel may reclaim zero-filled pages

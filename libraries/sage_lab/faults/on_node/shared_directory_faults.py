@@ -14,8 +14,8 @@ _FAULT_FILE_PREFIX = ".sage-fault-"
 class VanishedDirectory(UnwritableDirectory):
     """Makes ``directory`` empty and unwritable, as if its file system had been unmounted.
 
-    The files are moved into a hidden subdirectory. Several nodes may do this at the same time, so a file that is
-    already missing is not an error.
+    The files are moved into a hidden subdirectory. A file that disappears during the move is skipped, because another
+    node may be moving the same shared files.
     """
 
     def __init__(self, fault: str, plan: dict[str, Any]) -> None:

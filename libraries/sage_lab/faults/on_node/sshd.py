@@ -57,8 +57,8 @@ def find_server_pids() -> set[int]:
     """Return the pids of all sshd processes: the server, and the processes that handle its connections.
 
     Commands that users run over SSH are not included. Processes are matched by executable rather than by title, so
-    connection handlers are found even after the server has exited. Since OpenSSH 9.8, the handlers have their own
-    executable, in the same directory as ``sftp-server``.
+    connection handlers are found even after the server has exited. Any executable in the directory of ``sftp-server``
+    also matches, because OpenSSH 9.8 moved the connection handler there.
     """
     return {pid for pid in processes.iter_pids() if is_sshd_executable(processes.read_executable_path(pid))}
 

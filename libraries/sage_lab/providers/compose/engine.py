@@ -40,7 +40,7 @@ class DockerEngine:
 
     @classmethod
     def from_environment(cls, project: str) -> DockerEngine:
-        """Create a client for the current Docker engine. $DOCKER_HOST or the Docker context selects that engine.
+        """Create a client for the Docker engine that $DOCKER_HOST or the current Docker context selects.
 
         Raises LabError if that engine cannot run a lab.
         """
@@ -149,7 +149,7 @@ class DockerEngine:
     def _list_docker_objects(self) -> dict[str, list[str]]:
         """Return the IDs of the project's Docker objects, keyed by object type.
 
-        The types are in an order that is safe for removal.
+        Containers come first, because they must be removed before their networks, volumes and image.
         """
         project_label = f"label={_PROJECT_LABEL}={self.project}"
         filters_by_kind = {
@@ -168,8 +168,9 @@ class DockerEngine:
     ) -> Completed:
         """Build the node image from the directory ``rootfs_directory``.
 
-        The directory is imported as an image. ``provision_command`` then runs in that image without network access, and
-        the result is committed.
+        The directory is imported as an image. ``provision_command`` then runs in a container without network access,
+        and its changes are saved to the image. ``mounts`` maps host paths to read-only mount points in that container.
+        Returns the command's result.
         """
         archive = rootfs_directory.with_suffix(".tar")
         commands.run(

@@ -1,6 +1,7 @@
 """Build and provision the Docker image for the nodes.
 
-The image contains the host's public configuration files. The host's programs are mounted at run time.
+The image contains a selection of the host's world-readable files from /etc. The host's programs are mounted at run
+time.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ def build_node_image(
     shared_directories: Sequence[Path],
     python_prefix: str,
 ) -> None:
-    """Build the Docker image for the nodes, using ``staging_directory`` as a new staging directory.
+    """Build the Docker image for the nodes. Its files are collected in ``staging_directory``, which must not exist.
 
     ``shared_directories`` are the host directories to mount on the nodes. ``python_prefix`` is the Python environment
     in which Ray is installed. ``user_public_key`` is the public SSH key to authorize for the cluster's user. Raises

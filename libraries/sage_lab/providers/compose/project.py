@@ -24,7 +24,7 @@ _READ_ONLY_OPTIONS = {"read_only": True}
 def render_env_file(topology: Topology, image: str, control_prefix: str, cluster_prefix: str) -> str:
     """Return the content of the env file for compose.yaml.
 
-    A node's disk is stored in RAM (tmpfs), so its memory limit is the sum of its memory and disk sizes.
+    Each container's memory limit is the node's memory plus its disk size, because the disk is stored in RAM (tmpfs).
     """
     variables = {
         "SAGE_IMAGE": image,

@@ -50,7 +50,7 @@ _MIN_FIELDS_PER_ACCOUNT_LINE = 4
 
 
 def is_program_or_library_directory(name: str) -> bool:
-    """Return whether nodes can see this top-level host directory. Only programs and libraries are visible."""
+    """Return whether a top-level host directory holds programs or libraries, and is therefore visible on nodes."""
     return name in {"usr", "bin", "sbin"} or name.startswith("lib")
 
 
@@ -201,7 +201,7 @@ def _remove_private_files(directory: Path) -> None:
 
 
 def _write_accounts(etc_directory: Path) -> None:
-    """Write account files with only system users and groups, and with all passwords locked."""
+    """Write a node's passwd, group and shadow files, keeping only system accounts and locking all passwords."""
     users = _read_system_accounts(etc_directory / "passwd")
     groups = [[*line[:3], ""] for line in _read_system_accounts(etc_directory / "group")]
     _write_lines(etc_directory / "passwd", [":".join([user[0], "x", *user[2:]]) for user in users], 0o644)

@@ -218,7 +218,7 @@ def remove_network_namespace(name: str) -> bool:
 
 @register_undo_handler("networks-directory", is_owned_by_lab=lambda _, target: target == str(NETNS_DIRECTORY))
 def remove_netns_directory(target: str) -> bool:
-    """Unmount and remove /run/netns if it is empty and was mounted for a lab."""
+    """Unmount and remove /run/netns, if a lab mounted it and it contains no more network namespaces."""
     directory = Path(target)
     with lock.hold_host_lock():
         if not NETNS_MOUNT_MARKER_FILE.exists() or (directory.exists() and any(directory.iterdir())):

@@ -54,8 +54,8 @@ def build_oci_spec(
 ) -> dict[str, Any]:
     """Build a node's OCI specification from the ``runc spec`` template.
 
-    If ``netns_path`` is None, the node gets an empty network namespace. The node's disk is stored in RAM (tmpfs), so
-    its memory limit is the sum of its memory and disk sizes.
+    If ``netns_path`` is None, the node gets an empty network namespace. The container's memory limit is the node's
+    memory plus its disk size, because the disk is stored in RAM (tmpfs).
     """
     capabilities = list_available_capabilities()
     namespaces = [{"type": kind} for kind in ("pid", "mount", "uts", "ipc")]

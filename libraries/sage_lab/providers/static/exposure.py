@@ -47,8 +47,8 @@ def collect_config_warnings(config_path: Path) -> list[str]:
 def collect_head_warnings(head: LabNode, connection: MachineSshClient, config_path: Path) -> list[str]:
     """Return warnings about access to Ray's dashboard on the head node.
 
-    There is a warning if the head's SSH server forbids port forwarding. There is another if the dashboard port is open
-    to the network, for example because an earlier cluster is still running.
+    Warns if the head's SSH server forbids port forwarding, which the lab needs to reach the dashboard. Also warns if
+    the dashboard port is open to the network, for example because an earlier cluster is still running.
     """
     warnings = []
     try:

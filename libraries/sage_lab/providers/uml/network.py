@@ -30,7 +30,7 @@ class TapNetwork(Network):
     def disconnect_cluster_link(self, node: LabNode) -> None:
         """Disconnect the node from the cluster network by detaching its tap device from the bridge.
 
-        Taking the device down instead would not be reversible, because the guest does not notice when it comes back up.
+        The device itself stays up. If it were taken down, the guest would not notice it coming back up.
         """
         run_ip_batch([f"link set dev cluster-{node.number} nomaster"], namespace=self.lab_name)
 

@@ -245,10 +245,11 @@ class UmlProvider(ContainerProvider):
         }
 
     def _build_cpu_shares_spec(self, node: LabNode) -> dict[str, Any]:
-        """Return the OCI resource settings that favour the head if the host has too few CPUs for the lab.
+        """Return OCI settings that give the head extra CPU time, or an empty dict for other nodes.
 
-        The head then gets as much CPU time as all other machines together, because it runs several times as many
-        processes as a worker. With an equal share, the head falls behind until it no longer answers over SSH.
+        The dict is also empty if the host has enough CPUs for the lab. Otherwise the head gets as much CPU time as all
+        other machines together, because it runs several times as many processes as a worker. With an equal share, the
+        head falls behind until it no longer answers over SSH.
         """
         head, *other_machines = self.machines
         if node.name != head.name or len(self.machines) <= self.machines_per_cpu * (os.cpu_count() or 1):
@@ -294,7 +295,7 @@ class UmlMachine(ContainerMachine):
 
     @property
     def filtered_at(self) -> str:
-        """The name of this node's port on the host's bridge. Firewall rules for the node are installed on that port.
+        """The name of the host's bridge port where firewall rules filter this node's packets.
 
         The rules cannot be installed on the node, because the User Mode Linux kernel cannot filter IP packets.
         """
@@ -331,8 +332,8 @@ class UmlMachine(ContainerMachine):
     def slow_disk(self, most: int | None) -> None:
         """Throttle the disk that holds Ray's temporary directory.
 
-        ``most`` is the limit in bytes per second. Pass None to remove the limit. The limit is set on the guest's
-        system.slice, which includes SSH logins. Raises LabError on failure.
+        ``most`` is the limit in bytes per second. Pass None to remove the limit. The limit applies to the guest's
+        system.slice, and therefore to all commands started over SSH. Raises LabError on failure.
         """
         limit = f"{_RAY_DISK_DEVICE} {most}" if most else ""
         self._set_unit_limits("system.slice", f"IOReadBandwidthMax={limit}", f"IOWriteBandwidthMax={limit}")

@@ -1,4 +1,4 @@
-"""Chooses between KVM and software emulation by booting a test guest."""
+"""Chooses between KVM and software emulation by booting a tiny test VM."""
 
 from __future__ import annotations
 
@@ -82,8 +82,8 @@ def detect_libvirt_driver(report: ProgressCallback) -> str:
 def is_kvm_root_only() -> bool:
     """Return whether only root can open /dev/kvm, which happens if udev has not set the device's permissions.
 
-    In that case, libvirt (which runs as root) sees KVM, but QEMU cannot use KVM. Because of this mismatch, libvirt
-    probes QEMU's features again for every operation, which costs about a minute per machine.
+    With such permissions, libvirt (which runs as root) can use KVM but QEMU cannot. The mismatch makes libvirt probe
+    QEMU's features again for every operation, which costs about a minute per machine.
     """
     return KVM_DEVICE.is_char_device() and not KVM_DEVICE.stat().st_mode & (stat.S_IWGRP | stat.S_IWOTH)
 
@@ -120,7 +120,7 @@ def probe_kvm() -> KvmCheckResult:
 
 
 def try_boot_with_qemu(accelerator: str) -> tuple[bool, str]:
-    """Boot the test guest in QEMU with this accelerator. Returns whether it booted and, if not, the reason."""
+    """Boot a tiny test VM in QEMU with an accelerator such as ``kvm``. Returns (success, failure reason)."""
     with tempfile.TemporaryDirectory(prefix="sage-lab-") as directory:
         temp_directory = Path(directory)
         boot_sector.write_boot_disk_image(temp_directory / "disk.img")
@@ -166,9 +166,9 @@ def try_boot_with_qemu(accelerator: str) -> tuple[bool, str]:
 
 
 def try_boot_with_libvirt(driver: str) -> tuple[bool, str]:
-    """Boot the test guest through libvirt with this driver. Returns whether it booted and, if not, the reason.
+    """Boot a tiny test VM with the libvirt driver ``kvm`` or ``qemu``. Returns (success, failure reason).
 
-    Raises LabError if libvirt does not start the guest.
+    Raises LabError if libvirt does not start the VM.
     """
     # QEMU runs as a separate user, and AppArmor lets QEMU open only the files named in the domain's XML.
     with tempfile.TemporaryDirectory(prefix="sage-lab-", dir="/var/tmp") as directory:

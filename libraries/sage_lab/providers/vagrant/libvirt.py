@@ -143,7 +143,8 @@ def dump_networks_xml() -> str:
 def start_storage_pool() -> None:
     """Start libvirt's default storage pool and enable its autostart. Does nothing if the pool is already active.
 
-    The vagrant-libvirt plugin needs an active pool, but the pool that it creates does not start again after a reboot.
+    The vagrant-libvirt plugin needs an active pool. It creates the pool without autostart, so the pool is inactive
+    after a reboot.
     """
     if _STORAGE_POOL_NAME in _read_virsh_lines("pool-list", "--name"):
         return
@@ -194,8 +195,8 @@ def require_unused_names(domains: Sequence[str], networks: Sequence[str]) -> Non
 def reject_orphaned_domains(domains: Sequence[str]) -> None:
     """Raise LabNameError if any of the named virtual machines already exists in libvirt.
 
-    ``domains`` must list only the machines that Vagrant has not created yet. Any of them that libvirt already has is an
-    orphan, which Vagrant has no record of.
+    Pass only the machines that Vagrant is about to create. If one already exists, Vagrant has no record of it and
+    cannot manage it.
     """
     if taken_names := sorted(set(_read_virsh_lines("list", "--all", "--name")) & set(domains)):
         raise LabNameError(
@@ -244,10 +245,10 @@ def remove_network(name: str) -> bool:
 
 @register_undo_handler("libvirt", is_owned_by_lab=lambda lab, target: target == lab.name)
 def remove_lab(lab: str) -> bool:
-    """Remove a legacy lab's machines and networks.
+    """Remove the machines and networks of a lab that the first release of sage-lab built.
 
-    A legacy lab is one built by the first release of sage-lab. That release recorded only the lab's name, so the
-    objects are found by name prefix. Returns whether any existed. Raises SweepError on failure.
+    That release recorded only the lab's name, so the machines and networks are found by their name prefix. Returns
+    whether any existed. Raises SweepError on failure.
     """
     try:
         domains = [

@@ -178,9 +178,8 @@ class VagrantProvider(Provider):
     def _get_timeout_for_driver(self, timeout_by_driver: Mapping[str, float]) -> float:
         """Return the timeout in seconds for this lab's libvirt driver, ``kvm`` or ``qemu``.
 
-        The result is the larger of two values: the driver's entry in ``timeout_by_driver``, and the ``kvm`` entry
-        scaled to the measured speed of the nodes. The second value is needed because even KVM can be slow inside
-        another virtual machine.
+        The timeout comes from ``timeout_by_driver``, but is at least the ``kvm`` timeout multiplied by the lab's
+        slowdown factor. Even KVM can be slow inside another virtual machine.
         """
         return max(timeout_by_driver[self._saved_settings["driver"]], self.scale_timeout(timeout_by_driver["kvm"]))
 
@@ -260,8 +259,8 @@ class VagrantProvider(Provider):
     def _scan_host_key(self, node: LabNode) -> str:
         """Fetch a node's SSH host key with ssh-keyscan.
 
-        The key comes from the node's second SSH server, which the lab uses to manage the node. That server starts at
-        the end of provisioning. Until then, this method raises NodeNotReadyError.
+        The key is read from the separate SSH server through which the lab manages the node. Raises NodeNotReadyError
+        until provisioning has finished and started that server.
         """
         scan_command = [
             "ssh-keyscan",
