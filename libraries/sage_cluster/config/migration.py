@@ -58,7 +58,11 @@ def migrate_config(data: Mapping[str, Any]) -> tuple[dict[str, Any], list[tuple[
 
 
 def _split_options(arguments: list[str], options_with_value: Mapping[str, str]) -> Iterator[tuple[str, str, list[str]]]:
-    """Yield an (option, value, original arguments) tuple for each command-line option."""
+    """Split command-line arguments into (option, value, original arguments) tuples.
+
+    For example, ``["--port", "1"]`` yields ``("--port", "1", ["--port", "1"])``. Only the options in
+    ``options_with_value`` take the next argument as their value.
+    """
     remaining_arguments = iter(arguments)
     for text in remaining_arguments:
         option, equals_sign, value = text.partition("=")

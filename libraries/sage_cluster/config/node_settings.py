@@ -28,7 +28,7 @@ class Section(BaseModel):
 
 
 class HealthCheck(Section):
-    """Health check settings, for when `health_check` is a mapping instead of a command. Times are in seconds."""
+    """A node's health check, written as a mapping of settings instead of a plain command. Times are in seconds."""
 
     command: values.OptionalSingleLineText = None
     """Shell command that exits with 0 if the node is healthy. It runs on the node, in Ray's environment."""
@@ -97,9 +97,9 @@ class NodeSettings(Section):
 
 
 def merge_settings(layers: Iterable[tuple[str, Section]]) -> dict[str, tuple[Any, str]]:
-    """Merge configuration sections, and map each setting's name to a (value, source) pair.
+    """Merge the node settings of several configuration sections into ``{setting name: (value, section name)}``.
 
-    ``layers`` lists the sections from most specific to most general. More specific sections take precedence.
+    ``layers`` holds (section name, section) pairs, from most specific to most general. More specific sections win.
     """
     settings: dict[str, tuple[Any, str]] = {}
     for source, section in layers:

@@ -70,7 +70,8 @@ def render_reference() -> str:
 def _render_section_table(title: str, section: type[Section]) -> str:
     """Render a Markdown table of a section's keys.
 
-    Keys inherited from `NodeSettings` are omitted, unless the section describes them differently.
+    The keys of `NodeSettings` have their own table. They are repeated here only if the section changes their
+    description.
     """
     descriptions = _read_field_docstrings(section)
     has_node_settings = issubclass(section, NodeSettings) and section is not NodeSettings

@@ -305,7 +305,7 @@ class DeployConfig(Section):
 
 
 class DaemonConfig(Section):
-    """SAGE's own daemon."""
+    """The address of SAGE's daemon. Only SAGE uses this section."""
 
     host: UnvalidatedValue = "localhost"
     """Host of SAGE's daemon."""
@@ -314,7 +314,7 @@ class DaemonConfig(Section):
 
 
 class OutputConfig(Section):
-    """SAGE's output settings."""
+    """The output settings of SAGE's commands. Only SAGE uses this section."""
 
     format: UnvalidatedValue = "table"
     """Output format."""
@@ -323,14 +323,14 @@ class OutputConfig(Section):
 
 
 class MonitorConfig(Section):
-    """SAGE's monitor."""
+    """The polling interval of SAGE's monitor. Only SAGE uses this section."""
 
     refresh_interval: UnvalidatedValue = 5
     """Polling interval in seconds."""
 
 
 class JobManagerConfig(Section):
-    """SAGE's job manager."""
+    """The connection settings for SAGE's job manager. Only SAGE uses this section."""
 
     host: UnvalidatedValue = "localhost"
     """Host of SAGE's job manager."""
@@ -388,7 +388,10 @@ class Config(Section):
 
     @cached_property
     def worker_lists(self) -> dict[str, tuple[Worker, ...]]:
-        """The worker lists, keyed by their dotted names. ``ssh.workers`` overrides ``workers_ssh_hosts``."""
+        """The configuration's lists of workers, keyed by setting name, such as "worker_groups.gpu.hosts".
+
+        ``ssh.workers`` takes precedence over ``workers_ssh_hosts``.
+        """
         workers_by_key = (
             {"ssh.workers": self.ssh.workers} if self.ssh.workers else {"workers_ssh_hosts": self.workers_ssh_hosts}
         )
@@ -450,7 +453,7 @@ class Config(Section):
     def worker_names(self, more: Iterable[Worker] = ()) -> dict[WorkerIdentity, str]:
         """Return a mapping from each worker's (host, port, name) tuple to its node name.
 
-        ``more`` lists additional workers that are not in the configuration yet.
+        To get names for workers that are not in the configuration yet, pass them in ``more``.
         """
         workers: dict[WorkerIdentity, Worker] = {}
         for worker in (*self.workers, *more):
@@ -460,8 +463,8 @@ class Config(Section):
     def name_of(self, worker: Worker, *, beside: Iterable[Worker] = ()) -> str:
         """Return the node name of a worker, which need not be configured yet.
 
-        ``beside`` lists other workers that are being added at the same time. Raises ConfigError if a new
-        worker's name is already taken.
+        When adding several workers at once, pass the others in ``beside``, so that each gets a different name. Raises
+        ConfigError if a new worker's name is already taken.
         """
         names = self.worker_names([*map(self.configured, beside), worker]) | self.names_by_place
         name = names.pop(worker.place)

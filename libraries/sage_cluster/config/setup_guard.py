@@ -27,8 +27,8 @@ _LEGACY_CONFIG_HEADER_PATTERN = re.compile(r"^# Made of .* by 'sage-cluster conf
 class SkippedCommand:
     """A setup command that is skipped because it may be harmful.
 
-    ``safe_parts`` lists the subcommands that are run anyway because they only prepare the shell environment, such as
-    the first half of `. venv/bin/activate && ray stop`.
+    ``safe_parts`` lists the harmless parts of the command, which still run. In `. venv/bin/activate && ray stop`, the
+    safe part is `. venv/bin/activate`.
     """
 
     key: KeyPath
@@ -41,8 +41,8 @@ class SkippedCommand:
 def find_unsafe_setup_commands(document: Document) -> list[SkippedCommand]:
     """Return the configuration's setup commands that are unsafe to run.
 
-    Normally, a command is unsafe only if it is recognised as harmful. However, `config import` in release 0.1.0 copied
-    commands without checking them. In files that it wrote, a command is unsafe unless it is known to be harmless.
+    Normally, these are the commands that are known to be harmful. Files from `config import` in release 0.1.0 get a
+    stricter check, because that release copied commands unchecked. In those files, unknown commands are unsafe too.
     """
     skipped_entries = []
     is_legacy_import = bool(_LEGACY_CONFIG_HEADER_PATTERN.search(document.text))

@@ -69,7 +69,7 @@ class _StringOnlyMarker:
 
 
 def _get_item_type(container_type: Any, key_or_index: object) -> Any:  # noqa: ANN401 - a type
-    """Return the type that the schema expects at a key or index of a container, or None if the type is unknown."""
+    """Return the type of ``container[key_or_index]``, given the container's type. Return None if it is unknown."""
     if key_or_index == ENV_VARS_KEY and container_type in (None, Any, dict[str, Any]):  # in a runtime environment
         return dict[str, str]
     if get_origin(container_type) is dict:

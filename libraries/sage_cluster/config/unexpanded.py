@@ -11,9 +11,9 @@ SHELL_EXPANSION_PATTERN = re.compile(r"\$\{?[A-Za-z_]|(^|:)~(/|$)")
 
 
 def iter_unexpanded_variable_warnings(config: Config) -> Iterator[str]:
-    """Yield a warning for each ``env`` value that contains `$` or `~`, unless its node sets ``expand_env``.
+    """Yield a warning for each ``env`` value whose `$` or `~` will reach Ray unexpanded.
 
-    The warnings do not show the variables' values.
+    Setting ``expand_env`` to true or false silences a node's warnings. The warnings never show the values.
     """
     nodes = [config.head, *map(config.worker_settings, config.workers)]
     names = (

@@ -50,7 +50,7 @@ def read_serve_config(config_path: Path, serve_config_path: str) -> object:
 
 
 class DeclaredJob(Section):
-    """A job of `work.jobs`. Its driver runs on the head. A changed definition counts as a new job."""
+    """An entry of `work.jobs`. Its driver runs on the head. Changing its command or environment makes it a new job."""
 
     entrypoint: values.SingleLineText
     """The shell command, such as `python -m ingest`."""

@@ -161,9 +161,10 @@ def choose_node_names(head_name: str, workers: Iterable[Worker]) -> dict[WorkerI
 
 
 def assign_worker_names(worker_list: object, names: Mapping[WorkerIdentity, str]) -> object:
-    """Return a worker list with a ``name`` key added to each worker that appears in ``names``.
+    """Write explicit names into a worker list, and return the resulting list.
 
-    If the list is a comma-separated string and a name must be added, the result is a list of dicts.
+    ``names`` maps workers to the names that they should get. A comma-separated string becomes a list of dicts if any of
+    its workers gets a name.
     """
     if not any(_parse_worker_identity(entry) in names for entry in _split_worker_list(worker_list)):
         return worker_list

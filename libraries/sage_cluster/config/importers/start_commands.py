@@ -32,7 +32,10 @@ _HEAD_IP_VARIABLE = "RAY_HEAD_IP"
 
 
 class StartCommandImporter:
-    """Imports the shell commands that start Ray on the head or on the workers. Commands must be passed in order."""
+    """Converts the shell commands that start Ray on the head or on the workers into configuration settings.
+
+    Call `import_command` for each command, in the order in which the commands would run.
+    """
 
     def __init__(self, draft: DraftConfig, role: str) -> None:
         self._draft = draft

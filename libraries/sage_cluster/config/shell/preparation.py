@@ -99,7 +99,7 @@ def _is_environment_setup_command(command: Command) -> bool:
 
 
 def _evaluates_shell_hook(command: Command) -> bool:
-    """Return whether a command only evaluates a known tool's setup code, as in `eval "$(conda shell.bash hook)"`."""
+    """Return whether a command just loads a known tool's shell setup, like `eval "$(conda shell.bash hook)"`."""
     nested_commands = [nested_command for part in command.substitutions for nested_command in iter_commands(part)]
     substitution_match = re.fullmatch(r"[$<]\([^()]*\)|`[^`]*`", " ".join(command.arguments[1:]))
     return (

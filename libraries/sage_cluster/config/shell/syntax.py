@@ -82,7 +82,8 @@ class ShellWord:
     def expand(self, variables: Mapping[str, str] | None = None) -> str | None:
         """Return this shell word with its quotes removed and its variables expanded.
 
-        Return None if the word cannot be expanded from ``variables`` alone, or if the result is too long.
+        ``variables`` holds the known variable values. Return None if the word needs anything else, such as an unknown
+        variable or `$(...)`, or if the result is too long.
         """
         result = ""
         for part, quote_char in self._split_by_quoting():
