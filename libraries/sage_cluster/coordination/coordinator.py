@@ -106,7 +106,10 @@ class Coordinator:
 
     @contextmanager
     def hold_lease(self, operation: Operation, wait: float) -> Iterator[None]:
-        """Hold the cluster's lease during the block, waiting up to ``wait`` seconds for it. Raises ClusterBusyError."""
+        """Hold the cluster-wide lease during a ``with`` block, so that no other operation can run.
+
+        Waits up to ``wait`` seconds for the lease, and then raises ClusterBusyError.
+        """
         initial_lease, initial_unfinished_json, self.is_operation_refused = None, "", False
         try:
             self._begin_operation(operation, wait)
@@ -157,8 +160,8 @@ class Coordinator:
     def mark_operation_unfinished(self, extra_intent_values: Mapping[str, str]) -> None:
         """Add the running operation to the cluster's list of unfinished operations.
 
-        The list is part of the cluster's shared state. Any entries in ``extra_intent_values`` are written to that state
-        in the same atomic update.
+        The list is part of the cluster's shared state. To write other keys of that state in the same atomic update,
+        pass them in ``extra_intent_values``.
         """
         if (lease := self._lease) and lease.operation.arguments:
             self.record_intent(
@@ -217,8 +220,8 @@ class Coordinator:
     def record_intent(self, values: Mapping[str, str], *, send_immediately: bool = False) -> bool:
         """Record decisions, such as stopping a node, in the cluster's shared state.
 
-        The decisions are sent to the cluster by the end of the operation, or immediately if ``send_immediately`` is
-        true. Returns whether at least one node has already stored them.
+        By default, the decisions are sent by the end of the operation, and the result is False. With
+        ``send_immediately``, they are sent now, and the result says whether at least one node stored them.
         """
         lease = self._lease
         if lease is None or not values:
@@ -249,9 +252,9 @@ class Coordinator:
             self.check_lease_held()
 
     def record_applied_edits(self, key_filter: Callable[[SettingKey], bool]) -> None:
-        """Record the local edits whose keys pass ``key_filter`` in the cluster's shared configuration.
+        """Copy edits from the local configuration file to the cluster's shared configuration.
 
-        Call this method after the edits have taken effect.
+        Call this method after the edits have taken effect. ``key_filter`` selects the settings to copy.
         """
         if not self.is_repairing:
             self.update_shared_config(self.config.compare().get_unrecorded_edits(key_filter))
@@ -299,10 +302,10 @@ class Coordinator:
             )
 
     def update_quorum_loss_timer(self, lease: Lease) -> None:
-        """Start or clear the timer that postpones repairs after a loss of quorum.
+        """Start or clear the timer that delays repairs while too few nodes respond to lease requests.
 
-        Quorum is lost if the last request for ``lease`` did not reach a majority of the nodes that store the lease. The
-        timer then starts, unless it has already been started. It is cleared once a majority responds again.
+        The timer is cleared if a majority of the nodes that store ``lease`` answered its last request. Otherwise, the
+        timer is started. A timer that was already started is not reset.
         """
         self._quorum_wait_deadline = (
             None if lease.has_majority else self._quorum_wait_deadline or Deadline(lease.config.cluster.lease_timeout)

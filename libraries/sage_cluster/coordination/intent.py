@@ -178,7 +178,7 @@ class SharedStateCache:
     def store_creation_time_if_missing(self, head_host: str, clock: int) -> None:
         """Store the creation time of the cluster's shared state, unless it is already stored.
 
-        The time of the oldest entry is used, or ``clock`` if there are no entries.
+        The creation time is the timestamp of the oldest entry or the timestamp ``clock``, whichever is earlier.
         """
         if EPOCH_KEY not in (entries := self.read(head_host).entries):
             oldest_clock = min((entry[0] for entry in entries.values() if entry[0]), default=clock)

@@ -42,9 +42,9 @@ RELEASE_TIMEOUT_SECONDS = 3.0
 
 
 def get_machine_id() -> str:
-    """Return an id that is derived from the boot id of this machine and the pid namespace of this process.
+    """Return an id that is shared by all processes that can see each other's pids.
 
-    Processes with the same id can see each other's pids. Host names are not unique enough to guarantee that.
+    The id is a hash of the boot id and the pid namespace. The host name is not used, because it may not be unique.
     """
     boot_id = Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii")
     return _compute_short_hash(f"{boot_id} {Path('/proc/self/ns/pid').readlink()}")
@@ -242,7 +242,7 @@ class Lease:
         self._merge_responses(witnesses)
 
     def _merge_responses(self, witnesses: Collection[RayNode]) -> None:
-        """Update the local caches with the shared state from the witnesses' responses to the last request."""
+        """Merge the shared state that the nodes returned for the last lease request into the local caches."""
         head_host = self.config.head.host
         self._shared_config.cache.add(head_host, merge_record_entries(self.records_by_witness.values(), "definition"))
         self._intent_cache.merge_remote_entries(head_host, merge_record_entries(self.records_by_witness.values()))
@@ -257,10 +257,7 @@ class Lease:
             self._shared_config.save_baseline(self._intent_cache.read(head_host))
 
     def _find_new_witnesses(self) -> list[RayNode]:
-        """Return the workers that have become witnesses since the lease was acquired.
-
-        A witness is a node that stores a copy of the lease.
-        """
+        """Return the workers that must now store the lease too, because the configured worker list has changed."""
         with suppress(ConfigError):
             if (config := self._shared_config.load()).head.host == self.config.head.host:
                 original_names = {node.name for node in get_witnesses(self.config)}

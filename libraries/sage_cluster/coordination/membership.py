@@ -29,8 +29,8 @@ StartsByNode = dict[str, NodeStartRecord]
 class Membership:
     """The set of nodes that should be running, stored in a file next to the configuration.
 
-    Concurrent changes are safe. If the file is missing or unreadable, the set is empty. Nothing is then repaired until
-    the next start, but the nodes can still be stopped.
+    Concurrent changes are safe. A missing or unreadable file counts as an empty set, so the supervisor repairs no node
+    until an operator starts it again. Stopping nodes works without the file.
     """
 
     def __init__(self, config_path: Path) -> None:

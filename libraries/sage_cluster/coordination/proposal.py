@@ -57,11 +57,11 @@ class ConfigEditProposal:
         return {}
 
     def build_update_saving_edits(self) -> dict[SettingKey, object]:
-        """Return the shared configuration entry that saves the local file's unapplied edits for other operators.
+        """Build an update for `Coordinator.update_shared_config` that saves the local file's pending edits.
 
-        Pass the result to `Coordinator.update_shared_config`. If there are no edits, the result deletes any saved
-        earlier for this command. A cluster that has never been started counts as having no edits. The result is empty
-        if this command has taken over another operator's edits.
+        Another operator needs these edits to resume the command. If there are no edits, or the cluster has never been
+        started, the update deletes the command's previously saved edits instead. The update is empty if this run is
+        itself resuming another operator's edits.
         """
         comparison = self._shared_config.compare()
         if comparison.adopted_edits:

@@ -77,7 +77,8 @@ class ConfigComparison:
     def get_unrecorded_edits(self, key_filter: Callable[[SettingKey], bool] = lambda _: True) -> dict[SettingKey, Any]:
         """Return the local edits that are not recorded on the cluster yet.
 
-        ``key_filter`` filters the keys. A removed key has the value None.
+        The result maps each edited key to its new value, or to None if the key was removed. ``key_filter`` selects the
+        keys to include.
         """
         recorded_values = {key: entry.value for key, entry in self.recorded_settings.items()}
         desired_values = (
@@ -163,9 +164,9 @@ class SharedConfig:
         return warnings
 
     def _get_outdated_key_warnings(self) -> list[str]:
-        """Return a warning that lists the outdated keys of the local file, if there are any.
+        """Return a warning if the cluster has newer values for some settings than the local configuration file.
 
-        The values are omitted, because they may be secrets.
+        The warning names the settings but not their values, which may be secrets.
         """
         comparison = self.compare()
         if not (names := sorted(map(format_setting_key, comparison.newer_cluster_settings))):
@@ -182,8 +183,8 @@ class SharedConfig:
     def save_baseline(self, intent: Intent) -> None:
         """Save the local configuration file's current values as the baseline for detecting later edits.
 
-        A file without a baseline is a special case if it was written while the cluster was stopped. All settings
-        recorded on the cluster are then marked as edited, so that the file overrides them.
+        There is one exception: a new file that was written while the cluster was stopped should replace the cluster's
+        settings. In that case, all of those settings are marked as edited instead.
         """
         comparison = self.compare()
         has_baseline = bool(self.cache.read(_get_baseline_cache_key(comparison.config.head.host)).entries)
@@ -217,7 +218,10 @@ class SharedConfig:
 
     @contextmanager
     def assume_edited(self, keys: Iterable[SettingKey]) -> Iterator[None]:
-        """Let the local file override the cluster's values of these keys during the block. Dry runs use this."""
+        """Prefer the local file's values of ``keys`` to the cluster's values during a ``with`` block.
+
+        Unlike `mark_edited`, this saves nothing, so it is suitable for dry runs.
+        """
         self._keys_assumed_edited = frozenset(keys)
         try:
             yield
@@ -252,9 +256,10 @@ class SharedConfig:
         self.mark_unedited(values)
 
     def copy_to_new_head(self, old_head: str, new_head: str, move_clock: int) -> None:
-        """Copy the cached shared configuration from ``old_head`` to ``new_head``.
+        """Copy the locally cached shared configuration to the new head's host name after a head move.
 
-        The cache is keyed by the head's host name. Entries that ``new_head`` had before the move are discarded.
+        The cache is keyed by the head's host name. Any entries left under the new name from before the move are
+        discarded. ``move_clock`` is the logical timestamp of the move.
         """
         self.cache.add(new_head, copy_with_epoch(self.cache.read(old_head).entries, move_clock))
         self.cache.add(_get_baseline_cache_key(new_head), self.cache.read(_get_baseline_cache_key(old_head)).entries)

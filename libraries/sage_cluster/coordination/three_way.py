@@ -75,12 +75,11 @@ def infer_removed_settings(
 ) -> dict[SettingKey, RecordedSetting]:
     """Find the settings that were dropped when the cluster was rebuilt from another configuration file.
 
-    ``recorded_keys`` are the keys that the cluster stores now, and ``baseline`` has the keys that the local file had
-    when it was last used. A cluster never forgets a key, so a key that is only in ``baseline`` must date from before a
-    rebuild. Each such key is returned as a setting with the value None.
+    A cluster keeps every key that it has recorded, so a key can only disappear in a rebuild. A key counts as dropped if
+    it is in ``baseline`` (the local file when last used) but not in ``recorded_keys`` (the cluster now). Each dropped
+    key is returned as a setting with the value None.
 
-    ``initial_settings_record`` lists keys that were in the file used for the rebuild but were not applied. They do not
-    count as dropped.
+    The keys in ``initial_settings_record`` are exempt: the other file has them, but they were not applied.
     """
     removals = {}
     with suppress(ValueError):  # a damaged entry

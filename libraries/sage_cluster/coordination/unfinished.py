@@ -62,8 +62,8 @@ def encode_unfinished_operations_with(intent: Intent, operation: Operation, cloc
 def encode_unfinished_operations_without(intent: Intent, operation: Operation) -> str:
     """Return the list of unfinished operations as JSON, with ``operation`` removed.
 
-    Operations that it makes obsolete are removed too, such as an interrupted install after an uninstall. Returns an
-    empty string if no operation remains.
+    Superseded operations are removed too: for example, an uninstall supersedes an interrupted install. Returns an empty
+    string if no operation remains.
     """
     superseded_kinds = SUPERSEDED_OPERATION_KINDS.get(operation.kind, ())
     remaining_entries = [
