@@ -19,8 +19,8 @@ from sage_cluster.on_node.work_paths import PACKAGE_URI_PREFIX, PathReference, f
 class PackedWorkloads:
     """The settings of jobs and Serve applications, together with the zipped directories that they need.
 
-    ``work_settings`` holds the settings. They refer to each directory by URI, and list packages instead of naming a
-    requirements file. ``archives`` holds the zip files, keyed by source directory and packing options.
+    In ``work_settings``, each packed directory is replaced by the URI of its zip file, and each requirements file by
+    its lines. ``archives`` holds the zip files, keyed by source directory and packing options.
     """
 
     work_settings: dict[str, Any]

@@ -62,8 +62,8 @@ def build_sage_cluster_package(platform: NodePlatform, settings: DeployConfig) -
 def fetch_dependency_wheels(platform: NodePlatform, settings: DeployConfig) -> list[Path]:
     """Return the wheels of sage-cluster's dependencies, or an empty list if the node already has them all.
 
-    If even one dependency is missing, the full set is returned, so that the wheels need not be compatible with the
-    packages in the node's Ray environment.
+    If any dependency is missing, wheels for all of them are returned. This avoids version conflicts with the packages
+    that are installed on the node.
     """
     requirements_by_name = {
         normalize_package_name(requirement.name): requirement

@@ -30,7 +30,7 @@ class Package:
     ``name`` ends with a short hash of all files, so identical content always gets the same name. ``scripts`` maps
     console script names to their entry points. ``left_out`` lists the omitted source files.
 
-    Before a node activates the package, it tests it by loading the modules in ``imports`` and the "module:attribute"
+    A node tests the package before activating it. The test loads the modules in ``imports`` and the "module:attribute"
     references in ``entry_points``.
     """
 

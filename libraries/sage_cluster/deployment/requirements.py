@@ -43,7 +43,7 @@ class Requirements:
 
 
 def get_ray_serve_constraints(ray_version: str) -> tuple[str, ...]:
-    """Return the constraints on Ray Serve's dependencies that are missing from this Ray release's metadata."""
+    """Return the extra version constraints that Ray Serve needs, because older Ray releases do not declare them."""
     return ("protobuf<7",) if Version(ray_version) < Version("2.56.1") else ()
 
 

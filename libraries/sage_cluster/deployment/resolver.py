@@ -123,7 +123,10 @@ def _is_pip_setting_enabled(settings: Mapping[str, str], key: str) -> bool:
 
 
 def _format_index_options(settings: Mapping[str, str]) -> list[str]:
-    """Format pip's index settings as lines of a requirements file. The file keeps passwords off the command line."""
+    """Format pip's package index settings as lines of a requirements file.
+
+    Index URLs may contain passwords, so they must not be passed on the command line.
+    """
     is_offline = _is_pip_setting_enabled(settings, "no-index")
     keys = ("find-links",) if is_offline else ("index-url", "extra-index-url", "find-links")
     options = [

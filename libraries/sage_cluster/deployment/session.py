@@ -206,9 +206,9 @@ class NodeSession(Generic[ResponseT]):
         return self._is_ready_to_activate
 
     def activate_release(self) -> ResponseT:
-        """Wait until the node has tested the release, tell it to activate the release, and return its final response.
+        """Tell the node to activate the release once its tests have passed, and return the node's final response.
 
-        If the node finishes without a release to activate, just return its response.
+        If the remote command ends without asking for activation, its response is simply returned.
         """
         if self.wait_until_ready():
             self.send({"switch": True})

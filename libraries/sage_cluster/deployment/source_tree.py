@@ -153,11 +153,10 @@ def make_upload_too_large_error(root: Path, files: Iterable[str], limit_text: st
 
 
 def _find_largest_paths(size_by_path: dict[str, int]) -> list[tuple[str, int]]:
-    """Return (path, size) pairs for the largest files and directories, in descending order of size.
+    """Return up to MAX_LARGE_PATHS_SHOWN (path, size) pairs for the largest files and directories, largest first.
 
-    Only paths that make up at least LARGE_PATH_MIN_SIZE_FRACTION of the total size are listed, and a directory is
-    skipped if something inside it qualifies. If no path reaches that fraction, all paths are candidates. At most
-    MAX_LARGE_PATHS_SHOWN pairs are returned.
+    A path is "large" if it makes up at least LARGE_PATH_MIN_SIZE_FRACTION of the total size. If there are large paths,
+    only the innermost ones are listed: a large file is listed without its parent directories.
     """
     total_size_by_path = Counter(size_by_path)
     for name, size in size_by_path.items():

@@ -101,7 +101,10 @@ class WheelCache:
     def download(
         self, pins: Mapping[str, str], platform: NodePlatform, directory: Path, options: Sequence[str] = ()
     ) -> None:
-        """Download exactly the pinned wheels into ``directory``. Raises DeploymentError."""
+        """Download the wheels in ``pins`` into ``directory``, without their dependencies. Raises DeploymentError.
+
+        Each value of ``pins`` is a requirement line with an exact version and hashes.
+        """
         if not pins:
             return
         with tempfile.TemporaryDirectory(prefix="sage-fetch-") as temp_dir:
