@@ -44,7 +44,7 @@ class Installer:
         return self._context.config.compare().environment_selection or EnvironmentSelection()
 
     def save_environment_selection(self, selection: EnvironmentSelection) -> None:
-        """Save the choice of environment, so that all later node starts and repairs use it."""
+        """Record on the cluster which Python and Ray environment all later node starts and repairs must use."""
         self._context.coordinator.update_shared_config({ENVIRONMENT_SELECTION_KEY: selection.model_dump()})
         self._context.coordinator.publish_shared_config()
 
@@ -160,9 +160,9 @@ class Installer:
         return files
 
     def _get_or_resolve_lockfile(self, name: str, platform: Platform) -> EnvironmentLockfile:
-        """Return an environment's pinned packages for a platform.
+        """Return the lock file that pins an environment's packages for a platform.
 
-        If the platform has none yet, resolve them using the environment's Python and Ray versions.
+        A missing lock file is created from the environment's Python and Ray versions, and is saved on the cluster.
         """
         if not (lockfile := self._lockfiles.get((ENVIRONMENT_SECTION, name, str(platform)))):
             ((python_version, ray_version),) = ENVIRONMENT_NAME_PATTERN.findall(name)

@@ -64,7 +64,7 @@ class EnvironmentLockfile(BaseModel, frozen=True):
     def name(self) -> str:
         """An environment name made of the Python version, the Ray version and a hash of this lock file.
 
-        An environment that spans several platforms is named after the lock file that was resolved first.
+        An environment has one lock file per platform, and takes its name from the first one that was created.
         """
         digest = hashlib.sha256(self.model_dump_json().encode()).hexdigest()
         return f"python{self.python}-ray{self.ray}-{digest[:6]}"

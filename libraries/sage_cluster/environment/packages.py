@@ -38,7 +38,7 @@ class PackageCache:
         self._wheel_cache = WheelCache(self._cache_dir, self._offline_dir)
 
     def resolve_lockfile(self, requested_python: str, requested_ray: str, platform: Platform) -> EnvironmentLockfile:
-        """Resolve the packages for the given Python and Ray versions, and cache and return the lock file."""
+        """Return a lock file that pins all packages for the given Python and Ray versions. The result is cached."""
         lockfile_path = self._cache_dir / f"locks/python{requested_python}-ray{requested_ray}-{platform}.json"
         with suppress(OSError, ValueError):
             return EnvironmentLockfile.model_validate_json(lockfile_path.read_bytes())
@@ -86,9 +86,9 @@ class PackageCache:
         return lockfile
 
     def fetch_files(self, lockfile: EnvironmentLockfile, platform: Platform) -> dict[Path, str]:
-        """Return the SHA-256 of each package file to send to a node, keyed by local path.
+        """Download a lock file's packages to the cache, and return ``{local path: SHA-256}`` for the files to send.
 
-        The micromamba installer comes first. Files that are missing from the cache or damaged are downloaded.
+        The micromamba installer comes first. Intact files in the cache are not downloaded again.
         """
         with self._make_temp_dir() as temp_dir:
             missing_files = {
