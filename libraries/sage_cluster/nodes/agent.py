@@ -64,7 +64,7 @@ PROBE_IDLE_TIMEOUT_SECONDS = 3.0
 
 
 class RequestVersionSource(Protocol):
-    """A source of logical timestamps for start and stop requests, so that a node can tell which is newer."""
+    """Supplies logical timestamps for start and stop requests. Nodes use them to recognise outdated requests."""
 
     @property
     def is_repairing(self) -> bool:
@@ -140,7 +140,8 @@ class RayNodes:
     ) -> protocol.StartResponse:
         """Start Ray within ``timeout`` seconds, unless it is already running.
 
-        Pass the result of `prepare_worker_start` as ``prepared_start`` to resume a start that waits on the node.
+        If `prepare_worker_start` has already launched a process on the node, pass its result as ``prepared_start``.
+        That process then starts Ray.
         """
         spec = self._build_start_spec(node, request, timeout)
         if prepared_start and _try_send(
@@ -150,9 +151,9 @@ class RayNodes:
         return self._call_with_env_on_stdin(node, start, spec, _get_total_start_timeout(spec), _load_auth_token(node))
 
     def prepare_worker_start(self, node: RayNode, timeout: float) -> InteractiveRemoteCall[protocol.StartResponse]:
-        """Launch the process that starts Ray on a worker, and leave it waiting until `start` is called.
+        """Launch a process on a worker in advance. The process waits, and starts Ray when `start` is called.
 
-        The process may wait for up to ``timeout`` seconds, and then has the same time again to start Ray.
+        It gets ``timeout`` seconds for waiting, and another ``timeout`` seconds for starting Ray.
         """
         spec = self._build_start_spec(node, StartRequest(), timeout)
         prepared_start = InteractiveRemoteCall(self._pool, node, held_start, spec, 2 * _get_total_start_timeout(spec))
@@ -305,7 +306,10 @@ class RayNodes:
         return self.call(node, exchange, spec, timeout)
 
     def call(self, node: RayNode, command: Callable[[Spec], Answer], spec: Spec, timeout: float) -> Answer:
-        """Run a function of `sage_cluster.on_node` on the node. ``spec["env"]`` is sent on standard input."""
+        """Run a function of `sage_cluster.on_node` on the node with the argument ``spec``, and return its result.
+
+        The environment variables in ``spec["env"]`` may be secret, so they are sent on standard input.
+        """
         return self._call_with_env_on_stdin(node, command, spec, timeout, "")
 
     def kill_raylet(self, node: RayNode) -> int | None:
@@ -417,7 +421,10 @@ class RayNodes:
         stdin: str,
         on_output: Callable[[str], None] | None = None,
     ) -> Answer:
-        """Run a function on a node. Its standard input receives ``spec["env"]`` first, and then ``stdin``."""
+        """Run a function on a node, keeping the environment variables in ``spec["env"]`` off the command line.
+
+        The variables are sent on standard input, followed by the text in ``stdin``.
+        """
         if not spec["env"]:
             return self._call(node, command, spec, timeout, stdin, on_output=on_output)
         stdin_with_env = f"{json.dumps(spec['env'])}\n{stdin}\n"

@@ -63,7 +63,7 @@ def make_message_reader(on_message: Callable[[str], None], marker: str) -> Calla
 
 
 def parse_answer(command: Callable[[Spec], Answer], text: str, node_name: str) -> Answer:
-    """Parse a node's JSON reply into the return value of the function ``command``.
+    """Parse a node's JSON reply, and validate it against the return type of the function that the node ran.
 
     Raises RayStartError if `ray start` failed on the node. Raises NodeError if the node reports another problem, or if
     the JSON does not match the function's return type.

@@ -13,10 +13,10 @@ MAX_CLOCK_SKEW_SECONDS = 10.0
 
 
 def warn_on_clock_skew(send_request: Callable[Arguments, Answer]) -> Callable[Arguments, Answer]:
-    """Add a check for clock skew to a function that sends a request to a node.
+    """Decorate a function that queries a node, so that its reply warns if the node's clock is wrong.
 
-    If the node's clock differs too much from the local clock, a warning is added to the reply. The ``clock`` field is
-    always removed from the reply.
+    The node reports its time in the reply's ``clock`` field. The decorator removes that field, and adds a warning if
+    the time differs too much from the local clock.
     """
 
     @wraps(send_request)

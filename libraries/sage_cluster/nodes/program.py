@@ -77,10 +77,10 @@ SHELL_SAFE_ESCAPES = {"\\\\": "\\u005c", "!": "\\u0021", "'": "\\u0027"}
 def build_command_line(
     python_candidates: Sequence[str], command: Callable[..., object], spec: Mapping[str, object], nonce: str
 ) -> list[str]:
-    """Build the command line that runs the function ``command`` on a node.
+    """Build the command line that runs a function of `sage_cluster.on_node` on a node with the argument ``spec``.
 
-    The node uses the first interpreter in ``python_candidates`` that exists. Its reply is tagged with a fixed prefix
-    and ``nonce``. ``spec["env"]`` is left out, because it may contain secrets.
+    The node uses the first interpreter in ``python_candidates`` that exists. ``nonce`` marks the reply, so that it can
+    be told apart from other output. ``spec["env"]`` is left out, because it may contain secrets.
     """
     spec_json = json.dumps({**spec, "env": {}} if "env" in spec else spec)
     for character, escape_sequence in SHELL_SAFE_ESCAPES.items():
