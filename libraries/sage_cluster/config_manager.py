@@ -85,10 +85,10 @@ class ConfigManager:
         return self._load_document_and_config()[1]
 
     def validate(self) -> Config:
-        """Load the configuration, and raise ConfigError if any hosts or setup commands in it would be ignored.
+        """Load the configuration with stricter checks than `load`.
 
-        Hosts are ignored if they are listed under an unknown key, and setup commands are ignored if they are unsafe.
-        `load` tolerates both.
+        Raises ConfigError if hosts are listed under an unknown key, or if a setup command is unsafe. `load` just skips
+        such hosts and commands.
         """
         document, config = self._load_document_and_config()
         reject_ignored_hosts_and_commands(self._path, document, config)
@@ -188,9 +188,9 @@ class ConfigManager:
         return self._update_file(add_worker)
 
     def remove_worker_ssh_host(self, host: str, port: int = SSH_PORT, *, name: str | None = None) -> bool:
-        """Remove a worker, keeping the other workers' names. Returns False if it is not listed.
+        """Remove a worker from the configuration file. Returns False if the worker is not listed.
 
-        ``name`` is required if several workers share the host and port.
+        ``name`` is required if several workers share the host and port. The other workers keep their names.
         """
         worker = self.load().configured(make_worker(host, port, name=name))
         self._pin_worker_names_before_removal(worker)
@@ -211,9 +211,10 @@ class ConfigManager:
         return self._update_file(remove_worker)
 
     def save_config(self, config: Mapping[str, Any]) -> None:
-        """Write ``config`` to the file, creating it if needed. Comments on remaining keys are kept.
+        """Replace the file's settings with ``config``, creating the file if needed.
 
-        This overwrites other writers' changes since ``config`` was loaded: use ``set`` for single values.
+        Keys that stay in the file keep their comments. If another process has edited the file since ``config`` was
+        loaded, its edits are lost. Use ``set`` to change a single value safely.
         """
 
         def replace_data(data: ConfigData, _: Document) -> None:
@@ -223,9 +224,10 @@ class ConfigManager:
         self._update_file(replace_data, create_if_missing=True)
 
     def create_default_config(self, *, auth: bool = False) -> Path:
-        """Create a commented, owner-only configuration file and return its path. Raises ConfigError if one exists.
+        """Create a default configuration file and return its path. Raises ConfigError if the file already exists.
 
-        With ``auth`` the cluster requires a token, if its Ray supports that.
+        The file has explanatory comments, and only its owner can read it. ``auth`` turns on token authentication if the
+        cluster's Ray version supports it.
         """
         text = resources.files(sage_cluster.config).joinpath("default.yaml").read_text("utf-8")
         auth_yaml = f"{AUTH_FALLBACK_YAML_LINE}\n  auth_token_path: {generate_token_path()}"
@@ -387,8 +389,8 @@ def _split_key(key: str) -> list[str]:
 def _expand_to_mapping(value: object, key_parts: list[str]) -> object:
     """Convert a configuration value to a mapping, so that a key can be set in it.
 
-    None becomes an empty mapping. A job or health check that is written as a string is expanded to its long form. Other
-    values are returned unchanged.
+    None becomes ``{}``. A job given as a string becomes ``{"entrypoint": value}``, and a health check becomes
+    ``{"command": value}``. Other values are returned unchanged.
     """
     if isinstance(value, str) and key_parts[:-1] == ["work", "jobs"]:
         return {"entrypoint": value}
@@ -398,10 +400,10 @@ def _expand_to_mapping(value: object, key_parts: list[str]) -> object:
 
 
 def _get_key_name_in_file(container: object, key_parts: list[str]) -> str:
-    """Return the name under which a setting is stored in ``container``, a section of the configuration file.
+    """Return the name that the configuration file uses for a setting: its current name or its deprecated one.
 
-    ``key_parts`` is the setting's dotted key, split at the dots. The result is normally the last part. If the section
-    has only the setting's deprecated name, that name is returned instead.
+    ``key_parts`` is the setting's dotted key, split at the dots, and ``container`` is the section to search. The
+    deprecated name is returned only if the section has it and lacks the current name.
     """
     former_name = next(
         (old_key.split(".")[-1] for old_key, new_key in RENAMED_KEYS.items() if new_key == ".".join(key_parts)), None
@@ -414,7 +416,7 @@ def _get_key_name_in_file(container: object, key_parts: list[str]) -> str:
 
 
 def _find_key_or_index(value: object, part: str) -> str | int | None:
-    """Convert ``part`` to a mapping key or list index of ``value``. Return None if there is no such item."""
+    """Look up one part of a dotted key in a dict or list. Return the matching key or index, or None."""
     if isinstance(value, list) and part.isdecimal() and int(part) < len(value):
         return int(part)
     return part if isinstance(value, dict) and part in value else None

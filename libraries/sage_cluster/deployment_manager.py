@@ -66,7 +66,7 @@ class DeploymentManager:
     def create_deployment_package(
         self, project: str | Path | None = None, platform: NodePlatform | None = None
     ) -> Package:
-        """Build the project, fetch its dependencies, and check every file.
+        """Build the project, fetch its dependencies, verify their checksums, and return them as one package.
 
         ``platform`` defaults to the platform of the head. Raises DeploymentError. Raises SshError or NodeError if the
         head has to be queried and does not respond.
@@ -133,10 +133,10 @@ class DeploymentManager:
 
     @accept_deprecated_positional("names", "wait")
     def rollback(self, *, names: Sequence[str] | None = None, wait: float = 0.0) -> OperationResult:
-        """Roll all nodes, or the named nodes, back to their previous release, provided that release still works.
+        """Restore the previous release on all nodes, or on the named nodes. Each node tests that release first.
 
-        Each node goes back one release. After a partly failed deployment, name only the nodes that were updated.
-        Repeating an interrupted rollback skips the nodes that are already done.
+        Each node goes back one release. To undo a deployment that failed on some nodes, name only the nodes where it
+        succeeded. Repeating an interrupted rollback skips the nodes that are already done.
         """
         validate_operation_options(names=names, wait=wait)
         self._select_nodes(names)

@@ -29,8 +29,8 @@ ClusterAction = Callable[[], list[OperationResult]]
 class EnvironmentRollout:
     """Installs and activates the configured Python and Ray versions during a cluster start or restart.
 
-    The versions change only when a new Ray session begins. By default, a failure on a worker can prevent the change or
-    roll it back. If ``check`` is false, only failures on the head have that effect.
+    The versions change only when a new Ray session begins. A failure on any node can cancel or roll back the change. If
+    ``check`` is false, the change goes ahead despite failures on workers.
     """
 
     def __init__(self, context: ClusterContext, *, is_restart: bool = False, check: bool = True) -> None:
@@ -104,7 +104,10 @@ class EnvironmentRollout:
         coordinator.is_operation_refused = False
 
     def start(self, start: ClusterAction, stop: ClusterAction) -> list[OperationResult]:
-        """Start the cluster in the prepared environment. If a new environment fails, roll back to the previous one."""
+        """Start the cluster in the environment that `install_and_deploy` installed.
+
+        If the environment is new and the start fails, the cluster is restarted in the previous environment.
+        """
         selection = self._initial_selection
         if self._is_changing_environment:
             working_environment = selection.current if selection.current or self._was_head_running else None

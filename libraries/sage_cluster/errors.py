@@ -64,7 +64,7 @@ class PassphraseWantedError(AuthenticationError):
 
     @classmethod
     def of(cls, path: Path, where: str) -> Self:
-        """Create the error for an SSH key that needs a passphrase. ``where`` names the login target."""
+        """Create the error for an SSH key that needs a passphrase. ``where`` names the node being connected to."""
         error = cls(
             f"the key file {path} cannot be used: it has a passphrase, and the SSH agent does not hold it",
             where=where,
@@ -87,7 +87,7 @@ class CommandTimeoutError(SshError):
 
 
 class NodeError(SageError):
-    """An operation failed on a node: Ray did not start, stop or join there."""
+    """An operation failed on a node. For example, Ray did not start, did not stop or did not join the cluster."""
 
 
 class RayStartError(NodeError):

@@ -40,12 +40,11 @@ class HeadManager:
     def start(self, *, wait: float = 0.0, fence: bool = False, recover: bool = False) -> OperationResult:
         """Start the head and its dashboard unless they are running, and wait until Ray reports the head as ALIVE.
 
-        If the head starts but its dashboard does not respond, the result has an error, although the head itself is
-        listed as successful.
+        If only the dashboard fails, the head's node result is successful, but the overall result has an error.
 
-        If ``fence`` is true, any Ray processes on the head are killed first. If ``recover`` is true and the head has
-        crashed, its workers remain in the cluster. This requires the state that ``recovery.keep_workers`` saves.
-        Otherwise, the head starts without workers.
+        If ``fence`` is true, any Ray processes on the head are killed first. If ``recover`` is true, a crashed head
+        keeps its workers, provided that ``recovery.keep_workers`` was enabled to save its state. In all other cases,
+        the head starts without workers.
 
         ``wait`` is the number of seconds to wait for another operation to end. Raises ClusterBusyError or ConfigError.
         """
@@ -76,7 +75,8 @@ class HeadManager:
     def restart(self, *, wait: float = 0.0, check: bool = True) -> OperationResult:
         """Stop the head and start it again. This begins a new Ray session, which the workers have to join.
 
-        With ``check``, nothing is stopped unless `check_restart` passes.
+        If ``check`` is true, `check_restart` first verifies that the nodes could start again. If that check fails, the
+        head keeps running.
         """
         validate_operation_options(wait=wait, check=check)
 
@@ -122,9 +122,9 @@ class HeadManager:
     def client_environ(self) -> dict[str, str]:
         """Return the authentication environment variables for Ray clients that run on the head.
 
-        Such clients include drivers and `ray job submit`. Since Ray 2.61, they use authentication by default, so the
-        variables turn it off if ``cluster.auth_token_path`` is not set. Raises NodeError if the head was stopped or
-        never ran.
+        Such clients include drivers and `ray job submit`. If ``cluster.auth_token_path`` is not set, the variables
+        disable authentication, which clients enable by default since Ray 2.61. Otherwise, the variables are fetched
+        from the head, which raises NodeError if the head was stopped or never ran.
         """
         config = self._config.load()
         if not config.cluster.auth_token_path:

@@ -71,8 +71,8 @@ class HeadMove:
     def is_state_transfer_pending(self) -> bool:
         """Return whether the cluster's shared state still has to be copied to the new head.
 
-        The check queries the new head and the workers that store the state with it. If no majority of them responds,
-        the result is False.
+        This queries the nodes that store the state after the move: the new head and the first two workers. Returns
+        False if fewer than a majority of them respond.
         """
         witnesses = get_witnesses(self._new_config)
         records = self._coordinator.read_witness_records(self._new_config, witnesses)

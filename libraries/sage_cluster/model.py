@@ -30,8 +30,9 @@ class NodeState(StrEnum):
 class NodeStatus:
     """The status of one node. ``name`` is its configured name, and ``ports`` lists the ports of its Ray processes.
 
-    ``resources`` holds the resources for tasks and actors under Ray's names ("CPU", "GPU", "memory" in bytes), and is
-    empty unless Ray knows the node. Each of the ``warnings`` names the node and a condition that may soon break it.
+    ``resources`` holds the node's Ray resources, such as "CPU", "GPU" and "memory" (in bytes). It is empty if the node
+    is not registered with Ray. ``warnings`` describes conditions that may soon make the node fail; each warning
+    includes the node's name.
     """
 
     name: str
@@ -173,12 +174,12 @@ class ClusterStatus:
 
     @property
     def strangers(self) -> tuple[str, ...]:
-        """The former name of ``unknown_nodes``."""
+        """Deprecated alias of ``unknown_nodes``."""
         return self.unknown_nodes
 
     @property
     def troubles(self) -> dict[str, Incident]:
-        """The former name of ``incidents``."""
+        """Deprecated alias of ``incidents``."""
         return self.incidents
 
     def node(self, name: str) -> NodeStatus:
