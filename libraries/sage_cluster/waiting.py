@@ -24,7 +24,8 @@ def wait_until(check: Callable[[], Value], seconds: float, *, interval_seconds: 
 def join_threads(threads: Iterable[threading.Thread]) -> None:
     """Wait for the threads to end, or for Ctrl-C.
 
-    A signal that arrives just before Python starts to wait does not interrupt the wait, so this uses many short waits.
+    Python can miss a Ctrl-C that arrives just before a wait begins, until that wait ends. This function therefore uses
+    many short waits instead of one long one.
     """
     for thread in threads:
         while thread.is_alive():

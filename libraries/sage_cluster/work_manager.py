@@ -80,7 +80,8 @@ class WorkManager:
     def start_workloads(self, *, remove_if_empty: bool) -> OperationResult:
         """Start the configured jobs and applications, wait until they run, and return a result for each.
 
-        If the configuration declares none, any existing ones are left running, unless ``remove_if_empty`` is set.
+        ``remove_if_empty`` applies only if the configuration has no jobs or applications. If it is true, those that
+        were started earlier are removed. Otherwise they keep running.
         """
         declared_work, start_time = load_declared_workloads(self._context.config), time.monotonic()
         digest = compute_workloads_digest(declared_work)
@@ -104,10 +105,10 @@ class WorkManager:
         )
 
     def restore_workloads(self) -> list[WorkStatus]:
-        """Resubmit the most recently declared jobs and applications to a repaired head, and return their statuses.
+        """Submit the cluster's jobs and applications again after a head repair, and return their statuses.
 
-        This method does not wait for them to start. The list is empty if the head already has them. Raises NodeError or
-        SshError.
+        This method does not wait for them to start. Returns an empty list if the head did not need them restored.
+        Raises NodeError or SshError.
         """
         try:
             fallback_work = self._get_recorded_workloads() or load_declared_workloads(self._context.config)
@@ -118,10 +119,10 @@ class WorkManager:
     def poll_and_retry_failed_jobs(
         self, *, reported_run_ids: Sequence[str] = (), run_ids_to_retry: Sequence[str] = ()
     ) -> list[FailedJob]:
-        """Return the configured jobs whose latest run failed, and optionally retry runs or mark them as reported.
+        """Return the configured jobs whose latest run failed. Raises NodeError or SshError.
 
-        ``reported_run_ids`` lists the failed runs to mark as already reported. ``run_ids_to_retry`` lists the failed
-        runs to resubmit. To resubmit runs, the caller must hold the cluster's lock. Raises NodeError or SshError.
+        The runs in ``run_ids_to_retry`` are submitted again, for which the caller must hold the cluster's lock. The
+        runs in ``reported_run_ids`` are marked as reported, so that no failure is reported twice.
         """
         config, recorded_workloads = self._context.config.load(), self._get_recorded_workloads()
         if recorded_workloads and not recorded_workloads["jobs"]:

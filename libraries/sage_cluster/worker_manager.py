@@ -64,7 +64,10 @@ class WorkerManager:
     def stop_workers(
         self, force: bool = False, *, names: Sequence[str] | None = None, wait: float = 0.0
     ) -> OperationResult:
-        """Stop all workers or the named ones. ``force`` sends SIGKILL at once. An unreachable worker is a failure."""
+        """Stop all workers, or the named workers. An unreachable worker gets a failed result.
+
+        If ``force`` is true, Ray's processes are killed immediately with SIGKILL.
+        """
         validate_operation_options(names=names, wait=wait, force=force)
         return self._run_worker_operation(
             names, "stop", lambda nodes: self._mark_unwanted_and_stop(nodes, force), wait, force=force
@@ -76,10 +79,10 @@ class WorkerManager:
     ) -> OperationResult:
         """Restart all workers, or the named workers. A worker that fails to stop is not started again.
 
-        ``rolling`` drains and restarts one worker at a time, and stops at the first one that fails.
+        If ``rolling`` is true, the workers are drained and restarted one at a time. The first failure ends the restart.
 
-        ``check`` first verifies that each worker could start again. A worker that fails this check is not stopped. In a
-        rolling restart, one such worker prevents the whole restart.
+        If ``check`` is true, a worker is stopped only after a check that it could start again. In a rolling restart,
+        all workers must pass this check before any is stopped.
 
         A rolling restart with ``check=False`` skips the workers that are down, unless they are listed in ``names``.
         """
@@ -334,7 +337,7 @@ class WorkerManager:
     def _get_removable_names(self) -> set[str]:
         """Return the names of the workers that can be removed.
 
-        This includes workers that another operator has already removed but that are still in the local file.
+        A worker in the local configuration file is included even if another operator has removed it from the cluster.
         """
         return {*self.list_workers(), *self._config.file.load().names_by_place.values()}
 

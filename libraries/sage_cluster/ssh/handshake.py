@@ -1,7 +1,7 @@
 """Opens an SSH connection: connects, verifies the host key and logs in. Each kind of failure has its own error.
 
-Each of four steps may take up to ``ssh.connect_timeout``: resolving the name and connecting, receiving the banner,
-exchanging keys, and logging in (for all keys together).
+The timeout ``ssh.connect_timeout`` applies separately to four steps: connecting (including the name lookup), receiving
+the server's banner, exchanging keys, and logging in. All SSH keys that are tried share one login timeout.
 """
 
 from __future__ import annotations
@@ -52,10 +52,12 @@ MAX_BANNER_BYTES = 8192  # OpenSSH's limit for a line before the banner
 def open_connection(
     target: Target, settings: SshConfig, handshake_slot: AbstractContextManager[object] | None = None
 ) -> SshConnection:
-    """Connect to a node and log in, without retries. Each step may take ``settings.connect_timeout`` seconds.
+    """Connect to a node and log in, without retries.
 
     ``handshake_slot`` is a context manager that limits concurrent handshakes. It is entered only after the host has
     sent its banner, so that an unresponsive host does not delay others. Raises a subclass of SshError on failure.
+
+    ``settings.connect_timeout`` applies separately to connecting, receiving the banner, exchanging keys and logging in.
     """
     settings = apply_target_overrides(target, settings)
     route = resolve_route(target.host, target.port, settings)
@@ -262,7 +264,7 @@ def _resolve_host(target: Target, route: SshRoute, deadline: Deadline) -> list[_
 
 
 def _await_banner(target: Target, sock: socket.socket, timeout_seconds: float) -> None:
-    """Wait for the server's SSH banner without consuming it.
+    """Wait for the server's SSH banner, but leave it in the socket for paramiko to read.
 
     Raises SshError if no banner arrives, or OSError if the connection breaks.
     """

@@ -1,7 +1,7 @@
 """Verifies host keys against known_hosts files, as the OpenSSH client does. See sshd(8) and ssh(1).
 
-A host usually has keys of several types. The client asks for a type that is already known, so that a valid key of
-another type is not mistaken for an attack.
+A host usually has keys of several types, and known_hosts may list only one. The client asks the host for the listed
+type, because a key of another type would look like a changed key.
 """
 
 from __future__ import annotations
@@ -107,7 +107,7 @@ class HostKey:
 class _KnownHostsLine:
     """A line of a known_hosts file.
 
-    ``marker`` is "@cert-authority", "@revoked" or empty. ``key_text`` is the unparsed key text.
+    ``marker`` is "@cert-authority", "@revoked" or empty. ``key_text`` is everything after the host field, unparsed.
     """
 
     number: int
@@ -323,9 +323,10 @@ def _build_known_hosts_index(
 ) -> tuple[dict[str, list[_KnownHostsLine]], list[_KnownHostsLine]]:
     """Parse a known_hosts file for fast lookup.
 
-    Return a mapping from literal host names to their lines, and a list of the lines with patterns or hashed names. The
-    result is cached until the file changes. Parsing it for each connection would take quadratic time in the number of
-    nodes.
+    Return a dict that maps plain host names to their lines, and a list of the lines with patterns or hashed names.
+
+    The result is cached, because parsing the file for every connection is slow with many nodes. ``_file_version`` only
+    serves as a cache key, so that a changed file is parsed again.
     """
     lines_by_name: dict[str, list[_KnownHostsLine]] = {}
     pattern_lines: list[_KnownHostsLine] = []
@@ -356,7 +357,8 @@ def _parse_line(text: str, number: int) -> _KnownHostsLine | None:
 def _matches_host(host_field: str, name: str) -> bool:
     """Return whether the host field of a known_hosts line matches ``name``.
 
-    The field is either a hashed name or a list of patterns. A negated pattern overrides any other match.
+    The field is either a hashed name or a list of patterns. If a pattern that starts with "!" matches, the result is
+    always False.
     """
     if host_field.startswith("|"):
         return _hash_host_name(name, host_field) == host_field

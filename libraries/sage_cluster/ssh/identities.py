@@ -149,9 +149,9 @@ class _SshAgentClient(AgentSSH):
 
 
 def _iter_certificate_then_plain_key(key: paramiko.PKey, path: Path) -> Iterator[paramiko.PKey]:
-    """Yield a key with its certificate attached if ``<path>-cert.pub`` exists, then yield the plain key.
+    """Yield the key twice: first with its certificate, then without, as OpenSSH does.
 
-    OpenSSH tries them in the same order.
+    The certificate is read from ``<path>-cert.pub``. If that file is missing, only the plain key is yielded.
     """
     certificate_path = path.with_name(f"{path.name}-cert.pub")
     if certificate_path.exists():
@@ -163,9 +163,9 @@ def _iter_certificate_then_plain_key(key: paramiko.PKey, path: Path) -> Iterator
 
 
 def _read_public_key(path: Path, key_file_content: bytes) -> bytes:
-    """Return the public key for a key file without decrypting it, or empty bytes if none is found.
+    """Return the public key that belongs to a key file, or empty bytes if none is found.
 
-    The public key is read from the matching .pub file or from ``key_file_content``, which is the key file's content.
+    The key is read from ``<path>.pub`` or extracted from ``key_file_content``. No passphrase is needed.
     """
     with suppress(*KEY_LOAD_ERRORS):
         if key_file_content.startswith((b"ssh-", b"ecdsa-", b"sk-")):

@@ -29,11 +29,11 @@ class PersistentCommands:
     def query_command(self, argv: Sequence[str], marker: str) -> str | None:
         """Request a reply from a long-lived command, and return the output line that contains ``marker``.
 
-        The command must print a reply when it starts, and another for each line of input. Most requests are never
-        repeated, so the first call with a given ``argv`` starts nothing and returns None.
+        The command must print one reply when it starts, and one for each line of input. It is only started on the
+        second call with the same ``argv``, because most requests are never repeated.
 
-        None is also returned if the command does not reply. In both cases, the caller should fall back on an ordinary
-        SSH command, which reports any error. Raises StaleConnectionError.
+        Returns None on the first call, or if the command does not reply. The caller should then run an ordinary SSH
+        command instead. Raises StaleConnectionError.
         """
         command = tuple(argv)
         if self._is_disabled or command not in self._requested_commands:

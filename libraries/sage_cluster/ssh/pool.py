@@ -38,8 +38,8 @@ Answer = TypeVar("Answer")
 class SshPool:
     """A thread-safe pool with one SSH connection per node. Close the pool when done.
 
-    Connections are opened on first use. ``settings`` is called for each new connection, so that configuration changes
-    take effect.
+    Connections are opened on first use. ``settings`` is a function that returns the SSH settings. It is called for each
+    new connection, so that configuration changes take effect.
     """
 
     def __init__(self, settings: Callable[[], SshConfig]) -> None:
@@ -95,9 +95,11 @@ class SshPool:
     def get_connection(self, target: Target) -> SshConnection:
         """Return the open connection to a node, connecting if needed.
 
-        An interrupted handshake is retried for up to ``ssh.connect_timeout``, because sshd drops connections when too
-        many arrive at once (MaxStartups). Other failures are not retried. Nodes that failed last time use a separate
-        queue, so that they do not delay healthy nodes. Raises a subclass of SshError on failure.
+        sshd drops connections when too many arrive at once (MaxStartups), so a dropped handshake is retried for up to
+        ``ssh.connect_timeout``. Other failures are not retried. Raises a subclass of SshError on failure.
+
+        The number of parallel handshakes is limited. Nodes whose last attempt failed have a separate limit, so that
+        they do not delay healthy nodes.
         """
         with self._lock:
             attempt = self._last_attempt_by_target.setdefault(target, _ConnectionAttempt())
@@ -140,7 +142,7 @@ class SshPool:
     def _discard_connection(self, target: Target, connection: SshConnection) -> None:
         """Close a connection and remove it from the pool.
 
-        If a newer connection has replaced it, the newer one stays, because another thread may be using it.
+        If the pool already has a newer connection to the node, that connection is kept: another thread may be using it.
         """
         with self._lock:
             if self._connections.get(target) is connection:
@@ -171,7 +173,7 @@ class _ConnectionAttempt:
     ended_at: float = 0.0
 
     def get_error_since(self, monotonic_time: float) -> SshError | None:
-        """Return the error of the last connection attempt. Return None unless it failed after ``monotonic_time``."""
+        """Return the last attempt's error if the attempt failed after ``monotonic_time``, and None otherwise."""
         return self.error if self.ended_at > monotonic_time else None
 
     def end_attempt(self, error: SshError | None) -> None:
@@ -183,7 +185,10 @@ class _ConnectionAttempt:
 
 @contextmanager
 def hold_handshake_slot(slots: threading.BoundedSemaphore) -> Iterator[None]:
-    """Hold the semaphore until the ``with`` block ends, but for at most MAX_HANDSHAKE_SLOT_HOLD_SECONDS."""
+    """Hold one slot of the semaphore that limits parallel SSH handshakes.
+
+    The slot is released when the ``with`` block ends, or after MAX_HANDSHAKE_SLOT_HOLD_SECONDS if that is sooner.
+    """
     slots.acquire()
     with call_on_timeout(MAX_HANDSHAKE_SLOT_HOLD_SECONDS, slots.release) as watchdog:
         try:

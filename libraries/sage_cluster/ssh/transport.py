@@ -44,8 +44,8 @@ def shut_down_socket(sock: socket.socket | paramiko.Channel) -> None:
 class ClientTransport(paramiko.Transport):
     """A client-side SSH transport.
 
-    ``order_algorithms`` takes the supported host key algorithms and returns the ones to request, best first. Its result
-    includes the certificate algorithms.
+    ``order_algorithms`` is a function that chooses which host key algorithms to request. It receives the supported
+    algorithms, and must return them and their certificate variants in order of preference.
     """
 
     def __init__(self, sock: socket.socket, order_algorithms: Callable[[Sequence[str]], tuple[str, ...]]) -> None:
@@ -73,7 +73,7 @@ class ClientTransport(paramiko.Transport):
         return self._host_key_algorithms
 
     def run(self) -> None:
-        """Run the connection's thread, and notify the listeners when it ends."""
+        """Process SSH messages until the connection closes, then call each callback in ``listeners`` one last time."""
         super().run()
         for listener in list(self.listeners.values()):
             listener()
@@ -91,9 +91,9 @@ class ClientTransport(paramiko.Transport):
             error.__traceback__ = error.__context__ = error.__cause__ = None
 
     def call_listeners(self) -> None:
-        """Call the listeners, and update the socket's timeout.
+        """Call each callback in ``listeners``, and set the socket's timeout for the next round of calls.
 
-        Each listener returns the maximum number of seconds until its next call. The smallest value becomes the timeout.
+        Each callback returns how many seconds it can wait until its next call. The shortest wait becomes the timeout.
         """
         # During a key exchange, sending blocks until this thread has finished it, so a listener could deadlock.
         if self.listeners and self.clear_to_send.is_set():

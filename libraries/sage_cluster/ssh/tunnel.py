@@ -36,8 +36,10 @@ def open_tunnel(
 ) -> Iterator[int]:
     """Forward a local port to ``remote_address`` through a node, and yield the local port number.
 
-    If ``port`` is 0, a free port is chosen. ``make_local_reply`` is called with the first bytes of each connection. If
-    it returns data, that data is sent to the client and the connection is not forwarded. Raises SshError.
+    If ``port`` is 0, a free port is chosen. Raises SshError.
+
+    ``make_local_reply`` lets the caller answer a connection instead of forwarding it. The function receives the
+    client's first bytes. It returns the reply to send, or empty bytes to forward the connection.
     """
     pool.get_connection(target).open_forwarded_channel(*remote_address).close()  # fail before any client connects
 

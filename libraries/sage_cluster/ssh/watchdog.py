@@ -1,7 +1,7 @@
 """A watchdog that interrupts a blocked call at a deadline, by closing the resource that the call is waiting on.
 
-paramiko has no timeout while it waits for an "exec" reply, for space in the send buffer, or for rekeying. The timeouts
-that it does have use the wall clock. Shutting down the connection's socket ends all of these waits.
+paramiko can block forever while it waits for an "exec" reply, for space in the send buffer, or for rekeying. Its other
+waits have timeouts, but those depend on the wall clock, which can jump. Shutting down the socket ends any wait.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Identifies the process that holds a lock by its pid and start time."""
+"""Identifies the process that holds a lock, using the process's pid and start time."""
 
 from __future__ import annotations
 
@@ -87,8 +87,8 @@ def describe_lock_holder(holder: LockHolder) -> str:
 def is_running_older_version(holder: LockHolder) -> bool:
     """Return whether the process that holds the lock is running an older version of this package.
 
-    A holder is older if its entry in the lock file has a lower format version, or has no ``kind`` field. The second
-    test detects version 0.2.0, which already wrote the current format version.
+    Older versions write a lower format version to the lock file. The exception is 0.2.0, which is recognised by its
+    missing ``kind`` field.
     """
     return "kind" not in holder or holder.get("format_version", 0) < FORMAT_VERSION
 
@@ -112,7 +112,7 @@ def get_process_start_time(pid: int) -> int:
 def send_signal(holder: LockHolder, signal_number: signal.Signals, allowed_uids: set[int]) -> None:
     """Send a signal to the lock holder if it is running.
 
-    Raises PermissionError if its uid is not in ``allowed_uids``.
+    Raises PermissionError if the process belongs to a user who is not in ``allowed_uids``.
     """
     with suppress(ProcessLookupError):
         handle = ProcessHandle(holder["pid"])  # the handle protects against pid reuse

@@ -62,7 +62,7 @@ class JsonFile(Generic[Value]):
     def update(self, transform: Callable[[Value], Value]) -> Value:
         """Apply ``transform`` to the file's content, then store and return the result. Raises ConfigError.
 
-        If the result is empty, the file is removed. This works even on a full disk.
+        If the result is empty, the file is removed instead of written. Removing it works even on a full disk.
         """
         with lock_for_writing(self.path, LOCK_TIMEOUT_SECONDS) as resolved_path:
             old_value = self._read_or_move_aside()

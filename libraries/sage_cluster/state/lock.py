@@ -83,10 +83,10 @@ class Lock:
             os.close(descriptor)
 
     def restore_holder_entry(self) -> bool:
-        """Rewrite this process's entry in the lock file if it is missing or outdated.
+        """Write this process's pid and host to the lock file again if they are missing or outdated.
 
-        Other processes need the entry to find and stop this process. Returns False if the file was replaced or removed,
-        in which case the lock no longer excludes other processes.
+        Other processes read the file to find and stop this process. Returns whether this process still holds the lock.
+        The lock is lost if the file was replaced or removed.
         """
         if self._descriptor_and_holder is None:
             return False
@@ -170,7 +170,8 @@ class Lock:
     def _overwrite_content(self, descriptor: int, text: bytes) -> None:
         """Overwrite the lock file's content.
 
-        The file is padded instead of truncated, so that the next holder can be recorded even on a full disk.
+        The file is padded with spaces instead of truncated. It thus keeps its disk space, and can be written again even
+        on a full disk.
         """
         try:
             os.pwrite(descriptor, text.ljust(os.fstat(descriptor).st_size), 0)
@@ -190,7 +191,10 @@ class Lock:
 
 
 def open_private_file(path: Path, flags: int) -> int:
-    """Open or create a state file, and make it private if this user owns it. Raises OSError."""
+    """Open or create a file, and return its descriptor. Raises OSError.
+
+    If the current user owns the file, its mode is set to 0600.
+    """
     descriptor = os.open(path, flags | os.O_CREAT | os.O_CLOEXEC | os.O_NONBLOCK, PRIVATE_FILE_MODE)
     try:
         file_stat = os.fstat(descriptor)
@@ -226,7 +230,10 @@ def _read_holder(descriptor: int) -> LockHolder | None:
 
 
 def _is_same_file(descriptor: int, path: Path) -> bool:
-    """Return whether ``path`` still refers to the open file, which may have been removed or replaced."""
+    """Return whether ``descriptor`` and ``path`` refer to the same file.
+
+    The result is False if the file was removed or replaced after it was opened.
+    """
     try:
         return os.path.samestat(os.fstat(descriptor), path.lstat())
     except FileNotFoundError:

@@ -82,11 +82,12 @@ def write_text_atomically(
 ) -> None:
     """Replace a file's content atomically. The caller must hold the file's write lock.
 
-    After any failure, the file has either the old or the new content. With ``durable``, this holds even after a power
-    cut. The file keeps its mode and owner, unless ``private`` restricts it to the current user.
+    After any failure, the file has either the old or the new content. If ``durable`` is true, the write is synced to
+    disk, so that it also survives a power cut. If ``private`` is true, only the current user can access the file.
+    Otherwise the file keeps its mode and owner.
 
-    Raises ConfigError. Raises ConcurrentWriteError if the file has changed and no longer matches
-    ``expected_file_version``.
+    To detect edits by other programs, pass an earlier result of `get_file_version` as ``expected_file_version``. Raises
+    ConcurrentWriteError if the file has changed since then, and ConfigError if the write fails.
     """
     # A fixed name is safe under the lock, and lets the next writer replace a killed writer's leftover.
     temp_path = target.with_name(f".{target.name}.new")
@@ -113,7 +114,10 @@ def write_text_atomically(
 
 
 def remove_file_durably(target: Path) -> None:
-    """Durably remove the file, if it exists. The caller must hold its lock. Raises ConfigError."""
+    """Remove the file if it exists, and sync the removal to disk.
+
+    The caller must hold the file's write lock. Raises ConfigError.
+    """
     try:
         target.unlink(missing_ok=True)
         _sync_directory(target.parent)

@@ -25,8 +25,8 @@ StageCallback = Callable[[str], None] | None
 class HeadStartResult:
     """The outcome of starting the head.
 
-    ``is_running`` is true if Ray is running on the head, and ``is_newly_started`` is true if it was not running before.
-    An unresponsive dashboard is reported as an error in ``result``, but ``is_running`` stays true.
+    ``is_running`` says whether Ray now runs on the head. ``is_newly_started`` says whether this operation started it.
+    If only the dashboard is unresponsive, ``result`` has an error, but ``is_running`` is still true.
     """
 
     result: OperationResult
@@ -94,7 +94,7 @@ def _start_ray(
 
 
 def check_dashboard(head: RayNode, dashboard: DashboardStatus) -> DashboardStatus:
-    """Return the dashboard status unchanged, or raise NodeError if it reports a problem."""
+    """Raise NodeError if the dashboard's status shows a problem. Otherwise return the status unchanged."""
     if "problem" in dashboard:
         raise NodeError(
             f"the dashboard at {dashboard['url']} does not answer: {dashboard['problem']}",

@@ -1,4 +1,4 @@
-"""Runs work on many nodes in parallel, with one timed result per node."""
+"""Runs a function for many nodes in parallel, and records the outcome and duration for each node."""
 
 from __future__ import annotations
 
@@ -31,9 +31,8 @@ def run_on_nodes(
 ) -> tuple[NodeResult, ...]:
     """Call ``work`` for all nodes in parallel, and return a result for each node.
 
-    ``running_phase`` is the phase to report during the call, such as "stopping". ``success_phase`` is the phase to
-    report on success, such as "stopped". If ``work`` raises an exception, the node gets a failed result in the
-    ``running_phase`` phase.
+    Each node's progress is reported as ``running_phase``, such as "stopping", and then as ``success_phase``, such as
+    "stopped". If ``work`` raises an exception, the node gets a failed result whose phase is ``running_phase``.
 
     ``max_parallel`` is the maximum number of parallel calls, and defaults to ``ssh.max_connections``.
     """
@@ -62,8 +61,9 @@ def run_on_nodes(
 def start_with_retry(context: ClusterContext, node: RayNode, start_ray: Callable[[float], ResultT]) -> ResultT:
     """Start Ray on a node within ``cluster.start_timeout`` seconds, and retry once if `ray start` itself fails.
 
-    ``start_ray`` is called with the remaining seconds. The retry helps because a raylet gives up if its agents take
-    over 15 s, which can happen on a healthy but busy machine. Raises NodeError, SshError.
+    ``start_ray`` makes one attempt, and receives the remaining seconds as its timeout. An attempt can fail on a healthy
+    but busy machine, because a raylet exits if its agent processes take over 15 s to start. Raises NodeError or
+    SshError.
     """
     deadline = Deadline(context.config.load().cluster.start_timeout)
     try:

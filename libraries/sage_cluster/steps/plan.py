@@ -68,10 +68,9 @@ class DryRunPlanner:
         return self._plan_starts(workers, self._worker_steps.build_join_request(fence=restart), {})
 
     def plan_add(self, workers: Sequence[RayNode], configured_names: Collection[str]) -> tuple[NodeResult, ...]:
-        """Return the steps that adding the workers would take.
+        """Plan the addition of workers: deploy the project, start Ray, and add each worker to the configuration.
 
-        The steps deploy the project, start Ray, and add each worker to the configuration unless it is already in
-        ``configured_names``.
+        ``configured_names`` lists the workers that are already in the configuration. They skip the last step.
         """
         project = self._context.config.load().deploy.content
         results = []
@@ -85,8 +84,8 @@ class DryRunPlanner:
     def plan_rolling_restart(self, workers: Sequence[RayNode] | None = None) -> tuple[NodeResult, ...]:
         """Plan a rolling restart of the given workers, or of all workers by default.
 
-        Each worker is checked for whether it could start again. If any worker fails that check, no worker would be
-        restarted, so the other workers are reported as skipped.
+        The plan checks that each worker could start again. One failed check would cancel the whole restart, so all
+        other workers are then reported as skipped.
         """
         results = self.plan_worker_start(
             get_worker_nodes(self._context.config.load()) if workers is None else workers, restart=True

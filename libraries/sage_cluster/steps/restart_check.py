@@ -29,11 +29,11 @@ def prepare_restart(
 ) -> None:
     """Save the authentication token, and check that the nodes could start again after being stopped.
 
-    The token is saved because stopping the head deletes it. The check covers the head and the running workers, and is
-    skipped if ``check`` is false.
+    Stopping the head deletes its token, so the token is downloaded first. If ``check`` is true, the head and the
+    running workers are then checked.
 
-    Raises ConfigError, or a NodeError that lists every problem found. The NodeError's message ends with
-    ``cluster_state_message``, a sentence that tells the user what state the cluster is in.
+    Raises ConfigError, or a NodeError that lists every problem found. ``cluster_state_message`` becomes the last line
+    of the NodeError, and should tell the user what state the cluster was left in.
     """
     context.config.check_no_conflicts()
     config, nodes = context.config.load(), context.nodes

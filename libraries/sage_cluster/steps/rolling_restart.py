@@ -21,7 +21,7 @@ WAITING_PHASE = "waiting"
 
 
 class _RequiredWorkerDownError(Exception):
-    """No worker may be stopped, because a required one is down. The message names it."""
+    """The rolling restart cannot continue, because another worker is already down. The message names that worker."""
 
 
 class RollingRestart:

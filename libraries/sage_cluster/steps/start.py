@@ -1,7 +1,7 @@
 """Starts the head and the workers, overlapping their startup as far as Ray allows.
 
-Workers import Ray while the head starts. They join as soon as the head's raylet is registered, without waiting for its
-agents. Both manual starts and repairs use this module.
+The workers import Ray while the head starts. They join as soon as the head's raylet has registered, even if the head's
+agent processes are still starting. Both manual starts and repairs use this module.
 """
 
 from __future__ import annotations
@@ -41,8 +41,9 @@ class HeadAndWorkersStarter:
     ) -> tuple[HeadStartResult, OperationResult | None]:
         """Start the head and then the workers, and return both results.
 
-        The workers' result is None if the head did not start. ``before_starting_workers`` is called as soon as the head
-        accepts workers or has failed. The workers are started in the calling thread, so that Ctrl-C can interrupt them.
+        The workers' result is None if the head did not start. ``before_starting_workers`` is called when the head is
+        ready for workers to join, and also if the head fails to start. The workers are started in the calling thread,
+        so that Ctrl-C can interrupt them.
         """
         membership, previously_wanted_names = self._context.membership, self._context.membership.read_wanted_nodes()
         thread = threading.Thread(target=self._start_head, name="start-head", daemon=True)
@@ -75,7 +76,7 @@ class HeadAndWorkersStarter:
         return head_result, None
 
     def interrupt(self) -> None:
-        """Close the extra SSH connections that were opened to prepare the workers."""
+        """Close the SSH connections that were opened to import Ray on the workers in advance."""
         self._prepared_starts.close()
 
     def _start_workers(self, prepared_starts: PreparedWorkerStarts | None) -> OperationResult:

@@ -9,7 +9,10 @@ from sage_cluster.nodes.status import ProbeResults, probe_all_nodes
 
 
 def probe_cluster(context: ClusterContext) -> ProbeResults:
-    """Probe every node. If the cluster turns out to have a newer configuration, probe again with that configuration."""
+    """Query the state of every node.
+
+    The nodes may store a newer configuration than this machine has. If so, it is fetched and the query is repeated.
+    """
     config = context.config.load()
     probes, local_checksum = (
         probe_all_nodes(context.nodes, config),

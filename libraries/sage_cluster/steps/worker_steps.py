@@ -51,8 +51,8 @@ class WorkerSteps:
     ) -> tuple[NodeResult, ...]:
         """Start the workers that have not joined the cluster, and wait until Ray reports them as ALIVE.
 
-        If ``fence`` is true, existing raylets are killed first. If ``restart_disconnected`` is true, a running raylet
-        is killed and restarted if it has not reconnected to the head. Raises NodeError if the head is not running.
+        If ``fence`` is true, existing raylets are killed first. If ``restart_disconnected`` is true, workers that are
+        running but not connected to the head are restarted. Raises NodeError if the head is not running.
         """
         if not nodes:
             return ()
@@ -140,8 +140,8 @@ class WorkerSteps:
     def _record_settings(self, nodes: Sequence[RayNode], up_to_date_names: Collection[str]) -> None:
         """Record the workers' settings in the cluster's shared configuration.
 
-        An existing worker's entry is updated only if the worker has started with the new settings. A new worker is
-        recorded even if it failed to start, so that the supervisor can repair it.
+        ``up_to_date_names`` lists the workers that now run with the current settings. Other existing workers keep their
+        old entries. A new worker is recorded even if it failed to start, so that the supervisor can repair it.
         """
         recorded_names = {
             key[1]
@@ -197,7 +197,8 @@ class WorkerSteps:
     def check_removable(self, node: RayNode, is_configured: bool) -> tuple[NodeStatus, str]:
         """Check that a worker can be removed, and return its status and the head's address.
 
-        The address is empty if the worker does not need to be drained. Raises NodeError or SshError.
+        The head's address is needed to drain the worker, and is empty if no draining is necessary. Raises NodeError or
+        SshError.
         """
         config = self._context.config.load()
         head_probe = try_probe(self._nodes, get_head_node(config))
@@ -239,7 +240,7 @@ class WorkerSteps:
     def drain_and_stop(self, node: RayNode, head_address: str, node_id: str) -> Mapping[str, object]:
         """Drain a running worker, wait for its tasks to finish, and stop it. Raises NodeError or SshError.
 
-        The details include a warning if the worker was still in use after ``cluster.drain_timeout``.
+        The returned dict includes a warning if the worker was still in use after ``cluster.drain_timeout``.
         """
         config = self._context.config.load()
         timeout = config.cluster.drain_timeout
@@ -264,9 +265,9 @@ class WorkerSteps:
         return select_unknown_nodes(ray_node_table, [head, *workers])
 
     def drain_unknown_node(self, node: UnknownNode) -> Mapping[str, object]:
-        """Drain a worker that is not in the configuration. Only Ray is used, as the worker's SSH address is unknown.
+        """Ask Ray to drain a worker that is not in the configuration, and wait until it leaves the cluster.
 
-        Raises NodeError if the worker does not leave the cluster in time.
+        The worker cannot be stopped over SSH, because its SSH address is unknown. Raises NodeError on timeout.
         """
         config = self._context.config.load()
         head, timeout = get_head_node(config), config.cluster.drain_timeout
@@ -298,7 +299,7 @@ def _verify_join(
     ray_nodes_by_id: Mapping[str, RayNodeInfo],
     connection_errors: Mapping[str, str],
 ) -> NodeResult:
-    """Return ``result``, or a failed result if the worker started but did not join the cluster.
+    """Check that a started worker has joined the cluster. Return ``result``, marked as failed if it has not.
 
     A worker has joined if the head can reach it and Ray reports it as ALIVE.
     """

@@ -93,7 +93,7 @@ class NodeRecord:
         return {"state": str(state), "reason": self.reason or self.health_check_error, "tried": self.attempted_repairs}
 
     def discard_heartbeat(self, now: float) -> None:
-        """Forget the node's last heartbeat and the time when it became unhealthy, and restart monitoring at ``now``.
+        """Forget the node's last heartbeat and how long it has been unhealthy, as if monitoring began at ``now``.
 
         Call this method when earlier observations no longer apply, for example because the raylet has been replaced.
         """
@@ -102,8 +102,8 @@ class NodeRecord:
     def reset_repair_history(self, now: float) -> None:
         """Clear the node's repair history after an operator has started the node.
 
-        The last heartbeat is discarded unless it shows that Ray is running. In that case it is kept, so that a crash
-        can be detected even before the next heartbeat arrives.
+        The last heartbeat is kept only if it shows that Ray is running. Keeping it lets the supervisor detect a crash
+        before the next heartbeat arrives.
         """
         self.attempts, self.dashboard_restart_count, self.next_repair_time, self.attempted_repairs = 0, 0, 0.0, []
         last_heartbeat, required_roles = self.heartbeat, {"raylet", "gcs"} if self.role == "head" else {"raylet"}
@@ -213,7 +213,7 @@ def compute_backoff_seconds(attempt: int, settings: RecoveryConfig) -> float:
 
 
 class NodeEventQueue:
-    """A queue of node events. Any thread may call `put`."""
+    """A queue of heartbeats, process exits and connection updates from the nodes. Any thread may call `put`."""
 
     def __init__(self) -> None:
         self._queue: queue.SimpleQueue[tuple[NodeRecord, NodeEvent]] = queue.SimpleQueue()
@@ -227,8 +227,8 @@ class NodeEventQueue:
     def wait_and_apply_events(self, records: Mapping[str, NodeRecord], seconds: float) -> set[str]:
         """Wait for ``seconds`` or until a Ray process exits, then apply the queued events to ``records``.
 
-        An event is dropped if the record that it was queued for is no longer in ``records``. Returns the names of the
-        nodes on which a process exited.
+        Returns the names of the nodes on which a process exited. An event is dropped if its node's record has been
+        removed or replaced in the meantime.
         """
         self._process_ended.wait(seconds)  # batch heartbeats: waking up for each costs more than applying it
         self._process_ended.clear()

@@ -18,9 +18,10 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True)
 class _RetryDeadlines:
-    """The deadlines for retrying a job.
+    """The deadlines that decide when a failed job is retried.
 
-    The retry is due at ``backoff_deadline``. While workers are missing, it is postponed until ``worker_wait_deadline``.
+    A retry always waits for ``backoff_deadline``. If some workers are down, it also waits for them to return, but not
+    beyond ``worker_wait_deadline``.
     """
 
     backoff_deadline: Deadline

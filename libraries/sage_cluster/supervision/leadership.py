@@ -1,4 +1,7 @@
-"""Leader election among supervisors. Only the supervisor that holds the lease repairs nodes."""
+"""Elects one of a cluster's supervisors as the leader. Only the leader repairs nodes.
+
+The leader is the supervisor that holds the lease, which is a lock that expires unless it is renewed.
+"""
 
 from __future__ import annotations
 
@@ -33,8 +36,8 @@ log = logging.getLogger(__name__)
 class Leadership:
     """Acquires and renews the supervisor lease in a background thread.
 
-    Each lease request also refreshes the cluster's shared state, which shows, for example, whether an operator has
-    paused repairs or is running a command.
+    Each request for the lease also fetches the cluster's shared state. From that state, the supervisor learns whether
+    an operator has paused repairs or is running a command.
     """
 
     def __init__(self, context: ClusterContext, operation: Operation) -> None:
@@ -64,7 +67,7 @@ class Leadership:
         self._coordinator.pool.close()
 
     def publish_states(self, states: Mapping[str, SupervisorView]) -> None:
-        """Attach the states of unhealthy nodes to the next lease renewal, so that other operators can read them."""
+        """Share the states of unhealthy nodes with other operators. The states are sent with the next lease renewal."""
         unhealthy_nodes = [(name, view) for name, view in states.items() if view["state"] != "running"][
             :MAX_PUBLISHED_NODES
         ]
@@ -76,7 +79,7 @@ class Leadership:
         self._wake_event.set()
 
     def refresh_lease(self) -> None:
-        """Renew or acquire the supervisor lease now. If the request fails, the current state is kept."""
+        """Renew or acquire the supervisor lease now. A failed request is logged, and raises no error."""
         with self._lock:
             try:
                 if not self._is_stopping:

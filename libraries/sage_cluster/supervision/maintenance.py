@@ -1,4 +1,4 @@
-"""Background tasks of the active supervisor, which is the one that holds the lease.
+"""The supervisor's background tasks. If a cluster has several supervisors, only the leader runs the tasks.
 
 The tasks restore jobs and applications, retry failed jobs, drain unhealthy workers and stop replaced heads.
 """
@@ -30,7 +30,7 @@ log = logging.getLogger(__name__)
 class MaintenanceTasks:
     """Runs the supervisor's background tasks, each in its own thread.
 
-    A task locks the cluster in the same way as a repair. A failed task is retried with backoff until it succeeds.
+    A task holds the cluster's lock while it makes changes. A failed task is retried with backoff until it succeeds.
     """
 
     def __init__(

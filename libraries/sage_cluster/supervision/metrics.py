@@ -51,7 +51,7 @@ class MetricsExporter:
     def serve(self, host: str, port: int | None) -> None:
         """Serve metrics at the given address, or stop serving if ``port`` is None.
 
-        A failure to listen is recorded in the journal once. The next call tries again.
+        If the port cannot be opened, the next call tries again. The same error is written to the journal only once.
         """
         if (host, port) == self._endpoint:
             return

@@ -53,8 +53,8 @@ class SupervisorProcess:
     def run(self, *, is_service: bool = False) -> None:
         """Run the supervisor until it receives SIGTERM or SIGINT, or until the configuration file is removed.
 
-        Raises SageError if another supervisor is running. If ``is_service`` is true, this method waits for the other
-        supervisor to exit instead. A service also keeps running after the cluster is stopped.
+        Normally, SageError is raised if another supervisor is running. Set ``is_service`` when running as a systemd
+        service. A service waits for the other supervisor to exit, and keeps running after the cluster is stopped.
         """
         config_manager = ConfigManager(self._config_path)
         config_manager.load()  # a missing or broken file fails now, not after the wait
@@ -123,15 +123,15 @@ class SupervisorProcess:
             log.warning("an earlier release's supervisor is still running: %s", error)
 
     def died(self) -> int:
-        """Return the pid of a supervisor that was killed and not replaced, or 0 if there is none."""
+        """Return the last supervisor's pid if it was killed and no supervisor is running now. Otherwise return 0."""
         holder = self._lock.read_recorded_holder()
         return holder["pid"] if holder and not self.is_running() else 0
 
     def begin(self) -> subprocess.Popen[bytes] | None:
         """Start a detached supervisor process. Returns None if a supervisor of this release is already running.
 
-        The process runs in the configuration's directory, because the current directory may contain another user's
-        modules. SSH keys that were decrypted here are passed to it through a pipe.
+        The supervisor runs in the configuration's directory, so that it cannot import another user's modules from the
+        current directory. Any SSH keys that this process has decrypted are sent to the supervisor through a pipe.
         """
         self.end_outdated()
         if self.is_running():

@@ -23,8 +23,8 @@ from sage_cluster.worker_manager import WorkerManager
 class RepairOutcome:
     """The result of a repair.
 
-    ``message_by_node`` has a message for each node. ``is_deferred`` is true if an operator's command postponed the
-    repair.
+    ``message_by_node`` maps each node's name to "started" or to an error message. ``is_deferred`` is true if the repair
+    must be tried again later, because the cluster was locked or the repair was interrupted.
     """
 
     message_by_node: dict[str, str] = field(default_factory=dict)
@@ -49,8 +49,9 @@ class Repairer:
     def repair(self, due_repairs: dict[str, RepairAction], unhealthy_names: Collection[str] = ()) -> RepairOutcome:
         """Restart failed nodes, first killing their remaining Ray processes if necessary.
 
-        Repairing the head also makes the supervised workers rejoin it. The workers in ``unhealthy_names`` are skipped.
-        Several threads may repair different nodes at the same time, and they share the cluster's lock.
+        Repairing the head also makes the supervised workers rejoin it. ``unhealthy_names`` lists the workers that fail
+        their health check, which are not started. Several threads may repair different nodes at the same time, and they
+        share the cluster's lock.
         """
         num_interruptions_before = self.interruption_count
         try:
@@ -103,8 +104,8 @@ class Repairer:
     ) -> dict[str, str]:
         """Start the nodes in ``due_repairs``, record the results in the journal, and return a message for each node.
 
-        ``num_interruptions_before`` is the number of `interrupt` calls before this repair began. If `interrupt` has
-        been called since, failures are recorded as "repair interrupted" instead of "repair failed".
+        ``num_interruptions_before`` is the value of ``interruption_count`` when this repair began. If the count has
+        grown, failures are recorded as "repair interrupted" instead of "repair failed".
         """
         head_name = get_head_node(self.context.config.load()).name
         for name, repair in due_repairs.items():

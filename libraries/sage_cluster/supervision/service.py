@@ -308,9 +308,10 @@ def _call_translating_errors(work: Callable[[], ResultT]) -> ResultT:
 
 
 def _check_nodes_reachable(output: str, error_output: str, where: str, fix: str, node_names: Iterable[str]) -> None:
-    """Raise NodeError unless the service can reach the given nodes.
+    """Raise NodeError unless the supervisor's systemd service can reach the given nodes.
 
-    ``output`` and ``error_output`` come from running `status --json` in the service's environment.
+    ``output`` and ``error_output`` come from running `sage-cluster status --json` in the service's environment.
+    ``where`` and ``fix`` are passed to the error.
     """
     try:
         status = json.JSONDecoder().raw_decode(output[output.index("{") :])[0]

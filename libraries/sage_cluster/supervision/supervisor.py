@@ -76,8 +76,8 @@ class Supervisor:
     ) -> None:
         """Create a supervisor.
 
-        ``still_holds_lock`` is called periodically, and returns whether this process still holds the lock that prevents
-        a second supervisor from starting. If it returns False, the supervisor exits.
+        A lock file prevents a second supervisor from starting. The supervisor calls ``still_holds_lock`` periodically
+        to check that lock, and exits if the result is False.
         """
         self._context = context.with_new_ssh_pool()  # watches must not hold up requests to the witnesses
         self._still_holds_lock = still_holds_lock
@@ -119,7 +119,7 @@ class Supervisor:
     def run(self) -> None:
         """Run the supervisor loop until `stop` is called or the configuration file is removed.
 
-        This method changes the thread switch interval of the whole process.
+        As a side effect, this method calls `sys.setswitchinterval`, which affects all threads of the process.
         """
         self._last_awake_time = time.clock_gettime(time.CLOCK_BOOTTIME)
         self._journal.record("supervisor started")
@@ -218,9 +218,9 @@ class Supervisor:
             log.warning("%s failed and is retried: %s", step_name, problem, exc_info=error)
 
     def _detect_suspension(self) -> None:
-        """Detect that the supervisor was suspended, for example by SIGSTOP or laptop sleep.
+        """Check whether this process was suspended, for example by SIGSTOP or laptop sleep.
 
-        Heartbeats missed during that time do not count as node failures.
+        If so, all heartbeat timers are reset, so that the missed heartbeats do not count as node failures.
         """
         last_awake_time, self._last_awake_time = self._last_awake_time, time.clock_gettime(time.CLOCK_BOOTTIME)
         seconds_since_last_awake = self._last_awake_time - last_awake_time
@@ -279,7 +279,7 @@ class Supervisor:
     def _ensure_watched(self, node: RayNode, started_names: Collection[str]) -> None:
         """Ensure that the node has a running watcher with the current settings.
 
-        ``started_names`` lists the nodes that an operator has started since the last check.
+        ``started_names`` lists the nodes that an operator has just started. Their repair history is cleared.
         """
         watcher = self._watchers.get(node.name)
         if watcher is None:
@@ -306,7 +306,10 @@ class Supervisor:
         self._watchers[node.name].start()
 
     def _restart_watcher(self, node: RayNode, reason: str) -> None:
-        """Replace the node's watcher. Events from the old watcher are dropped, as they may describe another machine."""
+        """Stop the node's watcher, and start a new one.
+
+        Events from the old watcher are dropped, because the node's name may now refer to a different machine.
+        """
         self._watchers[node.name].stop(node)
         self._journal.record("watched anew", node=node.name, reason=reason)
         record = replace(self._records_by_node[node.name], role=node.role)
@@ -389,9 +392,9 @@ class Supervisor:
             self._set_state(record, Health.RECOVERING, "its quarantine has ended")
 
     def _is_waiting_for_head(self, record: NodeRecord, verdict: HealthVerdict, settings: RecoveryConfig) -> bool:
-        """Return whether a responsive worker is unhealthy only because the head is down.
+        """Return whether a worker is unhealthy only because the head is down.
 
-        Such a worker is not reported as a separate incident.
+        Such a worker still sends heartbeats. It is not reported as a separate incident.
         """
         if (
             record.role == "head"
@@ -479,7 +482,7 @@ class Supervisor:
     def _respawn_dashboard(self, record: NodeRecord, now: float, settings: RecoveryConfig) -> None:
         """Restart the dashboard, up to the configured number of attempts.
 
-        After that the failure is only reported, because the head works without a dashboard.
+        Once the attempts are used up, the failure is only reported, because the head works without a dashboard.
         """
         if (
             now < record.next_dashboard_restart_time

@@ -35,9 +35,9 @@ Retries are exempt from the limit, so they cannot delay other watchers.
 
 
 class NodeWatcher:
-    """Monitors a node from `start` until `stop`, and reconnects after any failure.
+    """Monitors one node over SSH, and reconnects after any failure until `stop` is called.
 
-    ``on_event`` is called from background threads.
+    ``on_event`` receives each heartbeat, process exit and connection update. It is called from background threads.
     """
 
     def __init__(
@@ -67,8 +67,8 @@ class NodeWatcher:
     def stop(self, replacement_node: RayNode | None = None) -> None:
         """Stop monitoring, and end the monitoring process on the node.
 
-        If a new watcher will replace this one, pass its node as ``replacement_node``. The SSH connection is then left
-        open for the new watcher, provided that both nodes have the same SSH target.
+        To let a new watcher reuse the SSH connection, pass the new watcher's node as ``replacement_node``. The
+        connection stays open only if the node's SSH address, user and key are unchanged.
         """
         self._should_keep_connection = replacement_node is not None and replacement_node.target == self._node.target
         self._stop_event.set()
