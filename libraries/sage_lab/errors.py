@@ -49,7 +49,7 @@ class InventoryError(LabError, ValueError):
 
 
 class MachineError(LabError):
-    """An existing machine does not meet the lab's requirements."""
+    """A machine cannot be used as a lab node, because it does not meet the requirements."""
 
 
 class UnsupportedError(LabError):
@@ -57,7 +57,7 @@ class UnsupportedError(LabError):
 
 
 class NotRootError(LabError, PermissionError):
-    """A lab of this kind needs root."""
+    """The requested kind of lab needs root privileges."""
 
 
 class MissingProgramError(LabError):
@@ -75,8 +75,8 @@ class CommandTimeoutError(LabError, TimeoutError):
     def on(node: str, argv: Sequence[str], timeout: float, *, unsure: str = "") -> CommandTimeoutError:
         """Create the error for a command that timed out on a node.
 
-        The message says that the command "was killed". If the kill is unconfirmed, pass a remark as ``unsure``, and it
-        is inserted directly after those words. An example is "; the machine did not confirm it".
+        The message says that the command "was killed", followed by the text in ``unsure``. Use that text if the kill
+        may have failed, for example "; the machine did not confirm it".
         """
         # An argument may be the source code of a whole program.
         command = " ".join(re.sub(r"(?s)\n.*", " ...", argument.strip()) for argument in argv)

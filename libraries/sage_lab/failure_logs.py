@@ -14,7 +14,7 @@ from sage_lab.errors import LabError
 def save_logs(error: BaseException, lab_directory: Path, log_paths: Iterable[Path]) -> None:
     """Copy a failed lab's logs to the results directory, and add their new location to ``error``.
 
-    ``lab_directory`` is the lab's directory. Logs that cannot be read are skipped.
+    Logs inside ``lab_directory`` keep their relative paths. Logs that cannot be read are skipped.
     """
     destination = Path(os.environ.get("SAGE_RESULTS") or "results").absolute() / "failed-up" / lab_directory.name
     shutil.rmtree(destination, ignore_errors=True)  # logs of an earlier failure would be misleading

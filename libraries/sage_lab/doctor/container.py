@@ -44,10 +44,10 @@ def check_requirements(topology: Topology) -> list[Finding]:
 
 
 def can_run_lab(findings: Sequence[Finding]) -> bool:
-    """Return whether all required checks passed.
+    """Return whether this machine passed all checks for the first kind of lab in ``findings``.
 
-    Each check belongs to a group, such as "container lab" or "VM lab". Only the first group in ``findings`` is
-    required. The other groups are for information.
+    Each finding applies to one kind of lab, such as "container lab" or "VM lab". Findings for the other kinds are
+    ignored.
     """
     return all(finding.good for finding in findings if finding.group == findings[0].group)
 

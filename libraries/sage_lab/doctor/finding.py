@@ -1,4 +1,4 @@
-"""The result of a host check."""
+"""The result of checking whether this machine meets one of a lab's requirements."""
 
 from __future__ import annotations
 

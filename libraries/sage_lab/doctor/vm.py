@@ -68,7 +68,7 @@ def check_requirements(topology: Topology) -> list[Finding]:
 def check_kvm_requirements(topology: Topology) -> list[Finding]:
     """Check that this host can run `vagrant up` with KVM.
 
-    Optional checks are left out, so any failure means that the lab cannot run.
+    Every returned check must pass. Alternatives to KVM, such as User Mode Linux, are not checked.
     """
     namespace_findings = [] if user_namespace.is_real_root() else [check_user_namespaces()]
     return [
@@ -91,7 +91,7 @@ def check_libvirt_host(topology: Topology) -> list[Finding]:
 
 
 def check_rootless_and_vagrant_requirements(topology: Topology) -> list[Finding]:
-    """Check that a non-root user can run both a rootless lab and `vagrant up`.
+    """Check that a non-root user can run a lab, both with User Mode Linux and with `vagrant up`.
 
     The checks boot test kernels, but change nothing.
     """
@@ -99,7 +99,10 @@ def check_rootless_and_vagrant_requirements(topology: Topology) -> list[Finding]
 
 
 def check_rootless_requirements(topology: Topology) -> list[Finding]:
-    """Check that this host can run a rootless lab of the given topology. Boots a test kernel, but changes nothing."""
+    """Check that this host can run the given topology without root, using User Mode Linux.
+
+    The check may boot a test kernel, but changes nothing.
+    """
     tun_access_advice = get_tun_access_advice()
     findings = [
         check_user_namespaces(),
@@ -165,7 +168,8 @@ def check_libvirt_plugin() -> Finding:
 def find_missing_vagrant_packages() -> set[str]:
     """Return the apt packages that still need to be installed for Vagrant and its libvirt plugin.
 
-    The set is empty if apt does not offer Vagrant, or if HashiCorp's build is installed.
+    The set is empty if apt does not offer Vagrant. It is also empty if Vagrant was installed from HashiCorp, because
+    that build ignores plugins from apt.
     """
     if HASHICORP_VAGRANT_DIRECTORY.is_dir() or not _is_available_from_apt("vagrant"):
         return set()

@@ -102,7 +102,8 @@ def cluster_processes(lab: Lab, node: str) -> list[tuple[int, str]]:
 def _make_kernel_support_checker(feature: str) -> Callable[[Lab], str]:
     """Return a function that checks whether a lab's kernel has a feature such as ``netem``.
 
-    The feature is tested on one running node, and the result is cached for each lab.
+    The function returns an error message, or an empty string if the feature works. It tests one running node, and
+    caches the result for each lab.
     """
     error_by_lab_name: dict[str, str] = {}
 

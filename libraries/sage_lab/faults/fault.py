@@ -86,8 +86,8 @@ class Fault(DeprecatedFaultMixin):
 
         Inspects the target nodes, and saves the data that is needed to heal them.
 
-        A timer heals the fault after ``lease`` seconds. If the fault is injected from outside the nodes, as a power cut
-        is, that timer starts now.
+        ``lease`` is the number of seconds until the fault heals automatically. For faults that act from outside the
+        node, such as a power cut, the countdown starts now. For other faults, it starts at injection.
 
         Raises FaultOptionError if an option is invalid, and FaultNotEffectiveError if a target does not meet the
         fault's requirements.
@@ -201,10 +201,11 @@ class Fault(DeprecatedFaultMixin):
     def heal(self, timeout: float = 30.0) -> float:
         """Undo the fault, wait for its targets to recover, and return how many seconds that took.
 
-        Returns 0 if the fault was already healed. A target that is gone counts as healed.
+        Returns 0 if the fault was already healed. A powered-off target counts as healed, unless the fault is stored on
+        its disk.
 
-        Raises FaultNotHealedError if a target has not recovered after ``timeout`` seconds, multiplied by the lab's
-        slowdown factor. The error describes the last problem observed, and the fault stays active.
+        ``timeout`` is in seconds, and is multiplied by ``lab.slowdown`` to allow for slow machines. If a target does
+        not recover in time, the fault stays active, and FaultNotHealedError is raised with the last problem observed.
         """
         if not self.active:
             return 0.0
@@ -296,7 +297,7 @@ def wait_until_probe_succeeds(
     """Call ``probe`` repeatedly until it succeeds.
 
     ``probe`` returns an empty string on success. On failure, it returns an error message, or raises LabError or
-    OSError. If it still fails at the deadline, this function raises the FaultError ``make_error(message)``.
+    OSError. At the deadline, ``make_error`` turns the last error message into the exception to raise.
     """
 
     def run_probe_catching_errors() -> str:

@@ -25,8 +25,8 @@ def inject(
 ) -> Fault:
     """Inject a fault into all targets in parallel, and return it once its effect is verified.
 
-    The fault is healed automatically after ``lease`` or ``duration`` seconds, whichever is longer, even if this process
-    is killed. ``duration`` has no other effect.
+    The fault heals automatically after ``lease`` seconds, even if this process is killed. ``duration`` is how long the
+    caller plans to keep the fault. Its only effect is to extend ``lease`` to at least that many seconds.
 
     Raises FaultNotEffectiveError if the fault has no effect, which makes a test inconclusive. FaultUnsupportedError,
     FaultOptionError, UnknownFaultError and UnknownNodeError are raised before anything is changed.

@@ -14,7 +14,7 @@ _MIN_FRACTION_OF_REQUESTED_OFFSET = 0.5
 
 
 def _check_clock_jumped(lab: Lab, node: str, plan: Plan) -> str:
-    """Check that the node's clock differs from this machine's clock by at least half of the requested offset."""
+    """Return an error message unless the node's clock is off by at least half of the requested offset."""
     started_at = time.time()
     result = lab.run(node, ["date", "+%s.%N"])
     offset_seconds = float(result.stdout) - (started_at + time.time()) / 2

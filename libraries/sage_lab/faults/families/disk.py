@@ -37,7 +37,7 @@ def _touch_probe_file(lab: Lab, node: str, plan: Plan) -> Completed:
 
 
 def _check_disk_throttled(lab: Lab, node: str, plan: Plan) -> str:
-    """Measure the speed of uncached writes to the node's disk. Check that it is at most twice the requested limit."""
+    """Measure the speed of uncached disk writes. Return an error message if it is over twice the requested limit."""
     path = f"{plan['directory']}/.sage-fault-probe"
     max_bytes_per_second = int(plan["kilobytes"]) * 1024
     argv = [

@@ -56,7 +56,7 @@ def _check_outgoing_loss(lab: Lab, node: str, plan: Plan) -> str:
 
 
 def _check_enough_packets_lost(packet_counts: dict[str, int], plan: Plan) -> str:
-    """Check that the measured packet loss is at least half of the requested percentage."""
+    """Return an error message if the measured packet loss is less than half of the requested percentage."""
     packet_count = packet_counts["missing"] + packet_counts["received"]
     if not packet_count:
         return "" if float(plan["percent"]) == 100 else "nothing arrives at all"  # noqa: PLR2004 - 100 percent
@@ -85,7 +85,10 @@ def _check_packets_reordered(lab: Lab, node: str, _: Plan) -> str:
 
 
 def _check_rate_limited(lab: Lab, node: str, plan: Plan) -> str:
-    """Send far more traffic than the bandwidth limit allows. Check that less than half arrives, in each direction."""
+    """Test the bandwidth limit by sending far more traffic than it allows.
+
+    Return an error message if at least half of the packets arrive in either direction.
+    """
     traffic = _measure_link(lab, node, packets_per_burst=_compute_packets_per_burst(plan))
     delivered_fraction = max(
         packet_counts["received"] / max(1, packet_counts["sent"])
@@ -139,9 +142,9 @@ def _check_link_up(lab: Lab, node: str, _: Plan) -> str:
 
 
 def _check_node_reachable(lab: Lab, node: str, _: Plan) -> str:
-    """Check that this machine can open a TCP connection to the node over the cluster network.
+    """Open a TCP connection to the node over the cluster network. Return an error message if that fails.
 
-    Connections from the node are not tested: while its interface is down, it may have no IP address to connect from.
+    The opposite direction is not tested, because a node whose interface is down may have no IP address.
     """
     target = lab.node(node)
     address = (target.cluster_address, target.port)

@@ -25,7 +25,7 @@ def _require_ssh_banner(lab: Lab, node: str) -> None:
 
 
 def _check_node_running(lab: Lab, node: str, _: Plan) -> str:
-    """Check that the node still runs commands, and that its SSH server answers over the control network."""
+    """Return an error message unless the node runs commands and answers SSH over the control network."""
     try:
         lab.run(node, ["true"])
         _require_ssh_banner(lab, node)
@@ -35,7 +35,7 @@ def _check_node_running(lab: Lab, node: str, _: Plan) -> str:
 
 
 def _check_node_down(lab: Lab, node: str, _: Plan) -> str:
-    """Check that the node cannot run commands, and that its SSH server does not answer over the control network."""
+    """Return an error message if the node still runs commands or answers SSH over the control network."""
     try:
         lab.run(node, ["true"])
     except NodeStateError:
@@ -71,7 +71,7 @@ def _trigger_kernel_panic(lab: Lab, node: str, _: Plan) -> None:
 
 
 def _check_kernel_panicked(lab: Lab, node: str, plan: Plan) -> str:
-    """Check that the console shows a kernel panic and that the SSH server does not answer."""
+    """Return an error message if the console shows no kernel panic, or if the SSH server still answers."""
     if _PANIC_MESSAGE not in lab.node(node).console()[plan["console"] :]:
         return "the console has no panic message"
     try:

@@ -32,7 +32,7 @@ def _check_partitioned(lab: Lab, node: str, plan: Plan) -> str:
 
 
 def _check_connections_refused(lab: Lab, node: str, plan: Plan) -> str:
-    """Check that no packets get through, and that connections in both directions are refused immediately."""
+    """Return an error message unless all packets are blocked and connections are refused at once in both directions."""
     if problem := _check_partitioned(lab, node, plan):
         return problem
     outcomes = probe_tcp_in_both_directions(lab, node).items()
@@ -75,11 +75,10 @@ def _list_other_nodes(lab: Lab, targets: tuple[str, ...]) -> list[str]:
 
 
 def _choose_probe_peer(lab: Lab, targets: tuple[str, ...], options: Options) -> str:
-    """Return the name of a machine that the partition cuts off from ``targets``.
+    """Choose a machine that will exchange test packets with ``targets`` to verify the partition. Return its name.
 
-    The partition is verified by sending packets between that machine and the targets. Normally the local machine is
-    chosen. With the option ``controller=both``, the local machine can still reach both sides of the partition, so the
-    first node that is not a target is chosen instead.
+    The machine must be cut off from the targets, and is normally the local machine. The option ``controller=both``
+    keeps the local machine connected to both sides, so the first node outside ``targets`` is used instead.
     """
     return _list_other_nodes(lab, targets)[0] if options.get("controller") == "both" else CONTROLLER_NAME
 

@@ -20,8 +20,8 @@ _SSH_BANNER_TIMEOUT_SECONDS = 0.5
 class MemoryHogInjector(OnNodeInjector):
     """Injects the fault that fills a node's memory.
 
-    The code on the node needs to know whether the machine's whole memory belongs to the node, as it does in a virtual
-    machine but not in a container. This injector passes that information as the parameter ``whole``.
+    This injector sends the node an extra parameter, ``whole``. It is true if the node has a whole machine's memory to
+    itself, as a virtual machine does. It is false for a container.
     """
 
     def _get_extra_parameters(
@@ -32,9 +32,9 @@ class MemoryHogInjector(OnNodeInjector):
 
 
 def _check_cannot_fork(lab: Lab, node: str, _: Plan) -> str:
-    """Check that neither a shell nor the SSH server can fork on the node.
+    """Return an error message if a shell or the SSH server can still fork on the node.
 
-    ``Lab.run`` still works, because its processes are forked outside the node.
+    The test shell itself can always start, because ``Lab.run`` forks it outside the node.
     """
     if lab.run(node, ["sh", "-c", "true & wait"]).returncode == 0:
         return "the node can still start processes"

@@ -11,10 +11,9 @@ from sage_lab.lab import Lab
 
 
 def _check_lab_owns_directory(lab: Lab) -> str:
-    """Check that the lab itself created the nodes' shared directory.
+    """Return an error message unless the lab itself created the nodes' shared directory.
 
-    Returns an empty string if it did, and an error message otherwise. Faults must not break a directory that the user
-    has mounted, because it may hold other people's data.
+    Faults must not break a directory that the user has mounted, because it may hold other people's data.
     """
     return "" if lab.provider in {"container", "compose"} else "only container labs have their own shared directory"
 

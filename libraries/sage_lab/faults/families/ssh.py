@@ -75,7 +75,7 @@ def _check_login_succeeds(lab: Lab, node: str, _: Plan) -> str:
 
 
 def _check_slow_login(lab: Lab, node: str, plan: Plan) -> str:
-    """Check that a login succeeds, but only after the requested delay."""
+    """Log in over SSH. Return an error message if the login fails or takes less than the requested delay."""
     started_at = time.monotonic()
     exit_status, output = _try_ssh_login(lab, node, float(plan["seconds"]) + _LOGIN_TIMEOUT_SECONDS)
     login_seconds = time.monotonic() - started_at
@@ -85,7 +85,7 @@ def _check_slow_login(lab: Lab, node: str, plan: Plan) -> str:
 
 
 def _check_connection_limit_reached(lab: Lab, node: str, _: Plan) -> str:
-    """Check that the SSH server accepts connections, but closes each one before authentication."""
+    """Return an error message unless the SSH server accepts each connection and closes it before authentication."""
     for _attempt in range(_LOGIN_ATTEMPTS):
         exit_status, output = _try_ssh_login(lab, node)
         if exit_status == 0 or not any(text in output for text in _CONNECTION_LIMIT_ERRORS):
