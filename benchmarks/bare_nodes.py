@@ -50,12 +50,12 @@ def measure_bare_nodes(lab_name: str, workers: int, repeat: int) -> dict[str, An
         starter = ClusterStarter(lab)
         config.set("cluster.python_version", PYTHON_VERSION)
         config.set("cluster.ray_version", RAY_VERSION)
-        variants = {
-            MANAGER_VARIANT: partial(_set_up_nodes_with_manager, lab),
-            MANUAL_VARIANT: partial(_set_up_nodes_manually, starter, package_files),
+        start_functions_by_variant = {
+            MANAGER_VARIANT: partial(_install_and_start_with_manager, lab),
+            MANUAL_VARIANT: partial(_install_and_start_manually, starter, package_files),
         }
         for round_index in range(repeat):
-            for variant in order_variants_for_round(list(variants), round_index):
+            for variant in order_variants_for_round(list(start_functions_by_variant), round_index):
                 for node in lab.nodes:
                     node.run(["rm", "-rf", ENVIRONMENTS_DIRECTORY], timeout=COMMAND_TIMEOUT_SECONDS)
                 wait_for_idle_cpu(lab.name)
@@ -63,18 +63,18 @@ def measure_bare_nodes(lab_name: str, workers: int, repeat: int) -> dict[str, An
                     measure_call(
                         variant,
                         round_index,
-                        starter.wrap_with_smoke_test(variants[variant]),
+                        starter.wrap_with_smoke_test(start_functions_by_variant[variant]),
                         lab.name,
                         include_children=True,
                     )
                 )
                 log(f"bare nodes, round {round_index + 1}, {variant}: {samples[-1].seconds:.1f} s {samples[-1].error}")
                 starter.stop()
-    ratio = format_ratio(samples, MANAGER_VARIANT, MANUAL_VARIANT)
-    return {"workers": workers, "ratio": ratio, "samples": [sample.to_dict() for sample in samples]}
+    ratio_text = format_ratio(samples, MANAGER_VARIANT, MANUAL_VARIANT)
+    return {"workers": workers, "ratio": ratio_text, "samples": [sample.to_dict() for sample in samples]}
 
 
-def _set_up_nodes_with_manager(lab: Lab) -> dict[str, Any]:
+def _install_and_start_with_manager(lab: Lab) -> dict[str, Any]:
     manager = ClusterManager(ConfigManager(lab.config_path))
     result = manager.start_cluster()
     manager.close()
@@ -83,23 +83,27 @@ def _set_up_nodes_with_manager(lab: Lab) -> dict[str, Any]:
     return {"nodes": {node.name: round(node.elapsed, 3) for node in result.nodes}}
 
 
-def _set_up_nodes_manually(starter: ClusterStarter, package_files: list[Path]) -> dict[str, Any]:
+def _install_and_start_manually(starter: ClusterStarter, package_files: list[Path]) -> dict[str, Any]:
     config = starter.config
     head, workers = get_head_node(config), get_worker_nodes(config)
 
-    def install(node: RayNode) -> None:
+    def install_ray_on_node(node: RayNode) -> None:
         _run_openssh(config, "ssh", node.name, f"mkdir -p {ENVIRONMENTS_DIRECTORY}")
         _run_openssh(config, "scp", *map(str, package_files), f"{node.name}:{ENVIRONMENTS_DIRECTORY}")
         _run_openssh(config, "ssh", node.name, INSTALL_COMMAND)
 
     with ThreadPoolExecutor() as pool:
-        list(pool.map(install, [head, *workers]))
+        list(pool.map(install_ray_on_node, [head, *workers]))
         return {"nodes": [starter.run_ray_start(head), *pool.map(starter.run_ray_start, workers)]}
 
 
 def _run_openssh(config: Config, program: str, *arguments: str) -> None:
-    ssh = config.ssh
-    login_options = [f"-oUser={ssh.user}", f"-oIdentityFile={ssh.key_path}", f"-oUserKnownHostsFile={ssh.known_hosts}"]
+    ssh_config = config.ssh
+    login_options = [
+        f"-oUser={ssh_config.user}",
+        f"-oIdentityFile={ssh_config.key_path}",
+        f"-oUserKnownHostsFile={ssh_config.known_hosts}",
+    ]
     argv = [program, "-oBatchMode=yes", *login_options, *arguments]
     result = subprocess.run(
         argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=COMMAND_TIMEOUT_SECONDS, check=False

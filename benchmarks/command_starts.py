@@ -31,13 +31,17 @@ def measure_cli_startup(repeat: int) -> list[dict[str, Any]]:
     argv_by_command = {command: command.split() for command in MEASURED_COMMANDS} | {
         BASELINE_COMMAND: ["python", "-c", "import click"]
     }
-    cpu_times: dict[str, list[float]] = {command: [] for command in argv_by_command}
+    cpu_times_by_command: dict[str, list[float]] = {command: [] for command in argv_by_command}
     for round_index in range(repeat):
         for command in order_variants_for_round(list(argv_by_command), round_index):
-            cpu_times[command].append(_measure_cpu_seconds(argv_by_command[command]))
+            cpu_times_by_command[command].append(_measure_cpu_seconds(argv_by_command[command]))
     return [
-        {"command": command, "cpu": median(times), "ratio": median(map(truediv, times, cpu_times[BASELINE_COMMAND]))}
-        for command, times in cpu_times.items()
+        {
+            "command": command,
+            "cpu": median(times),
+            "ratio": median(map(truediv, times, cpu_times_by_command[BASELINE_COMMAND])),
+        }
+        for command, times in cpu_times_by_command.items()
     ]
 
 

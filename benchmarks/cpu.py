@@ -77,10 +77,10 @@ def wait_for_idle_cpu(lab_name: str = "") -> float:
     """
     deadline = time.monotonic() + WAIT_FOR_IDLE_TIMEOUT_SECONDS
     while (
-        background_cores := measure_background_load(lab_name)
+        background_cpu_load := measure_background_load(lab_name)
     ) > IDLE_THRESHOLD_CORES and time.monotonic() < deadline:
         pass
-    return background_cores
+    return background_cpu_load
 
 
 def _read_machine_cpu_seconds() -> float:

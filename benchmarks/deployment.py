@@ -31,7 +31,7 @@ FILE_COUNT, BYTES_PER_FILE = 200, 20_000
 DEPLOYMENT_CASES = ("fresh", "unchanged", "one file changed")
 MANAGER_VARIANT, RSYNC_VARIANT = "manager", "rsync"
 TUNED_RSYNC_VARIANT = "tuned rsync"
-RSYNC_AND_SSH_OPTIONS = {
+RSYNC_AND_SSH_OPTIONS_BY_VARIANT = {
     RSYNC_VARIANT: (["-az"], []),
     TUNED_RSYNC_VARIANT: (
         ["-a", "--whole-file", "--inplace"],
@@ -89,7 +89,9 @@ def measure_deployment(lab_name: str, workers: int, repeat: int, project_size: s
                 shutil.unpack_archive(wheel, root / "site", "zip")
             os.sync()  # else the kernel writes these files during the first round
             samples = [
-                sample for number in range(repeat) for sample in _run_round(lab, number, project_dirs, root / "site")
+                sample
+                for round_index in range(repeat)
+                for sample in _run_round(lab, round_index, project_dirs, root / "site")
             ]
         file_sizes = [path.stat().st_size for path in (root / "site").rglob("*") if path.is_file()]
     return {
@@ -137,10 +139,10 @@ def _make_project(directory: Path, version: int) -> Path:
     """Create a package of random files and build its wheel. Versions 1 and 2 differ in a single source file."""
     package = directory / "tree" / "bench_payload"
     package.mkdir(parents=True)
-    for number in range(FILE_COUNT):
-        seed = number if number else version * 1_000_000
+    for file_index in range(FILE_COUNT):
+        seed = file_index if file_index else version * 1_000_000
         text = random.Random(seed).randbytes(BYTES_PER_FILE // 2 - 10).hex()
-        name = "__init__.py" if number == 0 else f"part_{number}.py"
+        name = "__init__.py" if file_index == 0 else f"part_{file_index}.py"
         (package / name).write_text(f"DATA = '{text}'\n", encoding="ascii")
     os.utime(package / "__init__.py", (1e9 + version,) * 2)  # rsync compares sizes and whole seconds
     dist_info = directory / "tree" / f"bench_payload-{version}.dist-info"
@@ -153,15 +155,15 @@ def _make_project(directory: Path, version: int) -> Path:
     return directory
 
 
-def _write_wheel(tree: Path, wheel: Path, dist_info: str) -> None:
+def _write_wheel(source_directory: Path, wheel: Path, dist_info_name: str) -> None:
     record_lines = []
     with zipfile.ZipFile(wheel, "w", zipfile.ZIP_DEFLATED) as archive:
-        for file in sorted(path for path in tree.rglob("*") if path.is_file()):
-            name = file.relative_to(tree).as_posix()
+        for file in sorted(path for path in source_directory.rglob("*") if path.is_file()):
+            name = file.relative_to(source_directory).as_posix()
             digest = base64.urlsafe_b64encode(hashlib.sha256(file.read_bytes()).digest()).rstrip(b"=").decode()
             record_lines.append(f"{name},sha256={digest},{file.stat().st_size}\n")
             archive.write(file, name)
-        archive.writestr(f"{dist_info}/RECORD", "".join([*record_lines, f"{dist_info}/RECORD,,\n"]))
+        archive.writestr(f"{dist_info_name}/RECORD", "".join([*record_lines, f"{dist_info_name}/RECORD,,\n"]))
 
 
 def _deploy_with_manager(lab: Lab, directory: Path) -> dict[str, Any]:
@@ -176,24 +178,24 @@ def _deploy_with_manager(lab: Lab, directory: Path) -> dict[str, Any]:
 
 def _deploy_with_rsync(lab: Lab, site_packages: Path, tool: str) -> dict[str, Any]:
     """Run rsync to all nodes in parallel. Like sage-cluster, each rsync checks the node's host key."""
-    settings = ConfigManager(lab.config_path).load().ssh
+    ssh_config = ConfigManager(lab.config_path).load().ssh
     rsync_path = shutil.which("rsync")
     if not rsync_path:
         raise BenchmarkError("there is no rsync", where="this machine", fix="provision/controller/install.sh bench")
-    options, ssh_options = RSYNC_AND_SSH_OPTIONS[tool]
+    rsync_options, ssh_options = RSYNC_AND_SSH_OPTIONS_BY_VARIANT[tool]
     ssh_command = [
         "ssh",
         *ssh_options,
         "-i",
-        settings.key_path or "",
+        ssh_config.key_path or "",
         "-o",
-        f"UserKnownHostsFile={settings.known_hosts}",
+        f"UserKnownHostsFile={ssh_config.known_hosts}",
     ]
     ssh_command += ["-o", "StrictHostKeyChecking=yes", "-o", "BatchMode=yes"]
 
     def rsync_to_host(host: str) -> None:
-        argv = [rsync_path, *options, "--delete", "-e", shlex.join(ssh_command), f"{site_packages}/"]
-        argv.append(f"{settings.user}@{host}:bench-rsync/")
+        argv = [rsync_path, *rsync_options, "--delete", "-e", shlex.join(ssh_command), f"{site_packages}/"]
+        argv.append(f"{ssh_config.user}@{host}:bench-rsync/")
         result = subprocess.run(argv, capture_output=True, text=True, timeout=RSYNC_TIMEOUT_SECONDS, check=False)
         if result.returncode:
             raise BenchmarkError(result.stderr[-1000:], where=f"rsync to {host}", fix="run it by hand")

@@ -132,9 +132,11 @@ def _measure_task_delays_from_power_cuts(lab: Lab, workers: list[str]) -> list[t
 def _cut_power_during_task(
     lab: Lab, pool: ThreadPoolExecutor, worker: str, outage_seconds: float | None
 ) -> Future[float]:
-    marker_path = f"/home/sage/started-{time.monotonic_ns()}"
-    job = pool.submit(_run_measurement_script, lab, TASK_DELAY_SCRIPT, worker, marker_path)
-    if not wait_until(lambda: lab.run(worker, ["test", "-e", marker_path]).returncode == 0, 60, interval_seconds=0.2):
+    task_started_marker_path = f"/home/sage/started-{time.monotonic_ns()}"
+    job = pool.submit(_run_measurement_script, lab, TASK_DELAY_SCRIPT, worker, task_started_marker_path)
+    if not wait_until(
+        lambda: lab.run(worker, ["test", "-e", task_started_marker_path]).returncode == 0, 60, interval_seconds=0.2
+    ):
         raise BenchmarkError(f"the task did not start: {job.exception()}", where=worker, fix="see Ray's logs")
     lab.node(worker).power_off()
     if outage_seconds:
@@ -144,9 +146,9 @@ def _cut_power_during_task(
     return job
 
 
-def _run_measurement_script(lab: Lab, program: str, *arguments: str) -> float:
+def _run_measurement_script(lab: Lab, script_source: str, *arguments: str) -> float:
     argv = ["env", "RAY_AUTH_MODE=disabled", str(lab.node("head").python), "-", *arguments]
-    driver_result = lab.run("head", argv, user="sage", timeout=DRIVER_TIMEOUT_SECONDS, stdin=program)
+    driver_result = lab.run("head", argv, user="sage", timeout=DRIVER_TIMEOUT_SECONDS, stdin=script_source)
     if driver_result.returncode or "too_many_pings" in driver_result.stderr:
         raise BenchmarkError(driver_result.stderr[-1000:], where="the driver", fix="see Ray's logs")
     value = float(re.findall(r"result=([\d.]+)", driver_result.stdout)[-1])  # Ray prints lost nodes there too

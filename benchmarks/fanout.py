@@ -36,17 +36,17 @@ def measure_fanout(lab_name: str, workers: int, repeat: int, cases: tuple[tuple[
     lab = Lab.up(Topology.of(workers=workers), name=lab_name, report=log)
     try:
         for round_index in range(repeat):
-            for kind, count in cases:
+            for connection_kind, connection_count in cases:
                 wait_for_idle_cpu(lab.name)
                 for client in order_variants_for_round(clients, round_index):
-                    samples.append(_measure_in_subprocess(lab, round_index, client, kind, count))
+                    samples.append(_measure_in_subprocess(lab, round_index, client, connection_kind, connection_count))
                     log(f"fan-out, round {round_index + 1}, {samples[-1].way}: {samples[-1].seconds:.3f} s")
     finally:
         lab.down()
     return {
         "nodes": workers,
         "clients": clients,
-        "cases": [f"{kind} {count}" for kind, count in cases],
+        "cases": [f"{connection_kind} {connection_count}" for connection_kind, connection_count in cases],
         "samples": [sample.to_dict() for sample in samples],
     }
 
@@ -57,11 +57,11 @@ def run_client(lab_name: str, client: str, connection_kind: str, connection_coun
 
     lab = Lab.attach(lab_name)
     lab.enter()
-    settings = ConfigManager(lab.config_path).load().ssh
+    ssh_config = ConfigManager(lab.config_path).load().ssh
     hosts = list(islice(cycle(node.name for node in lab.nodes if node.role == "worker"), connection_count))
     if client == ANSIBLE_CLIENT:
-        return run_ansible(ANSIBLE_PLAYBOOK_EXECUTABLE, settings, hosts, connection_kind == "warm", CONCURRENCY)
-    timing, exit_codes = CLIENT_RUNNERS[client](settings, hosts, connection_kind == "warm")
+        return run_ansible(ANSIBLE_PLAYBOOK_EXECUTABLE, ssh_config, hosts, connection_kind == "warm", CONCURRENCY)
+    timing, exit_codes = CLIENT_RUNNERS[client](ssh_config, hosts, connection_kind == "warm")
     if exit_codes != [0] * connection_count:
         raise BenchmarkError(f"exit statuses {exit_codes}", where=client, fix="every connection must run its command")
     return {"wall": timing.wall_seconds, "cpu": timing.cpu_seconds}
@@ -72,7 +72,7 @@ def _measure_in_subprocess(
 ) -> Sample:
     timing: dict[str, float] = {}
 
-    def run() -> dict[str, Any]:
+    def run_client_process() -> dict[str, Any]:
         timing.update(
             run_in_subprocess(
                 "fanout-client",
@@ -86,7 +86,11 @@ def _measure_in_subprocess(
         return {}
 
     subprocess_sample = measure_call(
-        f"{client} {connection_kind} {connection_count}", round_index, run, lab.name, include_children=True
+        f"{client} {connection_kind} {connection_count}",
+        round_index,
+        run_client_process,
+        lab.name,
+        include_children=True,
     )
     if subprocess_sample.error:
         return subprocess_sample

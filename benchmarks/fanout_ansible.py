@@ -21,13 +21,13 @@ PLAYBOOK_TEMPLATE = """
     - ansible.builtin.raw: "{command}"
       changed_when: false
 """
-TIMEOUT_SECONDS = 300.0
+PLAYBOOK_TIMEOUT_SECONDS = 300.0
 PERSISTENT_SSH_OPTIONS = "-o ControlMaster=auto -o ControlPersist=60s"
 NON_PERSISTENT_SSH_OPTIONS = "-o ControlMaster=no"
 
 
 def run_ansible(
-    program: Path, settings: SshConfig, hosts: list[str], reuse_connections: bool, forks: int
+    ansible_executable: Path, ssh_config: SshConfig, hosts: list[str], reuse_connections: bool, forks: int
 ) -> dict[str, Any]:
     """Run `true` from a playbook, with one connection per host. Return the wall and CPU time in seconds.
 
@@ -43,18 +43,18 @@ def run_ansible(
         ]
         (directory / "hosts").write_text("\n".join(inventory_lines) + "\n", encoding="utf-8")
         (directory / "play.yaml").write_text(PLAYBOOK_TEMPLATE.format(command="true"), encoding="utf-8")
-        known_hosts_option = f"-o UserKnownHostsFile={settings.known_hosts}"
-        control_options = PERSISTENT_SSH_OPTIONS if reuse_connections else NON_PERSISTENT_SSH_OPTIONS
+        known_hosts_option = f"-o UserKnownHostsFile={ssh_config.known_hosts}"
+        multiplexing_options = PERSISTENT_SSH_OPTIONS if reuse_connections else NON_PERSISTENT_SSH_OPTIONS
         environ = {
             **os.environ,
             "LC_ALL": "C.UTF-8",
             "ANSIBLE_LOCAL_TEMP": temp_dir,
             "ANSIBLE_PIPELINING": "True",
             "ANSIBLE_STDOUT_CALLBACK": "ansible.builtin.minimal",
-            "ANSIBLE_SSH_ARGS": f"{control_options} {known_hosts_option}",
+            "ANSIBLE_SSH_ARGS": f"{multiplexing_options} {known_hosts_option}",
         }
-        argv = [str(program), "-i", temp_dir + "/hosts", "-f", str(forks), "-u", settings.user or ""]
-        argv += ["--private-key", settings.key_path or "", temp_dir + "/play.yaml"]
+        argv = [str(ansible_executable), "-i", temp_dir + "/hosts", "-f", str(forks), "-u", ssh_config.user or ""]
+        argv += ["--private-key", ssh_config.key_path or "", temp_dir + "/play.yaml"]
         try:
             if reuse_connections:
                 _run_playbook(argv, environ)
@@ -63,12 +63,16 @@ def run_ansible(
             return {"wall": time.monotonic() - started_at, "cpu": _read_child_cpu_seconds() - cpu_before}
         finally:
             for number, host in enumerate(hosts if reuse_connections else ()):
-                exit_command = ["ssh", "-O", "exit", "-o", f"ControlPath={temp_dir}/n{number}", host]
-                subprocess.run(exit_command, capture_output=True, timeout=TIMEOUT_SECONDS, check=False)
+                close_connection_command = ["ssh", "-O", "exit", "-o", f"ControlPath={temp_dir}/n{number}", host]
+                subprocess.run(
+                    close_connection_command, capture_output=True, timeout=PLAYBOOK_TIMEOUT_SECONDS, check=False
+                )
 
 
 def _run_playbook(argv: list[str], environ: dict[str, str]) -> None:
-    result = subprocess.run(argv, env=environ, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False)
+    result = subprocess.run(
+        argv, env=environ, capture_output=True, text=True, timeout=PLAYBOOK_TIMEOUT_SECONDS, check=False
+    )
     if result.returncode:
         raise BenchmarkError((result.stdout + result.stderr)[-1500:], where="ansible", fix="run the playbook by hand")
 

@@ -50,14 +50,14 @@ If its last argument is true, the connections are opened before the timing start
 
 
 def run_with_ssh_pool(
-    settings: SshConfig, hosts: list[str], reuse_connections: bool
+    ssh_config: SshConfig, hosts: list[str], reuse_connections: bool
 ) -> tuple[Timing, list[int | None]]:
     """Run `true` on each host with sage-cluster's SshPool.
 
     Each item of ``hosts`` gets its own pool. A shared pool would open only one connection to a host that is listed
     several times.
     """
-    connections = [(SshPool(lambda: settings), Target(host)) for host in hosts]
+    connections = [(SshPool(lambda: ssh_config), Target(host)) for host in hosts]
 
     def run(connection: tuple[SshPool, Target]) -> int:
         pool, target = connection
@@ -82,23 +82,23 @@ def run_with_ssh_pool(
 
 
 def run_with_asyncssh(
-    settings: SshConfig, hosts: list[str], reuse_connections: bool
+    ssh_config: SshConfig, hosts: list[str], reuse_connections: bool
 ) -> tuple[Timing, list[int | None]]:
     """Run `true` on each host with asyncssh, with limited concurrency and with host key checking."""
-    return asyncio.run(_run_asyncssh(settings, hosts, reuse_connections))
+    return asyncio.run(_run_asyncssh(ssh_config, hosts, reuse_connections))
 
 
 async def _run_asyncssh(
-    settings: SshConfig, hosts: list[str], reuse_connections: bool
+    ssh_config: SshConfig, hosts: list[str], reuse_connections: bool
 ) -> tuple[Timing, list[int | None]]:
     semaphore = asyncio.Semaphore(CONCURRENCY)
 
     async def connect(host: str) -> asyncssh.SSHClientConnection:
         return await asyncssh.connect(
             host,
-            username=settings.user,
-            client_keys=[settings.key_path],
-            known_hosts=settings.known_hosts,
+            username=ssh_config.user,
+            client_keys=[ssh_config.key_path],
+            known_hosts=ssh_config.known_hosts,
             agent_path=None,
             config=None,
         )
@@ -128,7 +128,7 @@ async def _run_asyncssh(
 
 
 def run_with_parallel_ssh(
-    settings: SshConfig, hosts: list[str], reuse_connections: bool
+    ssh_config: SshConfig, hosts: list[str], reuse_connections: bool
 ) -> tuple[Timing, list[int | None]]:
     """Run `true` on each host with parallel-ssh (libssh2).
 
@@ -136,8 +136,8 @@ def run_with_parallel_ssh(
     """
     client = ParallelSSHClient(
         hosts,
-        user=settings.user,
-        pkey=settings.key_path,
+        user=ssh_config.user,
+        pkey=ssh_config.key_path,
         pool_size=CONCURRENCY,
         allow_agent=False,
         identity_auth=False,

@@ -24,12 +24,12 @@ def measure_machine_boots(lab_name: str, machine_counts: Sequence[int]) -> list[
     """
     rows = []
     for machine_count in machine_counts:
-        usage_by_step: dict[str, CpuUsage] = {}
+        cpu_usage_by_step: dict[str, CpuUsage] = {}
 
-        def record_usage(progress_message: str, usage_by_step: dict[str, CpuUsage] = usage_by_step) -> None:
-            usage_by_step[progress_message.partition(" (")[0]] = CpuUsage.now(lab_name)
+        def record_cpu_usage(progress_message: str, cpu_usage_by_step: dict[str, CpuUsage] = cpu_usage_by_step) -> None:
+            cpu_usage_by_step[progress_message.partition(" (")[0]] = CpuUsage.now(lab_name)
 
-        lab = Lab.up(Topology.of(workers=machine_count - 1), lab_name, record_usage, provider="uml")
+        lab = Lab.up(Topology.of(workers=machine_count - 1), lab_name, record_cpu_usage, provider="uml")
         try:
             usage_before_idle = CpuUsage.now(lab_name)
             time.sleep(IDLE_MEASUREMENT_SECONDS)  # the measurement interval
@@ -37,8 +37,8 @@ def measure_machine_boots(lab_name: str, machine_counts: Sequence[int]) -> list[
             memory_bytes = sum(node.memory_used for node in lab.status())
         finally:
             lab.down()
-        usage_before_boot = usage_by_step["network created"]
-        usage_after_boot = usage_by_step["all machines answer over SSH"]
+        usage_before_boot = cpu_usage_by_step["network created"]
+        usage_after_boot = cpu_usage_by_step["all machines answer over SSH"]
         rows.append(
             {
                 "machines": machine_count,

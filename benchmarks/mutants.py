@@ -52,7 +52,7 @@ PYTEST_ARGUMENTS = [
     "tests/unit/sage_cluster",
 ]
 TEST_TIMEOUT_SECONDS = 300
-SKIPPED_OPERATOR_PATTERN = re.compile(
+SKIPPED_MUTATION_PATTERN = re.compile(
     "BinaryOperator_(?!Add_Sub|Sub_Add)|UnaryOperator_(?!Delete_Not)"
     "|ComparisonOperator_(?!Eq_NotEq|NotEq_Eq|Is_IsNot|IsNot_Is|Lt_LtE|LtE_Lt|Gt_GtE|GtE_Gt)"
 )
@@ -80,18 +80,20 @@ def main(minutes: float, seed: int, modules: tuple[str, ...]) -> None:
     table = Table("module", "mutants", "tried", "killed", "survived", "score", box=box.MARKDOWN)
     deadline = time.monotonic() + 60 * minutes
     selected_modules = modules or DEFAULT_MODULES
-    for number, module in enumerate(selected_modules):
+    for module_index, module in enumerate(selected_modules):
         now = time.monotonic()
-        module_deadline = now + (deadline - now) / (len(selected_modules) - number)
+        module_deadline = now + (deadline - now) / (len(selected_modules) - module_index)
         mutants = generate_mutants(PACKAGE_PATH / f"{module}.py", seed)
         tested_count = survivor_count = 0
         while tested_count < len(mutants) and time.monotonic() < module_deadline:
             survivor_count += mutant_survives(mutants[tested_count])
             tested_count += 1
             click.echo(f"{module}: {tested_count} of {len(mutants)} tried, {survivor_count} survived", err=True)
-        score = f"{100 * (tested_count - survivor_count) / max(1, tested_count):.0f} %"
+        killed_percentage_text = f"{100 * (tested_count - survivor_count) / max(1, tested_count):.0f} %"
         table.add_row(
-            module, *map(str, (len(mutants), tested_count, tested_count - survivor_count, survivor_count)), score
+            module,
+            *map(str, (len(mutants), tested_count, tested_count - survivor_count, survivor_count)),
+            killed_percentage_text,
         )
     Console().print(table)
 
@@ -112,7 +114,7 @@ def generate_mutants(module: Path, seed: int) -> list[MutationSpec]:
     candidates = [
         spec
         for spec in mutations
-        if spec.start_pos[0] in body_line_numbers and not SKIPPED_OPERATOR_PATTERN.search(spec.operator_name)
+        if spec.start_pos[0] in body_line_numbers and not SKIPPED_MUTATION_PATTERN.search(spec.operator_name)
     ]
     return list({mutation.start_pos: mutation for mutation in candidates}.values())
 

@@ -28,67 +28,69 @@ METRIC_PANELS = (
 )
 
 
-def plot_scale(measurement: dict[str, Any], output: Path) -> None:
+def plot_scale(measurement: dict[str, Any], svg_path: Path) -> None:
     """Plot each metric against the number of workers, on log-log axes. The grey line shows linear growth."""
     figure = Figure(figsize=(11, 3.2), layout="constrained")
-    for axes, (key, label, unit_factor) in zip(figure.subplots(1, len(METRIC_PANELS)), METRIC_PANELS, strict=True):
+    for axes, (metric_key, label, unit_factor) in zip(
+        figure.subplots(1, len(METRIC_PANELS)), METRIC_PANELS, strict=True
+    ):
         for operation in sorted({row["operation"] for row in measurement["rows"]}):
             rows = [row for row in measurement["rows"] if row["operation"] == operation]
             worker_counts = [row["workers"] for row in rows]
-            axes.loglog(worker_counts, [row[key] * unit_factor for row in rows], marker="o", label=operation)
+            axes.loglog(worker_counts, [row[metric_key] * unit_factor for row in rows], marker="o", label=operation)
         reference_line_start_y = min(
-            row[key] * unit_factor for row in measurement["rows"] if row["workers"] == measurement["sizes"][0]
+            row[metric_key] * unit_factor for row in measurement["rows"] if row["workers"] == measurement["sizes"][0]
         )
-        sizes = measurement["sizes"]
+        cluster_sizes = measurement["sizes"]
         axes.loglog(
-            sizes,
-            [reference_line_start_y * size / sizes[0] for size in sizes],
+            cluster_sizes,
+            [reference_line_start_y * cluster_size / cluster_sizes[0] for cluster_size in cluster_sizes],
             color="grey",
             linestyle=":",
             label="linear",
         )
         axes.set(xlabel="workers", title=label)
     figure.axes[0].legend(fontsize="small")
-    _save_svg(figure, output)
+    _save_svg(figure, svg_path)
 
 
-def plot_tool_comparison(measurements: dict[str, Any], output: Path) -> None:
+def plot_tool_comparison(measurements: dict[str, Any], svg_path: Path) -> None:
     """Plot the wall time of other tools relative to sage-cluster, with one dot per round.
 
     No file is written if there is no data.
     """
-    rows = [(label, values) for label, values in _iter_comparisons(measurements) if values]
+    rows = [(label, time_ratios) for label, time_ratios in _iter_comparisons(measurements) if time_ratios]
     if not rows:
         return
     figure = Figure(figsize=(9, 1.2 + 0.28 * len(rows)), layout="constrained")
     axes = figure.subplots()
-    for position, (_, values) in enumerate(rows):
-        axes.plot(values, [position] * len(values), "o", color="tab:blue", alpha=0.6)
+    for position, (_, time_ratios) in enumerate(rows):
+        axes.plot(time_ratios, [position] * len(time_ratios), "o", color="tab:blue", alpha=0.6)
     axes.axvline(1.0, color="grey", linestyle=":")
     axes.set(xscale="log", xlabel="the peer's wall time over ours; right of the line we are faster")
     axes.set_yticks(range(len(rows)), [label for label, _ in rows])
     axes.invert_yaxis()
     axes.xaxis.set_major_formatter("{x:g}")
     axes.xaxis.set_minor_formatter("")
-    _save_svg(figure, output)
+    _save_svg(figure, svg_path)
 
 
-def _save_svg(figure: Figure, output: Path) -> None:
+def _save_svg(figure: Figure, svg_path: Path) -> None:
     """Save the figure as SVG without a date or random IDs, so that the same data always gives the same file."""
-    mpl.rcParams["svg.hashsalt"] = output.stem
-    figure.savefig(output, metadata={"Date": None, "Creator": None})
+    mpl.rcParams["svg.hashsalt"] = svg_path.stem
+    figure.savefig(svg_path, metadata={"Date": None, "Creator": None})
 
 
 def _iter_comparisons(measurements: dict[str, Any]) -> Iterator[tuple[str, list[float]]]:
     """Yield a (label, ratios) pair for each comparison. A ratio is another tool's time divided by sage-cluster's."""
-    our_client, *other_clients = CLIENT_NAMES
+    sage_client, *other_clients = CLIENT_NAMES
     fanout_results = measurements.get("fanout", {})
     for case in fanout_results.get("cases", ()):
         for name in fanout_results.get("clients", other_clients):
-            if name != our_client:
+            if name != sage_client:
                 yield (
                     f"{name}, {case}",
-                    _compute_measurement_ratios(fanout_results, f"{name} {case}", f"{our_client} {case}"),
+                    _compute_measurement_ratios(fanout_results, f"{name} {case}", f"{sage_client} {case}"),
                 )
     ray_up_results = measurements.get("ray-up", {})
     for operation in ("start", "stop"):
@@ -98,11 +100,11 @@ def _iter_comparisons(measurements: dict[str, Any]) -> Iterator[tuple[str, list[
                 ray_up_results, f"{RAY_UP_VARIANT} {operation}", f"{MANAGER_VARIANT} {operation}"
             ),
         )
-    deployment = measurements.get("deployment", {})
-    for case in deployment.get("cases", ()):
+    deployment_results = measurements.get("deployment", {})
+    for case in deployment_results.get("cases", ()):
         yield (
             f"{RSYNC_VARIANT}, {case}",
-            _compute_measurement_ratios(deployment, f"{RSYNC_VARIANT} {case}", f"{MANAGER_VARIANT} {case}"),
+            _compute_measurement_ratios(deployment_results, f"{RSYNC_VARIANT} {case}", f"{MANAGER_VARIANT} {case}"),
         )
 
 

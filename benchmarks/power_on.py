@@ -22,7 +22,7 @@ from sage_cluster.on_node.http_get import http_get
 from sage_cluster.waiting import wait_until
 from sage_lab import Lab, Topology
 
-UNATTENDED_VARIANT, MANUAL_VARIANT = "unattended", "by hand"
+AUTOMATIC_RECOVERY_VARIANT, MANUAL_VARIANT = "unattended", "by hand"
 TIMEOUT_SECONDS = 900.0
 APP_DIRECTORY = "/home/sage/shop"
 SERVE_CONFIG = {
@@ -51,7 +51,7 @@ def measure_power_on(lab_name: str, workers: int, repeat: int) -> dict[str, Any]
             _install_application(lab, manager)
             samples = []
             for round_index in range(repeat):
-                for variant in order_variants_for_round((UNATTENDED_VARIANT, MANUAL_VARIANT), round_index):
+                for variant in order_variants_for_round((AUTOMATIC_RECOVERY_VARIANT, MANUAL_VARIANT), round_index):
                     with lab.entered():
                         _start_cluster(lab, manager, variant)
                         for node in lab.nodes:
@@ -78,12 +78,15 @@ def _install_application(lab: Lab, manager: ClusterManager) -> None:
     for platform in platforms:
         manager.deployment.fetch(platform)
         fetch_dependency_wheels(platform, manager.config.load().deploy)
-    source = find_data_path("resources/applications/shop", "shop.py", ".py").read_text(encoding="utf-8")
+    application_source = find_data_path("resources/applications/shop", "shop.py", ".py").read_text(encoding="utf-8")
     with lab.entered():
         _require_success(manager.deploy_cluster())
     for node in lab.nodes:
         _run_on_node(
-            lab, node.name, ["sh", "-c", f"mkdir {APP_DIRECTORY} && cat > {APP_DIRECTORY}/shop.py"], stdin=source
+            lab,
+            node.name,
+            ["sh", "-c", f"mkdir {APP_DIRECTORY} && cat > {APP_DIRECTORY}/shop.py"],
+            stdin=application_source,
         )
     _run_on_node(lab, "head", ["sh", "-c", f"cat > {APP_DIRECTORY}/serve.yaml"], stdin=json.dumps(SERVE_CONFIG))
     _run_on_node(lab, "head", ["sh", "-c", ENABLE_LINGER_COMMAND], user="root")
@@ -94,9 +97,9 @@ def _start_cluster(lab: Lab, manager: ClusterManager, variant: str) -> None:
 
     For automatic recovery, also add the Serve application to the configuration and install a supervisor on the head.
     """
-    manager.config.set("recovery.enabled", variant == UNATTENDED_VARIANT)
-    manager.config.set("work.serve", SERVE_CONFIG if variant == UNATTENDED_VARIANT else None)
-    if variant == UNATTENDED_VARIANT:
+    manager.config.set("recovery.enabled", variant == AUTOMATIC_RECOVERY_VARIANT)
+    manager.config.set("work.serve", SERVE_CONFIG if variant == AUTOMATIC_RECOVERY_VARIANT else None)
+    if variant == AUTOMATIC_RECOVERY_VARIANT:
         _require_success(manager.start_cluster(wait=TIMEOUT_SECONDS))
         _require_success(manager.install_supervisor(on_head=True, wait=TIMEOUT_SECONDS))
     else:
@@ -114,8 +117,8 @@ def _power_on_and_wait_for_service(lab: Lab, manager: ClusterManager, variant: s
         _require_success(manager.start_cluster())
         release_directory = "/home/sage/.sage/deploy/current"
         serve_command = f"{manager.config.get('head.python_path')} -c 'from ray.serve.scripts import cli; cli()'"
-        environ = f"PYTHONPATH={release_directory}/site RAY_AUTH_MODE=disabled"
-        _run_on_node(lab, "head", ["sh", "-c", f"{environ} {serve_command} deploy {APP_DIRECTORY}/serve.yaml"])
+        env_assignments = f"PYTHONPATH={release_directory}/site RAY_AUTH_MODE=disabled"
+        _run_on_node(lab, "head", ["sh", "-c", f"{env_assignments} {serve_command} deploy {APP_DIRECTORY}/serve.yaml"])
     if not wait_until(
         partial(_service_responds, lab.node("head").control_address), TIMEOUT_SECONDS, interval_seconds=0.25
     ):

@@ -27,10 +27,10 @@ def wait_for_all_nodes_alive(
         alive_names_or_error: object
         try:
             all_node_rows = query_nodes(head_address, config.head.dashboard_port, timeout_seconds=QUERY_TIMEOUT_SECONDS)
-            rows = [row for row in all_node_rows if row["state"] == ALIVE]
-            alive_names_or_error = sorted(row["node_name"] for row in rows)
+            alive_node_rows = [row for row in all_node_rows if row["state"] == ALIVE]
+            alive_names_or_error = sorted(row["node_name"] for row in alive_node_rows)
             if alive_names_or_error == expected_names:
-                return rows
+                return alive_node_rows
         except QUERY_ERRORS as error:
             alive_names_or_error = error
         if time.monotonic() >= deadline:
@@ -49,10 +49,10 @@ def get_last_registration_time(node_rows: list[dict[str, Any]]) -> float:
 
 def check_no_ray_leftovers(lab: Lab, config: Config) -> None:
     """Raise BenchmarkError if any node still has a Ray process or a session directory."""
-    session_prefix = f"{config.head.temp_dir}/session_"
+    session_path_prefix = f"{config.head.temp_dir}/session_"
     for node in lab.nodes:
-        processes = lab.run(node.name, ["ps", "-eo", "pid,args"]).stdout.splitlines()
-        leftovers = [line.strip()[:120] for line in processes if session_prefix in line or "ray::" in line]
+        process_lines = lab.run(node.name, ["ps", "-eo", "pid,args"]).stdout.splitlines()
+        leftovers = [line.strip()[:120] for line in process_lines if session_path_prefix in line or "ray::" in line]
         leftovers += lab.run(
             node.name, ["find", config.head.temp_dir, "-maxdepth", "1", "-name", "session_2*"]
         ).stdout.split()

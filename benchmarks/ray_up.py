@@ -36,7 +36,7 @@ def measure_ray_up(lab_name: str, workers: int, repeat: int) -> dict[str, Any]:
     with temporary_lab(lab_name, workers) as lab, tempfile.TemporaryDirectory() as directory:
         starter = ClusterStarter(lab)
         launcher = RayClusterLauncher(lab, Path(directory))
-        variants: dict[str, tuple[Callable[[], dict[str, Any]], Callable[[], dict[str, Any]]]] = {
+        start_and_stop_by_variant: dict[str, tuple[Callable[[], dict[str, Any]], Callable[[], dict[str, Any]]]] = {
             MANAGER_VARIANT: (
                 starter.wrap_with_smoke_test(starter.start_functions_by_variant[MANAGER_VARIANT]),
                 starter.stop,
@@ -46,16 +46,21 @@ def measure_ray_up(lab_name: str, workers: int, repeat: int) -> dict[str, Any]:
         try:
             starter.warm_up()
             for round_index in range(repeat):
-                for variant in order_variants_for_round(list(variants), round_index):
+                for variant in order_variants_for_round(list(start_and_stop_by_variant), round_index):
                     wait_for_idle_cpu(lab.name)
-                    for operation, run_operation in zip(("start", "stop"), variants[variant], strict=True):
+                    for operation, run_operation in zip(
+                        ("start", "stop"), start_and_stop_by_variant[variant], strict=True
+                    ):
                         samples.append(
                             measure_call(
                                 f"{variant} {operation}", round_index, run_operation, lab.name, include_children=True
                             )
                         )
-                        outcome = samples[-1].error or f"{samples[-1].seconds:.2f} s"
-                        log(f"ray up, {workers} workers, round {round_index + 1}, {samples[-1].way}: {outcome}")
+                        duration_or_error = samples[-1].error or f"{samples[-1].seconds:.2f} s"
+                        log(
+                            f"ray up, {workers} workers, round {round_index + 1}, {samples[-1].way}: "
+                            f"{duration_or_error}"
+                        )
                     starter.stop()  # remove leftovers, which the sample has already recorded
         except BenchmarkError as problem:
             error = str(problem)
@@ -134,7 +139,9 @@ class RayClusterLauncher:
         }
 
 
-def _format_resource_options(cpus: float | None, memory: int | None) -> str:
+def _format_resource_options(cpus: float | None, object_store_bytes: int | None) -> str:
     return " ".join(
-        f"--{name}={value}" for name, value in (("num-cpus", cpus), ("object-store-memory", memory)) if value
+        f"--{name}={value}"
+        for name, value in (("num-cpus", cpus), ("object-store-memory", object_store_bytes))
+        if value
     )

@@ -45,29 +45,31 @@ SHUTDOWN_TIMEOUT_SECONDS = 180.0
 @click.option("--output", type=click.Path(path_type=Path), default=RESULTS_DIRECTORY / "reliability.json")
 def main(runs: int, suites: str, include: str, exclude: str, output: Path) -> None:
     """Run suites repeatedly, and print the pass rate, flaky tests and timings. Exits with 1 if any test failed."""
-    files = [REPOSITORY_ROOT / "robot" / f"{name.strip()}.robot" for name in suites.split(",")]
-    missing_suites = [file.stem for file in files if not file.exists()]
+    suite_files = [REPOSITORY_ROOT / "robot" / f"{name.strip()}.robot" for name in suites.split(",")]
+    missing_suites = [file.stem for file in suite_files if not file.exists()]
     if missing_suites:
         available_suites = ", ".join(
             sorted(file.stem for file in (REPOSITORY_ROOT / "robot").glob("*.robot") if file.stem != "__init__")
         )
         raise click.UsageError(f"--suites {','.join(missing_suites)}: there are {available_suites}")
-    directory = output.with_suffix("")
+    runs_directory = output.with_suffix("")
     tag_options = [*(["--include", include] if include else []), *(["--exclude", exclude] if exclude else [])]
     finished_runs: list[dict[str, Any]] = []
-    for old_run_directory in directory.glob("run-[0-9]*"):
+    for old_run_directory in runs_directory.glob("run-[0-9]*"):
         shutil.rmtree(old_run_directory)  # an old run would be mistaken for a new one
-    for number in range(1, runs + 1):
-        finished_runs.append(run_robot_once(number, [*tag_options, *map(str, files)], directory / f"run-{number:02}"))
+    for run_number in range(1, runs + 1):
+        finished_runs.append(
+            run_robot_once(run_number, [*tag_options, *map(str, suite_files)], runs_directory / f"run-{run_number:02}")
+        )
         results = {
             **describe_machine(f"python -m benchmarks.reliability --runs {runs} --suites {suites}"),
             **summarise_runs(finished_runs),
         }
         output.write_text(json.dumps(results, indent=1) + "\n", encoding="utf-8")
-        log(f"run {number} of {runs}: {format_outcomes(finished_runs[-1])}")
+        log(f"run {run_number} of {runs}: {format_outcomes(finished_runs[-1])}")
     print_results(results, Console())
     output.with_suffix(".md").write_text(format_markdown(results), encoding="utf-8")
-    click.echo(f"results: {output}; each run's own report is below {directory}")
+    click.echo(f"results: {output}; each run's own report is below {runs_directory}")
     sys.exit(1 if results["failed"] or results["broken_runs"] or not results["test_runs"] else 0)
 
 
@@ -122,9 +124,9 @@ def read_run_results(run_number: int, directory: Path) -> dict[str, Any]:
         }
     recordings_path = directory / RECORDINGS
     if recordings_path.exists():
-        content = json.loads(recordings_path.read_text(encoding="utf-8"))
-        run["faults"] = [fault for test in content["results"] for fault in drop_overlapping_faults(test["faults"])]
-        run["measures"] = content["measures"]
+        recordings = json.loads(recordings_path.read_text(encoding="utf-8"))
+        run["faults"] = [fault for test in recordings["results"] for fault in drop_overlapping_faults(test["faults"])]
+        run["measures"] = recordings["measures"]
     return run
 
 

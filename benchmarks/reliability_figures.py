@@ -87,13 +87,13 @@ def summarise_repair_time_ratios(runs: Iterable[dict[str, Any]]) -> dict[str, fl
     """
     ratios: list[float | None] = []
     for run in runs:
-        baseline_start_times = run["measures"].get(PLAIN_RAY_START_METRIC)
+        plain_start_durations = run["measures"].get(PLAIN_RAY_START_METRIC)
         for fault in run["faults"]:
-            if not baseline_start_times or fault["kind"] not in RAYLET_DEATH_FAULTS or len(fault["targets"]) > 1:
+            if not plain_start_durations or fault["kind"] not in RAYLET_DEATH_FAULTS or len(fault["targets"]) > 1:
                 continue
             was_detected_and_repaired = fault["repaired"] is not None and fault["noticed"] is not None
             ratios.append(
-                (fault["repaired"] - fault["noticed"]) / median(baseline_start_times)
+                (fault["repaired"] - fault["noticed"]) / median(plain_start_durations)
                 if was_detected_and_repaired
                 else None
             )

@@ -70,12 +70,12 @@ def format_markdown(results: dict[str, Any]) -> str:
         for name, tests in results["failed"].items()
     ]
     lines += ["", "| fault | times | noticed | budget | Ray noticed | repaired |", "|---|---|---|---|---|---|"]
-    for kind, detection_times in sorted(results["noticed"].items()):
+    for kind, detection_statistics in sorted(results["noticed"].items()):
         detection_limit = get_time_budget(kind).detection_seconds
         cells = [
             kind,
-            str(detection_times["count"] + detection_times["missing"]),
-            _format_statistics(detection_times, "no alarm"),
+            str(detection_statistics["count"] + detection_statistics["missing"]),
+            _format_statistics(detection_statistics, "no alarm"),
             "none" if detection_limit is None else f"{detection_limit:g}",
             _format_statistics(results["ray_noticed"][kind], "never"),
             _format_statistics(results["repaired"][kind], "nothing to repair"),
@@ -84,9 +84,9 @@ def format_markdown(results: dict[str, Any]) -> str:
     return "\n".join(lines) + "\n"
 
 
-def _format_statistics(statistics: dict[str, Any], placeholder: str) -> str:
+def _format_statistics(statistics: dict[str, Any], text_if_empty: str) -> str:
     if not statistics["count"]:
-        return placeholder
+        return text_if_empty
     missing_count_text = f", {statistics['missing']} without" if statistics["missing"] else ""
     return f"{statistics['median']:.2f} ({statistics['min']:.2f} to {statistics['max']:.2f}{missing_count_text})"
 
@@ -94,8 +94,8 @@ def _format_statistics(statistics: dict[str, Any], placeholder: str) -> str:
 def print_results(results: dict[str, Any], console: Console) -> None:
     """Print the pass rate, the flaky and failed tests, and the timing tables."""
     console.print(format_pass_rate(results), markup=False)
-    for number, error in results["broken_runs"].items():
-        console.print(f"run {number} broke: {error}", markup=False)
+    for run_number, error in results["broken_runs"].items():
+        console.print(f"run {run_number} broke: {error}", markup=False)
     for name, tests in results["failed"].items():
         run_count = results["test_seconds"][name]["count"]
         kind = "flaky" if name in results["flaky"] else "never passed"
@@ -119,8 +119,8 @@ def print_results(results: dict[str, Any], console: Console) -> None:
     )
     _print_table(console, "other measurements, seconds", results["measures"], None)
     if results["repair_per_plain_start"]["count"]:
-        ratio = {"repair of a dead raylet / plain ray start": results["repair_per_plain_start"]}
-        _print_table(console, "ratio", ratio, lambda _: MAX_REPAIR_TO_START_TIME_RATIO)
+        repair_ratio_rows = {"repair of a dead raylet / plain ray start": results["repair_per_plain_start"]}
+        _print_table(console, "ratio", repair_ratio_rows, lambda _: MAX_REPAIR_TO_START_TIME_RATIO)
 
 
 def _print_table(

@@ -50,7 +50,7 @@ def measure_repair(lab_name: str, repeat: int) -> dict[str, Any]:
                     wait_for_idle_cpu(lab_name)
                     kill_raylet = partial(lab.run, worker.name, ["sh", "-c", "kill -KILL $(ps -C raylet -o pid=)"])
                     with ThreadPoolExecutor(max_workers=1) as executor:  # ALIVE comes before `ray start` returns
-                        submit_action = partial(
+                        trigger_rejoin = partial(
                             executor.submit,
                             partial(starter.run_ray_start, worker) if variant == BASELINE_VARIANT else kill_raylet,
                         )
@@ -58,7 +58,7 @@ def measure_repair(lab_name: str, repeat: int) -> dict[str, Any]:
                             measure_call(
                                 variant,
                                 round_index,
-                                partial(_run_until_node_rejoins, lab, manager, submit_action, old_node_ids),
+                                partial(_run_until_node_rejoins, lab, manager, trigger_rejoin, old_node_ids),
                                 lab_name,
                             )
                         )
@@ -69,15 +69,15 @@ def measure_repair(lab_name: str, repeat: int) -> dict[str, Any]:
 
 
 def _run_until_node_rejoins(
-    lab: Lab, manager: ClusterManager, submit_action: Callable[[], Future[Any]], old_node_ids: set[str]
+    lab: Lab, manager: ClusterManager, trigger_rejoin: Callable[[], Future[Any]], old_node_ids: set[str]
 ) -> dict[str, Any]:
     address, port = lab.node("head").cluster_address, manager.config.load().head.dashboard_port
 
-    action_future = submit_action()
+    trigger_future = trigger_rejoin()
 
     def has_rejoined() -> bool:
-        if action_future.done():
-            action_future.result()  # a failed `ray start` is more informative than the later timeout
+        if trigger_future.done():
+            trigger_future.result()  # a failed `ray start` is more informative than the later timeout
         return any(
             row["state"] == ALIVE and row["node_id"] not in old_node_ids
             for row in query_nodes(address, port, timeout_seconds=TIMEOUT_SECONDS)

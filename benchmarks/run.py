@@ -30,7 +30,7 @@ BENCHMARK_NAMES = (
     "commands",
     "power-on",
 )
-START_BENCHMARK_WORKER_COUNTS, QUICK_WORKER_COUNTS = {"start": 2, "start-many": 10}, (1,)
+START_BENCHMARK_WORKER_COUNTS, QUICK_RUN_WORKER_COUNTS = {"start": 2, "start-many": 10}, (1,)
 SEQUENTIAL_START_WORKER_COUNTS = (1,)
 SIMULTANEOUS_START_ROUNDS = 10
 LARGE_WORKER_COUNT = 10
@@ -64,8 +64,8 @@ def run_benchmark_suite(
         try:
             results["measurements"][name] = _run_benchmark(arguments)
         finally:  # remove the labs even on Ctrl-C
-            for lab in lab_names:
-                sweep(lab)
+            for lab_name in lab_names:
+                sweep(lab_name)
         output_path.parent.mkdir(parents=True, exist_ok=True)
         output_path.write_text(json.dumps(results, indent=1) + "\n", encoding="utf-8")
     return results
@@ -78,53 +78,57 @@ def _plan_benchmarks(
     repeat_option = ["--repeat", str(repeat)]
     for worker_count in sorted(
         {
-            QUICK_WORKER_COUNTS[0] if is_quick_run else worker_count
-            for kind, worker_count in START_BENCHMARK_WORKER_COUNTS.items()
-            if kind in benchmark_names
+            QUICK_RUN_WORKER_COUNTS[0] if is_quick_run else worker_count
+            for benchmark_name, worker_count in START_BENCHMARK_WORKER_COUNTS.items()
+            if benchmark_name in benchmark_names
         }
     ):
         sequential_start_option = ["--today"] if is_full_run or worker_count in SEQUENTIAL_START_WORKER_COUNTS else []
-        lab = f"{LAB_NAME_PREFIX}-start-{worker_count}"
+        lab_name = f"{LAB_NAME_PREFIX}-start-{worker_count}"
         yield (
             f"start {worker_count}",
-            [lab],
-            ["start", "--lab", lab, "--workers", str(worker_count), *repeat_option, *sequential_start_option],
+            [lab_name],
+            ["start", "--lab", lab_name, "--workers", str(worker_count), *repeat_option, *sequential_start_option],
         )
     simultaneous_start_options = [
         "--workers",
-        str(QUICK_WORKER_COUNTS[0] if is_quick_run else LARGE_WORKER_COUNT),
+        str(QUICK_RUN_WORKER_COUNTS[0] if is_quick_run else LARGE_WORKER_COUNT),
         "--repeat",
         str(repeat if is_quick_run else SIMULTANEOUS_START_ROUNDS),
     ]
-    arguments_by_kind = {
+    arguments_by_benchmark = {
         "pinned": ["start", "--workers", "1", "--pinned", *repeat_option],
         "burst": ["burst", *simultaneous_start_options],
         "repair": ["repair", *repeat_option],
         "stall": ["survival", "--fault", "raylet killed", "--rounds", str(repeat)],
     }
     yield from (
-        (kind, [f"{LAB_NAME_PREFIX}-{kind}"], [*arguments, "--lab", f"{LAB_NAME_PREFIX}-{kind}"])
-        for kind, arguments in arguments_by_kind.items()
-        if kind in benchmark_names
+        (
+            benchmark_name,
+            [f"{LAB_NAME_PREFIX}-{benchmark_name}"],
+            [*arguments, "--lab", f"{LAB_NAME_PREFIX}-{benchmark_name}"],
+        )
+        for benchmark_name, arguments in arguments_by_benchmark.items()
+        if benchmark_name in benchmark_names
     )
     if "status" in benchmark_names:
-        worker_count = QUICK_WORKER_COUNTS[0] if is_quick_run else LARGE_WORKER_COUNT
-        lab = f"{LAB_NAME_PREFIX}-status"
-        yield "status", [lab], ["status", "--lab", lab, "--workers", str(worker_count), *repeat_option]
+        worker_count = QUICK_RUN_WORKER_COUNTS[0] if is_quick_run else LARGE_WORKER_COUNT
+        lab_name = f"{LAB_NAME_PREFIX}-status"
+        yield "status", [lab_name], ["status", "--lab", lab_name, "--workers", str(worker_count), *repeat_option]
     if "fanout" in benchmark_names:
         quick_option = ["--quick"] if is_quick_run else []
-        lab = f"{LAB_NAME_PREFIX}-fanout"
+        lab_name = f"{LAB_NAME_PREFIX}-fanout"
         yield (
             "fanout",
-            [lab],
-            ["fanout", "--lab", lab, "--workers", str(LARGE_WORKER_COUNT), *repeat_option, *quick_option],
+            [lab_name],
+            ["fanout", "--lab", lab_name, "--workers", str(LARGE_WORKER_COUNT), *repeat_option, *quick_option],
         )
     if "lab" in benchmark_names:
         worker_counts = QUICK_LAB_WORKER_COUNTS if is_quick_run else LAB_WORKER_COUNTS
-        labs = [f"{LAB_NAME_PREFIX}-lab-{worker_count}" for worker_count in worker_counts]
+        lab_names = [f"{LAB_NAME_PREFIX}-lab-{worker_count}" for worker_count in worker_counts]
         yield (
             "lab",
-            labs,
+            lab_names,
             [
                 "lab",
                 "--lab",
@@ -134,22 +138,26 @@ def _plan_benchmarks(
             ],
         )
 
-    for kind in ("ray-up", "deployment"):
-        if kind in benchmark_names:
-            worker_count, lab = (
-                QUICK_WORKER_COUNTS[0] if is_quick_run else TOOL_COMPARISON_WORKER_COUNT,
-                f"{LAB_NAME_PREFIX}-{kind}",
+    for benchmark_name in ("ray-up", "deployment"):
+        if benchmark_name in benchmark_names:
+            worker_count, lab_name = (
+                QUICK_RUN_WORKER_COUNTS[0] if is_quick_run else TOOL_COMPARISON_WORKER_COUNT,
+                f"{LAB_NAME_PREFIX}-{benchmark_name}",
             )
-            yield kind, [lab], [kind, "--lab", lab, "--workers", str(worker_count), *repeat_option]
+            yield (
+                benchmark_name,
+                [lab_name],
+                [benchmark_name, "--lab", lab_name, "--workers", str(worker_count), *repeat_option],
+            )
     for payload_size in LARGE_DEPLOYMENT_SIZES if "deployment" in benchmark_names and not is_quick_run else ():
-        lab = f"{LAB_NAME_PREFIX}-deployment"
+        lab_name = f"{LAB_NAME_PREFIX}-deployment"
         yield (
             f"deployment {payload_size}",
-            [lab],
+            [lab_name],
             [
                 "deployment",
                 "--lab",
-                lab,
+                lab_name,
                 f"--workers={TOOL_COMPARISON_WORKER_COUNT}",
                 f"--size={payload_size}",
                 *repeat_option,

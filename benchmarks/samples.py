@@ -73,13 +73,13 @@ def measure_call(
         details = function()
     except (BenchmarkError, SageError, LabError) as problem:
         error = str(problem)
-    seconds, client_cpu = time.monotonic() - started_at, time.process_time() - cpu_before
+    seconds, client_cpu_seconds = time.monotonic() - started_at, time.process_time() - cpu_before
     usage_after = CpuUsage.now(lab_name, include_children=include_children)
     return Sample(
         variant,
         round_index,
         seconds,
-        client_cpu,
+        client_cpu_seconds,
         usage_after.lab_cpu_seconds - usage_before.lab_cpu_seconds,
         usage_after.background_cores_since(usage_before),
         load_average,
@@ -110,12 +110,14 @@ def compute_median_seconds(samples: Sequence[Sample], variant: str) -> float | N
     return median(values) if values else None
 
 
-def compute_time_ratios(samples: Sequence[Sample], variant: str, baseline: str) -> list[float]:
-    """Return the wall time of ``variant`` divided by that of ``baseline``, for each benchmark round.
+def compute_time_ratios(samples: Sequence[Sample], variant: str, baseline_variant: str) -> list[float]:
+    """Return the wall time of ``variant`` divided by that of ``baseline_variant``, for each benchmark round.
 
     A round counts only if both variants succeeded without background load.
     """
-    baseline_seconds_by_round = {sample.round: sample.seconds for sample in select_valid_samples(samples, baseline)}
+    baseline_seconds_by_round = {
+        sample.round: sample.seconds for sample in select_valid_samples(samples, baseline_variant)
+    }
     return [
         variant_sample.seconds / baseline_seconds_by_round[variant_sample.round]
         for variant_sample in select_valid_samples(samples, variant)
@@ -140,12 +142,12 @@ def format_sample_times(samples: Sequence[Sample], variant: str) -> str:
     return f"{text}, {failure_count} failed" if failure_count else text
 
 
-def format_ratio(samples: Sequence[Sample], variant: str, baseline: str) -> str:
-    """Format how long ``variant`` took relative to ``baseline``, as in ``1.20 x (1.10 to 1.30, n=6)``.
+def format_ratio(samples: Sequence[Sample], variant: str, baseline_variant: str) -> str:
+    """Format how long ``variant`` took relative to ``baseline_variant``, as in ``1.20 x (1.10 to 1.30, n=6)``.
 
     The median ratio comes first. The range and the number of rounds show how reliable it is.
     """
-    values = compute_time_ratios(samples, variant, baseline)
+    values = compute_time_ratios(samples, variant, baseline_variant)
     if not values:
         return "-"
     return f"{median(values):.2f} x ({min(values):.2f} to {max(values):.2f}, n={len(values)})"

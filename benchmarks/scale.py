@@ -18,7 +18,7 @@ LINEAR_GROWTH_METRICS = ("cpu", "watch_cores", "memory", "threads", "files")
 Wall time is excluded because other programs affect it. ``cpu_next`` (the CPU time of a repeated status call) is
 excluded because it is only 0.02 s for ten nodes, which is less than the noise between runs.
 """
-EXEMPT_OPERATION_AND_METRIC = ("supervise", "cpu")
+GROWTH_CHECK_EXEMPTION = ("supervise", "cpu")
 """The operation and metric that are exempt from the check for linear growth.
 
 During start-up, the supervisor already watches some nodes while it logs in to the rest.
@@ -37,8 +37,8 @@ def measure_scale(worker_counts: list[int]) -> dict[str, Any]:
     """
     rows: list[dict[str, Any]] = []
     errors = []
-    for workers in worker_counts:
-        with simulated_nodes(workers) as config:
+    for worker_count in worker_counts:
+        with simulated_nodes(worker_count) as config:
             for operation in OPERATIONS:
                 usage_before = CpuUsage.now(include_children=True)
                 try:
@@ -46,11 +46,14 @@ def measure_scale(worker_counts: list[int]) -> dict[str, Any]:
                         str(config.path), operation, timeout_seconds=CLIENT_TIMEOUT_SECONDS, module=CLIENT_MODULE
                     )
                 except BenchmarkError as error:  # continue with the other measurements
-                    errors.append(f"{operation}, {workers} workers: {error}")
+                    errors.append(f"{operation}, {worker_count} workers: {error}")
                     continue
-                rows.append({"operation": operation, "workers": workers, **metrics})
+                rows.append({"operation": operation, "workers": worker_count, **metrics})
                 rows[-1]["load"] = CpuUsage.now(include_children=True).background_cores_since(usage_before)
-                log(f"scale, {operation}, {workers} workers: {rows[-1]['seconds']:.2f} s, {rows[-1]['cpu']:.2f} CPU-s")
+                log(
+                    f"scale, {operation}, {worker_count} workers: {rows[-1]['seconds']:.2f} s, "
+                    f"{rows[-1]['cpu']:.2f} CPU-s"
+                )
     return {"sizes": worker_counts, "rows": rows, "faster": find_superlinear_growth(rows), "error": "\n".join(errors)}
 
 
@@ -62,7 +65,7 @@ def find_superlinear_growth(rows: list[dict[str, Any]]) -> list[str]:
         for smaller_run, larger_run in pairwise(operation_rows):
             worker_count_ratio = larger_run["workers"] / smaller_run["workers"]
             for metric in LINEAR_GROWTH_METRICS:
-                if (operation, metric) == EXEMPT_OPERATION_AND_METRIC:
+                if (operation, metric) == GROWTH_CHECK_EXEMPTION:
                     continue
                 if (
                     metric in smaller_run

@@ -109,10 +109,10 @@ def _measure_status(config: ConfigManager) -> dict[str, Any]:
     for _ in range(2):
         manager.status_cluster()
     started_at, cpu_start = time.monotonic(), time.process_time()
-    fourth_status = manager.status_cluster()
+    last_status = manager.status_cluster()
     metrics |= {"seconds_next": time.monotonic() - started_at, "cpu_next": time.process_time() - cpu_start}
     manager.close()
-    for status in (first_status, fourth_status):
+    for status in (first_status, last_status):
         problems = [f"{node.name}: {node.state} {node.problem}" for node in status.nodes if node.state != "running"]
         if problems:
             raise BenchmarkError(
@@ -178,10 +178,10 @@ def _measure_supervisor(config: ConfigManager) -> dict[str, Any]:
             time.monotonic() - steady_state_start_time
         )
         metrics["false_alarms"] = state_tracker.count_nodes_not_in_state("running")
-        node_client, target = fault_injection_context.nodes, workers[-1]
-        node_client.probe(target)  # log in now, so that it does not count as detection time
+        node_client, worker_to_kill = fault_injection_context.nodes, workers[-1]
+        node_client.probe(worker_to_kill)  # log in now, so that it does not count as detection time
         killed_at = time.monotonic()
-        node_client.kill_raylet(target)
+        node_client.kill_raylet(worker_to_kill)
         state_tracker.wait_for_state(node_names[-1:], "running", until_state_is_left=True)
         metrics["noticed"] = time.monotonic() - killed_at
         state_tracker.wait_for_state(node_names[-1:], "running")

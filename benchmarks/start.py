@@ -77,21 +77,21 @@ class ClusterStarter:
 
     def wrap_with_smoke_test(self, start_cluster: Callable[[], dict[str, Any]]) -> Callable[[], dict[str, Any]]:
         """Return a function that calls ``start_cluster``, then checks that a Ray task can run on every node."""
-        source = find_data_path("resources/jobs", "task_on_every_node.py", ".py").read_text(encoding="utf-8")
-        address = f"{self._lab.node('head').cluster_address}:{self.config.head.head_port}"
+        smoke_test_source = find_data_path("resources/jobs", "task_on_every_node.py", ".py").read_text(encoding="utf-8")
+        gcs_address = f"{self._lab.node('head').cluster_address}:{self.config.head.head_port}"
         argv = [
             *self._taskset_prefixes.get("head", ()),
             "env",
             "RAY_AUTH_MODE=disabled",
             self._head.spec["pythons"][0],
             "-",
-            address,
+            gcs_address,
         ]
 
         def start_and_smoke_test() -> dict[str, Any]:
             started_at = time.monotonic()
             details = start_cluster() | {"started": round(time.monotonic() - started_at, 3)}
-            result = self._lab.run("head", argv, user="sage", timeout=DRIVER_TIMEOUT_SECONDS, stdin=source)
+            result = self._lab.run("head", argv, user="sage", timeout=DRIVER_TIMEOUT_SECONDS, stdin=smoke_test_source)
             if result.returncode or len(json.loads(result.stdout.splitlines()[-1])) != len(self._lab.nodes):
                 raise BenchmarkError(
                     (result.stdout + result.stderr)[-1000:], where="the first task", fix="see Ray's logs"

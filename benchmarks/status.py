@@ -38,8 +38,8 @@ def measure_status(lab_name: str, workers: int, repeat: int) -> dict[str, Any]:
             usage_before = CpuUsage.now(lab.name)
             round_samples = [*_measure_status_calls(lab, round_index), *_measure_baseline_commands(lab, round_index)]
             # One call is too short to measure other programs' load, so it is measured over the whole round.
-            background_cores = CpuUsage.now(lab.name).background_cores_since(usage_before)
-            samples += [replace(sample, others_cores=background_cores) for sample in round_samples]
+            background_cpu_load = CpuUsage.now(lab.name).background_cores_since(usage_before)
+            samples += [replace(sample, others_cores=background_cpu_load) for sample in round_samples]
             log(f"status, {workers} workers, round {round_index + 1}: {samples[-1].seconds:.3f} s for the last command")
         manager.stop_cluster()
         manager.close()
@@ -49,15 +49,15 @@ def measure_status(lab_name: str, workers: int, repeat: int) -> dict[str, Any]:
 def _measure_status_calls(lab: Lab, round_index: int) -> list[Sample]:
     manager = ClusterManager(ConfigManager(lab.config_path))
 
-    def query() -> dict[str, Any]:
+    def query_status() -> dict[str, Any]:
         status = manager.status_cluster()
         if not status.healthy:
             states = {node.name: str(node.state) for node in status.nodes}
             raise BenchmarkError(f"not all nodes run: {states}", where=lab.name, fix="start them before measuring")
         return {}
 
-    samples = [measure_call(FIRST_CALL_VARIANT, round_index, query, lab.name)]
-    samples += [measure_call(LATER_CALLS_VARIANT, round_index, query, lab.name) for _ in range(CALLS_PER_ROUND)]
+    samples = [measure_call(FIRST_CALL_VARIANT, round_index, query_status, lab.name)]
+    samples += [measure_call(LATER_CALLS_VARIANT, round_index, query_status, lab.name) for _ in range(CALLS_PER_ROUND)]
     manager.close()
     return samples
 

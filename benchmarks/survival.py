@@ -100,9 +100,9 @@ def format_stall_table(result: dict[str, Any]) -> str:
             variant_rows = [
                 rows[fault, variant, workload_name] for variant in (SUPERVISED_VARIANT, UNSUPERVISED_VARIANT)
             ]
-            lost_count = max(row["lost"] for row in variant_rows)
+            lost_request_count = max(row["lost"] for row in variant_rows)
             stall_summary = " / ".join(f"{row['stall']:.1f} ({row['worst stall']:.1f})" for row in variant_rows)
-            cells.append(stall_summary + (f", {lost_count:g} lost" if lost_count else ""))
+            cells.append(stall_summary + (f", {lost_request_count:g} lost" if lost_request_count else ""))
         lines.append(f"| {fault} | {' | '.join(cells)} |")
     return "\n".join(lines)
 
@@ -119,8 +119,8 @@ def _start_cluster(manager: ClusterManager, variant: str) -> None:
 
 def _run_with_fault(lab: Lab, manager: ClusterManager, kind: FaultKind, duration: float) -> WorkloadEvaluation:
     config = manager.config.load()
-    address = f"{lab.node('head').cluster_address}:{config.head.head_port}"
-    workload = RunningWorkloads(lab, MIXED_WORKLOAD.programs, lab.node("head").python, address, {})
+    gcs_address = f"{lab.node('head').cluster_address}:{config.head.head_port}"
+    workload = RunningWorkloads(lab, MIXED_WORKLOAD.programs, lab.node("head").python, gcs_address, {})
     time.sleep(WARM_UP_SECONDS)
     injected_at = time.monotonic()
     with inject(lab, kind, TARGET_NODE, duration=duration or None):
@@ -131,8 +131,8 @@ def _run_with_fault(lab: Lab, manager: ClusterManager, kind: FaultKind, duration
 
 
 def _compute_medians(samples: Sequence[dict[str, Any]]) -> dict[str, float]:
-    keys = ("asked", "failed", "lost", "stall")
-    return {key: round(median(sample[key] for sample in samples), 2) for key in keys} | {
+    metric_names = ("asked", "failed", "lost", "stall")
+    return {key: round(median(sample[key] for sample in samples), 2) for key in metric_names} | {
         "worst stall": round(max(sample["stall"] for sample in samples), 2)
     }
 

@@ -79,15 +79,17 @@ def _build_status_table(measurements: dict[str, Any]) -> Table:
             BARE_PYTHON_VARIANT: "only a Python start on each node",
         }
         for variant in (FIRST_CALL_VARIANT, LATER_CALLS_VARIANT, BARE_PYTHON_VARIANT, NOOP_COMMAND_VARIANT):
-            values = [sample.seconds for sample in select_valid_samples(samples, variant)]
-            if values:
-                timing_cells = (f"{value:.3f}" for value in (median(values), min(values), max(values)))
+            call_durations = [sample.seconds for sample in select_valid_samples(samples, variant)]
+            if call_durations:
+                timing_cells = (
+                    f"{value:.3f}" for value in (median(call_durations), min(call_durations), max(call_durations))
+                )
                 cpu_cell = _format_median(
                     [valid_sample.client_cpu for valid_sample in select_valid_samples(samples, variant)],
                     3,
                 )
                 label = labels_by_variant.get(variant, f"status_cluster, {variant}")
-                table.add_row(str(measurement["workers"]), label, str(len(values)), *timing_cells, cpu_cell)
+                table.add_row(str(measurement["workers"]), label, str(len(call_durations)), *timing_cells, cpu_cell)
     return table
 
 
@@ -120,7 +122,7 @@ def _build_lab_table(measurements: dict[str, Any]) -> Table:
 
 
 def _build_power_on_table(measurements: dict[str, Any]) -> Table:
-    variants = (power_on.UNATTENDED_VARIANT, power_on.MANUAL_VARIANT)
+    variants = (power_on.AUTOMATIC_RECOVERY_VARIANT, power_on.MANUAL_VARIANT)
     table = _create_table(
         "power on until a service answers: median seconds (all values)", "workers", *variants, "ratio; aim 1.3 x"
     )
@@ -141,11 +143,11 @@ def _create_table(title: str, *columns: str) -> Table:
     return table
 
 
-def _select_measurements(measurements: dict[str, Any], kind: str) -> list[dict[str, Any]]:
+def _select_measurements(measurements: dict[str, Any], benchmark_name: str) -> list[dict[str, Any]]:
     return [
         measurement
         for name, measurement in measurements.items()
-        if name.split()[0] == kind and "samples" in measurement
+        if name.split()[0] == benchmark_name and "samples" in measurement
     ]
 
 

@@ -66,6 +66,7 @@ fix:
   # A node
   "the head started, but Ray does not call it ALIVE": Check the head's gcs_server.out (`sage-cluster logs head`), then restart it.
   "cannot connect: …": Check that the controller has a route to the node, then try again.
+  DamagedManifestError: "Deploy that version of the project again, instead of rolling back to it."
   DeployError: "Do what the message says and deploy again: what arrived is kept, and the node keeps its old release until then."
   "there is no release before …; releases here: …": Deploy the version that you want.
   "the manifest names '…', which would lie outside of the release": Do not deploy this package; its wheel is not to be trusted.

@@ -100,9 +100,12 @@ def draw_diagram() -> str:
         for importer, dependency in find_import_edges(root_package, list(position_by_package)):
             (x1, y1), (x2, y2) = position_by_package[importer], position_by_package[dependency]
             x1, x2, y1 = x1 + BOX_WIDTH / 2, x2 + BOX_WIDTH / 2, y1 + 30
-            curve_offset = (y2 - y1) / 2
-            curve = f"M{x1:g},{y1:g} C{x1:g},{y1 + curve_offset:g} {x2:g},{y2 - curve_offset:g} {x2:g},{y2:g}"
-            svg_elements.append(f'<path d="{curve}" marker-end="url(#head)"/>')
+            control_point_offset = (y2 - y1) / 2
+            arrow_path_data = (
+                f"M{x1:g},{y1:g} C{x1:g},{y1 + control_point_offset:g} {x2:g},{y2 - control_point_offset:g} "
+                f"{x2:g},{y2:g}"
+            )
+            svg_elements.append(f'<path d="{arrow_path_data}" marker-end="url(#head)"/>')
         for package, (x, y) in position_by_package.items():
             svg_elements.append(f'<rect x="{x:g}" y="{y:g}" width="{BOX_WIDTH}" height="30" rx="4"/>')
             svg_elements.append(f'<text x="{x + BOX_WIDTH / 2:g}" y="{y + 20:g}">{escape(package)}</text>')

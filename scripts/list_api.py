@@ -36,9 +36,9 @@ def _to_markdown(docstring: str | None) -> str:
     return inspect.cleandoc(docstring or "").replace("``", "`").replace("\n::\n", "")
 
 
-def _format_list_item(code: str, docstring: str | None = None) -> str:
+def _format_list_item(declaration: str, docstring: str | None = None) -> str:
     text = textwrap.indent(_to_markdown(docstring), "  ")
-    return f"- `{code}`<br>\n{text}" if text else f"- `{code}`"
+    return f"- `{declaration}`<br>\n{text}" if text else f"- `{declaration}`"
 
 
 def _format_signature(function: ast.FunctionDef, class_name: str = "") -> str:
@@ -55,8 +55,8 @@ def _format_signature(function: ast.FunctionDef, class_name: str = "") -> str:
         return f"{function.name}: {return_type}"
     if "contextmanager" in decorators:
         return_type = return_type.replace("Iterator", "ContextManager", 1)
-    prefix = f"{class_name}." if decorators & {"classmethod", "staticmethod"} else ""
-    return f"{prefix}{function.name}({arguments}) -> {return_type}"
+    class_prefix = f"{class_name}." if decorators & {"classmethod", "staticmethod"} else ""
+    return f"{class_prefix}{function.name}({arguments}) -> {return_type}"
 
 
 def _find_public_attributes(constructor: ast.FunctionDef) -> list[str]:

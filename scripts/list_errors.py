@@ -69,24 +69,24 @@ def find_error_messages(package: str) -> Iterator[ErrorMessage]:
     """Yield the error messages in a package's source code. Skip errors that just repeat another error's message."""
     for path in sorted((REPOSITORY_ROOT / "libraries" / package).rglob("*.py")):
         tree = ast.parse(path.read_text(encoding="utf-8"))
-        constants = _find_string_constants(tree)
+        string_constants = _find_string_constants(tree)
         for call in (node for node in ast.walk(tree) if isinstance(node, ast.Call)):
             error_name = call.func.attr if isinstance(call.func, ast.Attribute) else getattr(call.func, "id", "")
             if not error_name.endswith(ERROR_CLASS_SUFFIXES) or not error_name[:1].isupper() or not call.args:
                 continue
             message, *advice = _split_message_and_advice(call.args[0], tree)
-            text = _render_expression(message, constants)
-            if _has_literal_text(text):  # otherwise it only forwards another error's message
+            message_text = _render_expression(message, string_constants)
+            if _has_literal_text(message_text):  # otherwise it only forwards another error's message
                 fix = next(
                     (
-                        _render_expression(argument, constants)
+                        _render_expression(argument, string_constants)
                         for argument in (*advice, *(keyword.value for keyword in call.keywords if keyword.arg == "fix"))
                     ),
                     "",
                 )
                 location = f"{path.relative_to(REPOSITORY_ROOT)}:{call.lineno}"
                 yield ErrorMessage(
-                    package, error_name, " ".join(text.split()), fix if _has_literal_text(fix) else "", location
+                    package, error_name, " ".join(message_text.split()), fix if _has_literal_text(fix) else "", location
                 )
 
 

@@ -85,7 +85,11 @@ def _find_possible_string_values(expression: ast.expr, module: ast.Module) -> li
             candidate_expressions = list(_find_assigned_values(expression.id, module))
     if not candidate_expressions:
         raise ValueError(f"cannot derive journal events or keys from '{ast.unparse(expression)}'; use literals")
-    return [text for source in candidate_expressions for text in _find_possible_string_values(source, module)]
+    return [
+        text
+        for candidate_expression in candidate_expressions
+        for text in _find_possible_string_values(candidate_expression, module)
+    ]
 
 
 def _find_assigned_values(name: str, module: ast.Module) -> Iterator[ast.expr]:

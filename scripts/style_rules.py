@@ -135,9 +135,9 @@ class NodeScriptChecker(VisitorChecker):
 
     def visit_TestCase(self, node: Block) -> None:  # noqa: N802 - robocop calls it by this name
         """Check a test or keyword. Its local variables and test template are forgotten afterwards."""
-        outer_state = dict(self._variables), self._has_run_on_node_template
+        enclosing_scope_state = dict(self._variables), self._has_run_on_node_template
         self.generic_visit(node)
-        self._variables, self._has_run_on_node_template = outer_state
+        self._variables, self._has_run_on_node_template = enclosing_scope_state
 
     visit_Keyword = visit_TestCase  # noqa: N815 - robocop calls it by this name
 
@@ -163,11 +163,11 @@ class NodeScriptChecker(VisitorChecker):
         self._record_variable(node)
 
     def _check_script(self, arguments: Sequence[Token]) -> None:
-        named_arguments = [token for token in arguments if token.value.startswith(("command=", "命令="))]
-        for script in named_arguments or arguments[1:2]:
-            text = script.value.partition("=")[2] if named_arguments else script.value
+        named_command_arguments = [token for token in arguments if token.value.startswith(("command=", "命令="))]
+        for script_token in named_command_arguments or arguments[1:2]:
+            text = script_token.value.partition("=")[2] if named_command_arguments else script_token.value
             for command in _find_commands_with_ignored_failure(unescape(self._expand_variables(text))):
-                self.ignored_command_failure.report(command=command, node=script)
+                self.ignored_command_failure.report(command=command, node=script_token)
 
     def _record_variable(self, node: Statement) -> None:
         values = [self._expand_variables(value) for value in node.get_values(Token.ARGUMENT)]
@@ -236,16 +236,16 @@ class SuiteStyleChecker(VisitorChecker):
             prefix, prefix_kind, _ = _split_step_prefix_and_keyword(call.keyword)
             if not prefix_kind:
                 continue
-            wrong_position_text = ""
+            misplacement_description = ""
             if prefix_kind in {"and", "but"}:
-                wrong_position_text = "" if current_phase else "first"
+                misplacement_description = "" if current_phase else "first"
             elif prefix_kind == "given" and current_phase in {"when", "then"}:
-                wrong_position_text = f"after {current_phase.title()}"
+                misplacement_description = f"after {current_phase.title()}"
             else:
                 current_phase = prefix_kind
-            if wrong_position_text:
+            if misplacement_description:
                 self.steps_out_of_order.report(
-                    word=prefix, where=wrong_position_text, node=call.get_token(Token.KEYWORD)
+                    word=prefix, where=misplacement_description, node=call.get_token(Token.KEYWORD)
                 )
 
     def _report_replaceable_commands(self, call: KeywordCall) -> None:
@@ -278,12 +278,21 @@ def _find_commands_with_ignored_failure(script: str) -> Iterator[str]:
 
     In ``a; b``, for example, ``a`` is yielded, because ``b`` runs even if ``a`` fails.
     """
-    masked_script = QUOTED_TEXT_PATTERN.sub(lambda match: "_" * len(match[0]), script)
-    separator_positions = [match.start() for match in COMMAND_SEPARATOR_PATTERN.finditer(masked_script)]
-    spans = zip([0, *(end + 1 for end in separator_positions)], [*separator_positions, len(masked_script)], strict=True)
-    commands = [(masked_script[start_index:end].strip(), script[start_index:end].strip()) for start_index, end in spans]
+    script_with_quotes_masked = QUOTED_TEXT_PATTERN.sub(lambda match: "_" * len(match[0]), script)
+    separator_positions = [match.start() for match in COMMAND_SEPARATOR_PATTERN.finditer(script_with_quotes_masked)]
+    command_spans = zip(
+        [0, *(end_index + 1 for end_index in separator_positions)],
+        [*separator_positions, len(script_with_quotes_masked)],
+        strict=True,
+    )
+    masked_and_original_commands = [
+        (script_with_quotes_masked[start_index:end_index].strip(), script[start_index:end_index].strip())
+        for start_index, end_index in command_spans
+    ]
     is_errexit_set = False
-    for (command, original_text), (next_command, _) in pairwise(pair for pair in commands if pair[0]):
+    for (command, original_text), (next_command, _) in pairwise(
+        pair for pair in masked_and_original_commands if pair[0]
+    ):
         is_errexit_set |= bool(SET_ERREXIT_PATTERN.match(command))
         exits_on_failure = is_errexit_set and not ERREXIT_EXEMPT_PATTERN.search(command)
         if not (

@@ -90,7 +90,7 @@ def _create_controller_harness(
     The last worker is left out of the file, so that scaling commands can add it.
     """
     config = simulation_config.load_config()
-    *workers, spare = config["workers_ssh_hosts"].split(",")
+    *workers, spare_host = config["workers_ssh_hosts"].split(",")
     config |= {"workers_ssh_hosts": ",".join(workers), "recovery": RECOVERY_SETTINGS}
     config_path.write_text(COMMENT_TO_PRESERVE + yaml.safe_dump(config), encoding="utf-8")
-    return ControllerHarness(config_path, output_path, spare)
+    return ControllerHarness(config_path, output_path, spare_host)

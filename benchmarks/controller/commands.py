@@ -117,22 +117,22 @@ class ControllerHarness:
 
         The error message names ``last_fault`` as the fault that preceded the loss.
         """
-        text = self.config.path.read_text()
-        losses = [f"the line '{line}'" for line in sorted(self.required_comments - set(text.splitlines()))]
+        config_text = self.config.path.read_text()
+        losses = [f"the line '{line}'" for line in sorted(self.required_comments - set(config_text.splitlines()))]
         losses += [
             f"worker {worker}" for worker in sorted(self.required_workers - set(self.config.get_workers_ssh_hosts()))
         ]
-        journal = self.paths.journal.read_bytes() if self.paths.journal.exists() else b""
-        if not journal.startswith(self._last_journal_content):
+        journal_content = self.paths.journal.read_bytes() if self.paths.journal.exists() else b""
+        if not journal_content.startswith(self._last_journal_content):
             losses.append("events of the journal")
-        self._last_journal_content = journal
-        files = [file.name for file in self.config.path.parent.iterdir()]
-        if any(name.endswith(UNREADABLE_SUFFIX) for name in files):
-            losses.append(f"a state file that had to be put aside: {files}")
-        if len(files) > MAX_FILES_IN_CONFIG_DIRECTORY:
-            losses.append(f"cleanup of temporary files, {files}")
+        self._last_journal_content = journal_content
+        file_names = [file.name for file in self.config.path.parent.iterdir()]
+        if any(name.endswith(UNREADABLE_SUFFIX) for name in file_names):
+            losses.append(f"a state file that had to be put aside: {file_names}")
+        if len(file_names) > MAX_FILES_IN_CONFIG_DIRECTORY:
+            losses.append(f"cleanup of temporary files, {file_names}")
         if losses:
-            raise _make_error(f"lost after {last_fault}: {', '.join(losses)}", text)
+            raise _make_error(f"lost after {last_fault}: {', '.join(losses)}", config_text)
 
     def reset_data_loss_check(self) -> None:
         """Make `check_no_data_lost` ignore the damage done so far. Call this after corrupting files on purpose.
@@ -161,9 +161,9 @@ class ControllerHarness:
             psutil.Process(pid).kill()
 
     def _run_in_child(self, argv: tuple[str, ...]) -> None:
-        descriptor = os.open(self._output_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-        for standard_descriptor in (1, 2):
-            os.dup2(descriptor, standard_descriptor)
+        output_fd = os.open(self._output_path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+        for standard_stream_fd in (1, 2):
+            os.dup2(output_fd, standard_stream_fd)
         sys.stdout, sys.stderr = os.fdopen(1, "w"), os.fdopen(2, "w")
         main(["--config", str(self.config.path), *argv], prog_name="sage-cluster")
 

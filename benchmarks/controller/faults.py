@@ -49,17 +49,17 @@ def run_and_kill_commands(controller: ControllerHarness, rng: Random, kill_count
         "scale remove": ["scale", "remove", controller.spare_host],
         "config set": ["config", "set", "monitor.refresh_interval"],
     }
-    durations = {}
+    seconds_by_operation = {}
     for name, argv in argv_by_operation.items():
         started_at = time.monotonic()
         controller.run_checked(*argv, *_make_random_arguments(name, rng))
-        durations[name] = time.monotonic() - started_at
+        seconds_by_operation[name] = time.monotonic() - started_at
         controller.run_checked("start")
     kill_order = [name for name in argv_by_operation for _ in range(kill_count)]
     rng.shuffle(kill_order)
     for name in kill_order:
         process = controller.start_command(*argv_by_operation[name], *_make_random_arguments(name, rng))
-        kill_delay = rng.uniform(0.0, durations[name])
+        kill_delay = rng.uniform(0.0, seconds_by_operation[name])
         process.join(kill_delay)
         process.kill()
         process.join()
@@ -132,11 +132,11 @@ def inject_clock_jump(controller: ControllerHarness, rng: Random) -> None:
 
 def inject_full_disk(controller: ControllerHarness, rng: Random) -> None:
     """Fill the disk that holds the configuration, and check that repairing and stopping the cluster still work."""
-    filler_path = controller.config.path.with_name("filler")
-    with filler_path.open("wb", buffering=0) as file:
-        for size in (1 << 16, 1 << 10, 1):
+    disk_filler_path = controller.config.path.with_name("filler")
+    with disk_filler_path.open("wb", buffering=0) as file:
+        for chunk_bytes in (1 << 16, 1 << 10, 1):
             with suppress(OSError):
-                while file.write(b"x" * size):
+                while file.write(b"x" * chunk_bytes):
                     pass
     try:
         worker = rng.choice(controller.config.load().workers)
@@ -149,7 +149,7 @@ def inject_full_disk(controller: ControllerHarness, rng: Random) -> None:
         controller.wait_for_node_states("stopped")
         controller.run_command("start")
     finally:
-        filler_path.unlink()
+        disk_filler_path.unlink()
     controller.run_checked("start")
 
 

@@ -22,7 +22,7 @@ class SimulatedCluster:
 
     def build_reply(self, address: str, command: str, spec: JsonObject) -> JsonObject:
         """Return a simulated node's reply to a command. An unknown command gets an error reply, as on a real node."""
-        commands: dict[str, Callable[[str, JsonObject], JsonObject]] = {
+        handlers_by_command: dict[str, Callable[[str, JsonObject], JsonObject]] = {
             "plan_start": self._build_start_plan,
             "start": self._start_node,
             "start_head": self._start_head,
@@ -35,9 +35,9 @@ class SimulatedCluster:
             "exchange": self._handle_state_exchange,
             "await_raylet_end": lambda address, _spec: {"ended": address not in self._raylets_by_address},
         }
-        if command not in commands:
+        if command not in handlers_by_command:
             return {"problem": f"simulated nodes do not know '{command}'", "kind": "NotSimulated"}
-        return commands[command](address, spec)
+        return handlers_by_command[command](address, spec)
 
     def build_heartbeat(self, address: str, spec: JsonObject) -> JsonObject:
         """Return a simulated node's heartbeat message, in the format of `sage_cluster.on_node.watch`."""

@@ -22,14 +22,14 @@ TIMEOUT_SECONDS = 60.0
 
 
 @contextmanager
-def simulated_nodes(workers: int) -> Iterator[ConfigManager]:
+def simulated_nodes(worker_count: int) -> Iterator[ConfigManager]:
     """Start a simulated head and workers, and yield their configuration. Ray is initially stopped on all of them.
 
     Raises BenchmarkError if the simulation server fails to start.
     """
     with TemporaryDirectory(prefix="sage-simulation-") as temp_dir:
         directory = Path(temp_dir)
-        command = [sys.executable, "-m", "benchmarks.simulation.server", temp_dir, str(workers + 1)]
+        command = [sys.executable, "-m", "benchmarks.simulation.server", temp_dir, str(worker_count + 1)]
         environ = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[2])}
         server = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environ)
         try:
@@ -40,7 +40,7 @@ def simulated_nodes(workers: int) -> Iterator[ConfigManager]:
                     where="simulated nodes",
                     fix="a node needs three file descriptors there: see 'ulimit -n'",
                 )
-            yield ConfigManager(_write_config(directory, workers, int(port)))
+            yield ConfigManager(_write_config(directory, worker_count, int(port)))
         finally:
             try:
                 server.communicate(timeout=SHUTDOWN_TIMEOUT_SECONDS)  # closing stdin makes the server exit
@@ -49,9 +49,9 @@ def simulated_nodes(workers: int) -> Iterator[ConfigManager]:
                 server.communicate()
 
 
-def _write_config(directory: Path, workers: int, port: int) -> Path:
-    head, *worker_addresses = make_loopback_addresses(workers + 1)
-    content = {
+def _write_config(directory: Path, worker_count: int, port: int) -> Path:
+    head, *worker_addresses = make_loopback_addresses(worker_count + 1)
+    config_data = {
         "head": {"host": head, "ssh_port": port},
         "ssh": {
             "user": SSH_USER,
@@ -66,5 +66,5 @@ def _write_config(directory: Path, workers: int, port: int) -> Path:
         "workers_ssh_hosts": ",".join(f"{host}:{port}" for host in worker_addresses),
     }
     path = directory / "config.yaml"
-    path.write_text(yaml.safe_dump(content), encoding="utf-8")
+    path.write_text(yaml.safe_dump(config_data), encoding="utf-8")
     return path

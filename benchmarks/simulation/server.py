@@ -62,8 +62,8 @@ async def serve(directory: Path, node_count: int) -> None:
         for address in make_loopback_addresses(node_count)
     ]
     public_host_key = host_key.export_public_key().decode().strip()
-    lines = [f"[{address}]:{port} {public_host_key}\n" for address in make_loopback_addresses(node_count)]
-    (directory / "known_hosts").write_text("".join(lines), encoding="utf-8")
+    known_hosts_lines = [f"[{address}]:{port} {public_host_key}\n" for address in make_loopback_addresses(node_count)]
+    (directory / "known_hosts").write_text("".join(known_hosts_lines), encoding="utf-8")
     print(port, flush=True)
     await asyncio.get_running_loop().run_in_executor(None, sys.stdin.read)
     for listener in listeners:
@@ -87,15 +87,15 @@ async def _handle_command(cluster: SimulatedCluster, process: asyncssh.SSHServer
     if command == "watch":
         await _send_heartbeats(cluster, process, address, spec)
     elif command == "probe_repeatedly":
-        await _probe_repeatedly(cluster, process, address, spec)
+        await _answer_repeated_probes(cluster, process, address, spec)
     else:
         await process.stdin.read()
-        answer = f"{ANSWER_PREFIX}{nonce}{json.dumps(cluster.build_reply(address, command, spec))}\n"
-        process.stdout.write(answer.encode())
+        reply_line = f"{ANSWER_PREFIX}{nonce}{json.dumps(cluster.build_reply(address, command, spec))}\n"
+        process.stdout.write(reply_line.encode())
         process.exit(0)
 
 
-async def _probe_repeatedly(
+async def _answer_repeated_probes(
     cluster: SimulatedCluster, process: asyncssh.SSHServerProcess[bytes], address: str, spec: dict[str, Any]
 ) -> None:
     request = b"first"

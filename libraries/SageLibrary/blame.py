@@ -120,5 +120,10 @@ def is_raised_by_lab(error: BaseException) -> bool:
 
     If the traceback passes through both packages, the one closer to the ``raise`` counts as the origin.
     """
-    modules = [frame.f_globals.get("__name__", "").partition(".")[0] for frame, _ in walk_tb(error.__traceback__)]
-    return next((module for module in reversed(modules) if module in {"sage_lab", "sage_cluster"}), "") == "sage_lab"
+    traceback_packages = [
+        frame.f_globals.get("__name__", "").partition(".")[0] for frame, _ in walk_tb(error.__traceback__)
+    ]
+    return (
+        next((package for package in reversed(traceback_packages) if package in {"sage_lab", "sage_cluster"}), "")
+        == "sage_lab"
+    )

@@ -163,8 +163,8 @@ class Context:
             address: node.name for node in lab.nodes for address in (node.cluster_address, node.name)
         }
         if self._cluster.config.get("head.dashboard") is not False:
-            query = partial(query_dashboard, lab, self._cluster.config)
-            self._ray_node_monitor = RayNodeMonitor(query, node_names_by_address, self.timeline.ray.append)
+            query_ray_nodes = partial(query_dashboard, lab, self._cluster.config)
+            self._ray_node_monitor = RayNodeMonitor(query_ray_nodes, node_names_by_address, self.timeline.ray.append)
             self._ray_node_monitor.start()
         self._stall_monitor = StallMonitor(lab.starved_seconds)
         self._stall_monitor.start()

@@ -21,7 +21,7 @@ MOVED_MODULES = {
     "SageLibrary.report": "sage_results.report",
 }
 """Maps old module names to new ones. An entry also applies to submodules, and the first matching entry is used."""
-MOVED_NAMES = {
+MOVED_FUNCTIONS_BY_MODULE = {
     "SageLibrary.recording.verdict": (
         "SageLibrary.blame",
         {"judged": "classify_error", "raised_by_the_lab": "is_raised_by_lab"},
@@ -50,7 +50,7 @@ class _AliasLoader(Loader):
         old_name = module.__name__
         warnings.warn(f"{old_name} is deprecated: use {self._new_spec.name}", DeprecationWarning, stacklevel=2)
         sys.modules[old_name] = moved_module = import_module(self._new_spec.name)
-        new_module, renamed_functions = MOVED_NAMES.get(old_name, ("", {}))
+        new_module, renamed_functions = MOVED_FUNCTIONS_BY_MODULE.get(old_name, ("", {}))
         for old_function, new_function in renamed_functions.items():
             setattr(moved_module, old_function, getattr(import_module(new_module), new_function))
 

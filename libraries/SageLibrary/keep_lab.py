@@ -44,7 +44,9 @@ def should_keep_lab(*, has_failed: bool) -> bool:
     return read_keep_lab_mode() == KEEP_ALWAYS or (has_failed and read_keep_lab_mode() == KEEP_ON_FAILURE)
 
 
-def find_suspect_nodes(failure_messages: Sequence[str], nodes: Sequence[str], states: Mapping[str, str]) -> list[str]:
+def find_suspect_nodes(
+    failure_messages: Sequence[str], nodes: Sequence[str], states_by_node: Mapping[str, str]
+) -> list[str]:
     """Return the nodes that are worth inspecting after a test failure.
 
     The result is the first non-empty group of these: the nodes named in ``failure_messages``, the nodes that are not
@@ -53,7 +55,7 @@ def find_suspect_nodes(failure_messages: Sequence[str], nodes: Sequence[str], st
     mentioned_nodes = {
         node for node in nodes for text in failure_messages if re.search(rf"(?<![\w-]){re.escape(node)}(?![\w-])", text)
     }
-    unhealthy_nodes = {node for node in nodes if states.get(node, "running") != "running"}
+    unhealthy_nodes = {node for node in nodes if states_by_node.get(node, "running") != "running"}
     return [node for node in nodes if node in (mentioned_nodes or unhealthy_nodes or nodes)]
 
 
@@ -76,8 +78,8 @@ def format_lab_removal_command(lab_name: str) -> str:
 
 
 def _format_sage_lab_command() -> str:
-    home = os.environ.get("SAGE_LAB_HOME")
-    return f"{f'SAGE_LAB_HOME={shlex.quote(home)} ' if home else ''}sage-lab"
+    lab_home = os.environ.get("SAGE_LAB_HOME")
+    return f"{f'SAGE_LAB_HOME={shlex.quote(lab_home)} ' if lab_home else ''}sage-lab"
 
 
 if __name__ == "__main__":

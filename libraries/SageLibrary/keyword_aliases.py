@@ -118,9 +118,9 @@ def add_aliases(library: DynamicCore) -> None:
     An alias has the same implementation, arguments and tags as the renamed keyword.
     """
     for old_name, new_name in KEYWORD_ALIASES.items():
-        alias, name = _to_method_name(old_name), _to_method_name(new_name)
-        library.keywords[alias] = library.attributes[alias] = library.keywords[name]
-        library.keywords_spec[alias] = spec = copy(library.keywords_spec[name])
+        old_method_name, new_method_name = _to_method_name(old_name), _to_method_name(new_name)
+        library.keywords[old_method_name] = library.attributes[old_method_name] = library.keywords[new_method_name]
+        library.keywords_spec[old_method_name] = spec = copy(library.keywords_spec[new_method_name])
         spec.documentation = f"*DEPRECATED* Use `{new_name}`."
 
 

@@ -28,12 +28,12 @@ def choose_topology(workers: int) -> Topology:
     If SAGE_LAB_TOPOLOGY names a file, that file is loaded. Otherwise, ``workers`` sets the number of workers, and a
     spare node is added unless the lab uses existing machines. Raises TopologyError if a topology file is invalid.
     """
-    if file := os.environ.get("SAGE_LAB_TOPOLOGY"):
-        return Topology.load(file)
+    if topology_path := os.environ.get("SAGE_LAB_TOPOLOGY"):
+        return Topology.load(topology_path)
     spares = () if os.environ.get("SAGE_LAB_PROVIDER") == "static" else (SPARE,)
-    project_file = find_project_root() / DEFAULT_TOPOLOGY_PATH
-    if project_file.is_file() and project_file != get_bundled_path(DEFAULT_TOPOLOGY_PATH):
-        project_topology = Topology.load(project_file)
+    project_topology_path = find_project_root() / DEFAULT_TOPOLOGY_PATH
+    if project_topology_path.is_file() and project_topology_path != get_bundled_path(DEFAULT_TOPOLOGY_PATH):
+        project_topology = Topology.load(project_topology_path)
         return replace(
             project_topology, workers=workers, spares=tuple(dict.fromkeys((*project_topology.spares, *spares)))
         )
@@ -50,9 +50,10 @@ def attach_or_build_lab(topology: Topology, name: str | None = None) -> tuple[La
     if find_vagrant_project(name) or (is_lab_complete(name) and not _is_left_over_from_test_run(name)):
         lab = Lab.attach(name)
         _check_provider_and_ray_version(lab, topology)
-        if other_pid := _read_lab_creator_pid(name):
+        if other_test_run_pid := _read_lab_creator_pid(name):
             logger.warn(
-                f"the lab {name} belongs to another test run (process {other_pid}), and the two runs will disturb "
+                f"the lab {name} belongs to another test run (process {other_test_run_pid}), "
+                "and the two runs will disturb "
                 "each other; set SAGE_LAB to another name for a separate lab"
             )
         lab.check_ready()
@@ -99,8 +100,8 @@ def _read_lab_creator_pid(name: str) -> int | None:
 
 
 def _is_left_over_from_test_run(name: str) -> bool:
-    builder_pid = _read_lab_creator_pid(name)
-    return builder_pid is not None and (builder_pid == os.getpid() or not psutil.pid_exists(builder_pid))
+    creator_pid = _read_lab_creator_pid(name)
+    return creator_pid is not None and (creator_pid == os.getpid() or not psutil.pid_exists(creator_pid))
 
 
 def _check_provider_and_ray_version(lab: Lab, topology: Topology) -> None:
@@ -112,13 +113,13 @@ def _check_provider_and_ray_version(lab: Lab, topology: Topology) -> None:
     if provider and lab.provider not in (
         {VAGRANT_PROVIDER, UML_PROVIDER} if provider == AUTO_VM_PROVIDER else {provider}
     ):
-        difference = f"its provider is {lab.provider}, not {provider}"
+        mismatch_message = f"its provider is {lab.provider}, not {provider}"
     elif ray_version and ray_version != lab.topology.ray:
-        difference = f"it was not built with Ray {ray_version}"
+        mismatch_message = f"it was not built with Ray {ray_version}"
     else:
         return
     raise LabExistsError(
-        f"the lab {lab.name} is up, and {difference}",
+        f"the lab {lab.name} is up, and {mismatch_message}",
         where=str(lab.directory),
         fix="take it down first, or let SAGE_LAB name another lab for this run",
     )

@@ -64,7 +64,7 @@ from SageLibrary.listeners.verdict import VerdictListener
 from SageLibrary.warnings_log import redirect_warnings_to_log
 from SageLibrary.work.promise import Promise
 
-MAX_RESULT_CHECK_SECONDS = 0.2
+IMMEDIATE_FAILURE_SECONDS = 0.2
 """A keyword that fails faster than this is assumed to have only checked the previous operation's result."""
 
 
@@ -190,9 +190,11 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
         if not self.context.has_lab:
             return error
         now = time.monotonic()
-        is_result_check = self.context.last_result is not None and now - keyword_start_time < MAX_RESULT_CHECK_SECONDS
-        period_start = self._operation_start_time if is_result_check else keyword_start_time
-        return reclassify_if_lab_failed(error, self.context, period_start)
+        only_checked_last_result = (
+            self.context.last_result is not None and now - keyword_start_time < IMMEDIATE_FAILURE_SECONDS
+        )
+        measurement_start_time = self._operation_start_time if only_checked_last_result else keyword_start_time
+        return reclassify_if_lab_failed(error, self.context, measurement_start_time)
 
 
 def _localize_error_message(error: Exception) -> Exception:

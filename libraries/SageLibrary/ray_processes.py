@@ -72,8 +72,8 @@ def list_replica_deployment_names(node: Machine) -> list[str]:
 
 def read_raylet_option(node: Machine, name: str) -> str:
     """Return the value of a command-line option of the node's raylet, or an empty string if no raylet is running."""
-    arguments = node.run(["ps", "-C", "raylet", "-o", "args=", "-ww"]).stdout
-    values = re.findall(rf" --{re.escape(name)}=(.*?)(?= --|$)", arguments, re.MULTILINE)
+    raylet_command_line = node.run(["ps", "-C", "raylet", "-o", "args=", "-ww"]).stdout
+    values = re.findall(rf" --{re.escape(name)}=(.*?)(?= --|$)", raylet_command_line, re.MULTILINE)
     return str(values[-1]).strip() if values else ""
 
 
@@ -85,5 +85,5 @@ def read_node_labels(node: Machine) -> dict[str, str]:
 
 def read_node_resources(node: Machine) -> dict[str, float]:
     """Return the amount of each Ray resource, such as CPU and GPU, that a node offers."""
-    fields = read_raylet_option(node, "static_resource_list").split(",")
-    return {name: float(amount) for name, amount in zip(fields[::2], fields[1::2], strict=False)}
+    names_and_amounts = read_raylet_option(node, "static_resource_list").split(",")
+    return {name: float(amount) for name, amount in zip(names_and_amounts[::2], names_and_amounts[1::2], strict=False)}

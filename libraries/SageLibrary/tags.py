@@ -18,7 +18,7 @@ The operation's result is automatically compared with the actual state of the no
 _FAULT_TAG_PREFIX = "fault: "
 
 
-def make_fault_tags(fault: str = "", *, leaves_fault_active: bool = False) -> list[str]:
+def make_fault_tags(fault_name: str = "", *, leaves_fault_active: bool = False) -> list[str]:
     """Return the Robot tags that mark a keyword as injecting a fault.
 
     Pass the fault's name if the keyword always injects the same one. Set ``leaves_fault_active`` if the fault is still
@@ -27,7 +27,7 @@ def make_fault_tags(fault: str = "", *, leaves_fault_active: bool = False) -> li
     return [
         INJECTS_FAULT_TAG,
         *([LEAVES_FAULT_ACTIVE_TAG] if leaves_fault_active else []),
-        *([_FAULT_TAG_PREFIX + fault] if fault else []),
+        *([_FAULT_TAG_PREFIX + fault_name] if fault_name else []),
     ]
 
 

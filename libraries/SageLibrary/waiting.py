@@ -56,12 +56,12 @@ def wait_until(
     """
     timeout_seconds = scale_seconds(timeout)
     start_time = time.monotonic()
-    changes: list[tuple[float, Value]] = []
+    value_changes: list[tuple[float, Value]] = []
 
     def observe_and_log() -> Value:
         value, elapsed = observe(), time.monotonic() - start_time
-        if not changes or changes[-1][1] != value:
-            changes.append((elapsed, value))
+        if not value_changes or value_changes[-1][1] != value:
+            value_changes.append((elapsed, value))
             logger.info(f"{description}: {format_for_message(value)} (after {elapsed:.1f} s)")
         return value
 
@@ -69,13 +69,14 @@ def wait_until(
         last_value := poll(observe_and_log, Deadline(timeout_seconds), is_acceptable, interval_seconds=POLL_SECONDS)
     ):
         return last_value
-    history = ", then ".join(
-        f"'{format_for_message(state)}' from {change_time:.1f} s on" for change_time, state in changes
+    value_history_text = ", then ".join(
+        f"'{format_for_message(observed_value)}' from {change_time:.1f} s on"
+        for change_time, observed_value in value_changes
     )
     raise AssertionError(
         f"{description} was '{format_for_message(last_value)}', "
         f"should be '{expected_text}' within {timeout_seconds:g} s; seen: "
-        f"{history}"
+        f"{value_history_text}"
     )
 
 

@@ -46,9 +46,11 @@ def download_wheels(directory: Path, *pip_arguments: str) -> list[Path]:
     The wheels are cached in ``directory``. The list is empty if no requirement applies to this Python version. Raises
     InfraError if the download fails.
     """
-    marker = directory / DOWNLOAD_MARKER_FILE
-    if not marker.is_file() or marker.read_text(encoding="utf-8").split("\n") != list(pip_arguments):
-        marker.unlink(missing_ok=True)  # if a step below fails, the next call downloads again
+    download_marker_path = directory / DOWNLOAD_MARKER_FILE
+    if not download_marker_path.is_file() or download_marker_path.read_text(encoding="utf-8").split("\n") != list(
+        pip_arguments
+    ):
+        download_marker_path.unlink(missing_ok=True)  # if a step below fails, the next call downloads again
         for old_wheel in directory.glob("*.whl"):
             old_wheel.unlink()
         argv = [
@@ -72,5 +74,5 @@ def download_wheels(directory: Path, *pip_arguments: str) -> list[Path]:
         if result.returncode:
             raise InfraError(f"{pip_arguments} could not be fetched: {result.stderr[-2000:]}")
         directory.mkdir(parents=True, exist_ok=True)
-        marker.write_text("\n".join(pip_arguments), encoding="utf-8")
+        download_marker_path.write_text("\n".join(pip_arguments), encoding="utf-8")
     return sorted(directory.glob("*.whl"))

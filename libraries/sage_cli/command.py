@@ -81,17 +81,17 @@ class Group(click.Group):
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         commands = [(name, self.get_command(ctx, name)) for name in self.list_commands(ctx)]
         summaries = {name: _get_first_sentence(command) for name, command in commands if command and not command.hidden}
-        width = max(map(len, summaries), default=0)
+        name_column_width = max(map(len, summaries), default=0)
         for heading, names in self._group_by_heading(list(summaries)).items():
-            if rows := [(name.ljust(width), summaries[name]) for name in names if name in summaries]:
+            if rows := [(name.ljust(name_column_width), summaries[name]) for name in names if name in summaries]:
                 with formatter.section(heading):
                     formatter.write_dl(rows)
 
     def _group_by_heading(self, names: Sequence[str]) -> dict[str, Sequence[str]]:
         if not self.sections:
             return {"Commands": names}
-        grouped_names = {name for section in self.sections.values() for name in section}
-        sections = {**self.sections, DEFAULT_SECTION_HEADING: [name for name in names if name not in grouped_names]}
+        names_in_sections = {name for section in self.sections.values() for name in section}
+        sections = {**self.sections, DEFAULT_SECTION_HEADING: [name for name in names if name not in names_in_sections]}
         return {f"{heading} Commands": section for heading, section in sections.items()}
 
 

@@ -28,9 +28,13 @@ def make_completion_command(program: str) -> click.Command:
 
 
 def _print_completion_script(shell: str) -> None:
-    root = click.get_current_context().find_root()
-    name = root.info_name or ""
+    root_context = click.get_current_context().find_root()
+    program_name = root_context.info_name or ""
     completion_class = get_completion_class(shell)
     if completion_class is None:
         raise click.UsageError(f"{shell} is not supported")
-    click.echo(completion_class(root.command, {}, name, f"_{name.replace('-', '_').upper()}_COMPLETE").source())
+    click.echo(
+        completion_class(
+            root_context.command, {}, program_name, f"_{program_name.replace('-', '_').upper()}_COMPLETE"
+        ).source()
+    )

@@ -24,10 +24,12 @@ def warn_deprecated(deprecated_name: str, replacement: str, *, stack_depth: int 
     warnings.warn(f"{deprecated_name} is deprecated: use {replacement}", DeprecationWarning, stacklevel=2 + stack_depth)
 
 
-def accept_deprecated_positional(*names: str) -> Callable[[Callable[Parameters, Result]], Callable[Parameters, Result]]:
+def accept_deprecated_positional(
+    *parameter_names: str,
+) -> Callable[[Callable[Parameters, Result]], Callable[Parameters, Result]]:
     """Return a decorator that lets old callers pass keyword-only arguments by position, with a warning.
 
-    ``names`` lists these arguments in order. They come after the function's regular positional arguments.
+    ``parameter_names`` lists these arguments in order. They come after the function's regular positional arguments.
     """
 
     def decorate(function: Callable[Parameters, Result]) -> Callable[Parameters, Result]:
@@ -37,29 +39,30 @@ def accept_deprecated_positional(*names: str) -> Callable[[Callable[Parameters, 
             parameter for parameter in parameters.values() if parameter.kind is parameter.POSITIONAL_OR_KEYWORD
         ]
         deprecated_positional_params = [
-            parameters[name].replace(kind=inspect.Parameter.POSITIONAL_OR_KEYWORD) for name in names
+            parameters[name].replace(kind=inspect.Parameter.POSITIONAL_OR_KEYWORD) for name in parameter_names
         ]
         keyword_only_parameters = [
             parameter
             for parameter in parameters.values()
-            if parameter.kind is parameter.KEYWORD_ONLY and parameter.name not in names
+            if parameter.kind is parameter.KEYWORD_ONLY and parameter.name not in parameter_names
         ]
-        accepted_signature = signature.replace(
+        legacy_signature = signature.replace(
             parameters=[*positional_parameters, *deprecated_positional_params, *keyword_only_parameters]
         )
 
         @functools.wraps(function)
         def wrapper(*args: Any, **kwargs: Any) -> Result:  # noqa: ANN401 - the function's own
             if len(args) > len(positional_parameters):
-                accepted_signature.bind(*args, **kwargs)  # raises TypeError for extra or duplicate arguments
-                extra_arguments = dict(zip(names, args[len(positional_parameters) :], strict=False))
+                legacy_signature.bind(*args, **kwargs)  # raises TypeError for extra or duplicate arguments
+                kwargs_passed_by_position = dict(zip(parameter_names, args[len(positional_parameters) :], strict=False))
                 warn_deprecated(
-                    f"passing {', '.join(extra_arguments)} to {function.__qualname__} by position", "keyword arguments"
+                    f"passing {', '.join(kwargs_passed_by_position)} to {function.__qualname__} by position",
+                    "keyword arguments",
                 )
-                args, kwargs = args[: len(positional_parameters)], kwargs | extra_arguments
+                args, kwargs = args[: len(positional_parameters)], kwargs | kwargs_passed_by_position
             return function(*args, **kwargs)
 
-        wrapper.__signature__ = accepted_signature  # type: ignore[attr-defined]
+        wrapper.__signature__ = legacy_signature  # type: ignore[attr-defined]
         return wrapper
 
     return decorate

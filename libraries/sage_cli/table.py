@@ -46,12 +46,12 @@ def _wrap_row(row: list[str], widths: list[int], wrap_width: int) -> list[str]:
     import textwrap
 
     lines = [
-        part
+        wrapped_line
         for line in row[-1].split("\n")
-        for part in (textwrap.wrap(line, wrap_width) if wrap_width else [line]) or [""]
+        for wrapped_line in (textwrap.wrap(line, wrap_width) if wrap_width else [line]) or [""]
     ]
-    leading_cells = [row[:-1], *([""] * (len(row) - 1) for _ in lines[1:])]
-    return [_format_row([*cells, line], widths) for cells, line in zip(leading_cells, lines, strict=True)]
+    leading_cells_per_line = [row[:-1], *([""] * (len(row) - 1) for _ in lines[1:])]
+    return [_format_row([*cells, line], widths) for cells, line in zip(leading_cells_per_line, lines, strict=True)]
 
 
 def _format_row(cells: Sequence[str], widths: Sequence[int]) -> str:

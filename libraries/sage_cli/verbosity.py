@@ -49,13 +49,13 @@ def log_options(package: str, more: str) -> Callable[[CommandFunction], CommandF
     return lambda command: verbose_option(debug_option(command))
 
 
-def _enable_loggers(path: str | None, *names: str) -> None:
+def _enable_loggers(path: str | None, *logger_names: str) -> None:
     """Send the output of the named loggers to a file, or to standard error if ``path`` is None."""
     import logging
 
     handler = logging.FileHandler(path, encoding="utf-8") if path else logging.StreamHandler()
     handler.setFormatter(logging.Formatter(LOG_FORMAT))
-    for name in names:
+    for name in logger_names:
         logger = logging.getLogger(name)
         logger.setLevel(logging.DEBUG)
         logger.addHandler(handler)

@@ -126,8 +126,10 @@ def _read_text(path: Path) -> str:
     try:
         return raw_bytes.decode("utf-8")
     except UnicodeDecodeError as error:
-        byte, line = raw_bytes[error.start], raw_bytes.count(b"\n", 0, error.start) + 1
-        raise YamlError(f"has the byte {byte:#04x}, expected UTF-8 text", line, fix="save the file as UTF-8") from error
+        invalid_byte, line = raw_bytes[error.start], raw_bytes.count(b"\n", 0, error.start) + 1
+        raise YamlError(
+            f"has the byte {invalid_byte:#04x}, expected UTF-8 text", line, fix="save the file as UTF-8"
+        ) from error
 
 
 class _SizeLimitedLoader(yaml.SafeLoader):
@@ -161,19 +163,22 @@ class _SizeLimitedLoader(yaml.SafeLoader):
             raise yaml.MarkedYAMLError(problem=f"more than {limit} {unit}", problem_mark=self.get_mark())
 
 
-def _validate_and_measure_tree(node: Node, size_by_node: dict[Node, tuple[int, int] | None]) -> tuple[int, int]:
+def _validate_and_measure_tree(
+    node: Node, count_and_depth_by_node: dict[Node, tuple[int, int] | None]
+) -> tuple[int, int]:
     """Check that a YAML tree contains only plain data, and return its number of nodes and its depth.
 
-    Aliases count as if they were expanded. ``size_by_node`` caches the result for each node, so that a node with many
-    aliases is measured only once. To detect cycles, a node's entry is None while its children are being checked.
+    Aliases count as if they were expanded. ``count_and_depth_by_node`` caches the result for each node, so that a node
+    with many aliases is measured only once. To detect cycles, a node's entry is None while its children are being
+    checked.
     """
-    if size := size_by_node.get(node):
-        return size
-    if node in size_by_node:
+    if count_and_depth := count_and_depth_by_node.get(node):
+        return count_and_depth
+    if node in count_and_depth_by_node:
         raise YamlError("has an alias inside the value that it stands for", node.start_mark.line + 1)
     if get_short_tag(node) not in _ALLOWED_YAML_TAGS:
         raise YamlError(f"has the tag {get_short_tag(node)}; expected plain values only", node.start_mark.line + 1)
-    size_by_node[node] = None
+    count_and_depth_by_node[node] = None
     children: list[Node] = []
     if isinstance(node, MappingNode):
         _reject_duplicate_or_complex_keys(node)
@@ -184,12 +189,12 @@ def _validate_and_measure_tree(node: Node, size_by_node: dict[Node, tuple[int, i
         children = node.value
     elif get_short_tag(node) != "!!str":
         _check_scalar_matches_tag(node)
-    child_sizes = [_validate_and_measure_tree(child, size_by_node) for child in children]
-    size_by_node[node] = size = (
-        1 + sum(nodes for nodes, _ in child_sizes),
+    child_sizes = [_validate_and_measure_tree(child, count_and_depth_by_node) for child in children]
+    count_and_depth_by_node[node] = count_and_depth = (
+        1 + sum(child_node_count for child_node_count, _ in child_sizes),
         1 + max((child_depth for _, child_depth in child_sizes), default=0),
     )
-    return size
+    return count_and_depth
 
 
 def _reject_duplicate_or_complex_keys(node: MappingNode) -> None:
@@ -198,8 +203,10 @@ def _reject_duplicate_or_complex_keys(node: MappingNode) -> None:
         line = key.start_mark.line + 1
         if not isinstance(key, ScalarNode):
             raise YamlError(f"has a {get_short_tag(key)} as a key; expected a plain value as a key", line)
-        if first_line := line_by_key.get((key.tag, key.value)):
-            raise YamlError(f"has the key '{key.value}' twice, first in line {first_line}; expected it once", line)
+        if first_occurrence_line := line_by_key.get((key.tag, key.value)):
+            raise YamlError(
+                f"has the key '{key.value}' twice, first in line {first_occurrence_line}; expected it once", line
+            )
         line_by_key[key.tag, key.value] = line
 
 

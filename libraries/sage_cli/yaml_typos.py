@@ -13,7 +13,7 @@ import yaml
 from sage_cli.characters import NON_ASCII_SPACES, ZERO_WIDTH_CHARACTERS, describe_character, suggest_correction
 
 _SPECIAL_SPACE_PATTERN = f"[{NON_ASCII_SPACES}{ZERO_WIDTH_CHARACTERS}]"
-_SUSPECT_CHARACTER_PATTERN = re.compile(f"[{NON_ASCII_SPACES}{ZERO_WIDTH_CHARACTERS}\uff1a\uff0c\u201c\u2018]")
+_ASCII_LOOKALIKE_PATTERN = re.compile(f"[{NON_ASCII_SPACES}{ZERO_WIDTH_CHARACTERS}\uff1a\uff0c\u201c\u2018]")
 _COMMENT_PATTERN = re.compile(r"(?<![^ \t\n\ufeff])#.*")
 _SYNTAX_TYPO_PATTERN = re.compile(
     rf"^[ -]*({_SPECIAL_SPACE_PATTERN})"
@@ -24,7 +24,7 @@ _SYNTAX_TYPO_PATTERN = re.compile(
     rf"|(?!\A)([{ZERO_WIDTH_CHARACTERS}])",
     re.MULTILINE,
 )
-_PLAIN_VALUE_TYPO_PATTERN = re.compile(
+_UNQUOTED_VALUE_TYPO_PATTERN = re.compile(
     rf"\A({_SPECIAL_SPACE_PATTERN})|({_SPECIAL_SPACE_PATTERN})\Z|\A([\u201c\u2018]).*[\u201d\u2019]\Z"
 )
 
@@ -40,7 +40,7 @@ class Typo:
 
 def needs_quotes(text: str) -> bool:
     """Return whether ``text`` contains a character that `find_typo` may report unless the text is quoted."""
-    return bool(_SUSPECT_CHARACTER_PATTERN.search(text))
+    return bool(_ASCII_LOOKALIKE_PATTERN.search(text))
 
 
 def find_typo(text: str, make_loader: Callable[[str], yaml.SafeLoader]) -> Typo | None:
@@ -55,13 +55,13 @@ def find_typo(text: str, make_loader: Callable[[str], yaml.SafeLoader]) -> Typo 
     tokens: list[yaml.Token] = []
     with suppress(yaml.YAMLError):
         tokens.extend(iter(make_loader(text).get_token, None))
-    index = min(_find_lookalike_positions(text, tokens), default=None)
-    if index is None:
+    typo_offset = min(_find_lookalike_positions(text, tokens), default=None)
+    if typo_offset is None:
         return _find_truncated_value(tokens)
     return Typo(
-        text.count("\n", 0, index) + 1,
-        f"has the character {describe_character(text[index])}",
-        suggest_correction(text[index]),
+        text.count("\n", 0, typo_offset) + 1,
+        f"has the character {describe_character(text[typo_offset])}",
+        suggest_correction(text[typo_offset]),
     )
 
 
@@ -74,7 +74,7 @@ def _find_lookalike_positions(text: str, tokens: list[yaml.Token]) -> Iterator[i
         start, end = token.start_mark.index, token.end_mark.index
         if not token.plain:
             masked_characters[start:end] = re.sub(".", "'", text[start:end])
-        elif match := _PLAIN_VALUE_TYPO_PATTERN.search(text[start:end]):
+        elif match := _UNQUOTED_VALUE_TYPO_PATTERN.search(text[start:end]):
             yield start + match.start(match.lastindex or 0)
     if match := _SYNTAX_TYPO_PATTERN.search(
         _COMMENT_PATTERN.sub(lambda comment: " " * len(comment[0]), "".join(masked_characters))

@@ -129,8 +129,8 @@ class ClusterManager:
             )
         pack_declared_workloads(self._shared_config)
         if dry_run:
-            plan = partial(self._plan_start, partial(self._planner.plan_start, restart=True), is_restart=True)
-            return self._dry_run("restart cluster", self._planner.plan_rolling_restart if rolling else plan)
+            make_plan = partial(self._plan_start, partial(self._planner.plan_start, restart=True), is_restart=True)
+            return self._dry_run("restart cluster", self._planner.plan_rolling_restart if rolling else make_plan)
         if rolling:
             operation = Operation(
                 Kind.NODES, "restart workers", ("restart", *format_flags(rolling=True, no_check=not check))
@@ -142,19 +142,27 @@ class ClusterManager:
 
         def restart() -> list[OperationResult]:
             self._shared_config.check_no_conflicts()
-            if rollout := self._make_environment_rollout(is_restart=True, check=check):
-                rollout.install_and_deploy()
+            if environment_rollout := self._make_environment_rollout(is_restart=True, check=check):
+                environment_rollout.install_and_deploy()
             self._shared_config.mark_edited([AUTH_TOKEN_KEY] if auth else [])
             was_auth_just_enabled = auth and self.config.require_token()
             try:
-                with self._shared_config.use_environment(rollout.target_environment) if rollout else nullcontext():
+                with (
+                    self._shared_config.use_environment(environment_rollout.target_environment)
+                    if environment_rollout
+                    else nullcontext()
+                ):
                     self.head.check_restart(nodes=check)
             except NodeError:
                 if was_auth_just_enabled:
                     self.config.unset("cluster.auth_token_path")
                 raise
             stop_results = self._stop_for_restart()
-            return self._start(rollout) if stop_results[-1].success else [*stop_results, self._start_supervisor()]
+            return (
+                self._start(environment_rollout)
+                if stop_results[-1].success
+                else [*stop_results, self._start_supervisor()]
+            )
 
         return self._run_operation(_make_cluster_operation("restart", auth=auth, no_check=not check), wait, restart)
 
@@ -178,18 +186,18 @@ class ClusterManager:
                 else self._shared_config.compare().possibly_removed_keys
             )
 
-        def plan() -> Sequence[NodeResult]:
+        def make_plan() -> Sequence[NodeResult]:
             with self._shared_config.assume_edited(get_keys_to_override()):
                 return self._plan_start(self._planner.plan_reconcile)
 
         if dry_run:
-            return self._dry_run("reconcile cluster", plan)
+            return self._dry_run("reconcile cluster", make_plan)
 
         def reconcile() -> list[OperationResult]:
             if (
-                keys := get_keys_to_override()
+                keys_to_override := get_keys_to_override()
             ) and not self._shared_config.adopted_edits:  # adopted edits come from another operator's file
-                self._shared_config.mark_edited(keys)
+                self._shared_config.mark_edited(keys_to_override)
                 self._coordinator.publish_running_operation()
             warnings = FormerHeadTracker(self._context).stop_reachable_heads()
             results = self._start(is_reconcile=True)
@@ -228,17 +236,17 @@ class ClusterManager:
         updates the local configuration file.
         """
         validate_operation_options(wait=wait, check=check)
-        target = parse_worker(address)
+        new_head_target = parse_worker(address)
         pack_declared_workloads(self._shared_config)
 
         def move() -> list[OperationResult]:
-            head_move = HeadMove(self._context, target)
-            if target.host == self._shared_config.load().head.host:
+            head_move = HeadMove(self._context, new_head_target)
+            if new_head_target.host == self._shared_config.load().head.host:
                 self._coordinator.check_head_not_moved()
-                return self._start(may_upgrade=False)
+                return self._start(may_upgrade_environment=False)
             if is_new_move := not head_move.is_recorded_in_shared_state:
-                if failures := self._install_environment([head_move.new_head]):
-                    return [OperationResult("install", failures)]
+                if install_failures := self._install_environment([head_move.new_head]):
+                    return [OperationResult("install", install_failures)]
                 head_move.record_in_shared_state(check=check)
             stop_results = []
             if is_new_move or head_move.is_state_transfer_pending():
@@ -246,11 +254,13 @@ class ClusterManager:
                 head_move.stop_old_cluster()
             if not head_move.transfer_state_to_new_head():
                 return [*stop_results, self._start_supervisor()]
-            head_result, *other_results = self._start(may_upgrade=False)
+            head_result, *other_results = self._start(may_upgrade_environment=False)
             return [*stop_results, _with_warnings(head_result, head_move.warnings), *other_results]
 
-        arguments = ("head", "move", address, *format_flags(no_check=not check))
-        return self._run_operation(Operation(Kind.MOVE, f"move head to {target.host}", arguments), wait, move)
+        cli_arguments = ("head", "move", address, *format_flags(no_check=not check))
+        return self._run_operation(
+            Operation(Kind.MOVE, f"move head to {new_head_target.host}", cli_arguments), wait, move
+        )
 
     def install_supervisor(self, *, on_head: bool = False, wait: float = 0.0) -> OperationResult:
         """Install or upgrade the supervisor as a systemd service.
@@ -275,8 +285,8 @@ class ClusterManager:
                 self._stop_supervisor_unless_service(),
             ]  # frees the supervisor lease
 
-        arguments = ("supervisor", "install", *(("--on", "head") if on_head else ()))
-        return self.operations.run(Operation(Kind.INSTALL, "install supervisor", arguments), install, wait=wait)
+        cli_arguments = ("supervisor", "install", *(("--on", "head") if on_head else ()))
+        return self.operations.run(Operation(Kind.INSTALL, "install supervisor", cli_arguments), install, wait=wait)
 
     def uninstall_supervisor(self, *, wait: float = 0.0) -> OperationResult:
         """Remove the supervisor's systemd service from this machine and from the head.
@@ -289,9 +299,9 @@ class ClusterManager:
         self._shared_config.load()
 
         def uninstall() -> list[NodeResult]:
-            local_results, intent = LocalService(self._context).uninstall(), self._coordinator.intent
+            local_results, desired_state = LocalService(self._context).uninstall(), self._coordinator.intent
             was_installed_only_locally = local_results and not any(
-                key.startswith((SUPERVISOR_CONFIG_DIGEST_KEY, FORMER_HEAD_PREFIX)) for key in intent.entries
+                key.startswith((SUPERVISOR_CONFIG_DIGEST_KEY, FORMER_HEAD_PREFIX)) for key in desired_state.entries
             )
             return (
                 local_results
@@ -326,16 +336,16 @@ class ClusterManager:
             raise ValueError(f"scale_cluster: action was {action!r}, should be 'add' or 'remove'")
         validate_operation_options(wait=wait, dry_run=dry_run)
         if dry_run:
-            plan = {"add": self._plan_adding_workers, "remove": self.workers.plan_to_remove}[action]
-            return self._dry_run(f"{action} workers", lambda: plan(address))
+            make_plan = {"add": self._plan_adding_workers, "remove": self.workers.plan_to_remove}[action]
+            return self._dry_run(f"{action} workers", lambda: make_plan(address))
         if action == "remove" and self._is_former_head(address):
             return self._run_operation(f"forget former head {address}", wait, lambda: self._forget_former_head(address))
 
         def scale() -> list[OperationResult]:
-            requested_nodes = resolve_nodes_to_remove(self._shared_config, address) if action == "remove" else []
+            nodes_to_remove = resolve_nodes_to_remove(self._shared_config, address) if action == "remove" else []
             result = handler_by_action[action](address)
             worker_names = set(self.workers.list_workers())
-            removed_nodes = [node for node in requested_nodes if node.name not in worker_names]
+            removed_nodes = [node for node in nodes_to_remove if node.name not in worker_names]
             return [result, self._update_supervisor_on_head(removed_nodes)] if _any_node_succeeded(result) else [result]
 
         result = self._run_operation(make_scale_operation(self._shared_config, action, address), wait, scale)
@@ -399,12 +409,14 @@ class ClusterManager:
 
         def deploy_and_add() -> list[NodeResult | OperationResult]:
             deploy_result = self.deployment.deploy_to(workers)
-            ready_addresses = [
-                part for part, node in zip(address.split(","), deploy_result.nodes, strict=False) if node.success
+            deployed_addresses = [
+                worker_address
+                for worker_address, node in zip(address.split(","), deploy_result.nodes, strict=False)
+                if node.success
             ]
-            if deploy_result.error or not ready_addresses:
+            if deploy_result.error or not deployed_addresses:
                 return [deploy_result]
-            return [*deploy_result.failed, self.workers.add_worker(",".join(ready_addresses))]
+            return [*deploy_result.failed, self.workers.add_worker(",".join(deployed_addresses))]
 
         return run_and_collect_results("add workers", deploy_and_add)
 
@@ -432,8 +444,8 @@ class ClusterManager:
 
         Does nothing if the nodes provide their own Python and Ray.
         """
-        rollout = self._make_environment_rollout()
-        return tuple(rollout.installer.install_current_environment(nodes)) if rollout else ()
+        environment_rollout = self._make_environment_rollout()
+        return tuple(environment_rollout.installer.install_current_environment(nodes)) if environment_rollout else ()
 
     def _plan_start(
         self,
@@ -442,8 +454,8 @@ class ClusterManager:
         *,
         is_restart: bool = False,
     ) -> Sequence[NodeResult]:
-        rollout = self._make_environment_rollout(is_restart=is_restart)
-        return rollout.plan(make_plan, added_nodes) if rollout else make_plan()
+        environment_rollout = self._make_environment_rollout(is_restart=is_restart)
+        return environment_rollout.plan(make_plan, added_nodes) if environment_rollout else make_plan()
 
     def _plan_adding_workers(self, address: str) -> Sequence[NodeResult]:
         return self._plan_start(
@@ -509,8 +521,8 @@ class ClusterManager:
 
     def _collect_start_warnings(self) -> list[str]:
         warnings = [
-            f"other controllers may not see this one, as on {problem}"
-            for problem in self._coordinator.lease_save_errors
+            f"other controllers may not see this one, as on {lease_save_error}"
+            for lease_save_error in self._coordinator.lease_save_errors
         ]
         if self._coordinator.intent.value(PAUSED_KEY):
             warnings.append(f"{self._coordinator.intent.author(PAUSED_KEY)} has paused repairs: sage-cluster resume")
@@ -521,14 +533,14 @@ class ClusterManager:
         prepared_rollout: EnvironmentRollout | None = None,
         *,
         is_reconcile: bool = False,
-        may_upgrade: bool = True,
+        may_upgrade_environment: bool = True,
     ) -> list[OperationResult]:
-        start = partial(self._start_nodes_jobs_and_apps, is_reconcile=is_reconcile)
-        if not (rollout := prepared_rollout or self._make_environment_rollout()):
-            return start()
+        start_nodes = partial(self._start_nodes_jobs_and_apps, is_reconcile=is_reconcile)
+        if not (environment_rollout := prepared_rollout or self._make_environment_rollout()):
+            return start_nodes()
         if not prepared_rollout:
-            rollout.install_and_deploy(may_upgrade=may_upgrade)
-        return rollout.start(start, self._stop_for_restart)
+            environment_rollout.install_and_deploy(may_upgrade=may_upgrade_environment)
+        return environment_rollout.start(start_nodes, self._stop_for_restart)
 
     def _stop_for_restart(self) -> list[OperationResult]:
         nodes_that_should_run = self._context.membership.read_wanted_nodes()

@@ -50,19 +50,19 @@ class ClusterReport:
             (node, probe) for node, probe in self._probe_results if not isinstance(probe, SageError)
         ]
         self._shared_state_records = [probe["record"] for _, probe in self._successful_probes if "record" in probe]
-        self._intent = Intent(
+        self._desired_state = Intent(
             merge_entries(context.coordinator.intent.entries, merge_record_entries(self._shared_state_records))
         )
         self._controller_id = get_controller_id(context.config.path)
         self._supervisor_lease = self._find_lease(SUPERVISOR_LEASE_NAME)
 
     def build_status(self) -> ClusterStatus:
-        head, workers, ray_node_rows = build_cluster_node_statuses(self._probe_results)
-        pause_timestamp = self._intent.value(PAUSED_KEY)
+        head, workers, nodes_listed_by_ray = build_cluster_node_statuses(self._probe_results)
+        pause_timestamp = self._desired_state.value(PAUSED_KEY)
         return ClusterStatus(
             head=head,
             workers=workers,
-            unknown_nodes=tuple(node.name for node in select_unknown_nodes(ray_node_rows, [head, *workers])),
+            unknown_nodes=tuple(node.name for node in select_unknown_nodes(nodes_listed_by_ray, [head, *workers])),
             problem=head.problem,
             supervisor=self._get_supervised_node_states(),
             incidents=find_last_incidents(self._context.journal.last(MAX_EVENTS_TO_SCAN)),
@@ -70,7 +70,7 @@ class ClusterReport:
                 self._collect_warnings({node.name for node in (head, *workers) if node.state is NodeState.STOPPED})
             ),
             supervised_by=self._get_active_supervisor(),
-            paused=f"by {self._intent.author(PAUSED_KEY)} since {pause_timestamp}" if pause_timestamp else "",
+            paused=f"by {self._desired_state.author(PAUSED_KEY)} since {pause_timestamp}" if pause_timestamp else "",
             work=self._get_job_and_app_statuses(),
             elapsed=time.monotonic() - self._start_time,
         )
@@ -93,13 +93,13 @@ class ClusterReport:
         that list counts even if the shared state marks it as stopped, because older versions of sage-cluster start
         nodes without updating the shared state.
         """
-        running_names = {node.name for node, probe in self._successful_probes if probe["raylet"]}
-        locally_desired_nodes = {
+        running_node_names = {node.name for node, probe in self._successful_probes if probe["raylet"]}
+        locally_started_nodes = {
             name
             for name in self._context.membership.read_wanted_nodes()
-            if name in running_names or not self._intent.is_stopped(name)
+            if name in running_node_names or not self._desired_state.is_stopped(name)
         }
-        return locally_desired_nodes | self._intent.wanted_nodes
+        return locally_started_nodes | self._desired_state.wanted_nodes
 
     def _get_active_supervisor(self) -> SupervisedBy | None:
         if self._supervisor_lease is None:
@@ -118,37 +118,44 @@ class ClusterReport:
                 if self._supervisor_lease and not self._supervisor_lease["is_live"]
                 else self._supervisor_process.states()
             )
-        view_by_node: dict[str, SupervisorView] = {
+        supervisor_state_by_node: dict[str, SupervisorView] = {
             node_name: {"state": "running", "reason": "", "tried": []} for node_name in self._get_desired_node_names()
         }
         with suppress(ValueError, TypeError, AttributeError):  # the supervisor has not published any state yet
             for name, (state, reason) in json.loads(self._supervisor_lease["note"]).items():
-                view_by_node[name] = {
+                supervisor_state_by_node[name] = {
                     "state": escape_control_characters(str(state)),
                     "reason": escape_control_characters(str(reason)),
                     "tried": [],
                 }
-            return view_by_node
+            return supervisor_state_by_node
         return {}
 
     def _get_job_and_app_statuses(self) -> tuple[WorkStatus, ...]:
         head_probe = self._probe_results[0][1]
-        if not isinstance(head_probe, SageError) and "work" in head_probe and self._intent.value(WORK_DIGEST_KEY):
+        if (
+            not isinstance(head_probe, SageError)
+            and "work" in head_probe
+            and self._desired_state.value(WORK_DIGEST_KEY)
+        ):
             return tuple(WorkStatus(**row) for row in head_probe["work"])
         state = (
             "NOT_STARTED"
-            if not isinstance(head_probe, SageError) and not self._intent.value(WORK_DIGEST_KEY)
+            if not isinstance(head_probe, SageError) and not self._desired_state.value(WORK_DIGEST_KEY)
             else "UNKNOWN"
         )
         with suppress(ConfigError):  # reported as a warning
-            declared_work = load_declared_workloads(self._context.config)
-            kind_name_pairs = [
+            configured_workloads = load_declared_workloads(self._context.config)
+            application_entries = [
                 ("application", application.get("name", "default"))
-                for application in (declared_work["serve"] or {}).get("applications", ())
+                for application in (configured_workloads["serve"] or {}).get("applications", ())
             ]
             return tuple(
                 WorkStatus(kind, name, state)
-                for kind, name in (*kind_name_pairs, *(("job", job_name) for job_name in declared_work["jobs"]))
+                for kind, name in (
+                    *application_entries,
+                    *(("job", job_name) for job_name in configured_workloads["jobs"]),
+                )
             )
         return ()
 
@@ -157,8 +164,8 @@ class ClusterReport:
 
         Most warnings are omitted while an operation runs on this machine, because that operation may resolve them.
         """
-        operations = self._context.operations
-        holder = operations.current()
+        operation_runner = self._context.operations
+        holder = operation_runner.current()
         if holder and is_local_holder(holder):
             yield from self._iter_interruption_warnings() if get_operation_kind(holder) is Kind.REPAIR else ()
             return
@@ -175,12 +182,17 @@ class ClusterReport:
         yield from self._iter_config_drift_warnings()
 
     def _iter_interruption_warnings(self) -> Iterator[str]:
-        unfinished_operations = list_unfinished_operations(self._intent)
-        for entry in unfinished_operations:
+        unfinished_operations = list_unfinished_operations(self._desired_state)
+        for unfinished_operation in unfinished_operations:
             # Running either command resolves an interrupted start as well as an interrupted stop.
-            hint = ": start or stop again" if entry.command in ("sage-cluster start", "sage-cluster stop") else ""
+            hint = (
+                ": start or stop again"
+                if unfinished_operation.command in ("sage-cluster start", "sage-cluster stop")
+                else ""
+            )
             yield escape_control_characters(
-                f"an operation of {entry.author} did not end{hint}; to complete it: {entry.command}"
+                f"an operation of {unfinished_operation.author} did not end{hint}; to complete it: "
+                f"{unfinished_operation.command}"
             )
         holder = None if unfinished_operations else self._context.operations.interrupted()
         if holder and get_operation_kind(holder) in (Kind.REPAIR, Kind.OTHER):  # the shared state omits these kinds
@@ -207,49 +219,56 @@ class ClusterReport:
             fix = "'sage-cluster supervisor install --on head' makes it independent of that machine"
             yield f"{problem} for {self._supervisor_lease['age']:.0f} s, so nothing is repaired; {fix}"
         elif not self._supervisor_process.is_running():
-            detail = f" (process {dead_pid} was killed)" if (dead_pid := self._supervisor_process.died()) else ""
-            yield f"no supervisor, though recovery is on{detail}: sage-cluster start launches one"
+            killed_process_note = (
+                f" (process {dead_pid} was killed)" if (dead_pid := self._supervisor_process.died()) else ""
+            )
+            yield f"no supervisor, though recovery is on{killed_process_note}: sage-cluster start launches one"
         elif self._supervisor_process.is_outdated():
             yield "the supervisor is of an earlier release: sage-cluster start replaces it; Ray keeps running"
 
     def _iter_desired_state_warnings(self, stopped_node_names: set[str]) -> Iterator[str]:
-        intent = self._intent
-        if new_head_host := intent.value(NEW_HEAD_KEY):
+        desired_state = self._desired_state
+        if new_head_host := desired_state.value(NEW_HEAD_KEY):
             yield (
-                f"{intent.author(NEW_HEAD_KEY)} moved the head to {new_head_host}: sage-cluster head "
+                f"{desired_state.author(NEW_HEAD_KEY)} moved the head to {new_head_host}: sage-cluster head "
                 f"move {new_head_host} follows it"
             )
-        for host in intent.values_with_prefix(FORMER_HEAD_PREFIX):
+        for host in desired_state.values_with_prefix(FORMER_HEAD_PREFIX):
             fix = f"if it is gone for good: sage-cluster scale remove {host}"
             yield f"the former head {host} may still run, and is stopped when it answers; {fix}"
         stopped_nodes_by_operator: dict[str, list[str]] = {}
-        for name in sorted(filter(intent.is_stopped, stopped_node_names)):
-            stopped_nodes_by_operator.setdefault(intent.get_node_entry(name)[3], []).append(name)
-        for author, names in stopped_nodes_by_operator.items():
-            if author != get_user_at_host():
-                is_cluster_stopped = intent.value(ALL_NODES_KEY) and not intent.wanted_nodes
+        for name in sorted(filter(desired_state.is_stopped, stopped_node_names)):
+            stopped_nodes_by_operator.setdefault(desired_state.get_node_entry(name)[3], []).append(name)
+        for operator, names in stopped_nodes_by_operator.items():
+            if operator != get_user_at_host():
+                is_cluster_stopped = desired_state.value(ALL_NODES_KEY) and not desired_state.wanted_nodes
                 stopped_nodes_text = "all nodes" if is_cluster_stopped else _format_truncated_list(names)
-                yield f"{author} stopped or removed {stopped_nodes_text}"
+                yield f"{operator} stopped or removed {stopped_nodes_text}"
 
     def _iter_config_drift_warnings(self) -> Iterator[str]:
         nodes_by_changed_settings: dict[str, list[str]] = {}
         for node, probe in self._successful_probes:
-            if changes := find_changed_settings(node, probe.get("fingerprint", "")):
-                nodes_by_changed_settings.setdefault(", ".join(changes), []).append(node.name)
-        for settings, names in nodes_by_changed_settings.items():
-            nodes = _format_truncated_list(names)
-            yield f"this configuration differs from the running one in {settings} ({nodes}): restart applies it"
+            if changed_settings := find_changed_settings(node, probe.get("fingerprint", "")):
+                nodes_by_changed_settings.setdefault(", ".join(changed_settings), []).append(node.name)
+        for changed_settings_text, names in nodes_by_changed_settings.items():
+            node_names_text = _format_truncated_list(names)
+            yield (
+                f"this configuration differs from the running one in {changed_settings_text} ({node_names_text}): "
+                "restart applies it"
+            )
         try:
-            digest = compute_workloads_digest(load_declared_workloads(self._context.config))
+            workloads_digest = compute_workloads_digest(load_declared_workloads(self._context.config))
         except ConfigError as error:
             yield str(error)
             return
-        comparison = self._context.config.compare()
+        config_comparison = self._context.config.compare()
         if any(
-            key[0] in JOB_AND_SERVE_SECTIONS for key in comparison.newer_cluster_settings
-        ) and not comparison.get_unrecorded_edits(lambda key: key[0] in JOB_AND_SERVE_SECTIONS):
+            key[0] in JOB_AND_SERVE_SECTIONS for key in config_comparison.newer_cluster_settings
+        ) and not config_comparison.get_unrecorded_edits(lambda key: key[0] in JOB_AND_SERVE_SECTIONS):
             return  # the cluster's recorded workloads apply; the digests could differ merely by application order
-        if self._config.head.host in self._get_desired_node_names() and digest != self._intent.value(WORK_DIGEST_KEY):
+        if self._config.head.host in self._get_desired_node_names() and workloads_digest != self._desired_state.value(
+            WORK_DIGEST_KEY
+        ):
             yield "the work in this configuration differs from the cluster's: sage-cluster reconcile applies it"
 
 

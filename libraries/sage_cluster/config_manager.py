@@ -259,11 +259,11 @@ class ConfigManager:
         return True
 
     def _create_file(self, text: str) -> Path:
-        with lock_for_writing(self._path, self._lock_timeout) as target:
-            if os.path.lexists(target):
+        with lock_for_writing(self._path, self._lock_timeout) as locked_path:
+            if os.path.lexists(locked_path):
                 raise ConfigError("is there already", where=str(self._path), fix="edit it, or move it away first")
             validate_document(self._path, parse(self._path, text))
-            write_text_atomically(target, text)
+            write_text_atomically(locked_path, text)
         return self._path
 
     def _load_document_and_config(self) -> tuple[Document, Config]:
@@ -287,15 +287,15 @@ class ConfigManager:
 
         def pin_names(data: ConfigData, document: Document) -> None:
             config = validate_document(self._path, document)
-            names = config.worker_names()
+            current_names = config.worker_names()
             names_after_removal = choose_node_names(
                 config.head.host,
                 (other_worker for other_worker in config.workers if other_worker.place != worker.place),
             )
             if names_to_keep := {
-                worker_identity: names[worker_identity]
+                worker_identity: current_names[worker_identity]
                 for worker_identity, name in names_after_removal.items()
-                if name != names[worker_identity]
+                if name != current_names[worker_identity]
             }:
                 for section, key in _find_worker_lists(data):
                     section[key] = assign_worker_names(section.get(key), names_to_keep)
@@ -309,10 +309,10 @@ class ConfigManager:
         if not create_if_missing:
             # Fail before locking, which would create a directory and a lock file for a missing configuration.
             read_text(self._path)
-        with lock_for_writing(self._path, self._lock_timeout) as target:
+        with lock_for_writing(self._path, self._lock_timeout) as locked_path:
             while True:
-                file_version = get_file_version(target)
-                is_missing = create_if_missing and not os.path.lexists(target)
+                file_version = get_file_version(locked_path)
+                is_missing = create_if_missing and not os.path.lexists(locked_path)
                 old_document = parse(self._path, "" if is_missing else read_text(self._path))
                 if problem := describe_unsupported_format(old_document.data):
                     raise NewerFormatError(problem, where=str(self._path), fix=UPGRADE_ADVICE)
@@ -324,7 +324,7 @@ class ConfigManager:
                 new_document = self._edit_document(old_document, new_data)
                 self._validate_edited_document(old_document, new_document)
                 try:
-                    write_text_atomically(target, new_document.text, expected_file_version=file_version)
+                    write_text_atomically(locked_path, new_document.text, expected_file_version=file_version)
                 except ConcurrentWriteError:
                     continue  # redo the change on the text that an editor has just saved
                 return result
@@ -370,11 +370,13 @@ def _find_worker_lists(data: ConfigData) -> list[tuple[ConfigData, str]]:
 
     For example, ``ssh.workers`` is returned as ``(data["ssh"], "workers")``. New workers belong in the first list.
     """
-    ssh = data.get("ssh") or {}
-    uses_ssh_section = ssh.get("workers") or (ssh.get("workers") is not None and not data.get("workers_ssh_hosts"))
+    ssh_section = data.get("ssh") or {}
+    uses_ssh_section = ssh_section.get("workers") or (
+        ssh_section.get("workers") is not None and not data.get("workers_ssh_hosts")
+    )
     groups = (data.get("worker_groups") or {}).values()
     return [
-        (ssh, "workers") if uses_ssh_section else (data, "workers_ssh_hosts"),
+        (ssh_section, "workers") if uses_ssh_section else (data, "workers_ssh_hosts"),
         *((group, "hosts") for group in groups if "hosts" in group),
     ]
 
@@ -415,20 +417,21 @@ def _get_key_name_in_file(container: object, key_parts: list[str]) -> str:
     )
 
 
-def _find_key_or_index(value: object, part: str) -> str | int | None:
+def _find_key_or_index(container: object, key_part: str) -> str | int | None:
     """Look up one part of a dotted key in a dict or list. Return the matching key or index, or None."""
-    if isinstance(value, list) and part.isdecimal() and int(part) < len(value):
-        return int(part)
-    return part if isinstance(value, dict) and part in value else None
+    if isinstance(container, list) and key_part.isdecimal() and int(key_part) < len(container):
+        return int(key_part)
+    return key_part if isinstance(container, dict) and key_part in container else None
 
 
-def _require_key_or_index(container: object, part: str, key: str, path: Path) -> str | int:
+def _require_key_or_index(container: object, key_part: str, dotted_key: str, config_path: Path) -> str | int:
     if isinstance(container, dict):
-        return part
-    if (key_or_index := _find_key_or_index(container, part)) is not None:
+        return key_part
+    if (key_or_index := _find_key_or_index(container, key_part)) is not None:
         return key_or_index
     raise ConfigError(
-        f"{key} cannot be set: {part!r} is in {format_value(container)}, expected a mapping or a longer list",
-        where=str(path),
+        f"{dotted_key} cannot be set: {key_part!r} is in {format_value(container)}, "
+        "expected a mapping or a longer list",
+        where=str(config_path),
         fix="set the value above it first",
     )

@@ -173,12 +173,12 @@ class DeploymentManager:
         project: str | Path | None,
         dry_run: bool,
         wait: float,
-        names: Sequence[str] = (),
+        node_names: Sequence[str] = (),
     ) -> OperationResult:
         if dry_run:
             self._context.coordinator.fetch_shared_config()
-        arguments = ("deploy", *(("--project", str(Path(project).absolute())) if project else ()), *names)
-        operation = Operation(Kind.DEPLOY, "plan deployment" if dry_run else "deploy", arguments)
+        cli_arguments = ("deploy", *(("--project", str(Path(project).absolute())) if project else ()), *node_names)
+        operation = Operation(Kind.DEPLOY, "plan deployment" if dry_run else "deploy", cli_arguments)
         return self._context.operations.run(
             operation, lambda: self._install_and_deploy(get_nodes, project, dry_run), wait=wait, dry_run=dry_run
         )
@@ -212,7 +212,7 @@ class DeploymentManager:
             summarize_omitted_paths(entry for entry in omitted_paths if entry.reason != DEPLOY_EXCLUDE_MATCH_REASON)
         )
         head = get_head_node(config)
-        targets = {node.name: node for node in (head, *nodes)}
+        nodes_to_connect = {node.name: node for node in (head, *nodes)}
         timeout = config.deploy.timeout
         with ExitStack() as session_stack:
 
@@ -224,10 +224,12 @@ class DeploymentManager:
 
             sessions_by_node = {
                 node.name: item
-                for node, item in map_in_parallel(targets.values(), open_session, config.ssh.max_connections)
+                for node, item in map_in_parallel(nodes_to_connect.values(), open_session, config.ssh.max_connections)
             }
             platforms = {item[1] for item in sessions_by_node.values() if not isinstance(item, SageError)}
-            packages = {platform: self._try_build_package(wheel, omitted_paths, platform) for platform in platforms}
+            package_by_platform = {
+                platform: self._try_build_package(wheel, omitted_paths, platform) for platform in platforms
+            }
             config_data = self._context.config.load_as_dict()
 
             def deploy_to_node(node: RayNode) -> Mapping[str, object]:
@@ -237,7 +239,7 @@ class DeploymentManager:
                 session, node_platform = node_session
                 if not isinstance(head_session, SageError):
                     check_versions_match_head(node.name, node_platform, head.name, head_session[1])
-                package = packages[node_platform]
+                package = package_by_platform[node_platform]
                 if isinstance(package, DeploymentError):
                     raise NodeError(package.what, where=f"{node.name}: {package.where}", fix=package.fix)
                 result = self._node_deployer.deploy(
@@ -292,10 +294,10 @@ class DeploymentManager:
         )
 
     def _fetch_required_wheels(self, wheel: Wheel | None, platform: NodePlatform) -> list[Path]:
-        entries = self._context.config.load().deploy.requirements
+        requirement_entries = self._context.config.load().deploy.requirements
         if wheel and wheel.path.is_dir():  # a plain directory, which pip cannot read
-            entries, wheel = (*entries, *wheel.requires), None
-        requirements = read_requirements(entries)
+            requirement_entries, wheel = (*requirement_entries, *wheel.requires), None
+        requirements = read_requirements(requirement_entries)
         if not (wheel or requirements.specifiers):
             return []
         try:

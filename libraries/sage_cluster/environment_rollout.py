@@ -52,7 +52,7 @@ class EnvironmentRollout:
         if not added_nodes:
             self._choose_target_environment(save_lockfile=False)
 
-        def plan(node: RayNode) -> Mapping[str, object]:
+        def plan_installation(node: RayNode) -> Mapping[str, object]:
             is_ready = (
                 not self.target_environment
                 or NodeEnvironment(self._context, node, self.target_environment).query_installation_state().is_installed
@@ -66,7 +66,11 @@ class EnvironmentRollout:
             )
 
         results = run_on_nodes(
-            self._context, added_nodes or self._nodes, plan, running_phase="checking", success_phase="checked"
+            self._context,
+            added_nodes or self._nodes,
+            plan_installation,
+            running_phase="checking",
+            success_phase="checked",
         )
         unready_node_results = {result.name: result for result in results if result.details or not result.success}
         if self._head.name in unready_node_results:
@@ -87,7 +91,7 @@ class EnvironmentRollout:
         if may_upgrade:
             self._choose_target_environment()
         if self._is_changing_environment and self._should_check:
-            self._check_target_keeps_deployed_code()
+            self._check_deployed_code_not_lost()
         install_results = self.installer.install(self.target_environment, self._nodes)
         self._record_failures_and_raise_if_fatal(install_results)
         node_names_to_deploy = [
@@ -103,31 +107,35 @@ class EnvironmentRollout:
             self._record_failures_and_raise_if_fatal(deploy_result.nodes)
         coordinator.is_operation_refused = False
 
-    def start(self, start: ClusterAction, stop: ClusterAction) -> list[OperationResult]:
+    def start(self, start_cluster: ClusterAction, stop_cluster: ClusterAction) -> list[OperationResult]:
         """Start the cluster in the environment that `install_and_deploy` installed.
 
         If the environment is new and the start fails, the cluster is restarted in the previous environment.
         """
-        selection = self._initial_selection
+        environment_selection = self._initial_selection
         if self._is_changing_environment:
-            working_environment = selection.current if selection.current or self._was_head_running else None
-            previous_environment = working_environment if selection.is_proven else selection.previous
-            selection = EnvironmentSelection(
+            working_environment = (
+                environment_selection.current if environment_selection.current or self._was_head_running else None
+            )
+            previous_environment = (
+                working_environment if environment_selection.is_proven else environment_selection.previous
+            )
+            environment_selection = EnvironmentSelection(
                 current=self.target_environment,
                 previous=None if previous_environment == self.target_environment else previous_environment,
                 is_proven=False,
             )
-            self.installer.save_environment_selection(selection)
-        results = [self._merge_install_failures_into(result) for result in start()]
+            self.installer.save_environment_selection(environment_selection)
+        results = [self._merge_install_failures_into(result) for result in start_cluster()]
         if (
-            not selection.is_proven
-            and selection.previous is not None
-            and (reasons := self._find_rollback_reasons(results))
+            not environment_selection.is_proven
+            and environment_selection.previous is not None
+            and (rollback_reasons := self._find_rollback_reasons(results))
         ):
-            return self._roll_back(selection.previous, reasons, start, stop)
+            return self._roll_back(environment_selection.previous, rollback_reasons, start_cluster, stop_cluster)
         if results[0].success:
-            if not selection.is_proven:
-                self.installer.save_environment_selection(selection.model_copy(update={"is_proven": True}))
+            if not environment_selection.is_proven:
+                self.installer.save_environment_selection(environment_selection.model_copy(update={"is_proven": True}))
                 self.installer.drop_unused_lockfiles()
             if has_requested_versions(self.target_environment, self._context.config.load()):
                 self._context.coordinator.record_applied_edits(VERSION_KEYS.__contains__)
@@ -152,7 +160,7 @@ class EnvironmentRollout:
             if self._is_restart or not self._was_head_running:
                 self.target_environment = self.installer.resolve_requested_environment(save_lockfile=save_lockfile)
 
-    def _check_target_keeps_deployed_code(self) -> None:
+    def _check_deployed_code_not_lost(self) -> None:
         if self._context.config.load().deploy.content:
             return
         old_environment, new_environment = (
@@ -173,12 +181,14 @@ class EnvironmentRollout:
     def _record_failures_and_raise_if_fatal(self, results: Sequence[NodeResult]) -> None:
         self._failures_by_node |= {result.name: result for result in results if not result.success}
         if self._head.name in self._failures_by_node:
-            outcome = "Ray was neither stopped nor started"
+            outcome_text = "Ray was neither stopped nor started"
         elif self._failures_by_node and self._is_changing_environment and self._was_head_running and self._should_check:
-            outcome = "nothing was stopped; to go ahead without these workers, add --no-check (check=False in Python)"
+            outcome_text = (
+                "nothing was stopped; to go ahead without these workers, add --no-check (check=False in Python)"
+            )
         else:
             return
-        raise NodeError("\n".join([*(result.error for result in self._failures_by_node.values()), outcome]))
+        raise NodeError("\n".join([*(result.error for result in self._failures_by_node.values()), outcome_text]))
 
     def _merge_install_failures_into(self, result: OperationResult) -> OperationResult:
         return replace(result, nodes=tuple(self._failures_by_node.get(node.name, node) for node in result.nodes))
@@ -194,20 +204,24 @@ class EnvironmentRollout:
         return errors or [result.error for result in relevant_results if result.error]
 
     def _roll_back(
-        self, previous_environment: str, reasons: Sequence[str], start: ClusterAction, stop: ClusterAction
+        self,
+        previous_environment: str,
+        reasons: Sequence[str],
+        start_cluster: ClusterAction,
+        stop_cluster: ClusterAction,
     ) -> list[OperationResult]:
         self._context.report("cluster", f"returning to {describe_environment(previous_environment)}")
         self._context.journal.record(
             "environment rolled back", failed=self.target_environment, restored=previous_environment
         )
-        stop()
+        stop_cluster()
         self.installer.save_environment_selection(EnvironmentSelection(current=previous_environment))
-        results = start()
-        outcome = "runs again" if all(result.success for result in results) else "has problems too"
-        problem = NodeError(
-            f"it did not come up with {describe_environment(self.target_environment)}, and {outcome} with "
+        results = start_cluster()
+        outcome_text = "runs again" if all(result.success for result in results) else "has problems too"
+        rollback_error = NodeError(
+            f"it did not come up with {describe_environment(self.target_environment)}, and {outcome_text} with "
             f"{describe_environment(previous_environment)}",
             where="cluster",
             fix="correct the cause and restart, or set cluster.python_version and cluster.ray_version back",
         )
-        return [*results, OperationResult("change environment", error="\n".join([*reasons, str(problem)]))]
+        return [*results, OperationResult("change environment", error="\n".join([*reasons, str(rollback_error)]))]

@@ -173,11 +173,11 @@ class HeadManager:
         self._nodes.follow_log(get_head_node(self._config.load()), name, on_output, seconds, lines, containing)
 
     def _run_operation(
-        self, action: str, wait: float, operation_body: OperationBody, **options: bool
+        self, action: str, wait_seconds: float, operation_body: OperationBody, **cli_flags: bool
     ) -> OperationResult:
         self._config.load()  # a wrong configuration is reported at once, not after the wait
-        operation = Operation(Kind.NODES, f"{action} head", ("head", action, *format_flags(**options)))
-        return self._context.operations.run(operation, operation_body, wait=wait)
+        operation = Operation(Kind.NODES, f"{action} head", ("head", action, *format_flags(**cli_flags)))
+        return self._context.operations.run(operation, operation_body, wait=wait_seconds)
 
     def _stop(self, force: bool) -> NodeResult:
         return WorkerSteps(self._context).stop([get_head_node(self._config.load())], force)[0]

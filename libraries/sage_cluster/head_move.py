@@ -76,8 +76,10 @@ class HeadMove:
         """
         witnesses = get_witnesses(self._new_config)
         records = self._coordinator.read_witness_records(self._new_config, witnesses)
-        handover_version = Intent(merge_record_entries(records.values())).version(self._former_head_key)
-        return is_majority(witnesses, records) and handover_version < self._coordinator.intent.version(NEW_HEAD_KEY)
+        last_transfer_version = Intent(merge_record_entries(records.values())).version(self._former_head_key)
+        return is_majority(witnesses, records) and last_transfer_version < self._coordinator.intent.version(
+            NEW_HEAD_KEY
+        )
 
     def record_in_shared_state(self, *, check: bool) -> None:
         """Record the head move in the cluster's shared state.
@@ -87,10 +89,10 @@ class HeadMove:
         self._coordinator.check_head_not_moved()
         workers = [node for node in get_worker_nodes(self._config) if node.name != self._target.host]
         prepare_restart(self._context, get_head_node(self._new_config), workers, "the head was not moved", check=check)
-        has_witness = bool(self._coordinator.responding_witnesses)
+        has_responding_witness = bool(self._coordinator.responding_witnesses)
         if (
             not self._coordinator.record_intent({NEW_HEAD_KEY: self._target.host}, send_immediately=True)
-            and has_witness
+            and has_responding_witness
         ):
             self._coordinator.record_intent({NEW_HEAD_KEY: ""})
             raise NodeError(
@@ -101,22 +103,22 @@ class HeadMove:
         """Stop Ray on all reachable nodes of the old cluster. Raises NodeError."""
         old_head = self._old_head
         self._context.membership.mark_all_unwanted()
-        nodes = [
+        nodes_to_stop = [
             *get_worker_nodes(self._config),
             *([old_head] if old_head.name in self._coordinator.responding_witnesses else []),
         ]
         stop_results = WorkerSteps(self._context).stop(
-            [copy_node_with_next_head(node, self._target.host) for node in nodes], force=True
+            [copy_node_with_next_head(node, self._target.host) for node in nodes_to_stop], force=True
         )
         self._is_old_head_stopped = any(result.success and result.name == old_head.name for result in stop_results)
         self._coordinator.check_lease_held()
-        changes: dict[SettingKey, object] = {
+        config_changes: dict[SettingKey, object] = {
             (WORKER_ENTRY_SECTION, self._target.host): None,
             ("head", "bind_host"): None,
         }
         if "dashboard_host" in self._new_head_settings:
-            changes["head", "dashboard_host"] = self._target.host
-        self._coordinator.update_shared_config(changes)
+            config_changes["head", "dashboard_host"] = self._target.host
+        self._coordinator.update_shared_config(config_changes)
 
     def transfer_state_to_new_head(self) -> bool:
         """Copy the cluster's shared state to the new head, and update ``head`` in the configuration file.
@@ -133,10 +135,12 @@ class HeadMove:
             inherited_keys = (
                 key for key in old_intent.entries if key.startswith((FINISHED_JOB_KEY_PREFIX, FORMER_HEAD_PREFIX))
             )
-            entries = {key: old_intent.value(key) for key in (*inherited_keys, PAUSED_KEY, WORK_DIGEST_KEY)}
-            entries[self._former_head_key] = "" if self._is_old_head_stopped else str(self._old_head.target.port)
+            values_to_transfer = {key: old_intent.value(key) for key in (*inherited_keys, PAUSED_KEY, WORK_DIGEST_KEY)}
+            values_to_transfer[self._former_head_key] = (
+                "" if self._is_old_head_stopped else str(self._old_head.target.port)
+            )
             coordinator.mark_operation_unfinished(
-                entries | dict.fromkeys((NEW_HEAD_KEY, f"{FORMER_HEAD_PREFIX}{self._target.host}"), "")
+                values_to_transfer | dict.fromkeys((NEW_HEAD_KEY, f"{FORMER_HEAD_PREFIX}{self._target.host}"), "")
             )
         self._update_config_file()
         new_intent = coordinator.intent
@@ -153,7 +157,7 @@ class HeadMove:
 
     def _build_new_config(self) -> Config:
         data = apply_overrides(
-            self._config, {}, {(WORKER_ENTRY_SECTION, self._target.host): None}, mark_cluster_logins=False
+            self._config, {}, {(WORKER_ENTRY_SECTION, self._target.host): None}, flag_logins_from_cluster=False
         )
         head = self._config.head.model_copy(update={**self._new_head_settings, "bind_host": None})
         return (

@@ -42,11 +42,13 @@ def load_declared_workloads(config: ConfigManager | SharedConfig) -> dict[str, A
 
     If the Serve config is given as a path, that file is read and included. Raises ConfigError.
     """
-    work = config.load().work
-    serve = read_serve_config(config.path, work.serve) if isinstance(work.serve, str) else work.serve
-    jobs = {name: job.definition for name, job in work.jobs.items()}
-    declared_work: dict[str, Any] = json.loads(json.dumps({"serve": serve, "jobs": jobs}, default=str))
-    return declared_work
+    work_config = config.load().work
+    serve_config = (
+        read_serve_config(config.path, work_config.serve) if isinstance(work_config.serve, str) else work_config.serve
+    )
+    jobs = {name: job.definition for name, job in work_config.jobs.items()}
+    workloads: dict[str, Any] = json.loads(json.dumps({"serve": serve_config, "jobs": jobs}, default=str))
+    return workloads
 
 
 def pack_declared_workloads(config: ConfigManager | SharedConfig) -> PackedWorkloads:
@@ -60,10 +62,10 @@ def pack_declared_workloads(config: ConfigManager | SharedConfig) -> PackedWorkl
     return pack_workload_files(config_file, load_declared_workloads(config_file), load_declared_workloads(config))
 
 
-def compute_workloads_digest(declared_work: dict[str, Any]) -> str:
+def compute_workloads_digest(workloads: dict[str, Any]) -> str:
     """Return a short hash of the declared jobs and applications, or an empty string if there are none."""
-    text = json.dumps(declared_work, sort_keys=True).encode()
-    return hashlib.sha256(text).hexdigest()[:8] if any(declared_work.values()) else ""
+    text = json.dumps(workloads, sort_keys=True).encode()
+    return hashlib.sha256(text).hexdigest()[:8] if any(workloads.values()) else ""
 
 
 class WorkManager:
@@ -83,8 +85,8 @@ class WorkManager:
         ``remove_if_empty`` applies only if the configuration has no jobs or applications. If it is true, those that
         were started earlier are removed. Otherwise they keep running.
         """
-        declared_work, start_time = load_declared_workloads(self._context.config), time.monotonic()
-        digest = compute_workloads_digest(declared_work)
+        workloads, start_time = load_declared_workloads(self._context.config), time.monotonic()
+        digest = compute_workloads_digest(workloads)
         if not digest and not (remove_if_empty and self._coordinator.intent.value(WORK_DIGEST_KEY)):
             return OperationResult(START_WORKLOADS_OPERATION_LABEL)
         self._context.report("work", "starting")
@@ -111,10 +113,10 @@ class WorkManager:
         Raises NodeError or SshError.
         """
         try:
-            fallback_work = self._get_recorded_workloads() or load_declared_workloads(self._context.config)
+            fallback_workloads = self._get_recorded_workloads() or load_declared_workloads(self._context.config)
         except ConfigError:  # the head has its own copy, unless its disk was replaced
-            fallback_work = {"serve": None, "jobs": {}}
-        return self._submit_workloads_to_head(fallback_work, is_restore=True)
+            fallback_workloads = {"serve": None, "jobs": {}}
+        return self._submit_workloads_to_head(fallback_workloads, is_restore=True)
 
     def poll_and_retry_failed_jobs(
         self, *, reported_run_ids: Sequence[str] = (), run_ids_to_retry: Sequence[str] = ()
@@ -149,12 +151,12 @@ class WorkManager:
 
         Returns the job and application definitions, with each directory replaced by its URI.
         """
-        packed_work = pack_declared_workloads(self._context.config)
-        for (path, *_), archive in packed_work.archives.items():
+        packed_workloads = pack_declared_workloads(self._context.config)
+        for (path, *_), archive in packed_workloads.archives.items():
             for line in archive.omission_summary:
                 log.warning("not uploaded from %s: %s", path, line)
             self._send_archive(archive)
-        return packed_work.work_settings
+        return packed_workloads.work_settings
 
     def _send_archive(self, archive: Archive) -> None:
         config = self._context.config.load()
@@ -185,18 +187,20 @@ class WorkManager:
         )
         return workloads if any(workloads.values()) or not self._coordinator.intent.value(WORK_DIGEST_KEY) else None
 
-    def _submit_workloads_to_head(self, declared_work: dict[str, Any], *, is_restore: bool) -> list[WorkStatus]:
+    def _submit_workloads_to_head(self, workloads: dict[str, Any], *, is_restore: bool) -> list[WorkStatus]:
         config = self._context.config.load()
         head, timeout = get_head_node(config), config.work.timeout
-        private_env = {
-            WORK_CONFIG_FILE_NAME: _serialise_without_retry_limits(declared_work),
+        workload_payloads = {
+            WORK_CONFIG_FILE_NAME: _serialise_without_retry_limits(workloads),
             FALLBACK_WORK_CONFIG_KEY: _serialise_without_retry_limits(self._get_recorded_workloads()),
         }
-        spec: ApplyWorkSpec = {**head.spec, "env": private_env, "timeout": timeout, "restores": is_restore}
+        spec: ApplyWorkSpec = {**head.spec, "env": workload_payloads, "timeout": timeout, "restores": is_restore}
         self._coordinator.check_lease_held()
-        num_waits = 1 if is_restore else 3  # for old jobs to stop, for the work, and for a rollback
-        answer = self._nodes.call(head, apply_work, spec, num_waits * timeout + 2 * config.cluster.answer_timeout)
-        return [WorkStatus(**row) for row in answer["work"]]
+        timeout_multiplier = 1 if is_restore else 3  # for old jobs to stop, for the work, and for a rollback
+        response = self._nodes.call(
+            head, apply_work, spec, timeout_multiplier * timeout + 2 * config.cluster.answer_timeout
+        )
+        return [WorkStatus(**row) for row in response["work"]]
 
 
 def _serialise_without_retry_limits(workloads: dict[str, Any] | None) -> str:
@@ -214,9 +218,9 @@ def _to_node_result(status: WorkStatus, elapsed_seconds: float) -> NodeResult:
     name = f"{status.kind} {status.name}"
     if status.is_well:
         return NodeResult(name, True, status.state.lower(), elapsed_seconds)
-    problem = NodeError(
+    error = NodeError(
         f"Ray calls it {status.state}: {status.message or 'no reason given'}",
         where=name,
         fix=FAILURE_ADVICE_BY_WORKLOAD_KIND[status.kind],
     )
-    return NodeResult(name, False, "starting", elapsed_seconds, str(problem))
+    return NodeResult(name, False, "starting", elapsed_seconds, str(error))

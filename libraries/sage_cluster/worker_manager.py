@@ -91,13 +91,13 @@ class WorkerManager:
 
         def run_rolling_restart(nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
             self._config.check_no_conflicts()
-            plan_results = planner.plan_rolling_restart(nodes) if check else ()
-            if not all(result.success for result in plan_results):
-                return plan_results
-            wanted_names = self._membership.read_wanted_nodes() | {node.name for node in nodes}
-            names_to_skip_if_down = set() if check else wanted_names.difference(names or ())
+            dry_run_results = planner.plan_rolling_restart(nodes) if check else ()
+            if not all(result.success for result in dry_run_results):
+                return dry_run_results
+            names_expected_to_run = self._membership.read_wanted_nodes() | {node.name for node in nodes}
+            names_to_skip_if_down = set() if check else names_expected_to_run.difference(names or ())
             results = RollingRestart(self._context).run(
-                nodes, wanted_names & set(self.list_workers()), names_to_skip_if_down=names_to_skip_if_down
+                nodes, names_expected_to_run & set(self.list_workers()), names_to_skip_if_down=names_to_skip_if_down
             )
             self._membership.mark_wanted(result.name for result in results if result.phase != WAITING_PHASE)
             return results
@@ -180,7 +180,7 @@ class WorkerManager:
                 configured_names |= {
                     key[1] for key in self._config.compare().recorded_settings if key[0] == WORKER_ENTRY_SECTION
                 }
-            wanted_names = self._membership.read_wanted_nodes()
+            supervised_names = self._membership.read_wanted_nodes()
             self._membership.mark_unwanted(node.name for node in nodes)
             results = run_on_nodes(
                 self._context,
@@ -193,7 +193,7 @@ class WorkerManager:
                 if result.success:
                     self._context.coordinator.update_shared_config({(WORKER_ENTRY_SECTION, node.name): None})
                     self._config.file.remove_worker_ssh_host(node.target.host, node.target.port, name=node.name)
-                elif node.name in wanted_names:
+                elif node.name in supervised_names:
                     self._membership.mark_wanted([node.name])
             return results
 
@@ -293,9 +293,9 @@ class WorkerManager:
         self,
         names: Sequence[str] | None,
         action: str,
-        work: Callable[[Sequence[RayNode]], tuple[NodeResult, ...]],
+        apply_to_workers: Callable[[Sequence[RayNode]], tuple[NodeResult, ...]],
         wait_seconds: float,
-        **options: bool,
+        **cli_flags: bool,
     ) -> OperationResult:
         """Run an operation on the named workers, or on all workers if ``names`` is None.
 
@@ -303,9 +303,9 @@ class WorkerManager:
         """
         self._select_workers(names)  # a wrong name is reported at once, not after the wait
         operation = Operation(
-            Kind.NODES, f"{action} workers", ("worker", action, *format_flags(**options), *(names or ()))
+            Kind.NODES, f"{action} workers", ("worker", action, *format_flags(**cli_flags), *(names or ()))
         )
-        return self._run_operation(operation, lambda: work(self._select_workers(names)), wait=wait_seconds)
+        return self._run_operation(operation, lambda: apply_to_workers(self._select_workers(names)), wait=wait_seconds)
 
     def _start_and_mark_wanted(self, nodes: Sequence[RayNode], fence: bool) -> tuple[NodeResult, ...]:
         """Start the workers, and mark them as nodes that the supervisor should keep running.

@@ -72,12 +72,12 @@ def write_lab_config_files(
     names to its addresses. ``python_prefix`` is the Python environment in which Ray is installed on the nodes. If
     ``enable_dashboard`` is false, Ray runs without its dashboard, log monitor and autoscaler monitor.
     """
-    public_keys = {node.name: key for node, key in zip(nodes, host_keys, strict=True)}
+    host_key_by_node = {node.name: key for node, key in zip(nodes, host_keys, strict=True)}
     key, known_hosts_path = directory / "keys" / CLUSTER_USER, directory / "known_hosts"
     for name, text in {
         "hosts": render_hosts_file(nodes, controller_addresses),
         CONTROLLER_HOSTS_FILE_NAME: render_controller_hosts_file(nodes, controller_addresses),
-        "known_hosts": render_known_hosts(nodes, public_keys),
+        "known_hosts": render_known_hosts(nodes, host_key_by_node),
         "ssh_config": render_ssh_config(nodes, key, known_hosts_path),
         "config.yaml": render_sage_config(
             nodes, key, known_hosts_path, python_prefix, enable_dashboard=enable_dashboard
@@ -109,11 +109,11 @@ def render_controller_hosts_file(nodes: Sequence[LabNode], controller_addresses:
     )
 
 
-def render_known_hosts(nodes: Sequence[LabNode], public_keys: Mapping[str, str]) -> str:
+def render_known_hosts(nodes: Sequence[LabNode], host_key_by_node: Mapping[str, str]) -> str:
     """Return the content of a known_hosts file that lists each node's key under all of its names and addresses."""
     lines = []
     for node in nodes:
-        key_type, key = public_keys[node.name].split()[:2]
+        key_type, key = host_key_by_node[node.name].split()[:2]
         host_names = f"{node.name},{node.name}-control,{node.cluster_address},{node.control_address}"
         lines.append(f"{host_names} {key_type} {key}\n")
     return "".join(lines)
@@ -226,7 +226,9 @@ def render_sage_config_from_inventory(inventory: Inventory) -> str:
     setting_names = ("temp_dir", "log_dir", "num_cpus", "object_store_memory")
     node_settings = {key: value for key in setting_names if (value := getattr(inventory, key)) is not None}
     # Spares can join as workers, so use a spare's Ray and Python paths if there is no worker.
-    reference_machine = (workers or [machine for machine in inventory.machines if machine.role == "spare"] or [head])[0]
+    representative_worker = (
+        workers or [machine for machine in inventory.machines if machine.role == "spare"] or [head]
+    )[0]
     return _dump_yaml(
         {
             "head": {
@@ -246,7 +248,7 @@ def render_sage_config_from_inventory(inventory: Inventory) -> str:
                 "known_hosts": inventory.known_hosts,
                 "workers": [{"host": machine.host, "port": machine.port} for machine in workers],
             },
-            "remote": {"ray_command": reference_machine.ray, "python_path": reference_machine.python},
+            "remote": {"ray_command": representative_worker.ray, "python_path": representative_worker.python},
         }
     )
 

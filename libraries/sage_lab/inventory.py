@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from sage_lab.inventory_file import InventoryMapping
 
 _MACHINE_KEYS = ("name", "role", "host", "control_address", "port", "user", "key", "become", "python", "ray")
-_INHERITED_MACHINE_KEYS = ("port", "user", "key", "become", "python", "ray")
+_KEYS_WITH_SHARED_DEFAULTS = ("port", "user", "key", "become", "python", "ray")
 _MAX_PORT = 65535
 
 
@@ -61,21 +61,21 @@ class Inventory(DeprecatedInventoryMixin):
         """Load an inventory file. If it is invalid, raises InventoryError with the file name, line and key."""
         from sage_lab.inventory_file import read_inventory_file  # noqa: PLC0415 - only needed here
 
-        root = read_inventory_file(Path(path))
-        root.reject_unknown_keys(
-            (*[field.name for field in fields(cls) if field.name != "path"], *_INHERITED_MACHINE_KEYS)
+        root_mapping = read_inventory_file(Path(path))
+        root_mapping.reject_unknown_keys(
+            (*[field.name for field in fields(cls) if field.name != "path"], *_KEYS_WITH_SHARED_DEFAULTS)
         )
-        machines = [_parse_machine(entry, root) for entry in root.get_mappings("machines")]
-        _validate_machines(machines, root)
+        machines = [_parse_machine(entry, root_mapping) for entry in root_mapping.get_mappings("machines")]
+        _validate_machines(machines, root_mapping)
         role_order = ("head", "worker", "spare")
         return cls(
             path=str(Path(path).resolve()),
             machines=tuple(sorted(machines, key=lambda machine: role_order.index(machine.role))),
-            known_hosts=root.get_local_path("known_hosts", "~/.ssh/known_hosts"),
-            temp_dir=root.get_string("temp_dir", cls.temp_dir),
-            log_dir=root.get_string("log_dir", "") or None,
-            num_cpus=root.get_integer("num_cpus", None),
-            object_store_memory=root.get_size("object_store_memory"),
+            known_hosts=root_mapping.get_local_path("known_hosts", "~/.ssh/known_hosts"),
+            temp_dir=root_mapping.get_string("temp_dir", cls.temp_dir),
+            log_dir=root_mapping.get_string("log_dir", "") or None,
+            num_cpus=root_mapping.get_integer("num_cpus", None),
+            object_store_memory=root_mapping.get_size("object_store_memory"),
         )
 
     @classmethod
@@ -150,10 +150,10 @@ def _validate_machines(machines: list[InventoryMachine], root_mapping: Inventory
     All machines must also have the same SSH ``user`` and ``key``. All workers and spares must have the same ``python``
     and ``ray`` settings, but the head may differ.
     """
-    heads = [machine.name for machine in machines if machine.role == "head"]
-    if len(heads) != 1:
+    head_names = [machine.name for machine in machines if machine.role == "head"]
+    if len(head_names) != 1:
         raise root_mapping.make_error_for_key(
-            "machines", f"{len(heads)} machines have the role head", "give it to exactly one"
+            "machines", f"{len(head_names)} machines have the role head", "give it to exactly one"
         )
     for key in ("name", "host"):
         values = [f"{getattr(machine, key)}:{machine.port}" if key == "host" else machine.name for machine in machines]

@@ -25,7 +25,7 @@ _ANSIBLE_INI_PATTERN = re.compile(rb"^\[[\w.-]+(:vars|:children)?\]\s*([#;].*)?$
 def read_inventory_file(path: Path) -> InventoryMapping:
     """Return an inventory file's top-level mapping. Raises InventoryError if the file is unreadable or invalid."""
     try:
-        root, data = read_yaml(path)
+        root_yaml_node, data = read_yaml(path)
     except OSError as error:
         raise InventoryError(f"cannot be read: {error.strerror}", where=str(path), fix="check the path") from error
     except YamlFileError as error:
@@ -37,7 +37,7 @@ def read_inventory_file(path: Path) -> InventoryMapping:
     ]
     if ansible_groups and "machines" not in data:
         raise _make_ansible_not_supported_error(path)
-    return InventoryMapping(path, root)
+    return InventoryMapping(path, root_yaml_node)
 
 
 def _is_ansible_ini(path: Path) -> bool:

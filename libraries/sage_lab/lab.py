@@ -24,7 +24,7 @@ from sage_lab.provider_names import AUTO_VM_PROVIDER, VAGRANT_PROVIDER
 from sage_lab.providers import Capability, Machine
 from sage_lab.providers.registry import DEFAULT_PROVIDER, Choice
 from sage_lab.state import (
-    DESCRIPTION_FILE_NAME,
+    LAB_DESCRIPTION_FILE_NAME,
     default_name,
     find_vagrant_project,
     get_lab_directory,
@@ -88,7 +88,7 @@ class Lab(compat.DeprecatedLabMixin):
         directory = get_lab_directory(default_name(provider) if name is None else name)
         reject_lab_from_newer_release(directory)
         if project := find_vagrant_project(directory.name):
-            return cls._adopt_and_check_machines(
+            return cls._attach_and_check_vagrant_vms(
                 Choice.of(topology, VAGRANT_PROVIDER, inventory).topology, provider, project, report
             )
         if provider == AUTO_VM_PROVIDER:
@@ -113,7 +113,7 @@ class Lab(compat.DeprecatedLabMixin):
         directory = get_lab_directory(name)
         reject_lab_from_newer_release(directory)
         if project := find_vagrant_project(directory.name):
-            return cls._adopt_vagrant_machines(project, discard_progress)
+            return cls._attach_to_vagrant_vms(project, discard_progress)
         description = read_lab_description(directory) if is_lab_complete(directory.name) else None
         if description is None:
             lab_names = ", ".join(names()) or "none"
@@ -123,14 +123,16 @@ class Lab(compat.DeprecatedLabMixin):
                 fix=f"sage-lab up --name {directory.name}",
             )
         lab = cls(
-            directory.name, directory, Choice.from_mapping(description, where=str(directory / DESCRIPTION_FILE_NAME))
+            directory.name,
+            directory,
+            Choice.from_mapping(description, where=str(directory / LAB_DESCRIPTION_FILE_NAME)),
         )
         lab._provider.acquire_privileges()
         lab._log_provider_warnings()
         return lab
 
     @classmethod
-    def _adopt_and_check_machines(
+    def _attach_and_check_vagrant_vms(
         cls, topology: Topology, provider: str, project: VagrantProject, report: ProgressCallback
     ) -> Lab:
         if provider not in {VAGRANT_PROVIDER, AUTO_VM_PROVIDER}:
@@ -139,7 +141,7 @@ class Lab(compat.DeprecatedLabMixin):
                 where=str(project.state_directory),
                 fix="choose another name, or run 'vagrant destroy -f'",
             )
-        lab = cls._adopt_vagrant_machines(project, report)
+        lab = cls._attach_to_vagrant_vms(project, report)
         lab.check_ready()
         report(f"lab {lab.name} uses the machines of 'vagrant up'")
         node_names = {node.name for node in lab.nodes}
@@ -148,7 +150,7 @@ class Lab(compat.DeprecatedLabMixin):
         return lab
 
     @classmethod
-    def _adopt_vagrant_machines(cls, project: VagrantProject, report: ProgressCallback) -> Lab:
+    def _attach_to_vagrant_vms(cls, project: VagrantProject, report: ProgressCallback) -> Lab:
         directory = get_lab_directory(project.lab_name)
         lab = cls(directory.name, directory, Choice.from_vagrant_project(project))
         if read_lab_description(directory) == lab._make_lab_description():
@@ -358,7 +360,7 @@ class Lab(compat.DeprecatedLabMixin):
             self._provider.build(report)
             self._measure_slowdown(report)
             write_json_atomically(
-                self.directory / DESCRIPTION_FILE_NAME, self._make_lab_description()
+                self.directory / LAB_DESCRIPTION_FILE_NAME, self._make_lab_description()
             )  # written last: marks the lab complete
         except BaseException as error:
             failure_logs.save_logs(error, self.directory, self._provider.collect_log_files())
@@ -367,14 +369,14 @@ class Lab(compat.DeprecatedLabMixin):
             raise
 
     def _rediscover_machines(self, report: ProgressCallback) -> None:
-        """Update the lab's files after the user has run ``vagrant up`` again. The cluster configuration is kept."""
+        """Refresh the saved SSH details after another ``vagrant up``, without changing the cluster configuration."""
         original_config = self.config_path.read_bytes()
         try:
             self._provider.build(report)
         finally:
             self.config_path.write_bytes(original_config)
         files.scale_ssh_timeout(self.ssh_config_path, self.slowdown)
-        write_json_atomically(self.directory / DESCRIPTION_FILE_NAME, self._make_lab_description())
+        write_json_atomically(self.directory / LAB_DESCRIPTION_FILE_NAME, self._make_lab_description())
 
     def _measure_slowdown(self, report: ProgressCallback) -> None:
         head_name = self.nodes[0].name
@@ -423,16 +425,16 @@ class Lab(compat.DeprecatedLabMixin):
         if saved_description == requested_description:
             return "one of its nodes is down or has a fault"
         # Parsing fills in defaults for keys that an earlier release did not write.
-        lab_specs = (
-            Choice.from_mapping(saved_description, where=str(self.directory / DESCRIPTION_FILE_NAME)),
+        actual_and_requested_specs = (
+            Choice.from_mapping(saved_description, where=str(self.directory / LAB_DESCRIPTION_FILE_NAME)),
             self._lab_spec,
         )
-        actual_settings, expected_settings = (
-            {"provider": lab_spec.provider, **lab_spec.topology.as_dict()} for lab_spec in lab_specs
+        actual_settings, requested_settings = (
+            {"provider": lab_spec.provider, **lab_spec.topology.as_dict()} for lab_spec in actual_and_requested_specs
         )
         differences = [
             f"its {key} is {actual_settings.get(key)}, not {value}"
-            for key, value in expected_settings.items()
+            for key, value in requested_settings.items()
             if actual_settings.get(key) != value
         ]
         return ", ".join(differences) or "it was built by a different version of the code"

@@ -149,8 +149,10 @@ class Ledger:
             if failures and entry.target == str(self.path.parent):
                 continue
             try:
-                if outcome := handler.undo(entry.target):
-                    removed_resources.append(outcome if isinstance(outcome, NotCleanedUpMessage) else str(entry))
+                if undo_result := handler.undo(entry.target):
+                    removed_resources.append(
+                        undo_result if isinstance(undo_result, NotCleanedUpMessage) else str(entry)
+                    )
             except (OSError, LabError) as error:
                 failures.append(f"{entry}: {error}")
         if failures:

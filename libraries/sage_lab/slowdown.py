@@ -38,19 +38,19 @@ _BENCHMARK_TIMEOUT_SECONDS = 300.0
 
 
 def measure_slowdown(
-    lab_directory: Path, head_name: str, run_python: Callable[[str, float], Completed], cpu_contention: float = 1
+    lab_directory: Path, head_name: str, run_python: Callable[[str, float], Completed], cpu_contention_factor: float = 1
 ) -> float:
     """Benchmark the head node, and return the factor by which to multiply the lab's timeouts.
 
-    ``run_python(source, timeout)`` must run a Python program on the head. ``cpu_contention`` is an extra multiplier for
-    labs whose nodes share CPUs. The result is also saved in ``lab_directory``.
+    ``run_python(source, timeout)`` must run a Python program on the head. ``cpu_contention_factor`` is an extra
+    multiplier for labs whose nodes share CPUs. The result is also saved in ``lab_directory``.
 
     Raises NodeNotReadyError if the head cannot import Ray.
     """
     head_slowdown = _measure_head_slowdown(head_name, run_python)
     if head_slowdown > 1:  # the first import after a boot runs with cold disk and emulator caches
         head_slowdown = min(head_slowdown, _measure_head_slowdown(head_name, run_python))
-    slowdown = round(max(1.0, cpu_contention * head_slowdown), 1)
+    slowdown = round(max(1.0, cpu_contention_factor * head_slowdown), 1)
     (lab_directory / _SLOWDOWN_FILE_NAME).write_text(f"{slowdown}\n", encoding="utf-8")
     return slowdown
 
@@ -69,7 +69,7 @@ def _measure_head_slowdown(head_name: str, run_python: Callable[[str, float], Co
 
 def read_slowdown_factor(lab_directory: Path) -> float:
     """Return the slowdown factor saved in a lab's directory, or 1 if the lab has not been built."""
-    for name in (_SLOWDOWN_FILE_NAME, _LEGACY_SLOWDOWN_FILE_NAME):
+    for file_name in (_SLOWDOWN_FILE_NAME, _LEGACY_SLOWDOWN_FILE_NAME):
         with contextlib.suppress(FileNotFoundError):
-            return float((lab_directory / name).read_text(encoding="utf-8"))
+            return float((lab_directory / file_name).read_text(encoding="utf-8"))
     return 1.0

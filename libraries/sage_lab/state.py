@@ -23,7 +23,7 @@ from sage_lab.provider_names import AUTO_VM_PROVIDER, VAGRANT_PROVIDER
 from sage_lab.vagrant_project import VagrantProject
 
 SYSTEM_STATE_DIRECTORY = Path("/var/lib/sage-lab")
-DESCRIPTION_FILE_NAME = "lab.json"
+LAB_DESCRIPTION_FILE_NAME = "lab.json"
 MAX_REMOVAL_ATTEMPTS = 20
 """The maximum number of attempts to remove a lab's directory.
 
@@ -187,20 +187,20 @@ def remove_lab_resources(directory: Path) -> list[str]:
 
 
 @register_undo_handler("directory", is_owned_by_lab=lambda lab, target: target == str(lab))
-def remove_lab_directory(target: str) -> bool:
+def remove_lab_directory(directory_path: str) -> bool:
     """Remove a lab's directory, and return whether it existed.
 
     The ledger, which lists the lab's resources, is deleted last. Raises SweepError if anything is still mounted in the
     directory.
     """
-    directory = Path(target)
+    directory = Path(directory_path)
     if not directory.exists():
         return False
     mount_points = [
         str(mount_point) for mount_point in kernel.list_mount_points() if mount_point.is_relative_to(directory)
     ]
     if mount_points:
-        raise SweepError(f"still mounted below it: {', '.join(mount_points)}", where=target, fix="unmount them")
+        raise SweepError(f"still mounted below it: {', '.join(mount_points)}", where=directory_path, fix="unmount them")
     for tries_left in reversed(range(MAX_REMOVAL_ATTEMPTS)):
         for entry in os.scandir(directory):
             if entry.is_dir(follow_symlinks=False):
@@ -220,7 +220,7 @@ def remove_lab_directory(target: str) -> bool:
 def read_lab_description(directory: Path) -> dict[str, Any] | None:
     """Return the content of a lab's lab.json, or None if the lab is not fully built or the file is unreadable."""
     try:
-        content = json.loads((directory / DESCRIPTION_FILE_NAME).read_text(encoding="utf-8"))
+        content = json.loads((directory / LAB_DESCRIPTION_FILE_NAME).read_text(encoding="utf-8"))
     except (OSError, ValueError, RecursionError):
         return None
     if not isinstance(content, dict) or not ("topology" in content or describe_unsupported_format(content)):
@@ -230,8 +230,8 @@ def read_lab_description(directory: Path) -> dict[str, Any] | None:
 
 def reject_lab_from_newer_release(directory: Path) -> None:
     """Raise LabError if a newer release of sage-lab built the lab in ``directory``."""
-    if problem := describe_unsupported_format(read_lab_description(directory)):
-        raise LabError(problem, where=str(directory / DESCRIPTION_FILE_NAME), fix=UPGRADE_ADVICE)
+    if format_problem := describe_unsupported_format(read_lab_description(directory)):
+        raise LabError(format_problem, where=str(directory / LAB_DESCRIPTION_FILE_NAME), fix=UPGRADE_ADVICE)
 
 
 def write_json_atomically(path: Path, content: object) -> None:

@@ -119,37 +119,39 @@ class Topology:
         return {**asdict(self), "spares": list(self.spares)}
 
 
-def _parse_count(value: object, key: str, location: str, *, minimum: int) -> int:
+def _parse_count(value: object, key: str, error_location: str, *, minimum: int) -> int:
     count = coerce_to_number(value)
     if isinstance(count, bool) or not isinstance(count, int) or count < minimum:
         raise TopologyError(
-            f"{key} is {value!r}", where=f"{location}, {key}", fix=f"give an integer of at least {minimum}"
+            f"{key} is {value!r}", where=f"{error_location}, {key}", fix=f"give an integer of at least {minimum}"
         )
     return count
 
 
-def _parse_spares(value: object, location: str) -> tuple[str, ...]:
-    names = [] if value is None else value
-    if not isinstance(names, list | tuple):
-        raise TopologyError(f"spares is {value!r}", where=f"{location}, spares", fix="give a list of names")
+def _parse_spares(value: object, error_location: str) -> tuple[str, ...]:
+    spare_names = [] if value is None else value
+    if not isinstance(spare_names, list | tuple):
+        raise TopologyError(f"spares is {value!r}", where=f"{error_location}, spares", fix="give a list of names")
     valid_names: list[str] = []
-    for name in names:
+    for name in spare_names:
         if not isinstance(name, str) or not NODE_NAME_PATTERN.fullmatch(name):
             raise TopologyError(
                 f"{name!r} cannot be a node's name",
-                where=f"{location}, spares",
+                where=f"{error_location}, spares",
                 fix="use up to 32 lowercase letters, digits and hyphens, starting with a letter",
             )
         if RESERVED_NAME_PATTERN.fullmatch(name) or name in valid_names:
-            raise TopologyError(f"the name {name!r} is taken", where=f"{location}, spares", fix="choose another name")
+            raise TopologyError(
+                f"the name {name!r} is taken", where=f"{error_location}, spares", fix="choose another name"
+            )
         valid_names.append(name)
     return tuple(valid_names)
 
 
-def _parse_size(value: object, key: str, location: str) -> int:
+def _parse_size(value: object, key: str, error_location: str) -> int:
     with suppress(ValueError):
-        if (size := sizes.parse_size(str(coerce_to_number(value)))) >= 64 * MIB:
-            return size
+        if (size_bytes := sizes.parse_size(str(coerce_to_number(value)))) >= 64 * MIB:
+            return size_bytes
     raise TopologyError(
-        f"{key} is {value!r}", where=f"{location}, {key}", fix=f"give {sizes.SIZE_FORMAT_HINT}; 64 MiB at least"
+        f"{key} is {value!r}", where=f"{error_location}, {key}", fix=f"give {sizes.SIZE_FORMAT_HINT}; 64 MiB at least"
     )

@@ -72,7 +72,7 @@ class VagrantProject:
         """
         try:
             settings: dict[str, Any] = json.loads(self.settings_path.read_text(encoding="utf-8"))
-            problem = describe_unsupported_format({FORMAT_VERSION_KEY: settings[FORMAT_VERSION_KEY]})
+            format_problem = describe_unsupported_format({FORMAT_VERSION_KEY: settings[FORMAT_VERSION_KEY]})
         except FileNotFoundError:
             return {}
         except (OSError, ValueError, KeyError, TypeError) as error:
@@ -82,8 +82,8 @@ class VagrantProject:
                 fix="run the command as the user who ran 'vagrant up'; if the file is damaged, remove it, "
                 "then run 'vagrant destroy -f'",
             ) from error
-        if problem:
-            raise LabError(problem, where=str(self.settings_path), fix=UPGRADE_ADVICE)
+        if format_problem:
+            raise LabError(format_problem, where=str(self.settings_path), fix=UPGRADE_ADVICE)
         return settings
 
 

@@ -22,10 +22,10 @@ def read_yaml(path: Path) -> tuple[yaml.MappingNode, dict[Any, Any]]:
     reader = YamlReader(
         YamlFileError, VerbatimScalarConstructor, max_depth=20, max_nodes=20_000, location_format="{}, line {}"
     )
-    root, data = reader.read(path)
-    if not isinstance(root, yaml.MappingNode):
+    root_node, data = reader.read(path)
+    if not isinstance(root_node, yaml.MappingNode):
         raise YamlFileError("has no keys and values", where=f"{path}, line 1", fix="write 'key: value' lines")
-    return root, data
+    return root_node, data
 
 
 class VerbatimScalarConstructor(SafeConstructor):

@@ -45,8 +45,8 @@
   caught_by: scaling / Worker Is Not Added If It Cannot Join
 - name: a worker whose removal failed is given up
   file: worker_manager.py
-  find: "                elif node.name in wanted_names:"
-  put: "                elif not wanted_names:"
+  find: "                elif node.name in supervised_names:"
+  put: "                elif not supervised_names:"
   harm: The worker runs on, and is not repaired any more.
   caught_by: scaling / Powered-Off Worker Can Be Removed Once Ray Marks It Dead
   subtle: true
@@ -151,7 +151,7 @@
   subtle: true
 - name: a worker whose removal failed is watched from then on
   file: worker_manager.py
-  find: "                elif node.name in wanted_names:"
+  find: "                elif node.name in supervised_names:"
   put: "                else:"
   harm: The supervisor starts a worker that an operator had stopped, and failed to remove.
   caught_by: scaling / Removing An Unknown Worker Is Refused
@@ -206,7 +206,7 @@
 - name: the status has one warning at a time
   file: cluster_report.py
   find: yield from self._iter_supervisor_warnings()
-  put: yield from () if operations.interrupted() else self._iter_supervisor_warnings()
+  put: yield from () if operation_runner.interrupted() else self._iter_supervisor_warnings()
   harm: After a power cut of the controller nobody learns that no node is repaired any more.
   caught_by: recovery / Running The Start Command Again Completes An Interrupted Start
   subtle: true

@@ -28,8 +28,8 @@
   caught_by: configuration / Parallel Config Changes Are All Saved
 - name: the first file replaces the one that is there
   file: config_manager.py
-  find: "            if os.path.lexists(target):\n                raise ConfigError(\"is there already\""
-  put: "            if not target.parent:\n                raise ConfigError(\"is there already\""
+  find: "            if os.path.lexists(locked_path):\n                raise ConfigError(\"is there already\""
+  put: "            if not locked_path.parent:\n                raise ConfigError(\"is there already\""
   harm: A configuration that took a day is gone.
   caught_by: command-line / Failing Commands Explain The Error
 - name: a wrong value is written all the same
@@ -46,8 +46,8 @@
   caught_by: configuration / Commands Handle Unusual Configuration Files
 - name: what an editor saved during an update is overwritten
   file: config_manager.py
-  find: "write_text_atomically(target, new_document.text, expected_file_version=file_version)"
-  put: "write_text_atomically(target, new_document.text)"
+  find: "write_text_atomically(locked_path, new_document.text, expected_file_version=file_version)"
+  put: "write_text_atomically(locked_path, new_document.text)"
   harm: "A worker joins while somebody saves the file in an editor: what was saved is gone, without a word."
   caught_by: configuration / Concurrent Edit In A Text Editor Is Not Lost
   subtle: true

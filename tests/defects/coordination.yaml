@@ -60,7 +60,7 @@
   subtle: true
 - name: an outdated file counts as edited
   file: coordination/three_way.py
-  find: "if self.history[-1] in (file_digest, base_digest):"
+  find: "if self.history[-1] in (file_digest, baseline_digest):"
   put: 'if True:'
   harm: a restart drops a colleague's settings and work
   caught_by: team / Outdated Config File Does Not Revert Settings Or Jobs On Restart

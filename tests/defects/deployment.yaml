@@ -14,7 +14,7 @@
   subtle: true
 - name: secrets are packaged
   file: deployment/source_tree.py
-  find: "if is_unwanted_data or self._is_denylisted(name):"
+  find: "if is_unwanted_data or self._is_denylisted(relative_path):"
   put: "if is_unwanted_data:"
   harm: Passwords of a developer's machine lie on every node.
   caught_by: deployment / Only Changed Files Are Sent
@@ -41,7 +41,7 @@
   subtle: true
 - name: a link to a file that is left out is packaged
   file: deployment/source_tree.py
-  find: ' and target.relative_to(root.resolve()).as_posix() in files'
+  find: ' and target.relative_to(root.resolve()).as_posix() in selected_files'
   put: ''
   harm: A link to .env carries the secrets to every node.
   caught_by: deployment / Secrets And Excluded Files Are Not Sent
@@ -109,8 +109,8 @@
   caught_by: deployment / A Damaged Archive Is Refused
 - name: every node gets the package that suits the head
   file: deployment_manager.py
-  find: "package = packages[node_platform]"
-  put: "package = packages[node_platform if isinstance(head_session, SageError) else head_session[1]]"
+  find: "package = package_by_platform[node_platform]"
+  put: "package = package_by_platform[node_platform if isinstance(head_session, SageError) else head_session[1]]"
   harm: A node that lacks what is installed on the head does not get it.
   caught_by: deployment / Each Node Gets Its Missing Dependencies
   subtle: true
@@ -138,14 +138,14 @@
 - name: a deployment to one named worker goes to the head as well
   file: deployment_manager.py
   find: "nodes,\n                deploy_to_node,"
-  put: "list(targets.values()),\n                deploy_to_node,"
+  put: "list(nodes_to_connect.values()),\n                deploy_to_node,"
   harm: Who tries a release on one worker first has it on the head too, where the next restart takes it.
   caught_by: deployment / Full Disk On One Node Does Not Block The Others
   subtle: true
 - name: a file that became executable is not sent again
   file: deployment/source_tree.py
-  find: "tree_hash.update(f\"{name}\\0{os.access(path, os.X_OK)}\\0{content_digest}\\n\".encode())"
-  put: "tree_hash.update(f\"{name}\\0{content_digest}\\n\".encode())"
+  find: "tree_hash.update(f\"{relative_path}\\0{os.access(path, os.X_OK)}\\0{content_digest}\\n\".encode())"
+  put: "tree_hash.update(f\"{relative_path}\\0{content_digest}\\n\".encode())"
   harm: After chmod +x the next deployment says unchanged, and the project's program still cannot be run on the nodes.
   caught_by: deployment / Deployed Commands Run And Return Their Exit Status
   subtle: true
@@ -165,7 +165,7 @@
   subtle: true
 - name: a wheel's RECORD is not checked
   file: deployment/wheel.py
-  find: "if not value or actual_digest.rstrip(\"=\") != value.rstrip(\"=\"):"
+  find: "if not expected_digest or actual_digest.rstrip(\"=\") != expected_digest.rstrip(\"=\"):"
   put: "if False:"
   harm: A wheel whose files were changed after it was built is deployed.
   caught_by: deployment / A Damaged Archive Is Refused

@@ -182,8 +182,8 @@
   subtle: true
 - name: a followed log begins with lines that were not asked for
   file: nodes/agent.py
-  find: "log_tail = self.read_log(node, log, lines, filter_text)"
-  put: "log_tail = self.read_log(node, log, lines)"
+  find: "log_tail = self.read_log(node, log_name, num_lines, filter_text)"
+  put: "log_tail = self.read_log(node, log_name, num_lines)"
   harm: Who follows a log with a text to search for gets the last lines instead of those with it.
   caught_by: command-line / Logs Are Read From The Named Worker
   subtle: true

@@ -45,8 +45,8 @@
   caught_by: scaling / Worker Without The Right Ray Version Is Refused
 - name: of the saved logs the newest are deleted
   file: on_node/session_files.py
-  find: "saved_log_dirs[: max(0, len(saved_log_dirs) - keep_count)]"
-  put: "saved_log_dirs[keep_count:]"
+  find: "saved_log_dirs[: max(0, len(saved_log_dirs) - max_saved_sessions)]"
+  put: "saved_log_dirs[max_saved_sessions:]"
   harm: After many sessions, the logs of the one that just failed are deleted and the oldest are kept.
   caught_by: scaling / Crashed Worker Can Be Removed
   subtle: true
@@ -87,8 +87,8 @@
   subtle: true
 - name: a hung raylet counts as running when a node is started
   file: on_node/preflight.py
-  find: "    roles = {process.role for process in running_processes if process.state != \"T\"}"
-  put: "    roles = {process.role for process in running_processes}"
+  find: "    unsuspended_roles = {process.role for process in running_processes if process.state != \"T\"}"
+  put: "    unsuspended_roles = {process.role for process in running_processes}"
   harm: The status calls a node hung, `start` says 'already running', and nothing gets better.
   caught_by: status / Hung Raylet Does Not Block Starting Or Stopping
 - name: without a dashboard Ray calls no node ALIVE
@@ -140,10 +140,8 @@
   caught_by: command-line / The Head Can Be Specified By Its IP Address
 - name: whether a worker reaches the head's raylet is not checked
   file: on_node/addresses.py
-  find: "    problem = ports.diagnose_raylet_connection(head_raylet, _find_source_address_to_head(spec)) if head_raylet else \"\"\n"
-  put: '    problem = ""
-
-    '
+  find: "ports.diagnose_raylet_connection(head_raylet, _find_source_address_to_head(spec))"
+  put: '""'
   harm: Behind a firewall on the head the worker joins, and its first task that needs an object of the head hangs.
   caught_by: field / Start Command Detects A Firewall That Allows Only SSH
 - name: a directory of another user is taken for Ray's files
@@ -298,8 +296,8 @@
   subtle: true
 - name: a firewall that refuses is taken for a free port
   file: on_node/ports.py
-  find: "if problem and not (port == worker_port and problem == os.strerror(errno.ECONNREFUSED)):"
-  put: "if problem and problem != os.strerror(errno.ECONNREFUSED):"
+  find: "if connection_error and not (port == worker_port and connection_error == os.strerror(errno.ECONNREFUSED)):"
+  put: "if connection_error and connection_error != os.strerror(errno.ECONNREFUSED):"
   harm: A worker starts behind a firewall that rejects Ray's packets, and its tasks hang.
   caught_by: field / Start Command Detects A Firewall That Allows Only SSH
   subtle: true

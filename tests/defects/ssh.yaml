@@ -14,7 +14,7 @@
   subtle: true
 - name: a first contact is not recorded
   file: ssh/host_keys.py
-  find: "        self._save_key(name, key)"
+  find: "        self._save_key(known_hosts_name, key)"
   put: ""
   harm: With accept-new every contact is a first one, and any key will do.
   caught_by: connection / Unknown Host Key Is Saved In Accept-New Mode
@@ -121,8 +121,8 @@
   subtle: true
 - name: a node that failed once is never tried again
   file: ssh/pool.py
-  find: "if concurrent_error := attempt.get_error_since(called_at):"
-  put: "if concurrent_error := attempt.error:"
+  find: "if other_thread_error := attempt.get_error_since(called_at):"
+  put: "if other_thread_error := attempt.error:"
   harm: "After a power cut a node stays lost until the supervisor, or the user's program, is started anew."
   caught_by: recovery / Start Command Reports A Worker That Loses Power
   subtle: true
@@ -184,7 +184,7 @@
   subtle: true
 - name: a new host key is recorded without its port
   file: ssh/host_keys.py
-  find: "self._save_key(name, key)"
+  find: "self._save_key(known_hosts_name, key)"
   put: "self._save_key(host, key)"
   harm: The next node on the same machine, at port 22, is refused as an attack.
   caught_by: connection / Custom SSH Port Is Used For Key Setup And Login

@@ -1,8 +1,8 @@
 # The supervisor: what it notices, decides and repairs.
 - name: repairs are only reported
   file: supervision/repair.py
-  find: "self._start_failed_nodes(\n                    {name: action for name, action in due_repairs.items() if name in wanted_names},\n                    wanted_names,\n                    num_interruptions_before,\n                )"
-  put: "dict.fromkeys(set(due_repairs) & wanted_names, \"started\")"
+  find: "self._start_failed_nodes(\n                    {name: action for name, action in due_repairs.items() if name in startable_node_names},\n                    startable_node_names,\n                    initial_interruption_count,\n                )"
+  put: "dict.fromkeys(set(due_repairs) & startable_node_names, \"started\")"
   harm: A dead worker is reported as repaired, and stays dead.
   caught_by: recovery / Failed Worker Is Repaired Automatically
 - name: a short cut ends in a restart
@@ -20,7 +20,7 @@
   caught_by: recovery / SSH Outage Is Reported And Nothing Is Restarted
 - name: a dead head is repaired without its workers
   file: supervision/repair.py
-  find: "HeadAndWorkersStarter(self.context, wanted_names,"
+  find: "HeadAndWorkersStarter(self.context, startable_node_names,"
   put: HeadAndWorkersStarter(self.context, set(),
   harm: After a crash of the head the cluster is one node.
   caught_by: recovery / Cluster Restarts When Its Head Dies
@@ -47,7 +47,7 @@
   subtle: true
 - name: workers that were stopped come back with the head
   file: supervision/repair.py
-  find: "HeadAndWorkersStarter(self.context, wanted_names,"
+  find: "HeadAndWorkersStarter(self.context, startable_node_names,"
   put: HeadAndWorkersStarter(self.context, self._worker_manager.list_workers(),
   harm: A worker that an operator took out of service runs again after the head has been repaired.
   caught_by: recovery / A Worker That An Operator Stopped Is Not Restarted
@@ -87,8 +87,8 @@
   subtle: true
 - name: hung nodes are left out of a repair
   file: supervision/repair.py
-  find: "            for fence in (False, True):\n"
-  put: "            for fence in (False,):\n"
+  find: "            for should_kill_first in (False, True):\n"
+  put: "            for should_kill_first in (False,):\n"
   harm: "A hung worker is 'recovering' five times, then quarantined; nothing was ever done to it."
   caught_by: failure / Processes
   subtle: true
@@ -199,8 +199,8 @@
   subtle: true
 - name: a repair's success is not journalled
   file: supervision/repair.py
-  find: "                event = \"repaired\" if node.success else failure_event\n"
-  put: "                if node.success:\n                    continue\n                event = failure_event\n"
+  find: "                event = \"repaired\" if node_result.success else failure_event\n"
+  put: "                if node_result.success:\n                    continue\n                event = failure_event\n"
   harm: Neither the journal nor the status shows that a repair has ended.
   caught_by: recovery / Failed Worker Is Repaired Automatically
   subtle: true

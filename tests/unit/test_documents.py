@@ -93,10 +93,14 @@ def test_every_message_has_a_cause_and_says_what_to_do(errors: ModuleType, advic
     found = [message for package in errors.SECTION_TITLES_BY_PACKAGE for message in errors.find_error_messages(package)]
     assert len(found) > 200
     undocumented = [
-        f"{m.location}: {m.error}" for m in found if not errors.read_error_descriptions(m.package).get(m.error)
+        f"{m.location}: {m.error_class_name}"
+        for m in found
+        if not errors.read_error_descriptions(m.package).get(m.error_class_name)
     ]
     assert not undocumented, "give the class a docstring"
-    lack = [f"{m.location}: {m.text}" for m in found if not (m.fix or fixes.get(m.text) or fixes.get(m.error))]
+    lack = [
+        f"{m.location}: {m.text}" for m in found if not (m.fix or fixes.get(m.text) or fixes.get(m.error_class_name))
+    ]
     assert not lack, "give the error a fix=, or an entry in docs/fixes.yaml"
 
 
@@ -119,7 +123,11 @@ def test_errors_of_one_name_have_their_own_descriptions(errors: ModuleType) -> N
 def test_every_entry_of_the_fixes_is_used(errors: ModuleType, advice: dict[str, dict[str, str]]) -> None:
     found = [message for package in errors.SECTION_TITLES_BY_PACKAGE for message in errors.find_error_messages(package)]
     without = [message for message in found if not message.fix]
-    assert not set(advice["fix"]) - {message.text for message in without} - {message.error for message in without}
+    assert (
+        not set(advice["fix"])
+        - {message.text for message in without}
+        - {message.error_class_name for message in without}
+    )
     assert not set(advice["why"]) - {message.text for message in found}
 
 

@@ -123,7 +123,10 @@ def test_its_lab_opens_whole(stored):
     assert [(fault.kind, fault.targets) for fault in record.read_all(directory)] == [("sshd down", ("new-worker",))]
     killed, _ = measure_fault_timings(
         build_recording(
-            0, 1e12, journal=directory / "config.journal.jsonl", faults=directory / events.EVENT_LOG_FILE_NAME
+            0,
+            1e12,
+            journal_path=directory / "config.journal.jsonl",
+            fault_log_path=directory / events.EVENT_LOG_FILE_NAME,
         )
     )
     assert list(killed.fault.injected_at) == ["worker-1"]

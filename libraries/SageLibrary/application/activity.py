@@ -34,15 +34,15 @@ class NodeActivity:
     busy_spans_by_node: Mapping[str, Sequence[TimeSpan]]
 
     @classmethod
-    def from_events(cls, events: Mapping[str, Iterable[Event]]) -> Self:
-        spans: dict[str, list[TimeSpan]] = {node: [] for node in events}
-        for node, node_events in events.items():
+    def from_events(cls, events_by_node: Mapping[str, Iterable[Event]]) -> Self:
+        spans_by_node: dict[str, list[TimeSpan]] = {node: [] for node in events_by_node}
+        for node, node_events in events_by_node.items():
             for event in node_events:
                 if event.name == "busy":
-                    spans[node].append((event.at, math.inf))
-                elif event.name == "idle" and spans[node]:
-                    spans[node][-1] = (spans[node][-1][0], event.at)
-        return cls(spans)
+                    spans_by_node[node].append((event.at, math.inf))
+                elif event.name == "idle" and spans_by_node[node]:
+                    spans_by_node[node][-1] = (spans_by_node[node][-1][0], event.at)
+        return cls(spans_by_node)
 
     @property
     def busy_nodes(self) -> list[str]:

@@ -25,12 +25,12 @@ def describe_overload(history: History, rate: float) -> str:
     """Return a message that suggests a lower ``rate`` if the service was overloaded, or else an empty string."""
     requests = sorted(history.requests, key=lambda request: request.sent_at)
     failed_requests = [request for request in requests if request.outcome is not RequestOutcome.ANSWERED]
-    window_size = max(len(requests) // 3, 1)
+    requests_per_window = max(len(requests) // 3, 1)
     early_latency, late_latency = (
         median(request.ended_at - request.sent_at for request in window_requests)
-        for window_requests in (requests[:window_size], requests[-window_size:])
+        for window_requests in (requests[:requests_per_window], requests[-requests_per_window:])
     )
-    seconds_between_windows = requests[-window_size].sent_at - requests[0].sent_at
+    seconds_between_windows = requests[-requests_per_window].sent_at - requests[0].sent_at
     if len(failed_requests) > MAX_FAILED_REQUEST_FRACTION * len(requests):
         symptom = (
             f"{len(failed_requests)} of {len(requests)} failed with {failed_requests[0].error_type or 'no answer'}"

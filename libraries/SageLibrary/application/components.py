@@ -52,27 +52,27 @@ class PlacementHistory:
         Actors and placement groups are read from ``gcs_events``. Tasks are recognised by the process titles in
         ``process_events_by_node``. ``node_names_by_address`` maps IP addresses to node names.
         """
-        events = [("", event) for event in gcs_events if event.name == "placement"]
-        actors = [actor for _, event in events for actor in event.details["actors"]]
+        events_with_source = [("", event) for event in gcs_events if event.name == "placement"]
+        actors = [actor for _, event in events_with_source for actor in event.details["actors"]]
         actor_processes = {(node_names_by_address.get(address), str(pid)) for _, address, pid in actors}
         # An actor's process title appears before the GCS lists the actor, and the actor may die in between.
         actor_classes = {strip_locals_prefix(name) for name, _, _ in actors}
-        events += [
+        events_with_source += [
             (node, event)
             for node, node_events in process_events_by_node.items()
             for event in node_events
             if event.name == "titles"
         ]
         instances_by_source: dict[str, list[tuple[Component, str]]] = {}
-        changes = []
-        for source, event in sorted(events, key=lambda pair: pair[1].at):
+        snapshots = []
+        for source, event in sorted(events_with_source, key=lambda pair: pair[1].at):
             if source:
-                titles = (
+                process_titles = (
                     title for pid, title in event.details["titles"].items() if (source, pid) not in actor_processes
                 )
                 task_titles = (
                     title
-                    for title in titles
+                    for title in process_titles
                     if "__init__" not in title and title.partition(".")[0] not in actor_classes
                 )
                 instances_by_source[source] = [(Component(TASK_KIND, title), source) for title in task_titles]
@@ -84,8 +84,8 @@ class PlacementHistory:
             placement: dict[Component, Counter[str]] = defaultdict(Counter)
             for component, node in (instance for instances in instances_by_source.values() for instance in instances):
                 placement[component][node] += 1
-            changes.append((event.at, dict(placement)))
-        return cls(changes)
+            snapshots.append((event.at, dict(placement)))
+        return cls(snapshots)
 
     @property
     def latest_placement(self) -> Placement:
@@ -95,18 +95,20 @@ class PlacementHistory:
         """Return the peak number of simultaneous instances of each component."""
         peak_instance_counts: Counter[Component] = Counter()
         for _, placement in self.snapshots:
-            peak_instance_counts |= Counter({component: nodes.total() for component, nodes in placement.items()})
+            peak_instance_counts |= Counter(
+                {component: counts_by_node.total() for component, counts_by_node in placement.items()}
+            )
         return peak_instance_counts
 
     def seconds_on_workers(self, end_time: float) -> dict[Component, float]:
         """Return how many seconds each component ran on at least one worker."""
-        seconds: dict[Component, float] = defaultdict(float)
+        seconds_by_component: dict[Component, float] = defaultdict(float)
         intervals = pairwise([*(timestamp for timestamp, _ in self.snapshots), end_time])
         for (interval_start, interval_end), (_, placement) in zip(intervals, self.snapshots, strict=True):
-            for component, nodes in placement.items():
-                if nodes.keys() - {HEAD_NODE_NAME}:
-                    seconds[component] += max(interval_end - interval_start, 0.0)
-        return dict(seconds)
+            for component, counts_by_node in placement.items():
+                if counts_by_node.keys() - {HEAD_NODE_NAME}:
+                    seconds_by_component[component] += max(interval_end - interval_start, 0.0)
+        return dict(seconds_by_component)
 
     def find_components_on_nodes_during(
         self, nodes: Collection[str], start_time: float, end_time: float

@@ -151,14 +151,14 @@ class FaultCoverage:
             for component in self._peak_instance_counts
             if component.kind != TASK_KIND or component in self._long_lived_components
         }
-        lines = {
+        component_lists_by_label = {
             HIT_COMPONENTS_PREFIX: format_short_list(self.hit_components),
             MISSED_COMPONENTS_PREFIX: format_short_list(
                 f"{component}{self._format_miss_reason(component)}"
                 for component in reported_components - self.hit_components
             ),
         }
-        return "".join(f"\n{label}{text}" for label, text in lines.items() if text)
+        return "".join(f"\n{label}{text}" for label, text in component_lists_by_label.items() if text)
 
     def _format_miss_reason(self, component: Component) -> str:
         if component not in self.run_seconds_by_component:

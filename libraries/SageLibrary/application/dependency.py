@@ -51,8 +51,8 @@ class Dependency:
 
     def build_env_vars(self, host: str) -> dict[str, str]:
         """Return the environment variables that tell an application this server's host, port and URL."""
-        prefix, url = self.name.upper().replace("-", "_"), self.url_template.format(host=host, port=self.port)
-        return {f"{prefix}_HOST": host, f"{prefix}_PORT": str(self.port), f"{prefix}_URL": url}
+        env_var_prefix, url = self.name.upper().replace("-", "_"), self.url_template.format(host=host, port=self.port)
+        return {f"{env_var_prefix}_HOST": host, f"{env_var_prefix}_PORT": str(self.port), f"{env_var_prefix}_URL": url}
 
 
 POSTGRESQL = Dependency(
@@ -97,8 +97,8 @@ def create_dependency(name: str, command: str = "", port: int | None = None, ini
         raise ValueError(f"'{name}' cannot name a dependency; use letters, digits and hyphens, such as order-queue")
     if port is not None and not MIN_PORT <= port <= MAX_PORT:
         raise ValueError(f"a dependency cannot listen on port {port}; choose one from {MIN_PORT} to {MAX_PORT}")
-    file = locate_path(init_file, "init file") if init_file else None
-    if file and not file.is_file():
+    init_file_path = locate_path(init_file, "init file") if init_file else None
+    if init_file_path and not init_file_path.is_file():
         raise ValueError(f"init={init_file} is a directory; name a file")
     program = next((token for token in split_shell_words(command) if "=" not in token), "")
     if built_in_dependency := BUILT_IN_DEPENDENCIES.get(name):
@@ -106,11 +106,11 @@ def create_dependency(name: str, command: str = "", port: int | None = None, ini
             built_in_dependency,
             command=command or built_in_dependency.command,
             port=port or built_in_dependency.port,
-            init_file=file,
+            init_file=init_file_path,
         )
     if not program or not port:
         hint = format_suggestion(name, BUILT_IN_DEPENDENCIES)
         raise ValueError(
             f"unknown dependency '{name}'{hint} Use {' or '.join(BUILT_IN_DEPENDENCIES)}, or give command= and port="
         )
-    return Dependency(name, program, command, port, init_file=file)
+    return Dependency(name, program, command, port, init_file=init_file_path)

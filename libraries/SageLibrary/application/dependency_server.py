@@ -130,6 +130,6 @@ class DependencyServer:
 
     def _run_shell(self, script: str, *arguments: str, stdin: str | None = None) -> Completed:
         clients = " ".join([self._lab.controller_address, *(node.cluster_address for node in self._lab.nodes)])
-        variables = [f"HOST={self.node.cluster_address}", f"PORT={self.dependency.port}", f"CLIENTS={clients}"]
-        argv = ["env", *variables, "sh", "-ec", SHELL_PREAMBLE + script, self._directory, *arguments]
+        env_assignments = [f"HOST={self.node.cluster_address}", f"PORT={self.dependency.port}", f"CLIENTS={clients}"]
+        argv = ["env", *env_assignments, "sh", "-ec", SHELL_PREAMBLE + script, self._directory, *arguments]
         return self.node.run(argv, user="sage", timeout=self._timeout, stdin=stdin)

@@ -15,7 +15,7 @@ from sage_cluster.errors import DeploymentError
 APPLICATIONS_DIRECTORY = "resources/applications"
 
 
-def locate_path(name: str, description: str, *preferred_dirs: Path) -> Path:
+def locate_path(name: str, path_description: str, *preferred_dirs: Path) -> Path:
     """Find a file or directory by name, and return its absolute path.
 
     The search order is ``preferred_dirs``, the current directory, the project root, the project's
@@ -29,8 +29,8 @@ def locate_path(name: str, description: str, *preferred_dirs: Path) -> Path:
         find_project_root() / APPLICATIONS_DIRECTORY,
         get_bundled_path(APPLICATIONS_DIRECTORY),
     ]
-    paths = [directory / Path(name).expanduser() for directory in search_dirs]
-    if existing_path := next((path for path in paths if path.exists()), None):
+    candidate_paths = [directory / Path(name).expanduser() for directory in search_dirs]
+    if existing_path := next((path for path in candidate_paths if path.exists()), None):
         return existing_path.resolve()
     hint = next(
         (
@@ -40,7 +40,7 @@ def locate_path(name: str, description: str, *preferred_dirs: Path) -> Path:
         ),
         "",
     )
-    raise ValueError(f"the {description} '{name}' does not exist in {search_dirs[0]}{hint}")
+    raise ValueError(f"the {path_description} '{name}' does not exist in {search_dirs[0]}{hint}")
 
 
 def _find_similar_path(directory: Path, missing_path: Path) -> Path | None:

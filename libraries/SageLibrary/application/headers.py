@@ -9,7 +9,7 @@ import os
 import re
 from collections.abc import Mapping
 
-from SageLibrary.application.placeholders import ENV_PREFIX, find_placeholder_names
+from SageLibrary.application.placeholders import ENV_PLACEHOLDER_PREFIX, find_placeholder_names
 from SageLibrary.redaction import register_secret
 
 _HEADER_SEPARATOR = re.compile(r"[\r\n]+|;\s*(?=[\w-]+:)")
@@ -29,7 +29,7 @@ def parse_headers(text: str) -> dict[str, str]:
         if name in headers:
             raise ValueError(f"the header {name} is given twice; join its values with a comma")
         if _CREDENTIAL_HEADER_PATTERN.search(name) and not any(
-            placeholder.startswith(ENV_PREFIX) for placeholder in find_placeholder_names(value)
+            placeholder.startswith(ENV_PLACEHOLDER_PREFIX) for placeholder in find_placeholder_names(value)
         ):
             raise ValueError(
                 f"the value of the header {name} would appear in logs; "
@@ -47,11 +47,13 @@ def load_header_secrets(headers: Mapping[str, str]) -> dict[str, str]:
     """
     secrets = {}
     for header, text in headers.items():
-        for name in (name for name in find_placeholder_names(text) if name.startswith(ENV_PREFIX)):
-            variable = name.removeprefix(ENV_PREFIX)
-            secrets[name] = value = os.environ.get(variable, "").strip()
+        for name in (name for name in find_placeholder_names(text) if name.startswith(ENV_PLACEHOLDER_PREFIX)):
+            env_var_name = name.removeprefix(ENV_PLACEHOLDER_PREFIX)
+            secrets[name] = value = os.environ.get(env_var_name, "").strip()
             if not value or not value.isprintable():
-                raise ValueError(f"the header {header} needs the environment variable {variable}; set it to one line")
+                raise ValueError(
+                    f"the header {header} needs the environment variable {env_var_name}; set it to one line"
+                )
             register_secret(value)
             register_secret(re.sub(r"^(Bearer|Basic) +", "", value))  # applications log a token without its scheme
     return secrets

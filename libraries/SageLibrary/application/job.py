@@ -65,29 +65,34 @@ class Job:
         first_argument = next((argument for argument in argv[1:] if not argument.startswith("-")), "")
         script = first_argument if _PYTHON_COMMAND_PATTERN.fullmatch(argv[0]) and first_argument.endswith(".py") else ""
         if working_dir:
-            path = locate_working_directory(working_dir)
-            if script and not (path / script).is_file():
-                locate_path(script, "script", path)  # raises with a suggested name if the file exists nowhere
-                raise ValueError(f"the script '{script}' is not in the working directory {path}; name it from there")
+            source_path = locate_working_directory(working_dir)
+            if script and not (source_path / script).is_file():
+                locate_path(script, "script", source_path)  # raises with a suggested name if the file exists nowhere
+                raise ValueError(
+                    f"the script '{script}' is not in the working directory {source_path}; name it from there"
+                )
         elif script:
-            path = locate_path(script, "script")
+            source_path = locate_path(script, "script")
             script_as_written = next(
                 quoted_script
                 for quoted_script in (shlex.quote(script), f'"{script}"', f"'{script}'", "")
                 if quoted_script in command
             )
-            command = command.replace(script_as_written, shlex.quote(path.name), 1) if script_as_written else command
+            command = (
+                command.replace(script_as_written, shlex.quote(source_path.name), 1) if script_as_written else command
+            )
         else:
             raise ValueError(f"'{argv[0]}' runs no Python script that could be sent alone; give working_dir=")
-        implied_packages = Script(path / script if path.is_dir() else path).runtime_env_packages + ["pyarrow"] * (
-            ".parquet" in results
-        )
+        inferred_packages = Script(
+            source_path / script if source_path.is_dir() else source_path
+        ).runtime_env_packages + ["pyarrow"] * (".parquet" in results)
         packages = resolve_requirements(
-            [*split_comma_separated(requirements), *implied_packages], path if path.is_dir() else Path.cwd()
+            [*split_comma_separated(requirements), *inferred_packages],
+            source_path if source_path.is_dir() else Path.cwd(),
         )
         return cls(
             command,
-            ApplicationSources(path, packages, parse_env_assignments(environment)),
+            ApplicationSources(source_path, packages, parse_env_assignments(environment)),
             expect,
             tuple(split_comma_separated(results)),
             status,
@@ -125,8 +130,9 @@ def problem_of(
             f"it ended with status {ended.status}{expected_status_note}: {find_last_error(ended.errors)}", *advice
         )
     if not contains_text(ended.output, expected):
-        note = explain_partial_number_match(ended.output, expected)
+        partial_match_note = explain_partial_number_match(ended.output, expected)
         return append_advice(
-            f"its output ended with '{get_last_line(ended.output)}', should have '{expected}'{note}", *advice
+            f"its output ended with '{get_last_line(ended.output)}', should have '{expected}'{partial_match_note}",
+            *advice,
         )
     return ""

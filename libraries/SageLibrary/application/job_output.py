@@ -42,14 +42,14 @@ def _list_nonblank_lines(output: str) -> list[str]:
 
 def _list_application_lines(output: str) -> list[str]:
     """Return the lines of a job's output, excluding Ray's log messages and their indented continuation lines."""
-    program_lines, is_from_ray = [], False
+    application_lines, is_from_ray = [], False
     for line in _list_nonblank_lines(output):
         is_from_ray = bool(FORWARDED_LINE_PREFIX_PATTERN.match(line) or _RAY_LOG_PATTERN.match(line)) or (
             is_from_ray and line[0].isspace()
         )
         if not is_from_ray:
-            program_lines.append(line)
-    return program_lines
+            application_lines.append(line)
+    return application_lines
 
 
 def _truncate_line(line: str) -> str:

@@ -17,7 +17,7 @@ from SageLibrary.application.job_promise import (
     describe_output_difference,
     extract_driver_output,
 )
-from SageLibrary.application.losses import UNREADABLE_FAILURE_RECORD_MESSAGE, OutcomeCounts
+from SageLibrary.application.losses import MISSING_GCS_COUNTS_MESSAGE, OutcomeCounts
 from SageLibrary.application.result_files import ResultContent
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work.driver import ProgramResult
@@ -123,9 +123,7 @@ class JobRunChecker:
             return
         if self.baseline.outcome_counts.has_gcs_counts and not run.outcome_counts.has_gcs_counts:
             raise InconclusiveError(
-                append_advice(
-                    f"{UNREADABLE_FAILURE_RECORD_MESSAGE}, and no result was compared", EXPECTED_RESULT_ADVICE
-                )
+                append_advice(f"{MISSING_GCS_COUNTS_MESSAGE}, and no result was compared", EXPECTED_RESULT_ADVICE)
             )
         restarted_actors = run.outcome_counts.restarted_actors - self.baseline.outcome_counts.restarted_actors
         if restarted_actors and (
@@ -146,12 +144,12 @@ class JobRunChecker:
         lost_work = run.outcome_counts.find_lost_work(baseline_counts)
         if lost_work and (baseline_counts.lost_trials or baseline_counts.lost_blocks or baseline_counts.failed_tasks):
             control_counts = self.get_control_run().outcome_counts
-            if baseline_variation := control_counts.find_lost_work(baseline_counts) or baseline_counts.find_lost_work(
-                control_counts
-            ):
+            if fault_free_loss_difference := control_counts.find_lost_work(
+                baseline_counts
+            ) or baseline_counts.find_lost_work(control_counts):
                 problem = (
                     f"it lost {format_short_list(lost_work)}, "
-                    f"but two runs without faults also differ by {format_short_list(baseline_variation)}"
+                    f"but two runs without faults also differ by {format_short_list(fault_free_loss_difference)}"
                 )
                 raise InconclusiveError(append_advice(problem, "fix the failures that it has without faults first"))
         return lost_work
@@ -196,13 +194,15 @@ class JobRunChecker:
                 control_run.result_content_by_pattern[pattern],
                 run.result_content_by_pattern[pattern],
             )
-            has_different_size = len(content.items) == len(control_run_content.items) != len(fault_run_content.items)
-            if has_different_size or (
+            did_fault_change_item_count = (
+                len(content.items) == len(control_run_content.items) != len(fault_run_content.items)
+            )
+            if did_fault_change_item_count or (
                 content.describe_difference(fault_run_content) and not content.describe_difference(control_run_content)
             ):
                 return True
-        if baseline_differences := self._compare_with_baseline(control_run, ignore_order=True):
-            first_difference = baseline_differences[0].replace(" differs from the run without faults", "")
+        if fault_free_differences := self._compare_with_baseline(control_run, ignore_order=True):
+            first_difference = fault_free_differences[0].replace(" differs from the run without faults", "")
             raise InconclusiveError(
                 append_advice(f"two runs without faults differ in {first_difference}", NONDETERMINISM_ADVICE)
             )

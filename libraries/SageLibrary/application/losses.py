@@ -12,7 +12,7 @@ from sage_results.recording.events import Event
 from SageLibrary.application.advice import LOST_ACTOR_ADVICE, LOST_TASK_ADVICE, LOST_TRIAL_ADVICE
 from SageLibrary.application.components import format_short_list, strip_locals_prefix
 
-UNREADABLE_FAILURE_RECORD_MESSAGE = "Ray's record of failed tasks and actors could not be read"
+MISSING_GCS_COUNTS_MESSAGE = "Ray's record of failed tasks and actors could not be read"
 _LOST_TRIALS_PATTERN = re.compile(r"Trials did not complete\W+\[(.*)\]")
 _SKIPPED_BLOCK_PATTERN = re.compile(r"Ignoring this exception with remaining max_errored_blocks")
 _TUNE_FAILURE_PATTERN = re.compile(r"Trial task failed for trial")
@@ -37,18 +37,18 @@ class OutcomeCounts:
     @classmethod
     def from_run(cls, output: str, gcs_events: Sequence[Event]) -> Self:
         # A Trainable is the user's own actor, but Tune replaces it after a failure, so only Tune's report counts.
-        counts = (
+        gcs_counts = (
             {}
             if _TUNE_FAILURE_PATTERN.search(output)
             else next((gcs_event.details for gcs_event in gcs_events if gcs_event.name == "tally"), {})
         )
         lost_trials = {name for names in _LOST_TRIALS_PATTERN.findall(output) for name in names.split(", ")}
-        counters = (
-            Counter({strip_locals_prefix(name): count for name, count in counts.get(key, {}).items()})
+        outcome_counters = (
+            Counter({strip_locals_prefix(name): count for name, count in gcs_counts.get(key, {}).items()})
             for key in ("finished", "failed", "dead", "restarted")
         )
         has_gcs_counts = any(event.name == "tally" for event in gcs_events)
-        return cls(len(lost_trials), len(_SKIPPED_BLOCK_PATTERN.findall(output)), has_gcs_counts, *counters)
+        return cls(len(lost_trials), len(_SKIPPED_BLOCK_PATTERN.findall(output)), has_gcs_counts, *outcome_counters)
 
     def find_lost_work(self, baseline: OutcomeCounts) -> dict[str, str]:
         """Return the work that was lost in this run but not in ``baseline``.
@@ -86,8 +86,8 @@ class OutcomeCounts:
             "it outlived actor": format_short_list(self.dead_actors - baseline.dead_actors),
             "Ray restarted actor": format_short_list(self.restarted_actors - baseline.restarted_actors),
         }
-        losses = "".join(f"; {label} {names}" for label, names in names_by_label.items() if names)
-        return losses if self.has_gcs_counts else f"{losses}; {UNREADABLE_FAILURE_RECORD_MESSAGE}"
+        loss_notes = "".join(f"; {label} {names}" for label, names in names_by_label.items() if names)
+        return loss_notes if self.has_gcs_counts else f"{loss_notes}; {MISSING_GCS_COUNTS_MESSAGE}"
 
 
 def _format_count(count: int, noun: str) -> str:

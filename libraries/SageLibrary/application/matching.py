@@ -16,8 +16,8 @@ def contains_text(text: str, expected: str) -> bool:
 
 
 def explain_partial_number_match(text: str, expected: str) -> str:
-    """Return a note for an error message, which explains that ``expected`` matched only part of a longer number.
+    """Return a hint if ``text`` contains ``expected`` only inside a longer number, such as 42 in 1425.
 
-    Call this function after `contains_text` has returned False. The note is empty if ``expected`` does not occur.
+    Call this function after `contains_text` has returned False. Returns "" if no hint applies.
     """
     return " (a number must match as a whole)" if expected in text else ""

@@ -31,15 +31,18 @@ def read_ray_service_config(file: Path) -> Any:  # noqa: ANN401 - the caller val
 
 def _extract_serve_config(spec: dict[str, Any], file: Path) -> Any:  # noqa: ANN401 - as above
     _, config = YamlReader(constructor=RayYamlConstructor).parse(f"{file}, serveConfigV2", spec["serveConfigV2"])
-    cluster = spec.get("rayClusterConfig") or {}
-    variables = {
+    cluster_config = spec.get("rayClusterConfig") or {}
+    container_env_vars = {
         entry["name"]: str(entry["value"])
-        for group in (cluster.get("headGroupSpec") or {}, *(cluster.get("workerGroupSpecs") or ()))
+        for group in (cluster_config.get("headGroupSpec") or {}, *(cluster_config.get("workerGroupSpecs") or ()))
         for container in group.get("template", {}).get("spec", {}).get("containers", [])[:1]
         for entry in container.get("env") or ()
         if "value" in entry and not entry["name"].startswith("RAY_")  # RAY_* describes the Kubernetes cluster
     }
     for application in config["applications"]:
         runtime_env = application.get("runtime_env") or {}
-        application["runtime_env"] = {**runtime_env, "env_vars": variables | (runtime_env.get("env_vars") or {})}
+        application["runtime_env"] = {
+            **runtime_env,
+            "env_vars": container_env_vars | (runtime_env.get("env_vars") or {}),
+        }
     return config

@@ -14,7 +14,7 @@ from sage_cli.waiting import Deadline, poll, wait_while
 from sage_results.recording.events import Event
 from sage_results.recording.findings import append_advice
 from sage_results.recording.verdict import ApplicationError
-from SageLibrary.application.placeholders import RESPONSE_PREFIX, find_placeholder_names
+from SageLibrary.application.placeholders import RESPONSE_PLACEHOLDER_PREFIX, find_placeholder_names
 from SageLibrary.application.probe import Endpoint, Probe, Response
 from SageLibrary.application.request_template import RequestTemplate, fill_path_placeholders
 from SageLibrary.waiting import scale_seconds
@@ -64,17 +64,19 @@ class WriteVerifier:
         Reading a write back may need a field of its response, such as a record ID. A failed write that lacks this field
         gets no event.
         """
-        events: dict[str, Event] = {}
+        events_by_request_label: dict[str, Event] = {}
         pending_writes = list(writes)
 
-        def is_pending(write: SentWrite) -> bool:
-            stored_copy_count = events[write.request_label].details["copies"]
+        def needs_another_read(write: SentWrite) -> bool:
+            stored_copy_count = events_by_request_label[write.request_label].details["copies"]
             return stored_copy_count is None or (write.is_acknowledged and not stored_copy_count)
 
         def read_back_pending_writes() -> list[SentWrite]:
-            events.update(self._read_back_writes(pending_writes, endpoint))
+            events_by_request_label.update(self._read_back_writes(pending_writes, endpoint))
             pending_writes[:] = [
-                write for write in pending_writes if write.request_label in events and is_pending(write)
+                write
+                for write in pending_writes
+                if write.request_label in events_by_request_label and needs_another_read(write)
             ]
             return pending_writes
 
@@ -84,17 +86,17 @@ class WriteVerifier:
                 Deadline(scale_seconds(READ_BACK_TIMEOUT_SECONDS)),
                 interval_seconds=scale_seconds(POLL_SECONDS),
             )
-        return list(events.values())
+        return list(events_by_request_label.values())
 
     def _read_back_writes(self, writes: Sequence[SentWrite], endpoint: Endpoint) -> dict[str, Event]:
-        events: dict[str, Event] = {}
+        events_by_request_label: dict[str, Event] = {}
         # Group the writes by read request, so that a request that lists all records is sent only once.
         writes_by_read_request: dict[object, list[tuple[Probe, SentWrite]]] = defaultdict(list)
         for write in writes:
             if read_request := _build_read_request(write.probe, write.response):
                 writes_by_read_request[read_request.call, *read_request.headers.items()].append((read_request, write))
             elif write.is_acknowledged:
-                events[write.request_label] = self._make_read_back_event(
+                events_by_request_label[write.request_label] = self._make_read_back_event(
                     write, Response(0, "", "its response lacks the field to read by")
                 )
         progress_deadline, failed_response = Deadline(scale_seconds(READ_BACK_TIMEOUT_SECONDS)), None
@@ -105,31 +107,33 @@ class WriteVerifier:
             response = (
                 failed_response if failed_response and progress_deadline.has_expired() else group[0][0].send(endpoint)
             )
-            if _is_conclusive(response):
+            if _is_success_or_not_found(response):
                 progress_deadline, failed_response = Deadline(scale_seconds(READ_BACK_TIMEOUT_SECONDS)), None
             else:
                 failed_response = response
-            events.update({write.request_label: self._make_read_back_event(write, response) for _, write in group})
+            events_by_request_label.update(
+                {write.request_label: self._make_read_back_event(write, response) for _, write in group}
+            )
 
         with ThreadPoolExecutor(READER_THREAD_COUNT) as pool:
             list(pool.map(read_back_group, writes_by_read_request.values()))
-        return events
+        return events_by_request_label
 
     def _make_read_back_event(self, write: SentWrite, response: Response) -> Event:
-        count_if_absent, count_if_stored = self._match_counts_by_template[write.template]
-        copies = max(
+        occurrences_if_absent, occurrences_if_stored = self._match_counts_by_template[write.template]
+        stored_copy_count = max(
             0,
             math.ceil(
-                (_count_written_value_occurrences(write.probe, response) - count_if_absent)
-                / (count_if_stored - count_if_absent)
+                (_count_written_value_occurrences(write.probe, response) - occurrences_if_absent)
+                / (occurrences_if_stored - occurrences_if_absent)
             ),
         )
         details: dict[str, object] = {
             "request": write.request_label,
             "unique": write.probe.unique_value,
-            "copies": copies,
+            "copies": stored_copy_count,
         }
-        if not _is_conclusive(response):
+        if not _is_success_or_not_found(response):
             details |= {"copies": None, "error": f"{response.status_or_error} {response.body_end_excerpt}".strip()}
         return Event(time.monotonic(), READ_BACK_EVENT, "", details)
 
@@ -143,20 +147,22 @@ def _build_read_request(write_request: Probe, response: Response) -> Probe | Non
     if write_request.read_back_call is None:
         return None
     try:
-        values = {
-            name: str(response.get_json_field(name.removeprefix(RESPONSE_PREFIX)))
+        placeholder_values = {
+            name: str(response.get_json_field(name.removeprefix(RESPONSE_PLACEHOLDER_PREFIX)))
             for name in find_placeholder_names(write_request.read_back_call.path)
         }
     except LookupError:
         return None
-    return Probe(fill_path_placeholders(write_request.read_back_call, values), headers=write_request.headers)
+    return Probe(
+        fill_path_placeholders(write_request.read_back_call, placeholder_values), headers=write_request.headers
+    )
 
 
 def _is_success(response: Response) -> bool:
     return HTTPStatus.OK <= response.status < HTTPStatus.MULTIPLE_CHOICES
 
 
-def _is_conclusive(response: Response) -> bool:
+def _is_success_or_not_found(response: Response) -> bool:
     return _is_success(response) or response.status in NOT_FOUND_STATUSES
 
 
@@ -167,7 +173,7 @@ def _count_written_value_occurrences(write_request: Probe, response: Response) -
 def _count_occurrences_before_and_after_write(template: RequestTemplate, endpoint: Endpoint) -> tuple[int, int]:
     write_request = template.next_probe()
     read_request = _build_read_request(write_request, Response(0, ""))
-    count_if_absent = (
+    occurrences_if_absent = (
         _count_written_value_occurrences(write_request, read_request.send(endpoint)) if read_request else 0
     )
     response = write_request.send(endpoint)
@@ -175,11 +181,13 @@ def _count_occurrences_before_and_after_write(template: RequestTemplate, endpoin
         response = poll(
             lambda: read_request.send(endpoint),
             Deadline(scale_seconds(READ_BACK_TIMEOUT_SECONDS)),
-            lambda answer: _count_written_value_occurrences(write_request, answer) > count_if_absent,
+            lambda read_response: (
+                _count_written_value_occurrences(write_request, read_response) > occurrences_if_absent
+            ),
             interval_seconds=scale_seconds(POLL_SECONDS / 4),
         )
-        if (count_if_stored := _count_written_value_occurrences(write_request, response)) > count_if_absent:
-            return count_if_absent, count_if_stored
+        if (occurrences_if_stored := _count_written_value_occurrences(write_request, response)) > occurrences_if_absent:
+            return occurrences_if_absent, occurrences_if_stored
     problem = (
         f"without any fault, the write {write_request.unique_value} of '{write_request.call}' cannot be read back: "
         f"'{(read_request or write_request).call}' returned {response.status_or_error} {response.body_start_excerpt}"

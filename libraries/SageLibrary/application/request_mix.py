@@ -8,7 +8,7 @@ from pathlib import Path
 from SageLibrary.application.csv_table import read_csv_rows
 from SageLibrary.application.files import locate_path
 from SageLibrary.application.headers import parse_headers
-from SageLibrary.application.placeholders import RESPONSE_PREFIX, find_placeholder_names
+from SageLibrary.application.placeholders import RESPONSE_PLACEHOLDER_PREFIX, find_placeholder_names
 from SageLibrary.application.probe import Probe
 from SageLibrary.application.request_template import REQUEST_SETTING_NAMES, RequestTemplate
 from SageLibrary.arguments.vocabulary import format_suggestion
@@ -58,7 +58,8 @@ class RequestMix:
         """
         read_back_paths = [call.path for template in self.templates if (call := template.unfilled_probe.read_back_call)]
         return bool(read_back_paths) and all(
-            any(name.startswith(RESPONSE_PREFIX) for name in find_placeholder_names(path)) for path in read_back_paths
+            any(name.startswith(RESPONSE_PLACEHOLDER_PREFIX) for name in find_placeholder_names(path))
+            for path in read_back_paths
         )
 
     def load_secrets(self) -> None:
@@ -86,7 +87,7 @@ class RequestMix:
 def _read_templates(path: Path, defaults: Mapping[str, str]) -> list[RequestTemplate]:
     parse_headers(defaults.get("headers", ""))  # validate first, so that an error here is not blamed on a CSV row
     templates = []
-    for number, row in read_csv_rows(path).items():
+    for row_number, row in read_csv_rows(path).items():
         cells = {name.lower().replace(" ", "_"): cell.strip() for name, cell in row.items()}
         if unknown_column := next((name for name in cells if name not in ALLOWED_COLUMNS), ""):
             hint = format_suggestion(unknown_column, ALLOWED_COLUMNS, keep_separators=True)
@@ -98,5 +99,5 @@ def _read_templates(path: Path, defaults: Mapping[str, str]) -> list[RequestTemp
                 RequestTemplate(defaults, {name: cell for name, cell in cells.items() if cell}, path.parent)
             )
         except ValueError as error:
-            raise ValueError(f"{path}, row {number}: {error}") from error
+            raise ValueError(f"{path}, row {row_number}: {error}") from error
     return templates

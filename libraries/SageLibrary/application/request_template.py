@@ -14,8 +14,8 @@ from SageLibrary.application.csv_table import read_csv_rows
 from SageLibrary.application.files import locate_path
 from SageLibrary.application.headers import load_header_secrets, parse_headers
 from SageLibrary.application.placeholders import (
-    ENV_PREFIX,
-    RESPONSE_PREFIX,
+    ENV_PLACEHOLDER_PREFIX,
+    RESPONSE_PLACEHOLDER_PREFIX,
     UNIQUE_PLACEHOLDER,
     fill_body_placeholders,
     fill_placeholders,
@@ -105,48 +105,62 @@ class RequestTemplate:
             self.unfilled_probe,
             str(MIN_UNIQUE_VALUE + secrets.randbelow(9 * MIN_UNIQUE_VALUE)),
         )
-        values = {**next(self._data_rows), UNIQUE_PLACEHOLDER: unique_value}
+        placeholder_values = {**next(self._data_rows), UNIQUE_PLACEHOLDER: unique_value}
         is_form = unfilled_probe.headers.get("Content-Type", "").startswith(FORM_CONTENT_TYPE)
         return replace(
             unfilled_probe,
-            call=fill_path_placeholders(unfilled_probe.call, values),
-            body=(fill_url_placeholders if is_form else fill_body_placeholders)(unfilled_probe.body, values),
+            call=fill_path_placeholders(unfilled_probe.call, placeholder_values),
+            body=(fill_url_placeholders if is_form else fill_body_placeholders)(
+                unfilled_probe.body, placeholder_values
+            ),
             headers={
-                name: fill_placeholders(text, values | self._secrets, _join_lines)
+                name: fill_placeholders(text, placeholder_values | self._secrets, _join_lines)
                 for name, text in unfilled_probe.headers.items()
             },
-            expected_text=fill_placeholders(unfilled_probe.expected_text, values),
-            expected_text_after_upgrade=fill_placeholders(unfilled_probe.expected_text_after_upgrade, values),
+            expected_text=fill_placeholders(unfilled_probe.expected_text, placeholder_values),
+            expected_text_after_upgrade=fill_placeholders(
+                unfilled_probe.expected_text_after_upgrade, placeholder_values
+            ),
             read_back_call=unfilled_probe.read_back_call
-            and fill_path_placeholders(unfilled_probe.read_back_call, values),
+            and fill_path_placeholders(unfilled_probe.read_back_call, placeholder_values),
             unique_value=unique_value,
         )
 
-    def _check_placeholders(self, columns: list[str]) -> None:
-        unfilled_probe, known_names = self.unfilled_probe, [UNIQUE_PLACEHOLDER, *columns]
-        if UNIQUE_PLACEHOLDER in columns:
+    def _check_placeholders(self, data_columns: list[str]) -> None:
+        unfilled_probe, known_names = self.unfilled_probe, [UNIQUE_PLACEHOLDER, *data_columns]
+        if UNIQUE_PLACEHOLDER in data_columns:
             raise ValueError(
                 f"the data has a column '{UNIQUE_PLACEHOLDER}', which is the name of a built-in value; rename it"
             )
-        names = find_placeholder_names(unfilled_probe.call.path)
-        names += [
-            name for name in find_placeholder_names(*unfilled_probe.headers.values()) if not name.startswith(ENV_PREFIX)
+        placeholder_names = find_placeholder_names(unfilled_probe.call.path)
+        placeholder_names += [
+            name
+            for name in find_placeholder_names(*unfilled_probe.headers.values())
+            if not name.startswith(ENV_PLACEHOLDER_PREFIX)
         ]
         # Without a data file, braces in a body may be literal text for the application, such as a prompt template.
-        texts = (unfilled_probe.body, unfilled_probe.expected_text, unfilled_probe.expected_text_after_upgrade)
-        names += [name for name in find_placeholder_names(*texts) if columns or name.startswith(ENV_PREFIX)]
+        body_and_expected_texts = (
+            unfilled_probe.body,
+            unfilled_probe.expected_text,
+            unfilled_probe.expected_text_after_upgrade,
+        )
+        placeholder_names += [
+            name
+            for name in find_placeholder_names(*body_and_expected_texts)
+            if data_columns or name.startswith(ENV_PLACEHOLDER_PREFIX)
+        ]
         if unfilled_probe.read_back_call:
-            names += [
+            placeholder_names += [
                 name
                 for name in find_placeholder_names(unfilled_probe.read_back_call.path)
-                if not name.startswith(RESPONSE_PREFIX)
+                if not name.startswith(RESPONSE_PLACEHOLDER_PREFIX)
             ]
             if UNIQUE_PLACEHOLDER not in find_placeholder_names(
                 unfilled_probe.call.path, unfilled_probe.body, *unfilled_probe.headers.values()
             ):
                 raise ValueError("read_back= cannot tell the writes apart; put {{unique}} in their body or path")
-        for name in names:
-            if name.startswith(ENV_PREFIX):
+        for name in placeholder_names:
+            if name.startswith(ENV_PLACEHOLDER_PREFIX):
                 raise ValueError(f"'{name}' is a secret, and is allowed only in headers=")
             if name not in known_names:
                 hint = format_suggestion(name, known_names, keep_separators=True)
@@ -155,8 +169,8 @@ class RequestTemplate:
                 )
 
 
-def fill_path_placeholders(call: HttpCall, values: Mapping[str, str]) -> HttpCall:
-    return replace(call, path=fill_url_placeholders(call.path, values))
+def fill_path_placeholders(call: HttpCall, placeholder_values: Mapping[str, str]) -> HttpCall:
+    return replace(call, path=fill_url_placeholders(call.path, placeholder_values))
 
 
 def _join_lines(value: str) -> str:

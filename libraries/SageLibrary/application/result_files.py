@@ -20,7 +20,7 @@ from dataclasses import dataclass
 from typing import Self
 
 MAX_EXCERPT_LENGTH = 80
-BINARY_COMPARISON_UNIT = "files (compared byte by byte)"
+BINARY_FILES_LABEL = "files (compared byte by byte)"
 _NUMBER_PATTERN = re.compile(r"[-+]?[\d.]+(e[-+]?\d+)?")
 _DIGEST_PATTERN = re.compile(rb"sha256 [0-9a-f]{64}")
 """Matches the checksum that replaces the content of a file that was too large to fetch."""
@@ -54,12 +54,12 @@ class ResultContent:
                 strict=True,
             )
         )
-        items, units, headers = [], set(), set()
+        items, units, seen_header_rows = [], set(), set()
         for name, data in files.items():
             rows = parquet_rows_by_name.get(name)
             file_items, unit, header = _parse_file(name.lower(), data) if rows is None else (rows, "rows", None)
-            items += file_items[header in headers :]
-            headers |= {header} - {None}
+            items += file_items[header in seen_header_rows :]
+            seen_header_rows |= {header} - {None}
             units.add(unit)
         return cls(items, " or ".join(sorted(units)), not glob.has_magic(pattern))
 
@@ -88,15 +88,15 @@ def _parse_file(name: str, data: bytes) -> tuple[list[str], str, str | None]:
         if "\0" not in text and not _DIGEST_PATTERN.fullmatch(data):
             return _parse_text(name.removesuffix(".gz"), text)
     digest = data.decode() if _DIGEST_PATTERN.fullmatch(data) else f"sha256 {hashlib.sha256(data).hexdigest()}"
-    return [digest], BINARY_COMPARISON_UNIT, None
+    return [digest], BINARY_FILES_LABEL, None
 
 
 def _parse_text(name: str, text: str) -> tuple[list[str], str, str | None]:
     with suppress(ValueError, csv.Error):
         if name.endswith((".csv", ".tsv")):
-            cells = list(csv.reader(io.StringIO(text, newline=""), delimiter="," if name.endswith(".csv") else "\t"))
-            rows = [",".join(json.dumps(cell) if {*cell} & {*',"\n'} else cell for cell in row) for row in cells]
-            return rows, "rows", rows[0] if rows and not any(map(_NUMBER_PATTERN.fullmatch, cells[0])) else None
+            csv_rows = list(csv.reader(io.StringIO(text, newline=""), delimiter="," if name.endswith(".csv") else "\t"))
+            rows = [",".join(json.dumps(cell) if {*cell} & {*',"\n'} else cell for cell in row) for row in csv_rows]
+            return rows, "rows", rows[0] if rows and not any(map(_NUMBER_PATTERN.fullmatch, csv_rows[0])) else None
         if name.endswith((".json", ".jsonl", ".ndjson")):
             with suppress(ValueError):
                 return [_normalize_json(text)], "rows", None

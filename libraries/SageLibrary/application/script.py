@@ -27,12 +27,12 @@ class Script:
         self._import_paths_by_alias: dict[str, str] = {}
         for node in self._ast_nodes:
             if isinstance(node, ast.Import | ast.ImportFrom):
-                prefix = (
+                module_prefix = (
                     "." * node.level + f"{node.module}." * bool(node.module) if isinstance(node, ast.ImportFrom) else ""
                 )
                 for alias in node.names:
-                    self._import_paths_by_alias[prefix if alias.name == "*" else alias.asname or alias.name] = (
-                        prefix + alias.name
+                    self._import_paths_by_alias[module_prefix if alias.name == "*" else alias.asname or alias.name] = (
+                        module_prefix + alias.name
                     )
 
     @property
@@ -66,39 +66,44 @@ class Script:
     @property
     def connects_to_ray_on_import(self) -> bool:
         """Whether the script connects to Ray when imported, through a top-level call such as ``ray.init``."""
-        values = (node.value for node in self._tree.body if isinstance(node, ast.Expr | ast.Assign | ast.AnnAssign))
-        return bool(self._find_called_function_names(values) & {*SERVE_RUN_FUNCTIONS, "ray.init", "ray.serve.start"})
+        top_level_expressions = (
+            node.value for node in self._tree.body if isinstance(node, ast.Expr | ast.Assign | ast.AnnAssign)
+        )
+        return bool(
+            self._find_called_function_names(top_level_expressions)
+            & {*SERVE_RUN_FUNCTIONS, "ray.init", "ray.serve.start"}
+        )
 
     @property
     def serve_app_variable_name(self) -> str:
         """The name of the last global variable set from a Serve ``.bind()`` call. Empty if there is none."""
-        names = [
+        app_variable_names = [
             ast.unparse(node.targets[0])
             for node in self._tree.body
             if isinstance(node, ast.Assign)
             and any(name.endswith(".bind") for name in self._find_called_function_names([node.value]))
         ]
-        return names[-1] if names and "ray.serve" in self.imports else ""
+        return app_variable_names[-1] if app_variable_names and "ray.serve" in self.imports else ""
 
     @property
     def runtime_env_packages(self) -> list[str]:
         """The package requirements that are written as literals in the script's ``runtime_env`` arguments."""
         if not any(isinstance(node, ast.keyword) and node.arg == "runtime_env" for node in self._ast_nodes):
             return []
-        entries = [(node.arg, node.value) for node in self._ast_nodes if isinstance(node, ast.keyword)]
+        key_value_pairs = [(node.arg, node.value) for node in self._ast_nodes if isinstance(node, ast.keyword)]
         for node in (candidate for candidate in self._ast_nodes if isinstance(candidate, ast.Dict)):
-            entries += zip((getattr(key, "value", None) for key in node.keys), node.values, strict=True)
+            key_value_pairs += zip((getattr(key, "value", None) for key in node.keys), node.values, strict=True)
         packages = []
-        for value in (value for key, value in entries if key in PACKAGE_INSTALLER_KEYS):
+        for value in (value for key, value in key_value_pairs if key in PACKAGE_INSTALLER_KEYS):
             with suppress(ValueError, TypeError):
                 packages += parse_package_list(ast.literal_eval(value))
         return packages
 
     def _find_called_function_names(self, nodes: Iterable[ast.AST | None]) -> set[str]:
-        names = (ast.unparse(node.func).partition(".") for node in nodes if isinstance(node, ast.Call))
+        split_function_names = (ast.unparse(node.func).partition(".") for node in nodes if isinstance(node, ast.Call))
         return {
             self._import_paths_by_alias.get(root_name, root_name) + dot + attribute_path
-            for root_name, dot, attribute_path in names
+            for root_name, dot, attribute_path in split_function_names
         }
 
 

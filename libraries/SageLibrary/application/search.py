@@ -15,7 +15,7 @@ from SageLibrary.arguments.row import ScenarioRow
 CONFIRMATION_RERUNS = 2
 MAX_RUNS_WITHOUT_VERDICT = 8
 """The number of consecutive runs without a verdict that indicates a broken setup and stops the search."""
-SIMPLIFICATIONS: tuple[Callable[[ScenarioRow], ScenarioRow], ...] = (
+SCENARIO_SIMPLIFIERS: tuple[Callable[[ScenarioRow], ScenarioRow], ...] = (
     lambda row: replace(row, upgrade_version=""),
     lambda row: replace(row, trigger=NO_DELAY),
     lambda row: replace(row, fault_duration=timedelta(seconds=row.fault_duration.total_seconds() // 2)),
@@ -44,9 +44,9 @@ class ScenarioAttempt:
     def __str__(self) -> str:
         row = self.row
         upgrade_suffix = ", during the upgrade" if row.upgrade_version else ""
-        reason = "" if self.has_verdict else f" ({next(iter(str(self.error).splitlines()), '')})"
+        no_verdict_reason = "" if self.has_verdict else f" ({next(iter(str(self.error).splitlines()), '')})"
         timing = f"at {row.trigger} for {row.fault_duration.total_seconds():g} s{upgrade_suffix}"
-        return f"{row.faults} on {row.target} {timing}: {self.outcome}{reason}"
+        return f"{row.faults} on {row.target} {timing}: {self.outcome}{no_verdict_reason}"
 
 
 class ScenarioSearch:
@@ -60,12 +60,12 @@ class ScenarioSearch:
     def recent_attempts_lack_verdict(self) -> bool:
         return not any(attempt.has_verdict for attempt in self.attempts[-MAX_RUNS_WITHOUT_VERDICT:])
 
-    def find_failure(self, rows: Iterable[ScenarioRow]) -> ScenarioAttempt | None:
+    def find_failure(self, scenarios: Iterable[ScenarioRow]) -> ScenarioAttempt | None:
         """Run fault scenarios until one fails, and return the failed attempt, or None if none failed.
 
         At least one scenario is run, even if the deadline has passed.
         """
-        for row in rows:
+        for row in scenarios:
             if (attempt := self._run_attempt(row)).outcome is Outcome.FAILED:
                 return attempt
             if self._deadline.has_expired() or (
@@ -81,7 +81,7 @@ class ScenarioSearch:
         again. If no version fails reproducibly, the original failure is returned.
         """
         failed_attempts = [failure]
-        for simplify in SIMPLIFICATIONS:
+        for simplify in SCENARIO_SIMPLIFIERS:
             while (
                 not self._deadline.has_expired()
                 and (row := simplify(failed_attempts[-1].row)) != failed_attempts[-1].row
@@ -101,11 +101,9 @@ class ScenarioSearch:
         outcomes = [attempt.outcome for attempt in self.attempts if attempt.row == row]
         return f"this row failed in {outcomes.count(Outcome.FAILED)} of {len(outcomes)} runs"
 
-    def list_untested_combinations(self, combinations: Sequence[FaultTargetPair]) -> list[FaultTargetPair]:
-        tested_combinations = {
-            (attempt.row.faults, attempt.row.target) for attempt in self.attempts if attempt.has_verdict
-        }
-        return [combination for combination in combinations if combination not in tested_combinations]
+    def list_untested_combinations(self, fault_target_pairs: Sequence[FaultTargetPair]) -> list[FaultTargetPair]:
+        tested_pairs = {(attempt.row.faults, attempt.row.target) for attempt in self.attempts if attempt.has_verdict}
+        return [pair for pair in fault_target_pairs if pair not in tested_pairs]
 
     def _run_attempt(self, row: ScenarioRow) -> ScenarioAttempt:
         self.attempts.append(self._run_scenario(row))

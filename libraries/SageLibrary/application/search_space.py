@@ -42,12 +42,12 @@ class SearchSpace:
         return [(fault, target) for fault in faults for target in self._list_targets_for(fault)]
 
     def _list_targets_for(self, fault: str) -> Sequence[str]:
-        servers = [f"{DEPENDENCY_TARGET_PREFIX} {name}" for name in self.dependencies]
+        dependency_targets = [f"{DEPENDENCY_TARGET_PREFIX} {name}" for name in self.dependencies]
         if fault in DEPENDENCY_FAULTS:
-            return servers
+            return dependency_targets
         if target := get_implied_target(fault):
             return [target]
-        return self.workers if kind_of(fault).family is Family.PROCESS else [*self.workers, *servers]
+        return self.workers if kind_of(fault).family is Family.PROCESS else [*self.workers, *dependency_targets]
 
 
 class SupportsFaultSearch(Protocol):
@@ -76,7 +76,10 @@ def is_instantaneous(fault: str) -> bool:
 
 
 def generate_random_scenarios(
-    rng: random.Random, combinations: Sequence[FaultTargetPair], start_window_seconds: float, base_row: ScenarioRow
+    rng: random.Random,
+    fault_target_pairs: Sequence[FaultTargetPair],
+    start_window_seconds: float,
+    base_scenario: ScenarioRow,
 ) -> Iterator[ScenarioRow]:
     """Yield an endless sequence of random fault scenarios.
 
@@ -84,7 +87,8 @@ def generate_random_scenarios(
     before any fault is repeated.
     """
     faults_by_target = {
-        target: [fault for fault, fault_target in combinations if fault_target == target] for _, target in combinations
+        target: [fault for fault, fault_target in fault_target_pairs if fault_target == target]
+        for _, target in fault_target_pairs
     }
     fault_cycles_by_target = {
         target: cycle(rng.sample(target_faults, len(target_faults)))
@@ -93,12 +97,12 @@ def generate_random_scenarios(
     for target in cycle(rng.sample(list(fault_cycles_by_target), len(fault_cycles_by_target))):
         fault = next(fault_cycles_by_target[target])
         yield replace(
-            base_row,
+            base_scenario,
             faults=Faults(fault),
             target=Target(target),
             fault_duration=timedelta(
                 seconds=0 if is_instantaneous(fault) else rng.randint(MIN_FAULT_SECONDS, MAX_FAULT_SECONDS)
             ),
             trigger=Moment.from_delay(round(rng.uniform(0, start_window_seconds), 1)),
-            upgrade_version=rng.choice(("", base_row.upgrade_version)),
+            upgrade_version=rng.choice(("", base_scenario.upgrade_version)),
         )

@@ -77,10 +77,12 @@ class ServeStatus:
         suggestions = []
         for name, deployment in self.deployments:
             count = deployment["replicas"].get(RUNNING_STATE, 0)
-            setting = "num_replicas" if deployment.get("min_replicas") is None else "autoscaling_config.min_replicas"
+            replica_count_setting = (
+                "num_replicas" if deployment.get("min_replicas") is None else "autoscaling_config.min_replicas"
+            )
             if count == 1 and replicas_on_faulted_nodes:
                 suggestions.append(
-                    f"{name} has one replica: set {setting} to 2 or more, and max_replicas_per_node to 1"
+                    f"{name} has one replica: set {replica_count_setting} to 2 or more, and max_replicas_per_node to 1"
                 )
             elif count and replicas_on_faulted_nodes.get(name) == count:
                 suggestions.append(f"all replicas of {name} ran on one node: set max_replicas_per_node to 1")

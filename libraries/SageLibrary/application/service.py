@@ -62,11 +62,13 @@ class Service:
             return cls(application, {"applications": []}, job.sources, job.command.removeprefix("python "))
         program, packages = "", ["ray[serve]", *split_comma_separated(requirements)]
         if application.lower().endswith(CONFIG_SUFFIXES):
-            file = locate_path(
+            config_path = locate_path(
                 application, "Serve config", *([locate_working_directory(working_dir)] if working_dir else [])
             )
-            config = _read_config(file)
-            directory = locate_working_directory(working_dir) if working_dir else _find_working_directory(config, file)
+            config = _read_config(config_path)
+            directory = (
+                locate_working_directory(working_dir) if working_dir else _find_working_directory(config, config_path)
+            )
         elif IMPORT_PATH_PATTERN.fullmatch(application):
             config = {"applications": [{"name": "default", "import_path": application}]}
             directory = locate_working_directory(working_dir) if working_dir else find_project_root()
@@ -98,17 +100,17 @@ class Service:
         validate_upgrade_source(application)
         directory = self.sources.path
         if application.lower().endswith(CONFIG_SUFFIXES):
-            file = locate_path(application, "Serve config")
-            config = _read_config(file)
-            config_directory = _find_working_directory(config, file)
+            config_path = locate_path(application, "Serve config")
+            config = _read_config(config_path)
+            config_directory = _find_working_directory(config, config_path)
             if _has_module(config_directory, _module_path_without_suffix(config["applications"][0]["import_path"])):
                 directory = config_directory
-            source = str(file)
+            config_or_import_path = str(config_path)
         else:
-            source = application
+            config_or_import_path = application
         if not self.program:
             new_version = Service.from_arguments(
-                source, working_dir=str(directory), requirements=", ".join(self.sources.requirements)
+                config_or_import_path, working_dir=str(directory), requirements=", ".join(self.sources.requirements)
             )
             if not new_version.program:
                 return replace(
@@ -132,11 +134,11 @@ class Service:
         config["http_options"] = {**(config.get("http_options") or {}), "host": "0.0.0.0"}  # noqa: S104 - Serve's default
         for application in config["applications"]:
             runtime_env = application.get("runtime_env") or {}
-            variables = {**(runtime_env.get("env_vars") or {}), **environment}
-            paths = (env_vars.get("PYTHONPATH") for env_vars in (environment, runtime_env.get("env_vars") or {}))
-            if python_path := ":".join(filter(None, paths)):
-                variables["PYTHONPATH"] = python_path
-            application["runtime_env"] = {**runtime_env, "working_dir": working_dir, "env_vars": variables}
+            merged_env_vars = {**(runtime_env.get("env_vars") or {}), **environment}
+            python_paths = (env_vars.get("PYTHONPATH") for env_vars in (environment, runtime_env.get("env_vars") or {}))
+            if python_path := ":".join(filter(None, python_paths)):
+                merged_env_vars["PYTHONPATH"] = python_path
+            application["runtime_env"] = {**runtime_env, "working_dir": working_dir, "env_vars": merged_env_vars}
         return config
 
 
@@ -157,18 +159,22 @@ def is_config_or_import_path(text: str) -> bool:
 def resolve_module_path(directory: Path, import_path: str) -> Path:
     """Return the path of the source file for ``import_path`` under ``directory``. The file may not exist."""
     module = _module_path_without_suffix(import_path)
-    paths = [directory / f"{root}{module}{suffix}" for root in ("", "src/") for suffix in (".py", "/__init__.py")]
-    return next(filter(Path.is_file, paths), paths[0])
+    candidate_paths = [
+        directory / f"{root}{module}{suffix}" for root in ("", "src/") for suffix in (".py", "/__init__.py")
+    ]
+    return next(filter(Path.is_file, candidate_paths), candidate_paths[0])
 
 
-def _read_config(file: Path) -> dict[str, Any]:
+def _read_config(config_path: Path) -> dict[str, Any]:
     try:
-        config = read_ray_service_config(file) or YamlReader(constructor=RayYamlConstructor).read(file)[1]
+        config = read_ray_service_config(config_path) or YamlReader(constructor=RayYamlConstructor).read(config_path)[1]
     except OSError as error:
-        raise ValueError(f"{file} cannot be read: {error.strerror}") from error
+        raise ValueError(f"{config_path} cannot be read: {error.strerror}") from error
     applications = config.get("applications") if isinstance(config, dict) else None
     if not isinstance(applications, list) or not applications or not all(map(_has_import_path, applications)):
-        raise ValueError(f"{file} is not a Serve config: it needs a list 'applications', each with an 'import_path'")
+        raise ValueError(
+            f"{config_path} is not a Serve config: it needs a list 'applications', each with an 'import_path'"
+        )
     return dict(config)
 
 
@@ -176,15 +182,17 @@ def _has_import_path(application: object) -> bool:
     return isinstance(application, dict) and isinstance(application.get("import_path"), str)
 
 
-def _find_working_directory(config: Mapping[str, Any], file: Path) -> Path:
+def _find_working_directory(config: Mapping[str, Any], config_path: Path) -> Path:
     """Return the working directory for a Serve config file.
 
     The file's parent directories are searched, up to the project root, for the module of the config's first
     application. If the module is not found, the file's own directory is returned.
     """
     module = _module_path_without_suffix(config["applications"][0]["import_path"])
-    parents = [directory for directory in file.parents if directory.is_relative_to(find_project_root().resolve())]
-    return next((directory for directory in parents if _has_module(directory, module)), file.parent)
+    parents = [
+        directory for directory in config_path.parents if directory.is_relative_to(find_project_root().resolve())
+    ]
+    return next((directory for directory in parents if _has_module(directory, module)), config_path.parent)
 
 
 def _module_path_without_suffix(import_path: str) -> str:

@@ -18,12 +18,14 @@ def summarize_service_test(request_mix: RequestMix, evaluations: Sequence[Worklo
     """
     all_stats = [stats for evaluation in evaluations for stats in evaluation.workload_stats]
     template_probes = [template.unfilled_probe for template in request_mix.templates]
-    statuses = " or ".join(sorted({str(probe.expected_status) for probe in template_probes}))
+    expected_statuses_text = " or ".join(sorted({str(probe.expected_status) for probe in template_probes}))
     outcome = (
-        "answered correctly" if any(probe.expected_text for probe in template_probes) else f"got status {statuses}"
+        "answered correctly"
+        if any(probe.expected_text for probe in template_probes)
+        else f"got status {expected_statuses_text}"
     )
-    counts = " and ".join(f"{stats.answered} of {stats.asked}" for stats in all_stats)
-    parts = [f"{counts} requests {outcome}, longest gap {max(stats.stall for stats in all_stats):.1f} s"]
+    answered_counts_text = " and ".join(f"{stats.answered} of {stats.asked}" for stats in all_stats)
+    parts = [f"{answered_counts_text} requests {outcome}, longest gap {max(stats.stall for stats in all_stats):.1f} s"]
     last_history = evaluations[-1].history
     if not last_history.faults:
         parts.append(_format_latency_percentiles(last_history))

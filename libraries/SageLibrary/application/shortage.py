@@ -13,7 +13,7 @@ from SageLibrary.waiting import scale_seconds
 
 ResourceShape = Mapping[str, float]
 INFEASIBLE_DEMAND_TIMEOUT_SECONDS = 4.0
-BLOCKED_DEMAND_TIMEOUT_SECONDS = 15.0
+BUSY_RESOURCES_TIMEOUT_SECONDS = 15.0
 """How long an idle application may wait for occupied resources before it is considered deadlocked."""
 REPLICA_LIMIT_RESOURCE_PREFIX = "node:__internal_implicit_resource_"
 """The name prefix of the internal resource that Serve uses to enforce ``max_replicas_per_node``."""
@@ -44,7 +44,7 @@ def describe_persistent_resource_shortage(events: Sequence[Event], *, is_service
     timeout_seconds = (
         INFEASIBLE_DEMAND_TIMEOUT_SECONDS
         if is_infeasible and (is_service or not latest_demand["running"])
-        else BLOCKED_DEMAND_TIMEOUT_SECONDS
+        else BUSY_RESOURCES_TIMEOUT_SECONDS
     )
     return (
         problem
@@ -58,7 +58,9 @@ def describe_resource_shortage(demand: Mapping[str, Any]) -> str:
 
     Return an empty string if all requests can be satisfied.
     """
-    return (_describe_infeasible_demand(demand) or _describe_blocked_demand(demand)) if "total" in demand else ""
+    return (
+        (_describe_infeasible_demand(demand) or _describe_wait_for_busy_resources(demand)) if "total" in demand else ""
+    )
 
 
 def _describe_infeasible_demand(demand: Mapping[str, Any]) -> str:
@@ -79,23 +81,27 @@ def _describe_infeasible_demand(demand: Mapping[str, Any]) -> str:
             f"it needs {_format_resources(unsatisfiable_resources)} on one node, "
             f"but the largest has {_format_resources(max_node_resources)}"
         )
-        needed_per_worker = _estimate_worker_resources(
+        required_worker_resources = _estimate_worker_resources(
             demand, [*demand["actors"], *max(demand["groups"], key=len, default=[])]
         )
-        return append_advice(problem, _format_worker_resource_advice({**unsatisfiable_resources, **needed_per_worker}))
+        return append_advice(
+            problem, _format_worker_resource_advice({**unsatisfiable_resources, **required_worker_resources})
+        )
     if demand["spread"] > sum("CPU" in node for node in node_resources):
-        count = demand["spread"]
-        return append_advice(f"a placement group needs {count} nodes", f"use more workers: workers={count}")
+        required_node_count = demand["spread"]
+        return append_advice(
+            f"a placement group needs {required_node_count} nodes", f"use more workers: workers={required_node_count}"
+        )
     for bundles in demand["groups"]:
         if unsatisfiable_resources := {
             name: amount
             for name, amount in _sum_resources(bundles).items()
             if amount > _sum_resources(node_resources).get(name, 0)
         }:
-            cluster_total = {name: _sum_resources(node_resources).get(name, 0) for name in unsatisfiable_resources}
+            cluster_resources = {name: _sum_resources(node_resources).get(name, 0) for name in unsatisfiable_resources}
             problem = (
                 f"a placement group needs {_format_resources(unsatisfiable_resources)}, "
-                f"but the cluster has {_format_resources(cluster_total)}"
+                f"but the cluster has {_format_resources(cluster_resources)}"
             )
             return append_advice(
                 problem,
@@ -104,7 +110,7 @@ def _describe_infeasible_demand(demand: Mapping[str, Any]) -> str:
     return ""
 
 
-def _describe_blocked_demand(demand: Mapping[str, Any]) -> str:
+def _describe_wait_for_busy_resources(demand: Mapping[str, Any]) -> str:
     pending_shapes = [
         shape
         for shape in _list_pending_shapes(demand)

@@ -24,8 +24,8 @@ class TrafficGenerator:
     Create this object in a thread that can reach the nodes, because the sending threads inherit its network namespace.
     """
 
-    def __init__(self, mix: RequestMix, endpoint: Endpoint, write_verifier: WriteVerifier) -> None:
-        self._request_mix, self._endpoint, self._write_verifier = mix, endpoint, write_verifier
+    def __init__(self, request_mix: RequestMix, endpoint: Endpoint, write_verifier: WriteVerifier) -> None:
+        self._request_mix, self._endpoint, self._write_verifier = request_mix, endpoint, write_verifier
         self._events: list[Event] = []
         self._writes: list[SentWrite] = []
         self._stop_requested = threading.Event()
@@ -46,19 +46,19 @@ class TrafficGenerator:
     def _send_until_stopped(self) -> None:
         start_time, interval = time.monotonic(), scale_seconds(1 / self._request_mix.rate)
         with ThreadPoolExecutor(max_workers=int(self._request_mix.rate * REQUEST_TIMEOUT_SECONDS) + 2) as pool:
-            for number in count(1):
+            for request_number in count(1):
                 template = self._request_mix.next_template()
                 probe = template.next_probe()
-                request_label = f"request {number}" + (
+                request_label = f"request {request_number}" + (
                     f" ({probe.call})" if str(probe.call) != self._request_mix.name else ""
                 )
                 # Stalls are measured per key, so that a health check cannot hide a hanging write.
-                key = str(template.unfilled_probe.call) if len(self._request_mix.templates) > 1 else ""
+                template_key = str(template.unfilled_probe.call) if len(self._request_mix.templates) > 1 else ""
                 self._record_event(
-                    "asked", request=request_label, key=key, expects=probe.expected_text or None, again=True
+                    "asked", request=request_label, key=template_key, expects=probe.expected_text or None, again=True
                 )
                 pool.submit(self._send, request_label, template, probe)
-                if self._stop_requested.wait(max(0.0, start_time + number * interval - time.monotonic())):
+                if self._stop_requested.wait(max(0.0, start_time + request_number * interval - time.monotonic())):
                     break
 
     def _send(self, request_label: str, template: RequestTemplate, probe: Probe) -> None:
@@ -83,10 +83,10 @@ class TrafficGenerator:
                 else f"the body {response.body_start_excerpt}"
             )
 
-        expect_after_upgrade = probe.expected_text_after_upgrade
+        expected_text_after_upgrade = probe.expected_text_after_upgrade
         upgrade_details = (
-            {"upgraded": (expect_after_upgrade, describe_answer(expect_after_upgrade))}
-            if expect_after_upgrade != probe.expected_text
+            {"upgraded": (expected_text_after_upgrade, describe_answer(expected_text_after_upgrade))}
+            if expected_text_after_upgrade != probe.expected_text
             else {}
         )
         self._record_event(

@@ -68,7 +68,7 @@ def drop_test_tool_requirement(requirements: Requirements) -> Requirements:
     return replace(requirements, specifiers=tuple(specifiers))
 
 
-def get_extra_serve_constraints(requirements: Requirements, release: str) -> list[str]:
+def get_extra_serve_constraints(requirements: Requirements, ray_release: str) -> list[str]:
     """Return the extra pip constraints that Ray Serve needs in the given Ray release.
 
     The constraints exclude newer dependency versions that this release allows but does not work with. The returned list
@@ -78,7 +78,7 @@ def get_extra_serve_constraints(requirements: Requirements, release: str) -> lis
         requirement.name == "ray" and "serve" in requirement.extras
         for requirement in map(Requirement, requirements.specifiers)
     )
-    return list(get_ray_serve_constraints(release)) if uses_serve and release else []
+    return list(get_ray_serve_constraints(ray_release)) if uses_serve and ray_release else []
 
 
 def find_tool_only_dependencies() -> set[str]:
@@ -93,9 +93,9 @@ def find_tool_only_dependencies() -> set[str]:
     )
 
 
-def _find_transitive_dependencies(root: str) -> set[str]:
+def _find_transitive_dependencies(root_requirement: str) -> set[str]:
     visited_packages: set[tuple[str, str]] = set()
-    pending_requirements = [Requirement(root)]
+    pending_requirements = [Requirement(root_requirement)]
     while pending_requirements:
         requirement = pending_requirements.pop()
         for name, extra_name in {

@@ -65,21 +65,27 @@ def group_options_by_fault(
     Raises ValueError if an option has an invalid value or an unknown name. ``other_argument_names`` lists the Robot
     keyword's other arguments, so that the error can also suggest one of them for a misspelt name.
     """
-    kinds = {name: kind_of(name) for name in faults if name not in NON_FAULT_NAMES}
-    option_names = {name: [option.name for option in kind.options] for name, kind in kinds.items()}
-    valid_names = list(dict.fromkeys(option for fault_options in option_names.values() for option in fault_options))
-    for name in options:
-        if name not in valid_names:
-            hint = format_suggestion(name, [*valid_names, *other_argument_names], keep_separators=True)
-            raise ValueError(
-                f"unknown argument '{name}'{hint} Options of '{AND.join(faults)}': {', '.join(valid_names) or 'none'}"
-            )
-    grouped_options = {
-        name: {option: value for option, value in options.items() if option in option_names[name]} for name in kinds
+    fault_kinds_by_name = {name: kind_of(name) for name in faults if name not in NON_FAULT_NAMES}
+    option_names_by_fault = {
+        name: [option.name for option in kind.options] for name, kind in fault_kinds_by_name.items()
     }
-    for name, fault_options in grouped_options.items():
+    valid_option_names = list(
+        dict.fromkeys(option for fault_options in option_names_by_fault.values() for option in fault_options)
+    )
+    for name in options:
+        if name not in valid_option_names:
+            hint = format_suggestion(name, [*valid_option_names, *other_argument_names], keep_separators=True)
+            raise ValueError(
+                f"unknown argument '{name}'{hint} Options of '{AND.join(faults)}': "
+                f"{', '.join(valid_option_names) or 'none'}"
+            )
+    options_by_fault = {
+        name: {option: value for option, value in options.items() if option in option_names_by_fault[name]}
+        for name in fault_kinds_by_name
+    }
+    for name, fault_options in options_by_fault.items():
         try:
-            resolve_options(kinds[name], fault_options)
+            resolve_options(fault_kinds_by_name[name], fault_options)
         except LabError as error:
             raise ValueError(str(error)) from error
-    return grouped_options
+    return options_by_fault

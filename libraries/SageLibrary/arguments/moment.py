@@ -50,8 +50,8 @@ class Moment:
     @classmethod
     def from_delay(cls, seconds: float) -> Self:
         """Create a trigger that injects the fault after a delay of ``seconds``."""
-        number = f"{seconds:.3f}".rstrip("0").removesuffix(".")
-        return cls(f"{number} s", seconds)
+        seconds_text = f"{seconds:.3f}".rstrip("0").removesuffix(".")
+        return cls(f"{seconds_text} s", seconds)
 
     def __str__(self) -> str:
         return self.text

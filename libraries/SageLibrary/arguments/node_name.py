@@ -87,6 +87,6 @@ def _load_custom_node_names() -> tuple[str, ...]:
         node_names += Topology.load(path).spares
     if topology := os.environ.get("SAGE_LAB_TOPOLOGY"):
         node_names += Topology.load(topology).spares
-    if inventory := os.environ.get("SAGE_LAB_INVENTORY"):
-        node_names += [machine.name for machine in Inventory.load(inventory).machines]
+    if inventory_path := os.environ.get("SAGE_LAB_INVENTORY"):
+        node_names += [machine.name for machine in Inventory.load(inventory_path).machines]
     return tuple(dict.fromkeys(node_names))

@@ -55,7 +55,7 @@ class NoSuchNodeError(AssertionError):
 
 
 def _find_node_with_named_item(
-    nodes: Sequence[Machine], required_name: str, description: str, list_names: Callable[[Machine], set[str]]
+    nodes: Sequence[Machine], required_name: str, item_description: str, list_item_names: Callable[[Machine], set[str]]
 ) -> Machine:
     """Return the first node that has an item (such as an actor, replica or label) named ``required_name``.
 
@@ -64,12 +64,12 @@ def _find_node_with_named_item(
     """
     all_names: set[str] = set()
     for node in nodes:
-        names_on_node = list_names(node)
+        names_on_node = list_item_names(node)
         if required_name in names_on_node or (names_on_node and not required_name):
             return node
         all_names |= names_on_node
     raise NoSuchNodeError(
-        f"no {description} was on any node, should be on one; there were: {', '.join(sorted(all_names)) or 'none'}"
+        f"no {item_description} was on any node, should be on one; there were: {', '.join(sorted(all_names)) or 'none'}"
     )
 
 
@@ -101,7 +101,7 @@ def _list_dependencies(node: Machine) -> set[str]:
     return set(node.run(["ls", DEPENDENCIES_DIRECTORY]).stdout.split())
 
 
-def _raise_target_not_allowed(_: list[Machine]) -> list[Machine]:
+def _reject_each_component_target(_: list[Machine]) -> list[Machine]:
     raise ValueError(
         f"'{EACH_COMPONENT}' has to be the only target of 'Job Should Survive' or 'Service Should Survive'"
     )
@@ -120,9 +120,9 @@ WORDS: dict[str, Callable[[list[Machine]], list[Machine]]] = {
     "a node with a gpu": lambda nodes: [
         _find_node_with_named_item(_move_head_to_end(nodes), "GPU", "GPU", _list_resources)
     ],
-    EACH_COMPONENT: _raise_target_not_allowed,
+    EACH_COMPONENT: _reject_each_component_target,
 }
-_MIN_WORKER_COUNTS = {"one worker": 1, "two workers": 2, "all workers": 1, "the busiest worker": 1}
+_MIN_WORKERS_BY_TARGET = {"one worker": 1, "two workers": 2, "all workers": 1, "the busiest worker": 1}
 
 
 class Target(str):
@@ -156,7 +156,7 @@ class Target(str):
 
     def list_missing_workers(self, lab: Sequence[Machine]) -> list[str]:
         """Return the names of the missing workers if the lab is too small for a target such as ``two workers``."""
-        required_count = max(_MIN_WORKER_COUNTS.get(part, 0) for part in self.parts)
+        required_count = max(_MIN_WORKERS_BY_TARGET.get(part, 0) for part in self.parts)
         worker_count = sum(node.role == "worker" for node in lab)
         return [f"worker-{number}" for number in range(worker_count + 1, required_count + 1)]
 
@@ -166,9 +166,11 @@ class Target(str):
         A description is replaced only if it matches exactly one node. ``dependency NAME`` is left unchanged. Raises
         AssertionError if no node matches a description.
         """
-        matches = [(part, part.nodes(lab)) for part in self.parts]
+        parts_with_nodes = [(part, part.nodes(lab)) for part in self.parts]
         return Target(
-            AND.join(nodes[0] if len(nodes) == 1 and not part.dependencies else part for part, nodes in matches)
+            AND.join(
+                nodes[0] if len(nodes) == 1 and not part.dependencies else part for part, nodes in parts_with_nodes
+            )
         )
 
     def nodes(self, lab: Sequence[Machine]) -> list[str]:

@@ -31,26 +31,26 @@ class Workload(str):
             for name in re.split("[,\uff0c\u3001]", text)
         ]
         for name in workload_names:
-            _find_program(name)
+            _find_workload_script(name)
         return cls(", ".join(dict.fromkeys(workload_names)))
 
     @property
     def programs(self) -> list[Path]:
-        return [_find_program(name) for name in self.split(", ")]
+        return [_find_workload_script(name) for name in self.split(", ")]
 
 
 def list_workload_names() -> tuple[str, ...]:
-    return tuple(sorted(_map_names_to_programs()))
+    return tuple(sorted(_find_workload_scripts_by_name()))
 
 
-def _map_names_to_programs() -> dict[str, Path]:
+def _find_workload_scripts_by_name() -> dict[str, Path]:
     return {normalise_name(stem): path for stem, path in list_data_files(WORKLOADS_DIRECTORY, ".py").items()}
 
 
-def _find_program(name: str) -> Path:
+def _find_workload_script(name: str) -> Path:
     if name.endswith(".py"):
         return find_data_path(WORKLOADS_DIRECTORY, name, ".py")
-    if program := _map_names_to_programs().get(name):
+    if program := _find_workload_scripts_by_name().get(name):
         return program
     valid_names = list_workload_names()
     raise ValueError(

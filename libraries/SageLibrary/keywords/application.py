@@ -48,9 +48,9 @@ def _parse_worker_settings(arguments: Mapping[str, Any]) -> dict[str, object]:
         raise ValueError(f"the label '{labels_without_value[0]}' has no value; write labels=zone=east, disk=fast")
     settings["labels"] = {name.strip(): value.strip() for name, _, value in labels} or None
     settings["memory"] = parse_size(arguments["memory"]) if arguments["memory"] else None
-    if not (declared_settings := {key: value for key, value in settings.items() if value is not None}):
+    if not (given_settings := {key: value for key, value in settings.items() if value is not None}):
         raise ValueError("nothing is declared; give cpus=, gpus=, memory= or labels=")
-    return declared_settings
+    return given_settings
 
 
 def _check_dependency_arguments(arguments: Mapping[str, Any]) -> None:
@@ -140,7 +140,7 @@ class ApplicationKeywords(Component):
         wait_until(
             f"a log line with '{text}'",
             find_first_match,
-            lambda observed_value: observed_value != "absent",
+            lambda first_match: first_match != "absent",
             within,
             f"on {target}",
         )
@@ -163,16 +163,19 @@ class ApplicationKeywords(Component):
             samples_per_node = (scrape_metrics(node, self.context.ray_directory(node.name), token) for node in nodes)
             return sum_metric(metric, (sample for node_samples in samples_per_node for sample in node_samples))
 
-        def is_expected(observed_value: float | str) -> bool:
-            return not isinstance(observed_value, str) and comparison.is_satisfied_by(observed_value)
+        def satisfies_comparison(metric_value: float | str) -> bool:
+            return not isinstance(metric_value, str) and comparison.is_satisfied_by(metric_value)
 
         logger.info(
-            f"{metric} is {wait_until(f'the metric {metric}', read_metric, is_expected, within, str(comparison))}"
+            f"{metric} is "
+            f"{wait_until(f'the metric {metric}', read_metric, satisfies_comparison, within, str(comparison))}"
         )
 
     def _find_running_nodes(self, target: Target) -> list[Machine]:
         """Return the cluster nodes that match ``target``, except those that are powered off or frozen."""
-        names = target.nodes(self.context.lab.nodes)
+        target_names = target.nodes(self.context.lab.nodes)
         return [
-            node for node in list_cluster_nodes(self.context) if node.name in names and node.health().state == "running"
+            node
+            for node in list_cluster_nodes(self.context)
+            if node.name in target_names and node.health().state == "running"
         ]

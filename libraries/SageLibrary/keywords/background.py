@@ -36,7 +36,7 @@ class BackgroundKeywords(Component):
     def start_background_operation(self, *words: str) -> None:
         """Starts ``sage-cluster`` with these arguments in the background, one argument per cell.
 
-        Does not wait for the result. To check the result, use `Background Operation Should End` and
+        A failed operation does not fail this keyword. Check its result with `Background Operation Should End` and
         `The Operation Should Succeed`.
 
         | Start Background Operation | scale | add | new-worker |
@@ -52,18 +52,18 @@ class BackgroundKeywords(Component):
         | Background Operation Should Print | worker-1: starting |
         """
         operation = self._operations.get_last_operation()
-        end_marker = "(it ended)"
+        process_exit_marker = "(it ended)"
 
         def read_output() -> str:
             # Poll before reading the output, so that the operation's last message is not missed.
-            suffix = "" if operation.process.poll() is None else end_marker
+            suffix = "" if operation.process.poll() is None else process_exit_marker
             result_text = operation.result_path.read_text(encoding="utf-8", errors="replace")
             return f"{operation.read_progress_output()}{result_text}".strip() + suffix
 
         last_output = wait_until(
             f"the output of '{operation.command}'",
             read_output,
-            lambda current_output: text in current_output or current_output.endswith(end_marker),
+            lambda current_output: text in current_output or current_output.endswith(process_exit_marker),
             within,
             text,
         )
@@ -111,10 +111,10 @@ class BackgroundKeywords(Component):
         if operation.process.poll() is not None:
             return
         operation.process.send_signal(signal.SIGINT)
-        status = operation.wait(DEFAULT_TIMEOUT)
-        if status != SIGINT_EXIT_STATUS:
+        exit_status = operation.wait(DEFAULT_TIMEOUT)
+        if exit_status != SIGINT_EXIT_STATUS:
             raise AssertionError(
-                f"Ctrl-C ended '{operation.command}' with status {status}, should be {SIGINT_EXIT_STATUS}"
+                f"Ctrl-C ended '{operation.command}' with status {exit_status}, should be {SIGINT_EXIT_STATUS}"
             )
 
     @keyword
@@ -131,8 +131,8 @@ class BackgroundKeywords(Component):
         The journal gets an incomplete last line. The lock file gets the PID of a live process, as if the PID had been
         reused.
         """
-        state = StatePaths.for_config(self.context.lab.config_path)
-        with state.journal.open("a", encoding="utf-8") as journal:
+        state_paths = StatePaths.for_config(self.context.lab.config_path)
+        with state_paths.journal.open("a", encoding="utf-8") as journal:
             journal.write('{"time": ')
-        lock_file = state.operation_lock
+        lock_file = state_paths.operation_lock
         lock_file.write_text(lock_file.read_text(encoding="utf-8").replace(f'"pid": {pid}', f'"pid": {os.getpid()}'))

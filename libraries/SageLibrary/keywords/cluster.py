@@ -15,7 +15,7 @@ from SageLibrary.steps.operations import ensure_cluster_running
 from SageLibrary.tags import OPERATION_TAG
 from SageLibrary.waiting import scale_seconds
 
-DEFAULT_TIMEOUT = timedelta(minutes=1)
+LOCK_WAIT_TIMEOUT = timedelta(minutes=1)
 
 
 class ClusterKeywords(Component):
@@ -158,7 +158,7 @@ class ClusterKeywords(Component):
         return self.store_result(self.context.cluster.workers.restart_workers(names=names or None))
 
     @keyword(tags=[OPERATION_TAG])
-    def wait_for_the_lock_and_start_the_cluster(self, within: timedelta = DEFAULT_TIMEOUT) -> OperationResult:
+    def wait_for_the_lock_and_start_the_cluster(self, within: timedelta = LOCK_WAIT_TIMEOUT) -> OperationResult:
         """Waits for a running operation or repair to end, then starts every node that is not running.
 
         Fails if the cluster is still busy after ``within``. Check the result with `The Operation Should Succeed`.

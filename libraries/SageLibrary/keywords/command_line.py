@@ -40,8 +40,8 @@ class CommandLineKeywords(Component):
         """
         command_result = run_cli_command(self.context, f"--json {command}")
         actual = json.loads(command_result.stdout)
-        for part in filter(None, key.split(".")):
-            actual = actual[int(part)] if isinstance(actual, list) else actual[part]
+        for key_segment in filter(None, key.split(".")):
+            actual = actual[int(key_segment)] if isinstance(actual, list) else actual[key_segment]
         if actual != (expected := yaml.safe_load(value)):
             raise AssertionError(f"{key} in the answer of '{command}' was '{actual}', should be '{expected}'")
 

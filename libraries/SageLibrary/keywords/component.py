@@ -64,8 +64,8 @@ class Component:
 
         Events before the monotonic time ``since`` are omitted.
         """
-        journal = read_last_events(self.context.operations, MAX_EVENTS_TO_SEARCH)
-        return [event for event in journal if event["event"] in kinds and event["monotonic"] >= since]
+        recent_events = read_last_events(self.context.operations, MAX_EVENTS_TO_SEARCH)
+        return [event for event in recent_events if event["event"] in kinds and event["monotonic"] >= since]
 
     def raylets(self) -> dict[str, tuple[str, ...]]:
         """Map each node's name to the Ray node IDs of its raylets.

@@ -121,9 +121,9 @@ class ConfigurationKeywords(Component):
         config = self.context.cluster.config
         if not config.add_worker_ssh_host(str(worker), 22):
             raise AssertionError(f"{worker} was in the configuration already, should be new")
-        backup = config.path.rename(f"{config.path}~")
+        backup_path = config.path.rename(f"{config.path}~")
         time.sleep(SIMULATED_EDITOR_SAVE_SECONDS)
-        backup.rename(config.path)
+        backup_path.rename(config.path)
 
     @keyword
     def set_configured_workers(self, *workers: str) -> None:
@@ -296,9 +296,9 @@ class ConfigFileKeywords(Component):
         """
         path = self._create_config_file(text).path
         creates_config_file = not text or "FILE" in command
-        config = path.with_name(f"new-{path.name}") if creates_config_file else path
-        check_command_result(self.context, config, status, command.replace("FILE", str(path)), *parts)
-        mode = config.stat().st_mode & 0o777
+        config_path = path.with_name(f"new-{path.name}") if creates_config_file else path
+        check_command_result(self.context, config_path, status, command.replace("FILE", str(path)), *parts)
+        mode = config_path.stat().st_mode & 0o777
         if mode != (expected_mode := NEW_CONFIG_FILE_PERMISSIONS if creates_config_file else TEST_FILE_PERMISSIONS):
             raise AssertionError(f"the mode of the file was {mode:o} after '{command}', should be {expected_mode:o}")
 
@@ -313,12 +313,12 @@ class ConfigFileKeywords(Component):
         """
         path = self._create_config_file(f"head: {{host: a}}\nworkers_ssh_hosts: b\n{text}\n").path
         expected_messages = ("waiting for 'another operation'", "the cluster is busy")
-        operations = OperationRunner(path)
-        with operations.exclusive("another operation", dry_run=True):
+        operation_runner = OperationRunner(path)
+        with operation_runner.exclusive("another operation", dry_run=True):
             check_command_result(self.context, path, 1, f"{command} --wait 0.1", *expected_messages)
-            remote_lock_holder = {**(operations.current() or {}), "host": "another-machine"}
+            remote_lock_holder = {**(operation_runner.current() or {}), "host": "another-machine"}
             with ThreadPoolExecutor() as executor:  # the lock must also exclude other threads of this process
-                error_type = type(executor.submit(operations.run, command, tuple).exception())
+                error_type = type(executor.submit(operation_runner.run, command, tuple).exception())
         if error_type is not ClusterBusyError:
             raise AssertionError(
                 f"a concurrent call raised {error_type.__name__}, should report that the cluster is busy"
@@ -387,8 +387,10 @@ class ConfigFileKeywords(Component):
 
         | Imported Config Should Equal | pool: {hosts: [a, b]} | {head: {host: a}, workers_ssh_hosts: [{host: b}]} |
         """
-        source = self._create_config_file(text).path
-        imported_path = create_config_manager(source.with_name(f"new-{source.name}")).import_config(source)
+        source_path = self._create_config_file(text).path
+        imported_path = create_config_manager(source_path.with_name(f"new-{source_path.name}")).import_config(
+            source_path
+        )
         actual, expected_data = yaml.safe_load(imported_path.read_text()), yaml.safe_load(expected)
         # Rows may omit the keys that every new file has.
         expected_with_defaults = {
@@ -446,10 +448,10 @@ class ConfigFileKeywords(Component):
 
         | Python Api Call Should Leave All Workers Unchanged | stop_workers | names: [] |
         """
-        workers = create_cluster_manager(
+        worker_manager = create_cluster_manager(
             self._create_config_file("workers_ssh_hosts: no-such-node\n").path, lambda *_: None
         ).workers
-        result = getattr(workers, command)(**parse_value(command, value))
+        result = getattr(worker_manager, command)(**parse_value(command, value))
         if result.nodes or not result.success:
             affected_nodes = [node.name for node in result.nodes]
             raise AssertionError(f"{command} with {value} touched {affected_nodes}, should be none: {result.message}")
@@ -462,9 +464,9 @@ class ConfigFileKeywords(Component):
         path.chmod(TEST_FILE_PERMISSIONS)
         os.chown(path, TEST_FILE_OWNER_UID, -1)
         path.with_name(f".{path.name}.new").write_text("what a killed writer left")
-        state = StatePaths.for_config(path)
+        state_paths = StatePaths.for_config(path)
         Journal(path).record("earlier")
-        state.journal.replace(state.rotated_journal)  # simulates a rotation
+        state_paths.journal.replace(state_paths.rotated_journal)  # simulates a rotation
         Journal(path.with_suffix(".yml")).record("on another cluster")  # a cluster with a similar file name
         Journal(path).record("later", time="then")
         logger.info(f"{path}:\n{text}")
@@ -481,7 +483,7 @@ class ConfigFileKeywords(Component):
 
 
 @contextmanager
-def _expect_config_error(failure_message: str, *expected_texts: str) -> Iterator[None]:
+def _expect_config_error(message_if_accepted: str, *expected_texts: str) -> Iterator[None]:
     """Expect the block to raise a ConfigError that contains all ``expected_texts``."""
     try:
         yield
@@ -492,4 +494,4 @@ def _expect_config_error(failure_message: str, *expected_texts: str) -> Iterator
                 f"the error was '{error}', should contain '{format_for_message(missing_parts)}'"
             ) from error
     else:
-        raise AssertionError(f"{failure_message}, should be refused")
+        raise AssertionError(f"{message_if_accepted}, should be refused")

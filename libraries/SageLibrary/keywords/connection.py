@@ -164,9 +164,9 @@ class ConnectionKeywords(Component):
             _expect_ssh_error("a command that breaks its connection", SshProblem.BROKEN, node),
         ):
             pool.run(Target(node), ["sh", "-c", KILL_SSH_SESSION_SCRIPT, counter_file], timeout=scale_seconds(10))
-        run_markers = self.shell_on(node, f"cat {counter_file}; rm {counter_file}").split()
-        if run_markers != ["ran"]:
-            raise AssertionError(f"the command ran {len(run_markers)} times, should be once")
+        counter_file_lines = self.shell_on(node, f"cat {counter_file}; rm {counter_file}").split()
+        if counter_file_lines != ["ran"]:
+            raise AssertionError(f"the command ran {len(counter_file_lines)} times, should be once")
 
     @keyword
     def large_ssh_output_should_arrive_intact(self, node: NodeName, megabytes: int) -> None:
@@ -227,12 +227,12 @@ class ConnectionKeywords(Component):
         wait_for_refusal_script = f"until grep -q MaxStartups /run/{port}.log; do sleep 0.1; done"
         with (
             self._open_ssh_pool({}) as pool,
-            socket.create_connection(address, scale_seconds(5)) as first_client,
+            socket.create_connection(address, scale_seconds(5)) as slot_holding_socket,
             ThreadPoolExecutor() as executor,
         ):
-            first_client.recv(1)  # from now on the server refuses other clients
+            slot_holding_socket.recv(1)  # from now on the server refuses other clients
             refusal_future = executor.submit(self.shell_on, node, wait_for_refusal_script)
-            refusal_future.add_done_callback(lambda _: first_client.close())
+            refusal_future.add_done_callback(lambda _: slot_holding_socket.close())
             pool.run(Target(node, port), ["true"], timeout=scale_seconds(10))
             refusal_future.result()
 
@@ -348,24 +348,24 @@ class ConnectionKeywords(Component):
             user, lab_known_hosts = map(self.context.cluster.config.get, ("ssh.user", "ssh.known_hosts"))
             (directory / "config").write_text(SSH_CONFIG_TEMPLATE.format(directory=directory, node=node, user=user))
             known_hosts = shutil.copy(lab_known_hosts, directory / "hosts_of_mine")
-            config = Path(home) / "config.yaml"
-            config.write_text("head: {host: behind}\n")
-            keys = [directory / f"key{number}" for number in range(WRONG_SSH_AGENT_KEY_COUNT)]
-            for key in keys:
+            config_path = Path(home) / "config.yaml"
+            config_path.write_text("head: {host: behind}\n")
+            key_paths = [directory / f"key{number}" for number in range(WRONG_SSH_AGENT_KEY_COUNT)]
+            for key in key_paths:
                 self.create_ssh_key(key)
-            keys.append(self._copy_key_with_untrusted_certificate(directory))
+            key_paths.append(self._copy_key_with_untrusted_certificate(directory))
             agent_socket = Path(home) / "agent"
             environ = {**os.environ, "HOME": home, "SSH_AUTH_SOCK": str(agent_socket)}
             agent_process = subprocess.Popen(["ssh-agent", "-D", "-a", agent_socket], stdout=subprocess.DEVNULL)
             try:
                 wait_for_value("the socket of the SSH agent", agent_socket.exists, True, DEFAULT_TIMEOUT)
-                subprocess.run(["ssh-add", "-q", *keys], env=environ, check=True)
+                subprocess.run(["ssh-add", "-q", *key_paths], env=environ, check=True)
                 for keygen_options in (
-                    ["-p", "-N", TEST_KEY_PASSPHRASE, "-f", str(keys[-1])],
+                    ["-p", "-N", TEST_KEY_PASSPHRASE, "-f", str(key_paths[-1])],
                     ["-H", "-f", str(known_hosts)],
                 ):
                     subprocess.run(["ssh-keygen", *keygen_options], capture_output=True, check=True)
-                argv = [sys.executable, "-m", "sage_cluster.cli", "--config", str(config), "setup-ssh"]
+                argv = [sys.executable, "-m", "sage_cluster.cli", "--config", str(config_path), "setup-ssh"]
                 result = subprocess.run(
                     argv, env=environ, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
                 )
@@ -403,17 +403,17 @@ class ConnectionKeywords(Component):
         A certificate that no node trusts is created next to the copy. This simulates a user whose certificate has
         expired.
         """
-        key, ca_key_path = directory / "key", directory / "authority"
+        key_path, ca_key_path = directory / "key", directory / "authority"
         self.create_ssh_key(ca_key_path)
-        shutil.copy2(self.context.cluster.config.get("ssh.key_path"), key)
+        shutil.copy2(self.context.cluster.config.get("ssh.key_path"), key_path)
         public_key_path = directory / "key.pub"
         public_key_path.write_bytes(
-            subprocess.run(["ssh-keygen", "-y", "-f", key], capture_output=True, check=True).stdout
+            subprocess.run(["ssh-keygen", "-y", "-f", key_path], capture_output=True, check=True).stdout
         )
         subprocess.run(
             ["ssh-keygen", "-q", "-s", ca_key_path, "-I", "nobody", "-n", "sage", public_key_path], check=True
         )
-        return key
+        return key_path
 
 
 class SshLoginKeywords(Component):

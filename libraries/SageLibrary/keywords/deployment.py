@@ -79,15 +79,15 @@ class DeploymentKeywords(Component):
         wheel = self._find_wheel(name)
         damaged_wheel = self._create_project_directory() / wheel.name
         if path:
-            with ZipFile(wheel) as source, ZipFile(damaged_wheel, "w") as damaged_zip:
-                if path not in source.namelist():
+            with ZipFile(wheel) as original_zip, ZipFile(damaged_wheel, "w") as damaged_zip:
+                if path not in original_zip.namelist():
                     raise ValueError(f"{wheel.name} has no file '{path}'")
-                for entry in source.infolist():
-                    damaged_zip.writestr(entry, source.read(entry) + (b"\n" if entry.filename == path else b""))
+                for entry in original_zip.infolist():
+                    damaged_zip.writestr(entry, original_zip.read(entry) + (b"\n" if entry.filename == path else b""))
         else:
-            data = bytearray(wheel.read_bytes())
-            data[len(data) // 2] ^= 0xFF
-            damaged_wheel.write_bytes(data)
+            wheel_bytes = bytearray(wheel.read_bytes())
+            wheel_bytes[len(wheel_bytes) // 2] ^= 0xFF
+            damaged_wheel.write_bytes(wheel_bytes)
         self._select_project(damaged_wheel)
 
     @keyword
@@ -201,7 +201,9 @@ class DeploymentKeywords(Component):
         | Number Of Files Sent Should Be Less Than | worker-1 | than=121 |
         """
         result = self.last_result()
-        sent_file_count = next((entry.details.get("files_sent") for entry in result.nodes if entry.name == node), None)
+        sent_file_count = next(
+            (node_result.details.get("files_sent") for node_result in result.nodes if node_result.name == node), None
+        )
         if sent_file_count is None:
             raise AssertionError(
                 f"'{result.operation}' reported no files sent to {node}; "

@@ -35,8 +35,10 @@ class ExpectationKeywords(Component):
         result = self.last_result()
         if not result.success:
             raise AssertionError(f"'{result.operation}' failed:\n{result.message}")
-        if within is not None and result.elapsed > (limit := scale_seconds(within)):
-            raise AssertionError(f"'{result.operation}' took {result.elapsed:.1f} s, should be {limit:g} s or less")
+        if within is not None and result.elapsed > (limit_seconds := scale_seconds(within)):
+            raise AssertionError(
+                f"'{result.operation}' took {result.elapsed:.1f} s, should be {limit_seconds:g} s or less"
+            )
 
     @keyword
     def the_operation_should_fail(self, *parts: str) -> None:
@@ -88,13 +90,13 @@ class ExpectationKeywords(Component):
             return
         workers = {node.name for node in self.last_result().nodes} - {"head"}
         observations = self._get_last_operation_observations()
-        phases = [
+        worker_state_sequence = [
             observation.state
             for observation in observations
             if observation.node in workers and observation.state in {"starting", "running"}
         ]
-        if len(workers) > 1 and phases[:2] != ["starting", "starting"]:
-            raise AssertionError(f"the workers were {phases}, should include two whose starts overlap")
+        if len(workers) > 1 and worker_state_sequence[:2] != ["starting", "starting"]:
+            raise AssertionError(f"the workers were {worker_state_sequence}, should include two whose starts overlap")
 
     @keyword
     def number_of_parallel_starts_should_be(self, count: int) -> None:
@@ -127,11 +129,12 @@ class ExpectationKeywords(Component):
         | No Process Should Have Been Killed |
         """
         for node in self.last_result().nodes:
-            killed_count = len(node.details.get("forced", []))
-            limit = 1 if node.name == "head" else 0
-            if killed_count > limit:
+            killed_process_count = len(node.details.get("forced", []))
+            max_killed_processes = 1 if node.name == "head" else 0
+            if killed_process_count > max_killed_processes:
                 raise AssertionError(
-                    f"the processes killed on {node.name} were {killed_count}, should be {limit} at most"
+                    f"the processes killed on {node.name} were {killed_process_count}, "
+                    f"should be {max_killed_processes} at most"
                 )
 
     @keyword

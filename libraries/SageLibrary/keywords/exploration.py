@@ -22,9 +22,9 @@ from SageLibrary.stress.seed import choose_seed
 from SageLibrary.tags import make_fault_tags
 from SageLibrary.work.promise import Promise
 
-RUNS_PER_SCHEDULE = 3
+RERUNS_PER_FAULT_SCHEDULE = 3
 """The number of times that a fault schedule must pass before it is considered harmless."""
-BASELINE_SECONDS = 5.0
+FAULT_FREE_RUN_SECONDS = 5.0
 """The duration of a control run without faults."""
 EXPLORED_SCHEDULES_FILE_NAME = "explored.jsonl"
 
@@ -63,12 +63,12 @@ class ExplorationKeywords(Component):
                 continue
             skip_reason = self._get_skip_reason(schedule)
             violations = "" if skip_reason else self._run_schedule(schedule, should)
-            baseline_violations = violations and self._run_without_faults(schedule, should)
+            fault_free_violations = violations and self._run_without_faults(schedule, should)
             history_entry = {
                 "seed": seed_value,
                 "number": schedule_number,
                 "harm": violations,
-                "alone": baseline_violations,
+                "alone": fault_free_violations,
                 "skipped": skip_reason,
                 **asdict(schedule),
             }
@@ -81,7 +81,7 @@ class ExplorationKeywords(Component):
             )
             if skip_reason:
                 inconclusive_reason = f"{skip_reason}; use a lab that supports more faults"
-            elif baseline_violations:
+            elif fault_free_violations:
                 inconclusive_reason = "the workload also failed without faults; relax the promises or reduce the load"
                 logger.info(inconclusive_reason, also_console=True)
             elif violations:
@@ -107,14 +107,17 @@ class ExplorationKeywords(Component):
 
         def causes_violations(candidate: Schedule) -> bool:
             violations_by_schedule[candidate] = next(
-                filter(None, (self._run_schedule(candidate, promises) for _ in range(RUNS_PER_SCHEDULE))), ""
+                filter(None, (self._run_schedule(candidate, promises) for _ in range(RERUNS_PER_FAULT_SCHEDULE))), ""
             )
             return bool(violations_by_schedule[candidate])
 
         minimal_schedule = shrink_schedule(schedule, causes_violations)
-        failure_count = sum(bool(self._run_schedule(minimal_schedule, promises)) for _ in range(RUNS_PER_SCHEDULE))
+        failure_count = sum(
+            bool(self._run_schedule(minimal_schedule, promises)) for _ in range(RERUNS_PER_FAULT_SCHEDULE)
+        )
         raise AssertionError(
-            f"{violations_by_schedule[minimal_schedule]}\n{failure_count} of {RUNS_PER_SCHEDULE} reruns failed with "
+            f"{violations_by_schedule[minimal_schedule]}\n{failure_count} of {RERUNS_PER_FAULT_SCHEDULE} reruns "
+            "failed with "
             "these steps:\n"
             f"{minimal_schedule.to_robot_steps(list(map(str, promises)))}"
         )
@@ -151,7 +154,7 @@ class ExplorationKeywords(Component):
                     inject_on_nodes(self.context, FaultKind(fault.kind), [fault.target], timedelta(0), {})
                 except FaultNotEffectiveError as error:
                     logger.info(f"{fault.kind} on {fault.target} had no effect: {error}")
-            total_seconds = schedule.seconds_until_healed if schedule.faults else BASELINE_SECONDS
+            total_seconds = schedule.seconds_until_healed if schedule.faults else FAULT_FREE_RUN_SECONDS
             time.sleep(max(0.0, start_time + total_seconds - time.monotonic()))
         finally:
             heal_all(self.context.lab)

@@ -87,16 +87,17 @@ class FaultKeywords(Component):
         if not repair_decisions:
             raise AssertionError(f"the repairs decided after '{kind.value}' were none, should be at least one")
         raylets_after = self.raylets()
-        nodes_to_restart = {
+        repaired_nodes = {
             node
             for node, _, action in (decision.partition(": ") for decision in repair_decisions)
             if action != "dashboard"
         }
-        if unchanged_nodes := [
-            node for node in sorted(nodes_to_restart) if raylets_after[node] == raylets_before[node]
+        if nodes_with_old_raylet := [
+            node for node in sorted(repaired_nodes) if raylets_after[node] == raylets_before[node]
         ]:
             raise AssertionError(
-                f"the nodes whose repair started no raylet were {format_for_message(unchanged_nodes)}, should be none"
+                f"the nodes whose repair started no raylet were {format_for_message(nodes_with_old_raylet)}, "
+                "should be none"
             )
 
     @keyword(tags=make_fault_tags())
@@ -172,10 +173,10 @@ class FaultKeywords(Component):
                 )
             return
         timeout_keys = ("recovery.heartbeat_interval", "recovery.suspect_after")
-        min_duration = timedelta(seconds=sum(float(self.context.cluster.config.get(key)) for key in timeout_keys))
+        min_fault_duration = timedelta(seconds=sum(float(self.context.cluster.config.get(key)) for key in timeout_keys))
         await_all_reported_running(self.context)
         start_time = time.monotonic()
-        inject_and_heal(self.context, Faults(kind.value), target, max(lasting, min_duration), options)
+        inject_and_heal(self.context, Faults(kind.value), target, max(lasting, min_fault_duration), options)
         await_healthy(self.context)
         alarms = [
             f"{event['node']}: {event['state']}: {event['reason']}"
@@ -307,7 +308,7 @@ class FaultKeywords(Component):
             self.context.timeline.record_fault_time_limits(
                 fault.id, scale_seconds(detection_timeout), scale_seconds(recovery_timeout)
             )
-            first_alarm_at = self._wait_for_first_alarm(fault, start_time, detection_timeout, expected_alarm_reason)
+            first_alarm_time = self._wait_for_first_alarm(fault, start_time, detection_timeout, expected_alarm_reason)
             sleep_for_fault_duration([fault], duration)
         finally:
             fault.heal()
@@ -315,7 +316,7 @@ class FaultKeywords(Component):
         await_healthy(self.context, recovery_timeout)
         self._check_incidents_reported(kind, start_time)
         logger.info(
-            f"'{kind.value}' on {', '.join(fault.targets)}: noticed after {first_alarm_at - start_time:.2f} s, "
+            f"'{kind.value}' on {', '.join(fault.targets)}: noticed after {first_alarm_time - start_time:.2f} s, "
             f"everything ran {time.monotonic() - fault_end_time:.1f} s after {'its end' if duration else 'it'}"
         )
         return [f"{event['node']}: {event['action']}" for event in self.events("decided", since=start_time)]
@@ -327,14 +328,15 @@ class FaultKeywords(Component):
             if event["state"] in UNHEALTHY_STATES:
                 alarm_times.setdefault(event["node"], event["time"])
         incidents = self.context.cluster.status_cluster().incidents
-        unreported_nodes = [
+        nodes_without_incident = [
             name
             for name, alarm_time in alarm_times.items()
             if name not in incidents or incidents[name].noticed < alarm_time
         ]
-        if unreported_nodes:
+        if nodes_without_incident:
             raise AssertionError(
-                f"the status showed no incident of {format_for_message(unreported_nodes)}, should show '{kind.value}'"
+                f"the status showed no incident of {format_for_message(nodes_without_incident)}, "
+                f"should show '{kind.value}'"
             )
 
     def _inject_fault_without_supervisor(
@@ -350,8 +352,10 @@ class FaultKeywords(Component):
             states_by_node = {}
             for node in self.context.cluster.status_cluster().nodes:
                 is_running = node.state is NodeState.RUNNING
-                is_complete = not is_running or process_names_before[node.name] <= self._list_process_names(node.name)
-                states_by_node[node.name] = (node.state if is_complete else NodeState.INCOMPLETE).value
+                is_state_accurate = not is_running or process_names_before[node.name] <= self._list_process_names(
+                    node.name
+                )
+                states_by_node[node.name] = (node.state if is_state_accurate else NodeState.INCOMPLETE).value
                 self.context.timeline.record_node_state(node.name, states_by_node[node.name])
             return states_by_node
 
@@ -402,9 +406,11 @@ class FaultKeywords(Component):
         seen_alarms = wait_until(
             f"the alarms over '{fault.kind.value}'", read_alarms, has_expected_reason, timeout, expected_alarms_text
         )
-        first_alarm_at = next(alarm_time for alarm_time, _, alarm_text in seen_alarms if expected_reason in alarm_text)
-        if first_alarm_at - start_time > limit_seconds:
+        first_alarm_time = next(
+            alarm_time for alarm_time, _, alarm_text in seen_alarms if expected_reason in alarm_text
+        )
+        if first_alarm_time - start_time > limit_seconds:
             raise AssertionError(
-                f"it was detected after {first_alarm_at - start_time:.2f} s, should be {limit_seconds:g} s"
+                f"it was detected after {first_alarm_time - start_time:.2f} s, should be {limit_seconds:g} s"
             )
-        return first_alarm_at
+        return first_alarm_time

@@ -132,10 +132,10 @@ class DriverScriptKeywords(Component):
             )
 
     def _start_driver(self, script: str, *arguments: str) -> Driver:
-        context, file = self.context, find_data_path(JOBS_DIRECTORY, script, ".py")
+        context, script_path = self.context, find_data_path(JOBS_DIRECTORY, script, ".py")
         environ = get_driver_environ(context)
-        argv = [file.name, get_gcs_address(context), *arguments]
-        return Driver(context.lab, get_driver_python_path(context), [file], argv, environ)
+        argv = [script_path.name, get_gcs_address(context), *arguments]
+        return Driver(context.lab, get_driver_python_path(context), [script_path], argv, environ)
 
     def _make_driver_error(self, script: str, driver_result: ProgramResult, timeout_seconds: float) -> AssertionError:
         if driver_result.status is None:

@@ -24,16 +24,16 @@ DEFAULT_WORKER_COUNT = 2
 LOCK_WAIT_TIMEOUT = timedelta(minutes=1)
 """How long the teardown waits for a running operation."""
 
-_FOR_EACH_PYTHON_AND_RAY = (
+_PYTHON_AND_RAY_LOOP_HEADER = (
     "set -e; for file in /usr/bin/python3 /usr/local/bin/python3 /usr/local/bin/ray; do [ -f $file ] || continue"
 )
-DISABLE_PYTHON_SCRIPT = f"{_FOR_EACH_PYTHON_AND_RAY}; chgrp sage $file; chmod g= $file; done"
+DISABLE_PYTHON_SCRIPT = f"{_PYTHON_AND_RAY_LOOP_HEADER}; chgrp sage $file; chmod g= $file; done"
 """A shell script that stops the cluster's user from running Python and Ray.
 
 Root keeps its access, because the lab runs Python as root to inject faults.
 """
 RESTORE_PYTHON_SCRIPT = (
-    f"{_FOR_EACH_PYTHON_AND_RAY}; chgrp root $file; chmod g=rx $file; done; rm -rf ~sage/.sage/environments"
+    f"{_PYTHON_AND_RAY_LOOP_HEADER}; chgrp root $file; chmod g=rx $file; done; rm -rf ~sage/.sage/environments"
 )
 
 
@@ -119,8 +119,8 @@ class LabKeywords(Component):
                 if not self.context.owns_lab:
                     logger.info(f"lab {lab.name} stays up: this run did not build it")
                 elif keep_lab.read_keep_lab_mode() == keep_lab.KEEP_ALWAYS:
-                    down_command = keep_lab.format_lab_removal_command(lab.name)
-                    logger.warn(f"KEEP_LAB is set: lab {lab.name} stays up; take it down with: {down_command}")
+                    removal_command = keep_lab.format_lab_removal_command(lab.name)
+                    logger.warn(f"KEEP_LAB is set: lab {lab.name} stays up; take it down with: {removal_command}")
                 else:
                     lab.down()
 

@@ -81,13 +81,15 @@ class NodeKeywords(Component):
         for node in nodes:
             assert_no_cluster_processes(self.context.lab, node)
             directory = shlex.quote(self.context.ray_directory(node))
-            owner = f"uid:{self.shell_on(node, 'id -u sage').strip()}"
+            cluster_uid_field = f"uid:{self.shell_on(node, 'id -u sage').strip()}"
             leftovers = {
                 "session directories": self.shell_on(
                     node, f"find {directory} -maxdepth 1 -name 'session_*' 2>/dev/null || true"
                 ).split(),
                 "listening ports": [
-                    line.split()[3] for line in self.shell_on(node, "ss -Hltne").splitlines() if owner in line.split()
+                    line.split()[3]
+                    for line in self.shell_on(node, "ss -Hltne").splitlines()
+                    if cluster_uid_field in line.split()
                 ],
             }
             for kind, items in leftovers.items():
@@ -173,14 +175,14 @@ class NodeKeywords(Component):
         """
         addresses = (self.context.lab.node(node).cluster_address for node in ("head", worker))
         command = build_ray_start_command(self.context.cluster.config, worker, *addresses)
-        variables = [f"{name}={value}" for name, value in NO_AUTH_ENVIRON.items()]
+        env_assignments = [f"{name}={value}" for name, value in NO_AUTH_ENVIRON.items()]
         start_time = time.monotonic()
-        result = self.run_on(worker, ["env", *variables, *command], "sage", RAY_START_TIMEOUT_SECONDS)
-        seconds = time.monotonic() - start_time
+        result = self.run_on(worker, ["env", *env_assignments, *command], "sage", RAY_START_TIMEOUT_SECONDS)
+        elapsed_seconds = time.monotonic() - start_time
         if result.returncode:
             raise AssertionError(f"'ray start' on {worker} ended with status {result.returncode}, should be 0")
-        self.context.timeline.record_duration(MANUAL_START_MEASUREMENT_NAME, round(seconds, 3))
-        return seconds
+        self.context.timeline.record_duration(MANUAL_START_MEASUREMENT_NAME, round(elapsed_seconds, 3))
+        return elapsed_seconds
 
     @keyword
     def raylet_environment_variable_should_be(self, node: NodeName, name: str, value: str) -> None:

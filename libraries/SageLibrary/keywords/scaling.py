@@ -76,14 +76,14 @@ class ScalingKeywords(Component):
         | At Most One Worker Should Be Down | worker-1 | worker-2 | within=2 minutes |
         """
         require_at_least_one_node(workers)
-        begin_event = self.events("begin")[-1]
+        operation_begin_event = self.events("begin")[-1]
         timeout_seconds = scale_seconds(within)
         deadline = Deadline(timeout_seconds)
         down_workers_per_poll: list[set[str]] = []
         while self.context.operations.current():
             if not deadline.remaining_seconds():
                 raise AssertionError(
-                    f"'{begin_event['operation']}' was still running, should end within {timeout_seconds:g} s"
+                    f"'{operation_begin_event['operation']}' was still running, should end within {timeout_seconds:g} s"
                 )
             try:
                 down_workers = set(workers) - query_alive_nodes(self.context.lab, self.context.cluster.config)
@@ -94,7 +94,7 @@ class ScalingKeywords(Component):
                     logger.info(f"away: {', '.join(sorted(down_workers)) or 'none'}")
                 down_workers_per_poll.append(down_workers)
             time.sleep(scale_seconds(POLL_SECONDS))
-        start_time = float(begin_event["monotonic"])
+        start_time = float(operation_begin_event["monotonic"])
         try:
             self._check_at_most_one_worker_down(
                 workers, down_workers_per_poll, self._read_down_workers_from_journal(start_time)
@@ -112,10 +112,11 @@ class ScalingKeywords(Component):
         self, workers: tuple[str, ...], down_workers_per_poll: list[set[str]], down_workers_per_event: list[set[str]]
     ) -> None:
         for source, down_worker_sets in (("Ray", down_workers_per_poll), ("the journal", down_workers_per_event)):
-            largest_outage = max(down_worker_sets, key=len, default=set())
-            if len(largest_outage) > 1:
+            largest_down_set = max(down_worker_sets, key=len, default=set())
+            if len(largest_down_set) > 1:
                 raise AssertionError(
-                    f"the workers down at the same time were {format_for_message(sorted(largest_outage))} by {source}, "
+                    f"the workers down at the same time were {format_for_message(sorted(largest_down_set))} by "
+                    f"{source}, "
                     "should be one at most"
                 )
             workers_never_down = set(workers).difference(*down_worker_sets)

@@ -48,9 +48,9 @@ class SoakKeywords(Component):
         """
         workers = list_configured_workers(self.context)
         rng = random.Random(choose_seed(seed))  # noqa: S311 - must be reproducible, not secret
-        samples: list[tuple[float, dict[str, float]]] = []
+        usage_samples: list[tuple[float, dict[str, float]]] = []
         log_dir = str(self.context.cluster.config.get("worker.log_dir"))
-        rows: list[Row] = []
+        table_rows: list[Row] = []
         with ClusterManagerSubprocess(self.context.lab.config_path) as manager:
             processes = {
                 "manager": psutil.Process(manager.pid),
@@ -65,36 +65,36 @@ class SoakKeywords(Component):
                     fault = choose_random_fault(rng, workers, SPARE)
                     elapsed = time.monotonic() - start_time
                     if reason := kind_of(fault.kind).unsupported_reason(self.context.lab):
-                        rows.append((f"{elapsed:.0f} s", str(fault), "", f"not possible here: {reason}", ""))
+                        table_rows.append((f"{elapsed:.0f} s", str(fault), "", f"not possible here: {reason}", ""))
                         continue
                     outcome = self._inject_fault_and_run_operation(fault, manager)
-                    samples.append(
+                    usage_samples.append(
                         (time.monotonic() - start_time, sample_resource_usage(self.context.lab, processes, log_dir))
                     )
-                    rows.append(
+                    table_rows.append(
                         (
                             f"{elapsed:.0f} s",
                             str(fault),
                             str(fault.next_operation),
                             outcome,
-                            f"{samples[-1][0] - elapsed:.1f} s",
+                            f"{usage_samples[-1][0] - elapsed:.1f} s",
                         )
                     )
                     logger.console(
                         f"  {elapsed:5.0f} s  {fault}; {fault.next_operation}: {outcome}, "
-                        f"{samples[-1][0] - elapsed:.1f} s"
+                        f"{usage_samples[-1][0] - elapsed:.1f} s"
                     )
             finally:
                 headers = ("at", "fault", "then", "which", "recovered after")
-                logger.info(render_table(headers, rows), html=True)
-        resource_trends = compute_metric_trends(samples, get_growth_limits(processes))
-        self._log_resource_trends(resource_trends, samples)
+                logger.info(render_table(headers, table_rows), html=True)
+        resource_trends = compute_metric_trends(usage_samples, get_growth_limits(processes))
+        self._log_resource_trends(resource_trends, usage_samples)
         if leaks := [
             f"{resource_trend.name} rose by {resource_trend.estimated_increase:.1f}"
             for resource_trend in resource_trends
             if resource_trend.exceeds_limit
         ]:
-            raise AssertionError(f"in {lasting} with {len(samples)} faults {'; '.join(leaks)}, should not grow")
+            raise AssertionError(f"in {lasting} with {len(usage_samples)} faults {'; '.join(leaks)}, should not grow")
 
     def _inject_fault_and_run_operation(self, fault: RandomFault, manager: ClusterManagerSubprocess) -> str:
         """Inject and remove a fault, run one cluster operation, and wait until all nodes are running.
@@ -135,8 +135,10 @@ class SoakKeywords(Component):
         }
 
     @staticmethod
-    def _log_resource_trends(resource_trends: list[MetricTrend], samples: list[tuple[float, dict[str, float]]]) -> None:
-        rows: list[Row] = []
+    def _log_resource_trends(
+        resource_trends: list[MetricTrend], usage_samples: list[tuple[float, dict[str, float]]]
+    ) -> None:
+        table_rows: list[Row] = []
         for resource_trend in resource_trends:
             formatted_values = (
                 f"{value:g}"
@@ -148,7 +150,7 @@ class SoakKeywords(Component):
                 )
             )
             verdict = "GREW" if resource_trend.exceeds_limit else "did not grow"
-            rows.append(
+            table_rows.append(
                 (
                     resource_trend.name,
                     *formatted_values,
@@ -158,9 +160,9 @@ class SoakKeywords(Component):
                 )
             )
         headers = ("", "first", "last", "least", "most", "rise by the slope", "allowed", "verdict")
-        logger.info(f"judged without the warm-up: {render_table(headers, rows)}", html=True)
-        for name in samples[0][1]:
+        logger.info(f"judged without the warm-up: {render_table(headers, table_rows)}", html=True)
+        for name in usage_samples[0][1]:
             chart = trend.TrendChart.from_points(
-                name, [(f"{elapsed:.0f} s", values[name]) for elapsed, values in samples], ""
+                name, [(f"{elapsed:.0f} s", values[name]) for elapsed, values in usage_samples], ""
             )
             logger.info(name + trend.render_chart(chart), html=True)

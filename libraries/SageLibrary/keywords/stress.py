@@ -56,13 +56,15 @@ class StressKeywords(Component):
 
         | Random Operations Should Keep The Cluster Consistent | 50 | seed=4711 |
         """
-        rows: list[Row] = []
+        table_rows: list[Row] = []
 
         def report_step(
             step: int, operation: Operation, outcome: OperationOutcome, seconds: float, problems: list[str]
         ) -> None:
             status = "done" if outcome.success else "refused"
-            rows.append((step, str(operation), status, f"{seconds:.1f} s", "; ".join(problems) or "as the model says"))
+            table_rows.append(
+                (step, str(operation), status, f"{seconds:.1f} s", "; ".join(problems) or "as the model says")
+            )
             logger.console(f"  {step:3} {operation}: {status}, {seconds:.1f} s")
 
         try:
@@ -75,7 +77,7 @@ class StressKeywords(Component):
             )
         finally:
             logger.info(
-                render_table(("", "operation", "ended", "including the check", "the cluster is"), rows), html=True
+                render_table(("", "operation", "ended", "including the check", "the cluster is"), table_rows), html=True
             )
 
     @keyword
@@ -95,23 +97,29 @@ class StressKeywords(Component):
         model.apply(Operation(Action.START_ALL), time.monotonic())
         real_cluster = self._create_cluster_adapter()
         rng = random.Random(choose_seed(seed))  # noqa: S311 - must be reproducible, not secret
-        rows: list[Row] = []
+        table_rows: list[Row] = []
         try:
-            for number in range(1, rounds + 1):
-                lock_wait_seconds = 0.0 if number % 2 else 600.0
+            for round_number in range(1, rounds + 1):
+                lock_wait_seconds = 0.0 if round_number % 2 else 600.0
                 current_round = ConcurrentRound.choose_random(callers, model, rng, lock_wait_seconds)
                 call_results = run_round(self.context.cluster, self.context.lab.config_path, current_round)
-                rows += [
-                    (number, f"{lock_wait_seconds:g} s", call.caller_kind, str(call.operation), call.outcome_text)
-                    for call in call_results
+                table_rows += [
+                    (
+                        round_number,
+                        f"{lock_wait_seconds:g} s",
+                        call_result.caller_kind,
+                        str(call_result.operation),
+                        call_result.outcome_text,
+                    )
+                    for call_result in call_results
                 ]
                 problems = current_round.apply_results_to_model(
                     model, call_results, self.context.operations
                 ) + real_cluster.find_differences_after_settling(model)
                 if problems:
-                    raise AssertionError(f"after round {number}:\n" + "\n".join(problems))
+                    raise AssertionError(f"after round {round_number}:\n" + "\n".join(problems))
         finally:
-            logger.info(render_table(("round", "waits", "caller", "operation", "ended"), rows), html=True)
+            logger.info(render_table(("round", "waits", "caller", "operation", "ended"), table_rows), html=True)
 
     @keyword(tags=make_fault_tags("faults at random"))
     def cluster_should_stay_consistent_when_two_operators_manage_it(self, number: int, seed: str = "") -> None:
@@ -137,18 +145,18 @@ class StressKeywords(Component):
         temp_dir_setting = {"temp_dir": f"/tmp/ray_{secrets.token_hex(2)}"}  # separate from the suite's cluster
         config |= {role: config.get(role, {}) | temp_dir_setting for role in ("head", "worker")}
         controllers = [ControllerNode(lab, node, config) for node in CONTROLLER_NODES]
-        run, rows = MultiControllerRun(lab, controllers, random.Random(choose_seed(seed))), []  # noqa: S311 - reproducible
+        run, table_rows = MultiControllerRun(lab, controllers, random.Random(choose_seed(seed))), []  # noqa: S311 - reproducible
         platform = next(iter(self.context.deployment.platforms()))
         package = build_sage_cluster_package(platform, self.context.cluster.config.load().deploy)
         try:
             for controller in controllers:
                 controller.install(package)
             for step in range(1, number + 1):
-                rows.append((step, run.run_random_scenario()))
-                logger.console(f"  {step:3} {rows[-1][1]}")
+                table_rows.append((step, run.run_random_scenario()))
+                logger.console(f"  {step:3} {table_rows[-1][1]}")
             run.check_final_start_and_stop()
         finally:
-            logger.info(render_table(("", "what happened"), rows), html=True)
+            logger.info(render_table(("", "what happened"), table_rows), html=True)
             for controller in controllers:
                 logger.info(f"the journal of {controller.node_name}:\n{controller.read_journal()}")
                 controller.stop_cluster_and_uninstall()

@@ -123,8 +123,8 @@ class SupervisorKeywords(Component):
 
         | Repair Count Should Be At Most | 2 |
         """
-        decisions = self.events("decided", since=self._event_count_start_time)
-        repairs = [f"{event['node']}: {event['action']}: {event['reason']}" for event in decisions]
+        repair_decisions = self.events("decided", since=self._event_count_start_time)
+        repairs = [f"{event['node']}: {event['action']}: {event['reason']}" for event in repair_decisions]
         logger.info(f"repairs: {repairs}")
         if len(repairs) > count:
             raise AssertionError(f"the repairs were {format_for_message(repairs)}, should be {count} at most")

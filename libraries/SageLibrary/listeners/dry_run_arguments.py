@@ -57,10 +57,10 @@ def _describe_repeated_argument(step: running.Keyword, keyword: running.LibraryK
 
     Robot itself would silently use the last value.
     """
-    spec = keyword.args
+    argument_spec = keyword.args
     names = [match[1] for cell in step.args if (match := re.match(r"(\w+)=", str(cell)))]
     for name in names:
-        if names.count(name) > 1 and (spec.var_named or name in spec.named):
+        if names.count(name) > 1 and (argument_spec.var_named or name in argument_spec.named):
             advice = "list several requests in a file, and name it in requests=" if name == "ask" else "remove one"
             return f"the argument '{name}' is given twice; {advice}"
     return ""
@@ -71,22 +71,22 @@ def _describe_misspelt_argument(step: running.Keyword, keyword: running.LibraryK
 
     Robot itself would treat the whole text as a positional argument.
     """
-    spec = keyword.args
-    names = [*spec.positional_or_named, *spec.named_only]
+    argument_spec = keyword.args
+    names = [*argument_spec.positional_or_named, *argument_spec.named_only]
     for position, cell in enumerate(step.args):
         match = NAMED_ARGUMENT_PATTERN.match(str(cell))
-        is_free_text = position < spec.minargs or (spec.var_positional and not has_failed)
-        if match and match[2] != "=" and match[1] in names and position >= spec.minargs:
+        may_be_positional_value = position < argument_spec.minargs or (argument_spec.var_positional and not has_failed)
+        if match and match[2] != "=" and match[1] in names and position >= argument_spec.minargs:
             return f"'{cell}' is not read as the argument '{match[1]}'"
-        if match and has_failed and position < spec.minargs and _is_misspelling(match[1], names[position]):
+        if match and has_failed and position < argument_spec.minargs and _is_misspelling(match[1], names[position]):
             return f"unknown argument '{match[1]}'; did you mean '{names[position]}'?"
-        if not match or match[1] in names or is_free_text or spec.var_named:
+        if not match or match[1] in names or may_be_positional_value or argument_spec.var_named:
             continue
         if similar_names := difflib.get_close_matches(
             match[1].lower(), names, n=1, cutoff=0.6 if has_failed else MIN_MISSPELLING_SIMILARITY
         ):
             return f"unknown argument '{match[1]}'; did you mean '{similar_names[0]}'?"
-        if has_failed and spec.named_only:
+        if has_failed and argument_spec.named_only:
             return f"unknown argument '{match[1]}'. Arguments are: {', '.join(names)}"
     return ""
 

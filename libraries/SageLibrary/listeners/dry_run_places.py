@@ -67,9 +67,9 @@ class ErrorLocationListener:
                 )
             )
         elif INVALID_STEP_ERROR_PATTERN.match(result.message) and (
-            cause := describe_suspicious_character(data.source, data.lineno)
+            character_hint := describe_suspicious_character(data.source, data.lineno)
         ):
-            self._errors.append(f"{format_location(data.source, data.lineno)}: {cause}")
+            self._errors.append(f"{format_location(data.source, data.lineno)}: {character_hint}")
 
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:
         if not result.failed:
@@ -85,12 +85,12 @@ class ErrorLocationListener:
 
 def _add_location(step_or_test: running.Keyword | running.TestCase, message: str) -> str:
     location = format_location(step_or_test.source, step_or_test.lineno)
-    cause = describe_suspicious_character(step_or_test.source, step_or_test.lineno)
-    return f"{location}: {message}\n{location}: {cause}" if cause else f"{location}: {message}"
+    character_hint = describe_suspicious_character(step_or_test.source, step_or_test.lineno)
+    return f"{location}: {message}\n{location}: {character_hint}" if character_hint else f"{location}: {message}"
 
 
 def _has_failed_child(result: result.Keyword) -> bool:
-    return any(getattr(part, "failed", False) for part in result.body)
+    return any(getattr(child_result, "failed", False) for child_result in result.body)
 
 
 def format_location(source: Path | None, line_number: int | None) -> str:

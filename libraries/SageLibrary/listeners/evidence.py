@@ -183,8 +183,8 @@ class EvidenceListener:
 
 def _describe_failed_step(test: running.TestCase, result: result.TestCase) -> str:
     """Describe the test's first failed top-level step, with its file and line."""
-    for step, outcome in zip(test.body, result.body, strict=False):
-        if outcome.failed and isinstance(step, running.Keyword) and step.source:
+    for step, step_result in zip(test.body, result.body, strict=False):
+        if step_result.failed and isinstance(step, running.Keyword) and step.source:
             return format_row_label(os.path.relpath(step.source), step.lineno, (step.name, *map(str, step.args)))
     return ""
 

@@ -27,13 +27,13 @@ class NoOpWhenStepListener:
     def start_test(self, data: running.TestCase, _result: result.TestCase) -> None:
         """Skip the test if it is tagged ``idempotent`` or has no `When` step."""
         if IDEMPOTENT_TAG in data.tags:
-            reason = "nothing has to happen in it"
+            skip_reason = "nothing has to happen in it"
         elif not any(_get_gherkin_prefix(step) == "when" for step in data.body):
-            reason = "it has no step that begins with When"
+            skip_reason = "it has no step that begins with When"
         else:
             return
         data.body.clear()
-        data.body.create_keyword("Skip", args=[reason])
+        data.body.create_keyword("Skip", args=[skip_reason])
 
     def start_keyword(self, data: running.Keyword, _result: result.Keyword) -> None:
         """Disable cluster operations at a `When` step, and enable them again at a `Given` or `Then` step.

@@ -111,5 +111,5 @@ class OperationVerifier:
         if self._snapshot is not None and not list(find_status_mismatches(status, self._snapshot)):
             return
         if list(find_status_mismatches(status, self._take_snapshot())):
-            second_status = self._context.cluster.status_cluster()
-            self._problems += find_status_mismatches(second_status, self._take_snapshot())
+            refreshed_status = self._context.cluster.status_cluster()
+            self._problems += find_status_mismatches(refreshed_status, self._take_snapshot())

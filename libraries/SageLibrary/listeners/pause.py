@@ -35,14 +35,14 @@ class PauseListener:
         login_commands = ""
         if self._context.has_lab:
             lab = self._context.lab
-            nodes = keep_lab.find_suspect_nodes(
+            suspect_nodes = keep_lab.find_suspect_nodes(
                 [result.message], [node.name for node in lab.nodes], self._context.timeline.get_latest_states()
             )
-            login_commands = f"\n{keep_lab.format_login_commands(lab.name, nodes)}"
+            login_commands = f"\n{keep_lab.format_login_commands(lab.name, suspect_nodes)}"
         with self._suspend_supervisor():
-            name = result.name if result.type in result.KEYWORD_TYPES else result.type.partition("/")[0]
+            step_name = result.name if result.type in result.KEYWORD_TYPES else result.type.partition("/")[0]
             logger.warn(
-                f"'{name}' failed: {result.message}\nThe run is paused; press Enter to continue.{login_commands}"
+                f"'{step_name}' failed: {result.message}\nThe run is paused; press Enter to continue.{login_commands}"
             )
             sys.__stdin__.readline()  # type: ignore[union-attr]  # stdin exists
 

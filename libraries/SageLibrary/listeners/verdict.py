@@ -128,12 +128,14 @@ class VerdictListener:
 
 def _label_failed_rows(test: running.TestCase, result: result.TestCase) -> None:
     """Prefix each failure message of a templated test with the location and cells of the row that failed."""
-    rows = []
-    for row, outcome in zip(test.body, result.body, strict=False):
-        if outcome.failed and row.source and row.source.suffix == ".robot":
+    labels_and_messages = []
+    for row, row_result in zip(test.body, result.body, strict=False):
+        if row_result.failed and row.source and row.source.suffix == ".robot":
             cells = row.args or (row.name,) if isinstance(row, running.Keyword) else ()
-            rows.append((format_row_label(os.path.relpath(row.source), row.lineno, cells), outcome.message))
-    result.message = add_row_labels(result.message, rows)
+            labels_and_messages.append(
+                (format_row_label(os.path.relpath(row.source), row.lineno, cells), row_result.message)
+            )
+    result.message = add_row_labels(result.message, labels_and_messages)
 
 
 def _mark_test_failed(result: result.TestCase, problem: AssertionError) -> None:

@@ -35,7 +35,7 @@ OperationName = Literal[
     "restart workers",
 ]  # fmt: skip
 REQUIRED_OPERATIONS: tuple[OperationName, ...] = ("start", "stop")
-MAX_OUTPUT_LINES = 6
+MAX_ERROR_OUTPUT_LINES = 6
 """The number of output lines to include in the error message when a command fails."""
 
 
@@ -188,17 +188,17 @@ class CommandBasedManager:
         error = self._run_command(operation_name, node_names)
         states_after: dict[str, tuple[NodeState, str]] = {}
 
-        def has_pending_nodes() -> bool:
+        def is_any_node_in_wrong_state() -> bool:
             states_after.update(self._query_states(node_names))
             return any(state is not expected_state for state, _ in states_after.values())
 
         wait_while(
-            has_pending_nodes,
+            is_any_node_in_wrong_state,
             Deadline(0 if error else scale_seconds(self._definition.settle_timeout)),
             interval_seconds=POLL_SECONDS,
         )
         elapsed_seconds = time.monotonic() - start_time
-        nodes = (
+        node_results = (
             NodeResult(
                 name=name,
                 success=state is expected_state,
@@ -209,7 +209,7 @@ class CommandBasedManager:
             )
             for name, (state, node_id) in states_after.items()
         )
-        return OperationResult(operation_name, tuple(nodes), elapsed_seconds, error)
+        return OperationResult(operation_name, tuple(node_results), elapsed_seconds, error)
 
     def _skip_head_restart(self) -> NoReturn:
         raise SkipExecution(f"the managers {self._definition_path.stem} have no command for restarting the head")
@@ -241,9 +241,9 @@ class CommandBasedManager:
                 process_group=0,
             )
             try:
-                outcome = f"ended with status {process.wait(scale_seconds(self._definition.timeout))}"
+                exit_description = f"ended with status {process.wait(scale_seconds(self._definition.timeout))}"
             except subprocess.TimeoutExpired as error:
-                outcome = f"did not end within {error.timeout:g} s"
+                exit_description = f"did not end within {error.timeout:g} s"
             finally:  # also if the test is aborted first
                 if process.returncode is None:
                     os.killpg(process.pid, signal.SIGKILL)
@@ -252,7 +252,10 @@ class CommandBasedManager:
             return ""
         lines = output_path.read_text(encoding="utf-8", errors="replace").splitlines()
         return "\n".join(
-            [f"the command for '{operation_name}' {outcome}; its last output:", *lines[-MAX_OUTPUT_LINES:]]
+            [
+                f"the command for '{operation_name}' {exit_description}; its last output:",
+                *lines[-MAX_ERROR_OUTPUT_LINES:],
+            ]
         )
 
     def _prepare_command(self, operation_name: OperationName, node_names: Sequence[str]) -> str:

@@ -50,10 +50,10 @@ def get_selected_manager() -> str:
     sage_cluster.
     """
     try:
-        robot_value = BuiltIn().get_variable_value("${MANAGERS}")
+        robot_variable_value = BuiltIn().get_variable_value("${MANAGERS}")
     except RobotNotRunningError:
-        robot_value = None
-    return str(robot_value or os.environ.get("SAGE_MANAGERS") or DEFAULT_MANAGER_MODULE)
+        robot_variable_value = None
+    return str(robot_variable_value or os.environ.get("SAGE_MANAGERS") or DEFAULT_MANAGER_MODULE)
 
 
 def create_config_manager(config_path: Path) -> ConfigManager:

@@ -85,11 +85,11 @@ def copy_event_logs(lab: Lab, directory: Path) -> None:
 
 def copy_configuration_and_log(lab: Lab, directory: Path) -> None:
     """Copy the cluster's configuration and the end of the supervisor's log into ``directory``."""
-    log = SupervisorProcess(lab.config_path).log_path
-    _copy_file_tails({"configuration.yaml": lab.config_path, "supervisor.log": log}, directory)
+    supervisor_log_path = SupervisorProcess(lab.config_path).log_path
+    _copy_file_tails({"configuration.yaml": lab.config_path, "supervisor.log": supervisor_log_path}, directory)
 
 
-def _copy_file_tails(sources_by_name: Mapping[str, Path], directory: Path) -> None:
-    for name, path in sources_by_name.items():
+def _copy_file_tails(source_paths_by_file_name: Mapping[str, Path], directory: Path) -> None:
+    for name, path in source_paths_by_file_name.items():
         if path.exists():
             (directory / name).write_bytes(path.read_bytes()[-MAX_FILE_BYTES:])

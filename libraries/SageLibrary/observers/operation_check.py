@@ -137,20 +137,25 @@ def find_journal_mismatches(
     operation_events = [event for event in events if event.get("operation") == result.operation]
     if result.dry_run and not operation_events:  # the operation was read-only
         return
-    kinds = [event["event"] for event in operation_events if event["event"] in {"begin", "result", "end"}]
-    if kinds != ["begin", "result", "end"]:
-        yield f"its events in the journal were {kinds}, should be begin, result and end"
+    event_kinds = [event["event"] for event in operation_events if event["event"] in {"begin", "result", "end"}]
+    if event_kinds != ["begin", "result", "end"]:
+        yield f"its events in the journal were {event_kinds}, should be begin, result and end"
         return
     result_event = next(event for event in operation_events if event["event"] == "result")
-    nodes = [(node["name"], node["success"], node["phase"]) for node in result_event["nodes"]]
-    if nodes != (expected := [(node.name, node.success, node.phase) for node in result.nodes]):
-        yield f"the nodes in the journal were {nodes}, should be {expected}"
+    journal_node_results = [(node["name"], node["success"], node["phase"]) for node in result_event["nodes"]]
+    if journal_node_results != (expected := [(node.name, node.success, node.phase) for node in result.nodes]):
+        yield f"the nodes in the journal were {journal_node_results}, should be {expected}"
     if result_event["error"] == result.error and result_event["success"] != result.success:
         yield f"its success in the journal was {result_event['success']}, should be {result.success}"
-    max_node_seconds = max([node.elapsed for node in result.nodes], default=0.0)
-    if not max_node_seconds - TIMING_TOLERANCE_SECONDS <= result.elapsed <= elapsed_seconds + TIMING_TOLERANCE_SECONDS:
+    slowest_node_seconds = max([node.elapsed for node in result.nodes], default=0.0)
+    if (
+        not slowest_node_seconds - TIMING_TOLERANCE_SECONDS
+        <= result.elapsed
+        <= elapsed_seconds + TIMING_TOLERANCE_SECONDS
+    ):
         yield (
-            f"it reported {result.elapsed:.1f} s, should be between {max_node_seconds:.1f} and {elapsed_seconds:.1f} s"
+            f"it reported {result.elapsed:.1f} s, "
+            f"should be between {slowest_node_seconds:.1f} and {elapsed_seconds:.1f} s"
         )
 
 
@@ -186,8 +191,10 @@ def _iter_local_state_mismatches(
     result: OperationResult, config: ConfigManager, supervised_nodes_before: frozenset[str]
 ) -> Iterator[str]:
     supervised_nodes = Membership(config.path).read_wanted_nodes()
-    if result.operation.startswith("restart") and (dropped_nodes := sorted(supervised_nodes_before - supervised_nodes)):
-        yield f"{dropped_nodes} were no longer wanted, though they were only to restart"
+    if result.operation.startswith("restart") and (
+        no_longer_supervised_nodes := sorted(supervised_nodes_before - supervised_nodes)
+    ):
+        yield f"{no_longer_supervised_nodes} were no longer wanted, though they were only to restart"
     for node in (entry for entry in result.nodes if not entry.name.startswith(WORKLOAD_NAME_PREFIXES)):
         if (
             not node.success
@@ -217,10 +224,9 @@ def _iter_local_state_mismatches(
             f"the supervisors were the processes {supervisor_pids}, "
             f"should be {min_supervisors if min_supervisors == max_supervisors else 'one at most'}"
         )
-    if terminal_bound_pids := [pid for pid in supervisor_pids if not _is_session_leader(pid)]:
+    if undetached_pids := [pid for pid in supervisor_pids if not _is_session_leader(pid)]:
         yield (
-            f"the supervisors that end with the terminal they were started from were {terminal_bound_pids}, "
-            "should be none"
+            f"the supervisors that end with the terminal they were started from were {undetached_pids}, should be none"
         )
     if leftovers := find_leftover_files(config.path):
         yield f"the files left beside the configuration were {leftovers}, should be none"
@@ -235,9 +241,11 @@ def _is_session_leader(pid: int) -> bool:
 
 def find_supervisor_pids(config_path: Path) -> list[int]:
     """Return the PIDs of the local supervisor processes that use the given configuration file."""
-    arguments = {"supervise", str(config_path)}
+    supervisor_arguments = {"supervise", str(config_path)}
     return [
-        process.pid for process in psutil.process_iter(["cmdline"]) if arguments <= {*(process.info["cmdline"] or ())}
+        process.pid
+        for process in psutil.process_iter(["cmdline"])
+        if supervisor_arguments <= {*(process.info["cmdline"] or ())}
     ]
 
 

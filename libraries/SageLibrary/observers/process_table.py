@@ -55,14 +55,14 @@ class NodeRayState:
         """Parse the output of `LIST_RAY_STATE_SCRIPT`."""
         process_listing, _, file_listing = text.partition("\n\n")
         lines = process_listing.splitlines()
-        programs = [(PurePath(line.split(maxsplit=1)[0]).name, line) for line in lines if line.strip()]
+        names_and_command_lines = [(PurePath(line.split(maxsplit=1)[0]).name, line) for line in lines if line.strip()]
         return cls(
             raylets=tuple(
                 match[1] if (match := _NODE_ID_PATTERN.search(line)) else ""
-                for name, line in programs
+                for name, line in names_and_command_lines
                 if name == "raylet"
             ),
-            gcs_server_count=sum(name == "gcs_server" for name, _ in programs),
+            gcs_server_count=sum(name == "gcs_server" for name, _ in names_and_command_lines),
             sessions=frozenset(_SESSION_NAME_PATTERN.findall(process_listing)),
             directories=frozenset(PurePath(line).name for line in file_listing.splitlines() if "/" in line),
             is_writable_by_others=file_listing.startswith("open\n"),

@@ -68,8 +68,8 @@ def _fetch_nodes_from_dashboard(connection: socket.socket, host: str, token: str
     with client.getresponse() as response:
         if response.status != HTTPStatus.OK:
             raise ConnectionError(f"HTTP Error {response.status}: {response.reason}")
-        rows: list[dict[str, Any]] = json.load(response)["data"]["result"]["result"]
-    return rows
+        node_records: list[dict[str, Any]] = json.load(response)["data"]["result"]["result"]
+    return node_records
 
 
 def _fetch_nodes_from_gcs(address: str, port: int, timeout_seconds: float) -> list[dict[str, Any]]:
@@ -78,11 +78,11 @@ def _fetch_nodes_from_gcs(address: str, port: int, timeout_seconds: float) -> li
     Ray's gRPC stubs are used, so that this check shares no code with the cluster managers under test.
     """
     grpc = import_module("grpc")  # imported lazily, because importing Ray takes a second
-    messages, stubs = (import_module(f"ray.core.generated.gcs_service_{name}") for name in ("pb2", "pb2_grpc"))
+    protobuf_messages, stubs = (import_module(f"ray.core.generated.gcs_service_{name}") for name in ("pb2", "pb2_grpc"))
     with grpc.insecure_channel(f"{address}:{port}", options=[("grpc.enable_http_proxy", 0)]) as channel:
         try:
             reply = stubs.NodeInfoGcsServiceStub(channel).GetAllNodeInfo(
-                messages.GetAllNodeInfoRequest(), timeout_seconds
+                protobuf_messages.GetAllNodeInfoRequest(), timeout_seconds
             )
         except grpc.RpcError as error:
             raise ConnectionError(f"the GCS at {address}:{port} does not answer: {error.details()}") from error
@@ -106,7 +106,9 @@ def query_alive_nodes(
         node_records = query_dashboard(lab, config, timeout_seconds)
     names_by_address = {node.cluster_address: node.name for node in lab.nodes}
     return frozenset(
-        names_by_address.get(str(row["node_ip"]), str(row["node_ip"])) for row in node_records if row["state"] == ALIVE
+        names_by_address.get(str(node_record["node_ip"]), str(node_record["node_ip"]))
+        for node_record in node_records
+        if node_record["state"] == ALIVE
     )
 
 
@@ -145,22 +147,22 @@ class RayNodeMonitor(threading.Thread):
         response. ``wall_time`` is the current time in seconds since the epoch. The three times are used to convert
         Ray's timestamp of a node's death to monotonic time.
         """
-        for row in node_records:
-            node_id, state = str(row["node_id"]), str(row["state"])
+        for node_record in node_records:
+            node_id, state = str(node_record["node_id"]), str(node_record["state"])
             if self._states_by_node_id.get(node_id) == state:
                 continue
             self._states_by_node_id[node_id] = state
-            changed_at = response_time
-            if state == DEAD and row.get("end_time_ms"):
+            state_change_time = response_time
+            if state == DEAD and node_record.get("end_time_ms"):
                 # Ray's timestamp is more precise than polling, but it comes from the head's clock. To guard against
                 # clock skew, it is clamped to the interval between the two responses.
-                changed_at = min(
-                    max(response_time - wall_time + float(row["end_time_ms"]) / 1000, previous_response_time),
+                state_change_time = min(
+                    max(response_time - wall_time + float(node_record["end_time_ms"]) / 1000, previous_response_time),
                     response_time,
                 )
-            address = str(row["node_ip"])
+            address = str(node_record["node_ip"])
             self._report_observation(
-                RayObservation(self._names_by_address.get(address, address), node_id, state, changed_at)
+                RayObservation(self._names_by_address.get(address, address), node_id, state, state_change_time)
             )
 
     def run(self) -> None:

@@ -131,7 +131,9 @@ class Timeline:
         operations and the supervisor's node states. Pass ``fault_log_path`` to include the faults.
         """
         now = time.monotonic()
-        limits = {fault: fault_limits for fault, (_, fault_limits) in self._time_limits_by_fault_id.items()}
+        limits_by_fault_id = {
+            fault_id: fault_limits for fault_id, (_, fault_limits) in self._time_limits_by_fault_id.items()
+        }
         if start_time is None:
             start_time = min(
                 [observation.at for observation in self._observations] + [marker.at for marker in self._markers],
@@ -144,7 +146,7 @@ class Timeline:
             self._markers,
             journal_path,
             fault_log_path,
-            limits,
+            limits_by_fault_id,
             self.ray,
             self._workload_statistics,
         )

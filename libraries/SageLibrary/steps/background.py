@@ -43,12 +43,12 @@ class BackgroundOperation:
 
     def wait(self, timeout: timedelta) -> int:
         """Wait for the process and return its exit status. Raises AssertionError on timeout."""
-        seconds = scale_seconds(timeout)
+        timeout_seconds = scale_seconds(timeout)
         try:
-            return self.process.wait(seconds)
+            return self.process.wait(timeout_seconds)
         except subprocess.TimeoutExpired:
             raise AssertionError(
-                f"'{self.command}' was still running, should end within {seconds:g} s; "
+                f"'{self.command}' was still running, should end within {timeout_seconds:g} s; "
                 f"its output:\n{self.read_progress_output()}"
             ) from None
 
@@ -64,18 +64,18 @@ class BackgroundOperations:
         """Start ``sage-cluster`` in the background with the given arguments and the lab's configuration file."""
         directory = self._context.get_results_directory() / "operations"
         directory.mkdir(parents=True, exist_ok=True)
-        name = f"{len(list(directory.glob('*.json'))) + 1:03d}-{args[0]}"
-        result_path, progress_path = directory / f"{name}.json", directory / f"{name}.txt"
-        config = str(self._context.lab.config_path)
-        argv = [sys.executable, "-m", "sage_cluster.cli", "--config", config, "--json", *args]
+        file_stem = f"{len(list(directory.glob('*.json'))) + 1:03d}-{args[0]}"
+        result_path, progress_path = directory / f"{file_stem}.json", directory / f"{file_stem}.txt"
+        config_path = str(self._context.lab.config_path)
+        argv = [sys.executable, "-m", "sage_cluster.cli", "--config", config_path, "--json", *args]
         with result_path.open("wb") as stdout_file, progress_path.open("wb") as stderr_file:
             process = subprocess.Popen(
                 argv, stdin=subprocess.DEVNULL, stdout=stdout_file, stderr=stderr_file, start_new_session=True
             )
         self._context.last_result = None  # later checks must not see an earlier operation's result
         self._operations.append(BackgroundOperation(shlex.join(args), process, result_path, progress_path))
-        files = {"result": f"operations/{result_path.name}", "progress": f"operations/{progress_path.name}"}
-        logger.info(render_links(f"process {process.pid}", files), html=True)
+        linked_files = {"result": f"operations/{result_path.name}", "progress": f"operations/{progress_path.name}"}
+        logger.info(render_links(f"process {process.pid}", linked_files), html=True)
 
     def get_last_operation(self) -> BackgroundOperation:
         """Return the most recently started operation. Raises AssertionError if there is none."""

@@ -54,9 +54,9 @@ def check_command_result(
             f"the status of '{command}' was {result.exit_code}, should be {expected_status}:\n{result.output}"
         )
     output = "\n".join([result.output, *(str(warning.message) for warning in caught_warnings)])
-    missing_parts = [part for part in expected_texts if part not in output]
-    if missing_parts or "Traceback" in output:
-        raise AssertionError(f"'{command}' printed '{output}', should contain {missing_parts} and no traceback")
+    missing_texts = [part for part in expected_texts if part not in output]
+    if missing_texts or "Traceback" in output:
+        raise AssertionError(f"'{command}' printed '{output}', should contain {missing_texts} and no traceback")
     # An operation's result goes to standard output even if it failed.
     stderr_may_be_empty = (
         not expected_status or "FAILED" in result.stdout or COMMANDS_WITH_ERRORS_ON_STDOUT & {*shlex.split(command)}

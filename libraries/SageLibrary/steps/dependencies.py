@@ -80,12 +80,15 @@ def make_traffic_detector(servers: Sequence[DependencyServer]) -> Callable[[], b
 
     Each call of that function returns whether there was any traffic since the previous call.
     """
-    latest_sample: list[ByteCountsByClient] | None = None
+    latest_byte_counts: list[ByteCountsByClient] | None = None
 
     def has_new_traffic() -> bool:
-        nonlocal latest_sample
-        previous_sample, latest_sample = latest_sample, [server.read_connection_byte_counts() for server in servers]
-        return previous_sample is not None and any(map(has_traffic, previous_sample, latest_sample))
+        nonlocal latest_byte_counts
+        previous_byte_counts, latest_byte_counts = (
+            latest_byte_counts,
+            [server.read_connection_byte_counts() for server in servers],
+        )
+        return previous_byte_counts is not None and any(map(has_traffic, previous_byte_counts, latest_byte_counts))
 
     return has_new_traffic
 

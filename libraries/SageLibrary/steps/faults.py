@@ -123,7 +123,7 @@ def inject_and_heal(
                 injected_faults[0].heal()
         restore_dependencies(context)
         healed_at = time.monotonic()
-        records = [
+        fault_records = [
             recording.Fault(
                 fault.id,
                 fault.kind.value,
@@ -134,7 +134,7 @@ def inject_and_heal(
             )
             for fault in injected_faults
         ]
-        return [*records, *(restart_future.result() for restart_future in restart_futures)]
+        return [*fault_records, *(restart_future.result() for restart_future in restart_futures)]
 
 
 def inject_on_nodes(
@@ -145,12 +145,12 @@ def inject_on_nodes(
     If the fault has an option for the GCS port or Ray's temp directory, that option defaults to the value in the
     cluster's configuration.
     """
-    cluster_defaults = {
+    defaults_from_config = {
         "gcs port": context.cluster.config.get("head.head_port"),
         "temp dir": context.ray_directory(nodes[0]),
     }
     option_values = {
-        option.name: cluster_defaults[option.of_cluster] for option in kind_of(kind).options if option.of_cluster
+        option.name: defaults_from_config[option.of_cluster] for option in kind_of(kind).options if option.of_cluster
     }
     option_values |= group_options_by_fault([kind.value], options)[kind.value]
     return inject(context.lab, kind, *nodes, duration=duration.total_seconds() or None, **option_values)

@@ -23,9 +23,10 @@ def query_status(context: Context) -> ClusterStatus:
     context.last_status = status = context.cluster.status_cluster()
     for node in status.nodes:
         context.timeline.record_node_state(node.name, node.state.value)
-    if misreported_nodes := {node.name for node in status.nodes} & {*status.unknown_nodes}:
+    if nodes_listed_as_unknown := {node.name for node in status.nodes} & {*status.unknown_nodes}:
         raise AssertionError(
-            f"the unknown nodes were {format_for_message(sorted(misreported_nodes))}, should be none that is configured"
+            f"the unknown nodes were {format_for_message(sorted(nodes_listed_as_unknown))}, "
+            "should be none that is configured"
         )
     logger.debug(json.dumps(status.to_dict(), indent=2))
     return status
@@ -54,7 +55,7 @@ def await_all_nodes_in_state(context: Context, state: NodeState, timeout: timede
 
 def read_supervised_node_states(context: Context) -> dict[str, str]:
     """Return each node's state according to the supervisor."""
-    return {name: view["state"] for name, view in context.supervision.states().items()}
+    return {name: node_health["state"] for name, node_health in context.supervision.states().items()}
 
 
 def await_all_reported_running(context: Context, timeout: timedelta = HEALTH_TIMEOUT) -> None:

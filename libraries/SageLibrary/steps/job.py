@@ -23,7 +23,7 @@ from SageLibrary.application.coverage import FaultCoverage
 from SageLibrary.application.job import Job
 from SageLibrary.application.job_promise import JobPromise
 from SageLibrary.application.job_verdict import JobRun, JobRunChecker
-from SageLibrary.application.losses import UNREADABLE_FAILURE_RECORD_MESSAGE
+from SageLibrary.application.losses import MISSING_GCS_COUNTS_MESSAGE
 from SageLibrary.application.search_space import STORAGE_FAULTS, SearchSpace
 from SageLibrary.application.shortage import describe_persistent_resource_shortage, describe_resource_shortage
 from SageLibrary.arguments.faults import NO_FAULT
@@ -108,7 +108,7 @@ class SubmittedJob:
                 raise AssertionError(append_advice("\n".join([message, *self._resource_shortage_hints]), advice))
             raise ApplicationError(message)
         self._timeout_seconds = 3 * run.program_result.seconds + scale_seconds(PATIENCE_SECONDS)
-        self._get_control_run = cache(partial(self._runner.run, lambda _: None, self._timeout_seconds))
+        self._get_second_baseline_run = cache(partial(self._runner.run, lambda _: None, self._timeout_seconds))
         self._coverage = FaultCoverage()
         self._coverage.record_components(
             run.placement_history.get_peak_instance_counts(), run.placement_history.seconds_on_workers(run.end_time)
@@ -126,8 +126,10 @@ class SubmittedJob:
             component.name for component in self._coverage.run_seconds_by_component if component.kind == ACTOR_KIND
         )
         targets = [BUSIEST_WORKER, *(Target.parse(f"{NODE_OF_ACTOR} {name}") for name in actors)]
-        uses_storage = self._runner.staged_application.has_written_shared_files
-        return SearchSpace(targets, list(self._context.dependencies), uses_storage, self.baseline_result.seconds)
+        uses_shared_directory = self._runner.staged_application.has_written_shared_files
+        return SearchSpace(
+            targets, list(self._context.dependencies), uses_shared_directory, self.baseline_result.seconds
+        )
 
     def check_survival(self, row: ScenarioRow, should: Sequence[JobPromise]) -> str:
         """Run the job under the faults that ``row`` specifies, and return a summary of the result.
@@ -140,7 +142,7 @@ class SubmittedJob:
             problem = f"'{self._job.command}' was not seen to run any task or actor on the cluster"
             advice = "it has to join the cluster by ray.init(), and keep it busy for some seconds"
             raise InconclusiveError(append_advice(problem, advice))
-        checker = JobRunChecker(self._job, should, self._baseline_run, self._get_control_run)
+        checker = JobRunChecker(self._job, should, self._baseline_run, self._get_second_baseline_run)
         if row.faults == NO_FAULT:
             return checker.summarize_run(
                 self._run_job_and_check_outcome(row, checker, _FaultInjection(lambda _: row.target, 0.0))
@@ -150,7 +152,7 @@ class SubmittedJob:
         if not self._baseline_run.outcome_counts.has_gcs_counts:
             raise InfraError(
                 append_advice(
-                    UNREADABLE_FAILURE_RECORD_MESSAGE,
+                    MISSING_GCS_COUNTS_MESSAGE,
                     f"use a supported release of Ray, or the target '{BUSIEST_WORKER}'",
                 )
             )
@@ -162,16 +164,18 @@ class SubmittedJob:
                 runs.append(self._run_with_fault_on_target(replace(row, target=BUSIEST_WORKER), checker))
         message = checker.summarize_run(max(runs, key=lambda run: run.program_result.seconds)) + self._coverage.summary
         if "power cut" in row.faults.names and self._grpc_keepalive_ms != DEFAULT_KEEPALIVE_MS:
-            setting = f"{KEEPALIVE_ENV_VAR}={self._grpc_keepalive_ms} (or cluster.keepalive)"
-            return append_advice(message, f"set {setting} on your nodes too: by default, Ray can wait 5 minutes here")
+            keepalive_setting = f"{KEEPALIVE_ENV_VAR}={self._grpc_keepalive_ms} (or cluster.keepalive)"
+            return append_advice(
+                message, f"set {keepalive_setting} on your nodes too: by default, Ray can wait 5 minutes here"
+            )
         return message
 
     @property
     def _grpc_keepalive_ms(self) -> str:
         config = self._context.cluster.config
         head_environ = config.get("head.env") or {}
-        if KEEPALIVE_ENV_VAR not in head_environ and (seconds := config.get("cluster.keepalive")):
-            return str(1000 * int(seconds))
+        if KEEPALIVE_ENV_VAR not in head_environ and (keepalive_seconds := config.get("cluster.keepalive")):
+            return str(1000 * int(keepalive_seconds))
         environ = {**head_environ, **self._job.sources.environment}
         return str(environ.get(KEEPALIVE_ENV_VAR, DEFAULT_KEEPALIVE_MS))
 
@@ -192,9 +196,13 @@ class SubmittedJob:
     def _run_with_fault_on_target(self, row: ScenarioRow, checker: JobRunChecker) -> JobRun:
         # A baseline with cold caches can be so slow that a later run ends within a third of its time.
         for delay_seconds in (self._baseline_run.activity.longest_active_seconds(self._baseline_run.end_time) / 3, 0.0):
-            servers = get_targeted_dependencies(self._context, row.target)
+            dependency_servers = get_targeted_dependencies(self._context, row.target)
             injection = _FaultInjection(
-                partial(self._get_target_if_busy, row, make_traffic_detector(servers) if servers else lambda: True),
+                partial(
+                    self._get_target_if_busy,
+                    row,
+                    make_traffic_detector(dependency_servers) if dependency_servers else lambda: True,
+                ),
                 delay_seconds,
             )
             run = self._run_job_and_check_outcome(row, checker, injection)
@@ -311,8 +319,8 @@ class SubmittedJob:
             row.concurrent_operation, row.trigger, extra_timeout_seconds=self.baseline_result.seconds
         ):
             if target := self._await_busy_target(job, injection):
-                suffix = "" if row.faults == NO_FAULT else f", with the fault on {target}"
-                logger.info(f"{STEP_MESSAGE_PREFIX}running the job{suffix}")
+                fault_target_text = "" if row.faults == NO_FAULT else f", with the fault on {target}"
+                logger.info(f"{STEP_MESSAGE_PREFIX}running the job{fault_target_text}")
                 injection.faults += inject_and_heal(
                     self._context, row.faults, target, row.fault_duration, row.options, run_check_during_fault
                 )
@@ -372,8 +380,8 @@ class SubmittedJob:
         )
 
     def _check_targets_were_busy(self, row: ScenarioRow, injection: _FaultInjection, run: JobRun) -> None:
-        if not injection.faults and (servers := get_targeted_dependencies(self._context, row.target)):
-            raise make_no_dependency_traffic_error(servers[0])
+        if not injection.faults and (dependency_servers := get_targeted_dependencies(self._context, row.target)):
+            raise make_no_dependency_traffic_error(dependency_servers[0])
         if not injection.faults:
             raise InconclusiveError(
                 f"the job ended before it had work on {row.target}, so '{row.faults}' was not injected; "
@@ -381,8 +389,11 @@ class SubmittedJob:
             )
         for fault in injection.faults:
             if fault.effective is not None and _took_effect_too_late(fault, run):
-                seconds = fault.effective - fault.injected
-                problem = f"'{fault.kind}' took {seconds:.1f} s to reach its full effect, and the job's work had ended"
+                seconds_to_full_effect = fault.effective - fault.injected
+                problem = (
+                    f"'{fault.kind}' took {seconds_to_full_effect:.1f} s to reach its full effect, "
+                    "and the job's work had ended"
+                )
                 raise InconclusiveError(append_advice(problem, "let it run longer"))
         if not self._were_targets_busy_at_injection(injection, run):
             targets = format_short_list({node for fault in injection.faults for node in fault.targets})

@@ -73,8 +73,10 @@ class RunningJob:
         workers = [node for node in self.preexisting_pids_by_node if node != HEAD_NODE_NAME]
         with ThreadPoolExecutor() as pool:
             titles = zip(workers, pool.map(self.read_process_titles, workers), strict=True)
-            samples = {node: [Event(0.0, "titles", node, {"titles": node_titles})] for node, node_titles in titles}
-        return PlacementHistory.from_events([], samples, {}).latest_placement
+            title_events_by_node = {
+                node: [Event(0.0, "titles", node, {"titles": node_titles})] for node, node_titles in titles
+            }
+        return PlacementHistory.from_events([], title_events_by_node, {}).latest_placement
 
 
 class JobRunner:
@@ -94,13 +96,18 @@ class JobRunner:
         """
         context = self._context
         ensure_cluster_ready(context)
-        unrelated_pids = {node.name: set(find_application_processes(node)) for node in list_cluster_nodes(context)}
+        preexisting_pids_by_node = {
+            node.name: set(find_application_processes(node)) for node in list_cluster_nodes(context)
+        }
         logger.info(f"{STEP_MESSAGE_PREFIX}running the job")
-        activity_monitor, gcs_monitor = ActivityMonitor(context.lab, list(unrelated_pids)), start_gcs_monitor(context)
+        activity_monitor, gcs_monitor = (
+            ActivityMonitor(context.lab, list(preexisting_pids_by_node)),
+            start_gcs_monitor(context),
+        )
         try:
             driver = self.staged_application.start_command_on_head(self._job.command)
             try:
-                on_started(RunningJob(context, driver, gcs_monitor, unrelated_pids))
+                on_started(RunningJob(context, driver, gcs_monitor, preexisting_pids_by_node))
                 deadline = Deadline(timeout_seconds)
                 while (
                     not deadline.has_expired()
@@ -110,12 +117,12 @@ class JobRunner:
             finally:
                 end_time, result = time.monotonic(), self._collect_results(driver)
         finally:
-            samples, events = activity_monitor.stop(), gcs_monitor.stop()
+            activity_samples, gcs_events = activity_monitor.stop(), gcs_monitor.stop()
         return JobRun(
             result,
-            NodeActivity.from_events(samples),
-            PlacementHistory.from_events(events, samples, get_node_names_by_address(context)),
-            OutcomeCounts.from_run(result.output + result.errors, events),
+            NodeActivity.from_events(activity_samples),
+            PlacementHistory.from_events(gcs_events, activity_samples, get_node_names_by_address(context)),
+            OutcomeCounts.from_run(result.output + result.errors, gcs_events),
             {
                 pattern: ResultContent.from_files(pattern, files, self._read_parquet)
                 for pattern, files in result.results.items()

@@ -38,17 +38,20 @@ class TriggerWaiter:
         ``operation`` is an optional ``sage-cluster`` command. It is started in the background before the wait, and
         awaited after the block. Raises InconclusiveError if the trigger does not occur in time.
         """
-        line_count = self._count_matching_log_lines(trigger.log_text)
+        log_match_count = self._count_matching_log_lines(trigger.log_text)
         timeout_seconds = trigger.delay_seconds + scale_seconds(TRIGGER_TIMEOUT_SECONDS) + extra_timeout_seconds
         start_time, deadline = time.monotonic(), Deadline(timeout_seconds)
 
         def has_trigger_occurred() -> bool:
-            nonlocal line_count
+            nonlocal log_match_count
             if trigger.progress_message:
                 return trigger.progress_message in self._operations.read_progress_output()
             if trigger.log_text:  # compare with the last poll, since an operation may remove old logs
-                previous_count, line_count = line_count, self._count_matching_log_lines(trigger.log_text)
-                return line_count > previous_count
+                previous_match_count, log_match_count = (
+                    log_match_count,
+                    self._count_matching_log_lines(trigger.log_text),
+                )
+                return log_match_count > previous_match_count
             return time.monotonic() - start_time >= trigger.delay_seconds
 
         if operation:

@@ -56,7 +56,7 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
         not all_requirements or context.cluster.config.get("head.sage_home") == APPLICATION_PACKAGES_DIRECTORY
     ):
         return
-    old_home_settings = {key: context.cluster.config.get(key) for key in ("head.sage_home", "worker.sage_home")}
+    old_sage_home_settings = {key: context.cluster.config.get(key) for key in ("head.sage_home", "worker.sage_home")}
     old_replaceable_packages = context.cluster.config.get(REPLACEABLE_PACKAGES_KEY) or None
     logger.info(f"{STEP_MESSAGE_PREFIX}installing the requirements")
     deployment = context.deployment
@@ -64,7 +64,7 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
     context.configure_for_suite(
         {
             REQUIREMENTS_KEY: all_requirements,
-            **dict.fromkeys(old_home_settings, APPLICATION_PACKAGES_DIRECTORY),
+            **dict.fromkeys(old_sage_home_settings, APPLICATION_PACKAGES_DIRECTORY),
             "deploy.timeout": scale_seconds(DEPLOY_TIMEOUT_SECONDS),
         }
     )
@@ -72,13 +72,15 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
         platforms = list(deployment.platforms())
         parsed_requirements, ray_release = read_requirements(all_requirements), platforms[0].ray
         adapted_requirements = _adapt_to_ray_release(drop_test_tool_requirement(parsed_requirements), ray_release)
-        entries = (
+        requirements_to_install = (
             all_requirements
             if adapted_requirements == parsed_requirements
             else [_write_requirements_file(context, adapted_requirements)]
         )
         _resolve_and_download_wheels(
-            context, [*entries, *get_extra_serve_constraints(parsed_requirements, ray_release)], platforms
+            context,
+            [*requirements_to_install, *get_extra_serve_constraints(parsed_requirements, ray_release)],
+            platforms,
         )
         _deploy_packages_and_restart_cluster(context)
     except BaseException:
@@ -86,7 +88,7 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
             {
                 REQUIREMENTS_KEY: configured_requirements,
                 REPLACEABLE_PACKAGES_KEY: old_replaceable_packages,
-                **old_home_settings,
+                **old_sage_home_settings,
             }
         )
         raise
@@ -151,10 +153,10 @@ def _resolve_and_download_wheels(context: Context, specifiers: list[str], platfo
                     f"packages for Python {platform.python}: {', '.join(wheel.name for wheel in wheels) or 'none'}"
                 )
         except DeploymentError as error:
-            problem = error.what
+            resolver_message = error.what
         else:
             return
-    raise make_requirements_error(problem, platforms[0].python)
+    raise make_requirements_error(resolver_message, platforms[0].python)
 
 
 def make_requirements_error(problem: str, python_version: str) -> ApplicationError:

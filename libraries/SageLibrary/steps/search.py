@@ -58,11 +58,7 @@ class FaultSearch:
         search = ScenarioSearch(self._run_attempt, Deadline(time_limit.total_seconds()))
         search_space = self._application.get_search_space()
         fault_target_pairs = search_space.list_fault_target_pairs(faults)
-        if not (
-            supported_pairs := [
-                combination for combination in fault_target_pairs if self._is_fault_supported(combination[0])
-            ]
-        ):
+        if not (supported_pairs := [pair for pair in fault_target_pairs if self._is_fault_supported(pair[0])]):
             raise InconclusiveError("none of these faults applies to this application on this lab; choose others")
         if (
             self._template_row.check_after_recovery or self._template_row.upgrade_version
@@ -77,9 +73,9 @@ class FaultSearch:
                 failure = search.minimize_failure(failure)
         finally:  # also after Ctrl-C
             failing_row_cells = failure.row.format_cells(*self._promises) if failure else []
-            record = {"seed": seed, "attempts": list(map(str, search.attempts)), "found": failing_row_cells}
+            search_record = {"seed": seed, "attempts": list(map(str, search.attempts)), "found": failing_row_cells}
             (self._context.get_results_directory() / SEARCH_RESULT_FILE_NAME).write_text(
-                json.dumps(record, indent=2), encoding="utf-8"
+                json.dumps(search_record, indent=2), encoding="utf-8"
             )
         coverage_summary = _describe_coverage(search, fault_target_pairs, seed)
         if failure:

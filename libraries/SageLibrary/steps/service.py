@@ -75,13 +75,13 @@ REPLICA_TIMEOUT_SECONDS = 120.0
 SHUTDOWN_TIMEOUT_SECONDS = 45.0
 FIRST_RESPONSE_TIMEOUT_SECONDS = 10.0
 RECONNECT_TIMEOUT_SECONDS = 60.0
-VERIFICATION_ROUNDS = 6
+RESPONSE_CHECK_ROUNDS = 6
 """How many times each request is sent after a recovery or an upgrade, so that it reaches several replicas."""
 TRAFFIC_AFTER_RECOVERY_SECONDS = 2.0
 """How long requests continue after the service has recovered."""
 POLL_SECONDS = 1.0
 MAX_RANDOM_FAULT_DELAY_SECONDS = 5.0
-MAX_MESSAGE_LINES = 12
+MAX_ERROR_MESSAGE_LINES = 12
 BASELINE_SECONDS = 4.0
 MIN_BASELINE_REQUESTS = 6
 WARM_UP_SECONDS, SCALE_UP_TIMEOUT_SECONDS = 10.0, 60.0
@@ -126,10 +126,10 @@ class ServedApplication:
         A fault can target any deployment that has a replica on a worker. It starts within the first few seconds: the
         traffic is constant, so a later start would test nothing new.
         """
-        names = sorted(
+        deployment_names = sorted(
             name for name, nodes in self._count_replicas_by_deployment().items() if nodes.keys() - {HEAD_NODE_NAME}
         )
-        targets = [Target.parse(f"{REPLICA_OF} {name}") for name in names]
+        targets = [Target.parse(f"{REPLICA_OF} {name}") for name in deployment_names]
         return SearchSpace(
             targets,
             list(self._context.dependencies),
@@ -229,7 +229,7 @@ class ServedApplication:
             or not self._await_replicas(0.0 if self._last_scenario_failed else scale_seconds(REPLICA_TIMEOUT_SECONDS))
             or (
                 self._last_scenario_failed
-                and self._await_correct_responses(self._choose_endpoint(), rounds=VERIFICATION_ROUNDS)
+                and self._await_correct_responses(self._choose_endpoint(), rounds=RESPONSE_CHECK_ROUNDS)
             )
         ):
             self._deploy()
@@ -290,7 +290,10 @@ class ServedApplication:
         targets_a_dependency = bool(get_targeted_dependencies(context, row.target))
         advice = [*self._latest_ray_serve_status.suggest_settings(self._count_max_replicas_per_node(targets)), *advice]
         endpoint = self._choose_endpoint(targets)
-        check_environ = {**get_dependency_environ(context), "SERVICE_URL": f"http://{endpoint[0]}:{endpoint[1]}"}
+        check_command_environ = {
+            **get_dependency_environ(context),
+            "SERVICE_URL": f"http://{endpoint[0]}:{endpoint[1]}",
+        }
         logger.info(f"{STEP_MESSAGE_PREFIX}sending requests" + (f", with the fault on {row.target}" if targets else ""))
         replica_timeouts = [
             scale_seconds(promise.max_replica_recovery_time)
@@ -313,16 +316,16 @@ class ServedApplication:
                 row,
                 *promises,
                 run_during_fault=lambda: record_problem(
-                    run_check_command(row.check_during_fault, check_environ, DURING_FAULT_LABEL)
+                    run_check_command(row.check_during_fault, check_command_environ, DURING_FAULT_LABEL)
                 ),
             )
 
         def await_recovery() -> None:
             if upgrade and self._driver:
                 workload_runner.record_event(
-                    end_event := upgrade.await_rollout(self._driver, self._deploy_timeout_seconds)
+                    rollout_end_event := upgrade.await_rollout(self._driver, self._deploy_timeout_seconds)
                 )
-                if end_event.name != history.UPGRADE_ENDED_EVENT:
+                if rollout_end_event.name != history.UPGRADE_ENDED_EVENT:
                     self._driver_progress = self._driver.poll_progress()
                     return
             workload_runner.record_event(
@@ -332,7 +335,7 @@ class ServedApplication:
                 # Serve's status shows neither a dead connection to a database nor a wrong answer to a rare request.
                 timeout_seconds = RECONNECT_TIMEOUT_SECONDS if targets_a_dependency else FIRST_RESPONSE_TIMEOUT_SECONDS
                 if (targets_a_dependency or upgrade) and (
-                    problem := self._await_correct_responses(endpoint, timeout_seconds, VERIFICATION_ROUNDS)
+                    problem := self._await_correct_responses(endpoint, timeout_seconds, RESPONSE_CHECK_ROUNDS)
                 ):
                     record_problem(
                         append_advice(
@@ -353,7 +356,7 @@ class ServedApplication:
                 inject_faults,
                 await_recovery,
                 on_requests_finished=lambda: record_problem(
-                    run_check_command(row.check_after_recovery, check_environ, AFTER_RECOVERY_LABEL)
+                    run_check_command(row.check_after_recovery, check_command_environ, AFTER_RECOVERY_LABEL)
                 ),
             )
         finally:
@@ -369,9 +372,9 @@ class ServedApplication:
         ):
             raise InconclusiveError(congestion_message)
         advice = advice or [LOST_REQUESTS_ADVICE] * bool(stats.lost and targets and not targets_a_dependency)
-        adjusted_stall_seconds = context.stall_monitor.subtract_stall_and_starvation_time(stats.stalled, stats.stall)
+        service_stall_seconds = context.stall_monitor.subtract_stall_and_starvation_time(stats.stalled, stats.stall)
         if evaluation.violations and any(
-            promise.max_stall is not None and adjusted_stall_seconds > scale_seconds(promise.max_stall)
+            promise.max_stall is not None and service_stall_seconds > scale_seconds(promise.max_stall)
             for promise in promises
         ):
             # The stall is too long even without the time lost to a busy machine.
@@ -430,7 +433,7 @@ class ServedApplication:
         Return an empty string on success, or a description of the wrong response on timeout.
         """
 
-        def find_problem() -> str:
+        def describe_wrong_response() -> str:
             problems = (
                 request.describe_response_problem(request.send(endpoint), is_upgraded=self._is_upgraded)
                 for request in self._request_mix.iter_probes(rounds)
@@ -438,7 +441,9 @@ class ServedApplication:
             return next(filter(None, problems), "")
 
         return wait_while(
-            find_problem, Deadline(scale_seconds(timeout_seconds)), interval_seconds=scale_seconds(POLL_SECONDS / 4)
+            describe_wrong_response,
+            Deadline(scale_seconds(timeout_seconds)),
+            interval_seconds=scale_seconds(POLL_SECONDS / 4),
         )
 
     def _await_replicas(self, timeout_seconds: float, gcs_monitor: GcsMonitor | None = None) -> bool:
@@ -473,8 +478,8 @@ class ServedApplication:
     def _await_replica_recovery(self, timeout_seconds: float) -> Event:
         if not self._await_replicas(timeout_seconds):
             return Event(time.monotonic(), history.REPLICAS_MISSING_EVENT, "", {})
-        changed_at = parse_node_events(self._context.lab, "head", self._driver_progress.output)[-1].at
-        return Event(changed_at, history.REPLICAS_RESTORED_EVENT, "", {})
+        recovery_time = parse_node_events(self._context.lab, "head", self._driver_progress.output)[-1].at
+        return Event(recovery_time, history.REPLICAS_RESTORED_EVENT, "", {})
 
     @property
     def _latest_ray_serve_status(self) -> ServeStatus:
@@ -494,7 +499,7 @@ class ServedApplication:
         )
         status = str(self._latest_ray_serve_status) if self._driver_progress.is_running else "Serve has ended"
         return append_advice(
-            "\n".join([status, *reason.strip().splitlines()[-MAX_MESSAGE_LINES:]]),
+            "\n".join([status, *reason.strip().splitlines()[-MAX_ERROR_MESSAGE_LINES:]]),
             *get_error_advice(reason, conditions),
         )
 

@@ -44,8 +44,10 @@ COPY_TIMEOUT_SECONDS = 120.0
 
 def list_cluster_nodes(context: Context) -> list[Machine]:
     """Return the lab nodes that are configured as the cluster's head or workers."""
-    hosts = {host for host, _ in context.cluster.config.get_workers_ssh_hosts()}
-    return [node for node in context.lab.nodes if node.role == "head" or {node.name, node.cluster_address} & hosts]
+    worker_hosts = {host for host, _ in context.cluster.config.get_workers_ssh_hosts()}
+    return [
+        node for node in context.lab.nodes if node.role == "head" or {node.name, node.cluster_address} & worker_hosts
+    ]
 
 
 def get_node_names_by_address(context: Context) -> dict[str, str]:
@@ -146,8 +148,8 @@ class StagedApplication:
     @property
     def has_written_shared_files(self) -> bool:
         """Whether the application has written files to the shared directory that the lab provides."""
-        belongs_to_lab = self._shared_directory.startswith(f"{SHARED_DIRECTORY}/")
-        return belongs_to_lab and bool(
+        is_lab_provided_directory = self._shared_directory.startswith(f"{SHARED_DIRECTORY}/")
+        return is_lab_provided_directory and bool(
             self._context.lab.run("head", ["ls", "-A", self._shared_directory], user="sage").stdout
         )
 
@@ -160,13 +162,13 @@ class StagedApplication:
             )
 
     def start_command_on_head(
-        self, command: str, programs: Sequence[Path] = (), variables: Mapping[str, str] | None = None
+        self, command: str, extra_python_files: Sequence[Path] = (), command_environ: Mapping[str, str] | None = None
     ) -> Driver:
         """Start a shell command on the head, in a fresh copy of the application's working directory.
 
-        The shared directory ($SHARED_DIR) is emptied first. ``programs`` are extra Python files that the command can
-        run with ``python -m``. ``variables`` are environment variables for the command itself; its Ray tasks and actors
-        do not inherit them.
+        The shared directory ($SHARED_DIR) is emptied first. ``extra_python_files`` are extra Python files that the
+        command can run with ``python -m``. ``command_environ`` are environment variables for the command itself; its
+        Ray tasks and actors do not inherit them.
         """
         context = self._context
         context.application_logs = log_offsets = LogOffsets()
@@ -177,15 +179,23 @@ class StagedApplication:
                     list_cluster_nodes(context),
                 )
             )
-        request = {
+        launch_request = {
             "command": command,
             "archive": self._archive_path,
             "environment": self.environment,
             "ray_directory": context.ray_directory("head"),
             "shared": self._shared_directory if self.has_shared_directory else "",
         }
-        environ = {**_get_cluster_environ(context), **(variables or {}), "SAGE_LAUNCH": json.dumps(request)}
-        files = [NODE_SCRIPTS_DIRECTORY / "launcher.py", NODE_SCRIPTS_DIRECTORY / "sage_runtime_env.py", *programs]
+        environ = {
+            **_get_cluster_environ(context),
+            **(command_environ or {}),
+            "SAGE_LAUNCH": json.dumps(launch_request),
+        }
+        files = [
+            NODE_SCRIPTS_DIRECTORY / "launcher.py",
+            NODE_SCRIPTS_DIRECTORY / "sage_runtime_env.py",
+            *extra_python_files,
+        ]
         return Driver(context.lab, get_driver_python_path(context), files, ["launcher.py"], environ)
 
     def _try_make_shared_directory(self) -> bool:

@@ -15,7 +15,7 @@ from SageLibrary.work import history
 from SageLibrary.work.driver import Driver
 from SageLibrary.work.running import parse_node_events
 
-MAX_MESSAGE_LINES = 12
+MAX_FAILURE_REASON_LINES = 12
 
 
 class Upgrade:
@@ -56,8 +56,10 @@ class Upgrade:
             )
         if "refusal" not in last_event.details and not status.has_failed:
             return Event(last_event.at, history.UPGRADE_ENDED_EVENT, "", {})
-        reason_lines = redact(last_event.details.get("refusal") or status.messages).splitlines()[-MAX_MESSAGE_LINES:]
-        message = "\n".join([f"the upgrade to {self._version_name} failed:", *reason_lines])
+        failure_reason_lines = redact(last_event.details.get("refusal") or status.messages).splitlines()[
+            -MAX_FAILURE_REASON_LINES:
+        ]
+        message = "\n".join([f"the upgrade to {self._version_name} failed:", *failure_reason_lines])
         return Event(last_event.at, history.CHECK_FAILED_EVENT, "", {"message": message})
 
 

@@ -110,7 +110,7 @@ class WorkloadRunner:
             get_gcs_address(context),
             get_driver_environ(context),
         )
-        wheels = [wheel for program in workload.programs for wheel in self._fetch_wheels(program)]
+        wheels = [wheel for workload_script in workload.programs for wheel in self._fetch_wheels(workload_script)]
         return RunningWorkloads(context.lab, workload.programs, python, gcs_address, environ, wheels)
 
     def record_event(self, event: Event) -> None:
@@ -165,12 +165,12 @@ class WorkloadRunner:
         return evaluation
 
     def inject_row_faults(
-        self, row: ScenarioRow, *extra_cells: object, run_during_fault: Callable[[], object] = lambda: None
+        self, row: ScenarioRow, *extra_robot_arguments: object, run_during_fault: Callable[[], object] = lambda: None
     ) -> None:
         """Run one row of a table-driven test: wait for the row's trigger, inject its faults, and heal them.
 
         To make the run reproducible, the row is saved in the workload's history with the actual target and start time.
-        ``extra_cells`` are more Robot arguments to save with the row, such as the workload's name.
+        ``extra_robot_arguments`` are more Robot arguments to save with the row, such as the workload's name.
         """
         with self._trigger_waiter.wait_for_trigger(row.concurrent_operation, row.trigger) as elapsed_seconds:
             target = row.target.resolved(self._context.lab.nodes)
@@ -181,7 +181,7 @@ class WorkloadRunner:
             )
             self.record_event(
                 history.make_replay_event(
-                    time.monotonic(), replace(row, target=target, trigger=trigger).format_cells(*extra_cells)
+                    time.monotonic(), replace(row, target=target, trigger=trigger).format_cells(*extra_robot_arguments)
                 )
             )
             if row.faults != NO_FAULT:
@@ -195,26 +195,27 @@ class WorkloadRunner:
 
     def _await_dependency_traffic(self, row: ScenarioRow) -> None:
         for _, target in row.faults.pair_with_targets(row.target):
-            servers = get_targeted_dependencies(self._context, target)
-            if servers and not poll(
-                make_traffic_detector(servers),
+            dependency_servers = get_targeted_dependencies(self._context, target)
+            if dependency_servers and not poll(
+                make_traffic_detector(dependency_servers),
                 Deadline(scale_seconds(WORKLOAD_ACTIVITY_TIMEOUT_SECONDS)),
                 interval_seconds=scale_seconds(POLL_SECONDS),
             ):
-                raise make_no_dependency_traffic_error(servers[0])
+                raise make_no_dependency_traffic_error(dependency_servers[0])
             self._extra_events += [
-                Event(time.monotonic(), history.NODE_ACTIVITY_EVENT, server.node.name, {}) for server in servers
+                Event(time.monotonic(), history.NODE_ACTIVITY_EVENT, server.node.name, {})
+                for server in dependency_servers
             ]
 
-    def _fetch_wheels(self, program: Path) -> list[Path]:
+    def _fetch_wheels(self, workload_script: Path) -> list[Path]:
         """Download the wheels listed in a workload's requirements file.
 
         The test is skipped if the file lists no package for the current Python version.
         """
-        requirements_path = program.with_suffix(".txt")
+        requirements_path = workload_script.with_suffix(".txt")
         if not requirements_path.exists():
             return []
-        directory = self._context.get_results_directory().absolute() / "wheels-of-work" / program.stem
+        directory = self._context.get_results_directory().absolute() / "wheels-of-work" / workload_script.stem
         lines = requirements_path.read_text(encoding="utf-8").splitlines()
         wheels = download_wheels(directory, "--no-deps", *(line for line in lines if line and not line.startswith("#")))
         if not wheels:
@@ -231,8 +232,8 @@ class WorkloadRunner:
         try:
             self.raise_unless_passed(evaluation)
         except AssertionError as error:
-            classified_error = reclassify_if_lab_failed(error, self._context, self._start_time)
-            raise classified_error from None
+            reclassified_error = reclassify_if_lab_failed(error, self._context, self._start_time)
+            raise reclassified_error from None
 
     def raise_unless_passed(self, evaluation: WorkloadEvaluation, *advice: str) -> None:
         """Raise an error if the workload failed a check or the run was inconclusive.
@@ -242,10 +243,10 @@ class WorkloadRunner:
         try:
             evaluation.raise_unless_passed(*advice)
         except AssertionError as error:
-            classified_error = reclassify_if_starvation_caused_stalls(
+            reclassified_error = reclassify_if_starvation_caused_stalls(
                 error, evaluation.violations, self._context.stall_monitor
             )
-            raise classified_error from None
+            raise reclassified_error from None
 
     def stop_and_evaluate(self, promises: Sequence[Promise]) -> WorkloadEvaluation:
         """Stop the workload, save its request history, and return the result of checking that history.
@@ -262,11 +263,13 @@ class WorkloadRunner:
         ).faults
         events += [history.fault_to_event(fault) for fault in faults if not fault.ineffective]
         directory = self._context.get_results_directory() / "work"
-        path = directory / f"{len(list(directory.glob('*.jsonl'))) + 1:03d}.jsonl"
-        history.write(path, [*events, *self._extra_events, history.make_promises_event(self._start_time, promises)])
-        evaluation = evaluate_history(history.read(path))
+        history_path = directory / f"{len(list(directory.glob('*.jsonl'))) + 1:03d}.jsonl"
+        history.write(
+            history_path, [*events, *self._extra_events, history.make_promises_event(self._start_time, promises)]
+        )
+        evaluation = evaluate_history(history.read(history_path))
         for stats in evaluation.workload_stats:
             self._context.timeline.record_workload_statistics(stats)
-        logger.info(render_links("every request", {path.name: f"work/{path.name}"}), html=True)
+        logger.info(render_links("every request", {history_path.name: f"work/{history_path.name}"}), html=True)
         logger.info(render_workload_table(evaluation.workload_stats, self._context.timeline.test_start_time), html=True)
         return evaluation

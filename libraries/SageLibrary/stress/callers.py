@@ -20,7 +20,7 @@ from SageLibrary.stress.performer import run_cluster_operation
 
 CLI_TIMEOUT_SECONDS = 900.0
 MAX_JOURNAL_EVENTS = 500
-LABEL_AND_ARGS_BY_ACTION = {
+JOURNAL_NAME_AND_ARGV_BY_ACTION = {
     Action.START_ALL: ("start cluster", ("start",)),
     Action.START: ("start workers", ("worker", "start")),
     Action.STOP: ("stop workers", ("worker", "stop")),
@@ -42,7 +42,7 @@ class ConcurrentCallResult:
 
     @property
     def pid_and_operation_name(self) -> tuple[int, str]:
-        return self.pid, LABEL_AND_ARGS_BY_ACTION[self.operation.action][0].format(self.operation.worker)
+        return self.pid, JOURNAL_NAME_AND_ARGV_BY_ACTION[self.operation.action][0].format(self.operation.worker)
 
     @property
     def outcome_text(self) -> str:
@@ -70,13 +70,13 @@ class ConcurrentRound:
         in the cluster's journal.
         """
         thread_actions = rng.sample(
-            list(LABEL_AND_ARGS_BY_ACTION), k=min((caller_count + 1) // 2, len(LABEL_AND_ARGS_BY_ACTION))
+            list(JOURNAL_NAME_AND_ARGV_BY_ACTION), k=min((caller_count + 1) // 2, len(JOURNAL_NAME_AND_ARGV_BY_ACTION))
         )
-        thread_operations = tuple(_make_random_operation(kind, model, rng) for kind in thread_actions)
-        subprocess_actions = rng.choices(list(LABEL_AND_ARGS_BY_ACTION), k=caller_count - len(thread_operations))
+        thread_operations = tuple(_make_random_operation(action, model, rng) for action in thread_actions)
+        subprocess_actions = rng.choices(list(JOURNAL_NAME_AND_ARGV_BY_ACTION), k=caller_count - len(thread_operations))
         return cls(
             thread_operations,
-            tuple(_make_random_operation(kind, model, rng) for kind in subprocess_actions),
+            tuple(_make_random_operation(action, model, rng) for action in subprocess_actions),
             lock_wait_seconds,
         )
 
@@ -88,7 +88,9 @@ class ConcurrentRound:
         The order is read from the cluster's operation journal. Return a message for each unexpected failure and for
         each operation that is missing from the journal.
         """
-        problems = [line for result in results if (line := self._describe_failure(result, results))]
+        problems = [
+            failure_message for result in results if (failure_message := self._describe_failure(result, results))
+        ]
         successful_operations = {
             result.pid_and_operation_name: result.operation for result in results if result.success
         }
@@ -107,18 +109,20 @@ class ConcurrentRound:
         A "busy" error is expected if ``lock_wait_seconds`` is 0 and the error names another operation in ``results`` as
         the holder of the cluster lock.
         """
-        busy_messages = (
+        expected_busy_messages = (
             f"busy with '{name}' by process {pid} on "
             for pid, name in (
                 other_result.pid_and_operation_name for other_result in results if other_result is not result
             )
         )
         if result.success or (
-            not self.lock_wait_seconds and any(message in result.output for message in busy_messages)
+            not self.lock_wait_seconds and any(message in result.output for message in expected_busy_messages)
         ):
             return ""
-        prefix = "named none of the others: " if not self.lock_wait_seconds and "busy with '" in result.output else ""
-        return f"{result.caller_kind}, {result.operation}: {prefix}{result.output}"
+        unknown_holder_note = (
+            "named none of the others: " if not self.lock_wait_seconds and "busy with '" in result.output else ""
+        )
+        return f"{result.caller_kind}, {result.operation}: {unknown_holder_note}{result.output}"
 
 
 def run_round(
@@ -152,7 +156,7 @@ def _run_operation_via_api(
 
 
 def _run_operation_via_cli(config_path: Path, operation: Operation, lock_wait_seconds: float) -> ConcurrentCallResult:
-    argv = [*LABEL_AND_ARGS_BY_ACTION[operation.action][1], *filter(None, (operation.worker,))]
+    argv = [*JOURNAL_NAME_AND_ARGV_BY_ACTION[operation.action][1], *filter(None, (operation.worker,))]
     process = subprocess.Popen(
         [
             sys.executable,
@@ -170,12 +174,12 @@ def _run_operation_via_cli(config_path: Path, operation: Operation, lock_wait_se
         text=True,
     )
     try:
-        output, errors = process.communicate(timeout=CLI_TIMEOUT_SECONDS)
+        stdout, stderr = process.communicate(timeout=CLI_TIMEOUT_SECONDS)
     except subprocess.TimeoutExpired:
         process.kill()
-        output, errors = process.communicate()
-        errors = f"it did not end within {CLI_TIMEOUT_SECONDS:g} s: {errors}"
-    return ConcurrentCallResult("process", process.pid, operation, process.returncode == 0, errors.strip() or output)
+        stdout, stderr = process.communicate()
+        stderr = f"it did not end within {CLI_TIMEOUT_SECONDS:g} s: {stderr}"
+    return ConcurrentCallResult("process", process.pid, operation, process.returncode == 0, stderr.strip() or stdout)
 
 
 def _make_random_operation(action: Action, model: ClusterModel, rng: random.Random) -> Operation:

@@ -37,7 +37,7 @@ class ControllerNode:
     def install(self, package: Package) -> None:
         """Copy the `sage_cluster` package, the configuration file and the lab's SSH key to the controller's node."""
         ssh_config = self._config["ssh"]
-        key_files = {"key_path": f"{INSTALL_DIR}/key", "known_hosts": f"{INSTALL_DIR}/known_hosts"}
+        ssh_path_settings = {"key_path": f"{INSTALL_DIR}/key", "known_hosts": f"{INSTALL_DIR}/known_hosts"}
         archive = io.BytesIO()
         with tarfile.open(fileobj=archive, mode="w:gz", compresslevel=1) as tar:
             for file in package.files:
@@ -47,7 +47,9 @@ class ControllerNode:
             tar.add(ssh_config["key_path"], "key")
             tar.add(ssh_config["known_hosts"], "known_hosts")
         self._run_shell("base64 -d | tar xzm", base64.b64encode(archive.getvalue()).decode())
-        self._run_shell(f"cat > {CONFIG_PATH}", yaml.safe_dump({**self._config, "ssh": {**ssh_config, **key_files}}))
+        self._run_shell(
+            f"cat > {CONFIG_PATH}", yaml.safe_dump({**self._config, "ssh": {**ssh_config, **ssh_path_settings}})
+        )
 
     def stop_cluster_and_uninstall(self) -> None:
         """Stop the cluster, and remove the controller's files."""

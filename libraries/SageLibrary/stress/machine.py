@@ -9,7 +9,7 @@ from collections.abc import Callable
 from SageLibrary.stress.model import ClusterModel, Operation
 from SageLibrary.stress.performer import OperationOutcome, RealCluster
 
-ReportCallback = Callable[[int, Operation, OperationOutcome, float, list[str]], None]
+OperationReportCallback = Callable[[int, Operation, OperationOutcome, float, list[str]], None]
 """A function that is called after each operation.
 
 It receives the operation's number (starting at 1), the operation, its outcome, the seconds taken including the check,
@@ -22,14 +22,18 @@ class ModelMismatchError(AssertionError):
 
 
 def run_random_operations(
-    cluster: RealCluster, model: ClusterModel, operation_count: int, seed: int, report_operation: ReportCallback
+    cluster: RealCluster,
+    model: ClusterModel,
+    operation_count: int,
+    seed: int,
+    report_operation: OperationReportCallback,
 ) -> None:
     """Run ``operation_count`` random operations on the cluster, chosen reproducibly from ``seed``.
 
     Raises ModelMismatchError as soon as the cluster differs from ``model``.
     """
     rng = random.Random(seed)  # noqa: S311 - must be reproducible, not secret
-    for number in range(1, operation_count + 1):
+    for operation_number in range(1, operation_count + 1):
         operation = rng.choice(model.list_candidate_operations())
         start_time = time.monotonic()
         should_succeed = model.apply(operation, start_time)
@@ -41,9 +45,9 @@ def run_random_operations(
                 f"{outcome.error}"
             )
         problems += cluster.find_differences_after_settling(model)
-        report_operation(number, operation, outcome, time.monotonic() - start_time, problems)
+        report_operation(operation_number, operation, outcome, time.monotonic() - start_time, problems)
         if problems:
-            raise ModelMismatchError(f"after operation {number}, {operation}:\n" + "\n".join(problems))
+            raise ModelMismatchError(f"after operation {operation_number}, {operation}:\n" + "\n".join(problems))
 
 
 def _describe_outcome(success: bool) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-DEATH_DETECTION_SECONDS = 60.0
+DEAD_NODE_DETECTION_SECONDS = 60.0
 """How long Ray may keep reporting a killed raylet as ALIVE. The default health check takes about 13 s to notice."""
 MONITOR_REFRESH_INTERVAL_CHOICES = (1, 2, 5, 10)
 
@@ -89,7 +89,7 @@ class ClusterModel:
         An operation that should be rejected leaves the model unchanged. ``now`` is the current monotonic time in
         seconds.
         """
-        worker_handlers = {
+        handler_by_worker_action = {
             Action.ADD_TO_CONFIG: self._add_to_config,
             Action.ADD: self._add_worker,
             Action.REMOVE: self._remove_worker,
@@ -110,8 +110,8 @@ class ClusterModel:
                 return self._kill_raylet(operation.worker, now)
             case Action.RESTART:
                 return self._stop_worker(operation.worker) and self._start_worker(operation.worker)
-            case action if action in worker_handlers:
-                return worker_handlers[action](operation.worker)
+            case action if action in handler_by_worker_action:
+                return handler_by_worker_action[action](operation.worker)
         return True
 
     def _start_all(self) -> None:
@@ -136,7 +136,7 @@ class ClusterModel:
             return False
         self.running_workers.remove(worker)
         self.killed_workers.add(worker)
-        self.detection_deadlines[worker] = now + DEATH_DETECTION_SECONDS
+        self.detection_deadlines[worker] = now + DEAD_NODE_DETECTION_SECONDS
         return True
 
     def _add_worker(self, worker: str) -> bool:

@@ -13,7 +13,7 @@ from sage_lab.faults import cluster_processes
 from SageLibrary.stress.model import ClusterModel
 
 REFRESH_INTERVAL_KEY = "monitor.refresh_interval"
-HEAD = "head"
+HEAD_NODE_NAME = "head"
 RAY_SERVER_PROGRAMS = ("gcs_server", "raylet")
 
 
@@ -43,7 +43,7 @@ def take_cluster_snapshot(
     ``alive_nodes`` holds the nodes that Ray lists as ALIVE. Raises SageError, LabError or OSError on failure.
     """
     status = cluster.status_cluster()
-    nodes = [HEAD, *candidate_workers]
+    nodes = [HEAD_NODE_NAME, *candidate_workers]
     with ThreadPoolExecutor(max_workers=len(nodes)) as executor:
         process_tables = list(executor.map(lambda node: cluster_processes(lab, node), nodes))
     return ClusterSnapshot(
@@ -54,7 +54,8 @@ def take_cluster_snapshot(
         warnings=status.warnings,
         alive_nodes=alive_nodes,
         process_counts_by_node={
-            node: Counter(program for _, program in table) for node, table in zip(nodes, process_tables, strict=True)
+            node: Counter(program for _, program in process_table)
+            for node, process_table in zip(nodes, process_tables, strict=True)
         },
     )
 
@@ -81,7 +82,7 @@ def _find_config_differences(model: ClusterModel, snapshot: ClusterSnapshot) -> 
 
 def _find_status_differences(model: ClusterModel, snapshot: ClusterSnapshot, now: float) -> Iterator[str]:
     yield from (f"the status warns: {warning}" for warning in snapshot.warnings)
-    for node in (HEAD, *model.configured_workers):
+    for node in (HEAD_NODE_NAME, *model.configured_workers):
         expected_states = _get_expected_states(model, node)
         state = snapshot.state_by_node.get(node)
         if state not in expected_states:
@@ -98,7 +99,7 @@ def _get_expected_states(model: ClusterModel, node: str) -> tuple[NodeState, ...
 
 
 def _find_liveness_differences(model: ClusterModel, snapshot: ClusterSnapshot, now: float) -> Iterator[str]:
-    expected_alive_nodes = {HEAD, *model.running_workers} if model.is_head_running else set()
+    expected_alive_nodes = {HEAD_NODE_NAME, *model.running_workers} if model.is_head_running else set()
     if missing_nodes := expected_alive_nodes - snapshot.alive_nodes:
         yield f"Ray did not call {sorted(missing_nodes)} ALIVE, should do so"
     if unexpected_nodes := snapshot.alive_nodes - expected_alive_nodes - _find_recently_killed_workers(model, now):
@@ -107,22 +108,22 @@ def _find_liveness_differences(model: ClusterModel, snapshot: ClusterSnapshot, n
 
 def _find_process_differences(model: ClusterModel, snapshot: ClusterSnapshot) -> Iterator[str]:
     for node, count_by_program in snapshot.process_counts_by_node.items():
-        server_counts = {
+        server_process_counts = {
             program: count_by_program[program] for program in RAY_SERVER_PROGRAMS if count_by_program[program]
         }
         expected_counts = (
-            dict.fromkeys(RAY_SERVER_PROGRAMS if node == HEAD else RAY_SERVER_PROGRAMS[1:], 1)
+            dict.fromkeys(RAY_SERVER_PROGRAMS if node == HEAD_NODE_NAME else RAY_SERVER_PROGRAMS[1:], 1)
             if _should_be_running(model, node)
             else {}
         )
-        if server_counts != expected_counts:
-            yield f"Ray's servers on {node} were {server_counts}, should be {expected_counts}"
+        if server_process_counts != expected_counts:
+            yield f"Ray's servers on {node} were {server_process_counts}, should be {expected_counts}"
         if not expected_counts and node not in model.killed_workers and count_by_program:
             yield f"the processes left on {node} were {dict(count_by_program)}, should be none"
 
 
 def _should_be_running(model: ClusterModel, node: str) -> bool:
-    return model.is_head_running if node == HEAD else node in model.running_workers
+    return model.is_head_running if node == HEAD_NODE_NAME else node in model.running_workers
 
 
 def _find_recently_killed_workers(model: ClusterModel, now: float) -> set[str]:

@@ -13,7 +13,7 @@ from SageLibrary.stress.model import Action, ClusterModel, Operation
 from SageLibrary.stress.observed import REFRESH_INTERVAL_KEY, find_differences, take_cluster_snapshot
 from SageLibrary.waiting import POLL_SECONDS, scale_seconds
 
-SETTLE_SECONDS = 10.0
+SETTLE_TIMEOUT_SECONDS = 10.0
 """How long the cluster may differ from the model. Killed processes and Ray's node list take a moment to catch up."""
 
 
@@ -33,7 +33,7 @@ def run_cluster_operation(
     If the manager rejects the operation, a failed outcome is returned and no exception is raised.
     """
     config, workers, worker = cluster.config, cluster.workers, operation.worker
-    call_by_action: dict[Action, Callable[[], object]] = {
+    handler_by_action: dict[Action, Callable[[], object]] = {
         Action.START_ALL: lambda: cluster.start_cluster(wait=lock_wait_seconds),
         Action.STOP_ALL: lambda: cluster.stop_cluster(wait=lock_wait_seconds),
         Action.RESTART_ALL: lambda: cluster.restart_cluster(wait=lock_wait_seconds),
@@ -48,7 +48,7 @@ def run_cluster_operation(
         Action.RESTART: lambda: workers.restart_workers(names=[worker], wait=lock_wait_seconds),
     }
     try:
-        result = call_by_action[operation.action]()
+        result = handler_by_action[operation.action]()
     except SageError as error:
         return OperationOutcome(False, str(error))
     if isinstance(result, OperationResult):
@@ -74,7 +74,7 @@ class RealCluster:
 
     def find_differences_after_settling(self, model: ClusterModel) -> list[str]:
         """Wait briefly for the cluster to match the model, and return any differences that remain."""
-        deadline = Deadline(scale_seconds(SETTLE_SECONDS))
+        deadline = Deadline(scale_seconds(SETTLE_TIMEOUT_SECONDS))
         return wait_while(
             lambda: self._find_differences(model, time.monotonic()), deadline, interval_seconds=POLL_SECONDS
         )

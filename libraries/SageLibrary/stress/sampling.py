@@ -97,8 +97,8 @@ def sample_resource_usage(lab: Lab, processes: Mapping[str, psutil.Process], log
         }
     node_names = [node.name for node in lab.nodes]
     with ThreadPoolExecutor(max_workers=len(node_names)) as executor:
-        values_per_node = list(executor.map(lambda name: _sample_node(lab, name, log_dir), node_names))
-    return metrics | dict(zip(NODE_GROWTH_LIMITS, map(sum, zip(*values_per_node, strict=True)), strict=True))
+        metric_values_per_node = list(executor.map(lambda name: _sample_node(lab, name, log_dir), node_names))
+    return metrics | dict(zip(NODE_GROWTH_LIMITS, map(sum, zip(*metric_values_per_node, strict=True)), strict=True))
 
 
 def _sample_process(process: psutil.Process) -> tuple[float, ...]:
@@ -108,7 +108,9 @@ def _sample_process(process: psutil.Process) -> tuple[float, ...]:
 
 
 def _sample_node(lab: Lab, node: str, log_dir: str) -> list[float]:
-    count_result = lab.run(node, ["sh", "-c", PROCESS_AND_FILE_COUNT_SCRIPT], timeout=SAMPLING_TIMEOUT_SECONDS)
+    process_and_file_count_result = lab.run(
+        node, ["sh", "-c", PROCESS_AND_FILE_COUNT_SCRIPT], timeout=SAMPLING_TIMEOUT_SECONDS
+    )
     quoted_log_dir = shlex.quote(log_dir).replace("'~/", "~/'", 1)  # lets the shell expand the tilde
     session_count_result = lab.run(
         node,
@@ -117,7 +119,7 @@ def _sample_node(lab: Lab, node: str, log_dir: str) -> list[float]:
         timeout=SAMPLING_TIMEOUT_SECONDS,
     )
     return [
-        *map(float, count_result.stdout.split()),
+        *map(float, process_and_file_count_result.stdout.split()),
         max(0.0, float(session_count_result.stdout) - MAX_SESSIONS_WITH_SAVED_LOGS),
     ]
 

@@ -15,8 +15,12 @@ def _get_fault_duration_ranges(role: str) -> dict[FaultKind, tuple[float, float]
 
     A range is a (minimum, maximum) pair in seconds. The cluster recovers from all of these faults on its own.
     """
-    settings_by_kind = {FaultKind(kind.name): kind.at_random for kind in catalogue()}
-    return {kind: settings.seconds for kind, settings in settings_by_kind.items() if settings and settings.role == role}
+    random_settings_by_fault = {FaultKind(kind.name): kind.at_random for kind in catalogue()}
+    return {
+        kind: settings.seconds
+        for kind, settings in random_settings_by_fault.items()
+        if settings and settings.role == role
+    }
 
 
 WORKER_FAULT_DURATION_RANGES = _get_fault_duration_ranges("worker")
@@ -96,9 +100,9 @@ class Schedule:
         workloads, promises = ", ".join(self.work), ROBOT_CELL_SEPARATOR.join(promise_phrases)
         if len(self.faults) == 1:
             (fault,) = self.faults
-            delay_cells = [f"when={fault.after:g} s"] if fault.after else []
+            delay_arguments = [f"when={fault.after:g} s"] if fault.after else []
             return ROBOT_CELL_SEPARATOR.join(
-                ["", fault.kind, fault.target, f"{fault.lasting:g} s", workloads, promises, *delay_cells]
+                ["", fault.kind, fault.target, f"{fault.lasting:g} s", workloads, promises, *delay_arguments]
             )
         steps = [["Start Workload", workloads]]
         timed_steps = [(fault.after, ["Inject Fault", fault.kind, fault.target]) for fault in self.faults_by_start_time]
@@ -116,12 +120,15 @@ def generate_random_schedule(rng: random.Random, workers: Sequence[str]) -> Sche
     """Generate a random schedule with one or two workloads and one or two worker faults."""
     workloads = rng.sample(WORKLOAD_NAMES, k=rng.randint(1, MAX_WORKLOADS))
     faults = []
-    for number in range(rng.randint(1, MAX_FAULTS)):
+    for fault_index in range(rng.randint(1, MAX_FAULTS)):
         kind = rng.choice(list(WORKER_FAULT_DURATION_RANGES))
-        delay = round(rng.uniform(0, MAX_FAULT_DELAY_SECONDS), 1) if number else 0.0
+        delay_seconds = round(rng.uniform(0, MAX_FAULT_DELAY_SECONDS), 1) if fault_index else 0.0
         faults.append(
             ScheduledFault(
-                kind.value, rng.choice(list(workers)), delay, round(rng.uniform(*WORKER_FAULT_DURATION_RANGES[kind]))
+                kind.value,
+                rng.choice(list(workers)),
+                delay_seconds,
+                round(rng.uniform(*WORKER_FAULT_DURATION_RANGES[kind])),
             )
         )
     return Schedule(tuple(workloads), tuple(faults))
@@ -136,14 +143,16 @@ def generate_simpler_schedules(schedule: Schedule) -> Iterator[Schedule]:
         yield replace(schedule, faults=(*schedule.faults[:index], *schedule.faults[index + 1 :]))
     for index in range(len(schedule.work)) if len(schedule.work) > 1 else ():
         yield replace(schedule, work=(*schedule.work[:index], *schedule.work[index + 1 :]))
-    for number, fault in enumerate(schedule.faults):
-        reduced_faults = []
+    for fault_index, fault in enumerate(schedule.faults):
+        simpler_faults = []
         if fault.lasting > MIN_FAULT_SECONDS:
-            reduced_faults.append(replace(fault, lasting=max(MIN_FAULT_SECONDS, fault.lasting // 2)))
+            simpler_faults.append(replace(fault, lasting=max(MIN_FAULT_SECONDS, fault.lasting // 2)))
         if fault.after:
-            reduced_faults.append(replace(fault, after=0.0))
-        for reduced_fault in reduced_faults:
-            yield replace(schedule, faults=(*schedule.faults[:number], reduced_fault, *schedule.faults[number + 1 :]))
+            simpler_faults.append(replace(fault, after=0.0))
+        for simpler_fault in simpler_faults:
+            yield replace(
+                schedule, faults=(*schedule.faults[:fault_index], simpler_fault, *schedule.faults[fault_index + 1 :])
+            )
 
 
 def shrink_schedule(schedule: Schedule, still_fails: Callable[[Schedule], bool]) -> Schedule:

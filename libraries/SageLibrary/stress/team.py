@@ -25,7 +25,7 @@ LEASE_SECONDS = 6.0
 MAX_FAULT_DELAY_SECONDS = 8.0
 OPERATION_TIMEOUT = timedelta(minutes=5)
 SETTLE_TIMEOUT = timedelta(minutes=2)
-LEASE_HOLDER_OUTPUT_PATTERN = re.compile(r": (starting|stopping)")
+LEASE_ACQUIRED_OUTPUT_PATTERN = re.compile(r": (starting|stopping)")
 """Matches progress messages that an operation prints only once it holds the lease."""
 
 
@@ -83,12 +83,14 @@ class MultiControllerRun:
         Raises AssertionError otherwise.
         """
         for command, expected_workers in (("start", self._model.workers), ("stop", set())):
-            outcome = self._run_operation(self._controllers[0], command)
+            operation_summary = self._run_operation(self._controllers[0], command)
             if (
                 not self._controllers[0].read_last_result().get("success")
                 or self._find_nodes_with_process("raylet") - {*HEAD_CANDIDATE_NODES} != expected_workers
             ):
-                raise AssertionError(f"the last {outcome}, should succeed: {self._controllers[0].read_last_result()}")
+                raise AssertionError(
+                    f"the last {operation_summary}, should succeed: {self._controllers[0].read_last_result()}"
+                )
 
     def _add_or_remove_worker(self, controller: ControllerNode, other_controller: ControllerNode) -> str:
         """Use one controller to add or remove a worker, and then run an operation on the other controller.
@@ -141,20 +143,20 @@ class MultiControllerRun:
                 line for line in sleep_commands if line.startswith(JOB_COMMAND_PREFIX)
             )
 
-        expected = sorted(self._model.workers), sorted(self._model.job_command_by_controller.values())
+        expected_workers_and_jobs = sorted(self._model.workers), sorted(self._model.job_command_by_controller.values())
         wait_until(
             "the workers and jobs",
             read_workers_and_jobs,
-            lambda actual: actual == expected,
+            lambda actual: actual == expected_workers_and_jobs,
             SETTLE_TIMEOUT,
-            str(expected),
+            str(expected_workers_and_jobs),
         )
 
     def _run_expecting_success(self, controller: ControllerNode, command: str) -> str:
-        outcome = self._run_operation(controller, command)
+        operation_summary = self._run_operation(controller, command)
         if not controller.read_last_result().get("success"):
-            raise AssertionError(f"{outcome}, should succeed: {controller.read_last_result()}")
-        return outcome
+            raise AssertionError(f"{operation_summary}, should succeed: {controller.read_last_result()}")
+        return operation_summary
 
     def _take_over_from_failed_controller(self, controller: ControllerNode, other_controller: ControllerNode) -> str:
         """Make one controller fail in the middle of an operation, and then run an operation from the other one."""
@@ -165,36 +167,36 @@ class MultiControllerRun:
         wait_until(
             f"{controller.node_name} at work",
             lambda: (
-                bool(LEASE_HOLDER_OUTPUT_PATTERN.search(controller.read_progress_output()))
+                bool(LEASE_ACQUIRED_OUTPUT_PATTERN.search(controller.read_progress_output()))
                 or not controller.is_operation_running()
             ),
             bool,
             OPERATION_TIMEOUT,
             "True",
         )
-        delay = self._rng.uniform(0, scale_seconds(MAX_FAULT_DELAY_SECONDS))
-        time.sleep(delay)  # randomises the time of the fault; there is no condition to wait for
-        injector_by_failure = {
+        delay_seconds = self._rng.uniform(0, scale_seconds(MAX_FAULT_DELAY_SECONDS))
+        time.sleep(delay_seconds)  # randomises the time of the fault; there is no condition to wait for
+        injector_by_fault_name = {
             "killed": controller.kill_operation,
             "cut off": controller.machine.unplug,
             "without power": controller.power_cycle,
         }
-        failure = self._rng.choice(sorted(injector_by_failure))
-        injector_by_failure[failure]()
-        second_outcome = self._run_operation(other_controller, self._rng.choice(["stop", "stop", "start"]))
-        return f"{controller.node_name}: {command}, {failure} after {delay:.1f} s; {second_outcome}"
+        fault_name = self._rng.choice(sorted(injector_by_fault_name))
+        injector_by_fault_name[fault_name]()
+        takeover_summary = self._run_operation(other_controller, self._rng.choice(["stop", "stop", "start"]))
+        return f"{controller.node_name}: {command}, {fault_name} after {delay_seconds:.1f} s; {takeover_summary}"
 
     def _stop_during_repair(self, controller: ControllerNode, other_controller: ControllerNode) -> str:
         self._run_operation(controller, "start")
         target_node = self._rng.choice([self._model.head, *WORKER_NODES])
         self._lab.run(target_node, ["sh", "-c", "kill -KILL $(ps -C raylet,gcs_server -o pid=)"])
-        delay = self._rng.uniform(0, scale_seconds(MAX_FAULT_DELAY_SECONDS))
-        time.sleep(delay)  # randomises how far the repair gets
-        if is_disconnected := self._rng.choice([True, False]):
+        delay_seconds = self._rng.uniform(0, scale_seconds(MAX_FAULT_DELAY_SECONDS))
+        time.sleep(delay_seconds)  # randomises how far the repair gets
+        if should_disconnect := self._rng.choice([True, False]):
             controller.machine.unplug()
-        disconnect_note = f", {controller.node_name} cut off" if is_disconnected else ""
+        disconnect_note = f", {controller.node_name} cut off" if should_disconnect else ""
         return (
-            f"Ray killed on {target_node}; after {delay:.1f} s{disconnect_note}; "
+            f"Ray killed on {target_node}; after {delay_seconds:.1f} s{disconnect_note}; "
             f"{self._run_operation(other_controller, 'stop')}"
         )
 
@@ -209,8 +211,8 @@ class MultiControllerRun:
     def _replace_unreachable_head(self, controller: ControllerNode, other_controller: ControllerNode) -> str:
         self._run_operation(controller, "start")
         self._lab.node(old_head := self._model.head).unplug()
-        outcome = self._run_operation(other_controller, f"head move {self._get_other_head_candidate()}")
-        return f"{old_head} cut off; {outcome}"
+        operation_summary = self._run_operation(other_controller, f"head move {self._get_other_head_candidate()}")
+        return f"{old_head} cut off; {operation_summary}"
 
     def _get_other_head_candidate(self) -> str:
         return next(head for head in HEAD_CANDIDATE_NODES if head != self._model.head)

@@ -42,7 +42,7 @@ class Violation:
     stall: Stall | None = None
 
 
-Check = Callable[[History], Iterator[Violation]]
+InvariantCheck = Callable[[History], Iterator[Violation]]
 
 
 def find_early_exits(history: History) -> Iterator[Violation]:
@@ -69,9 +69,10 @@ def find_wrong_answers(history: History) -> Iterator[Violation]:
         if request.outcome is RequestOutcome.ANSWERED and all(
             expected is not None and answer != expected for expected, answer in expected_actual_pairs
         ):
-            correct_answers = " or ".join(f"'{expected}'" for expected, _ in expected_actual_pairs)
+            expected_answers_text = " or ".join(f"'{expected}'" for expected, _ in expected_actual_pairs)
             yield Violation(
-                f"{request.id} was answered '{expected_actual_pairs[0][1]}'{upgrade_note}, should be {correct_answers}",
+                f"{request.id} was answered '{expected_actual_pairs[0][1]}'{upgrade_note}, "
+                f"should be {expected_answers_text}",
                 (request,),
             )
 
@@ -93,8 +94,8 @@ def find_duplicate_executions(history: History) -> Iterator[Violation]:
 def is_answered_by_counter_actor(request: Request) -> bool:
     """Return whether a request was answered by an `executions.Counter` actor."""
     answer = request.answer
-    has_incarnation_id = isinstance(answer, dict) and isinstance(answer.get("incarnation"), str)
-    return request.outcome is RequestOutcome.ANSWERED and has_incarnation_id and isinstance(answer.get("count"), int)
+    has_actor_instance_id = isinstance(answer, dict) and isinstance(answer.get("incarnation"), str)
+    return request.outcome is RequestOutcome.ANSWERED and has_actor_instance_id and isinstance(answer.get("count"), int)
 
 
 def find_lost_increments(history: History) -> Iterator[Violation]:
@@ -105,14 +106,14 @@ def find_lost_increments(history: History) -> Iterator[Violation]:
     request_by_answer: dict[tuple[str, int], Request] = {}
     for request in history.requests:
         if is_answered_by_counter_actor(request):
-            incarnation_and_count = request.answer["incarnation"], request.answer["count"]
-            if incarnation_and_count in request_by_answer:
+            actor_instance_and_count = request.answer["incarnation"], request.answer["count"]
+            if actor_instance_and_count in request_by_answer:
                 message = (
                     f"{request.recipient} answered {request.answer['count']} to "
-                    f"{request_by_answer[incarnation_and_count].id} and to {request.id}, should never repeat a count"
+                    f"{request_by_answer[actor_instance_and_count].id} and to {request.id}, should never repeat a count"
                 )
-                yield Violation(message, (request_by_answer[incarnation_and_count], request))
-            request_by_answer[incarnation_and_count] = request
+                yield Violation(message, (request_by_answer[actor_instance_and_count], request))
+            request_by_answer[actor_instance_and_count] = request
 
 
 def find_duplicate_actors(history: History) -> Iterator[Violation]:
@@ -120,7 +121,7 @@ def find_duplicate_actors(history: History) -> Iterator[Violation]:
     lifetimes_by_actor = defaultdict(list)
     for lifetime in history.actor_lifetimes:
         lifetimes_by_actor[lifetime.actor_name].append(lifetime)
-    for key, lifetimes in lifetimes_by_actor.items():
+    for actor_name, lifetimes in lifetimes_by_actor.items():
         for earlier_lifetime, later_lifetime in pairwise(
             sorted(lifetimes, key=lambda lifetime: lifetime.first_heartbeat_at)
         ):
@@ -128,11 +129,11 @@ def find_duplicate_actors(history: History) -> Iterator[Violation]:
                 affected_requests = (
                     request
                     for request in history.requests
-                    if request.recipient == key
+                    if request.recipient == actor_name
                     and later_lifetime.first_heartbeat_at <= request.ended_at <= earlier_lifetime.last_heartbeat_at + 1
                 )
                 yield Violation(
-                    f"{key} ran in two processes for {overlap_seconds:.1f} s, "
+                    f"{actor_name} ran in two processes for {overlap_seconds:.1f} s, "
                     f"on {earlier_lifetime.node} and on {later_lifetime.node}",
                     tuple(affected_requests),
                 )
@@ -168,7 +169,7 @@ def find_missing_replicas(history: History) -> Iterator[Violation]:
         yield Violation(f"the replicas did not return in time: {history.driver_output}", is_timing_only=True)
 
 
-INVARIANT_CHECKS: tuple[Check, ...] = (
+INVARIANT_CHECKS: tuple[InvariantCheck, ...] = (
     find_early_exits,
     find_failed_custom_checks,
     find_wrong_answers,
@@ -186,26 +187,28 @@ def format_violation(violation: Violation, history: History) -> str:
         return violation.message
     start_time = min(request.sent_at for request in violation.requests)
     end_time = max(request.ended_at for request in violation.requests)
-    timed_lines = [
+    timestamped_lines = [
         (fault.injected, f"{fault.kind} on {', '.join(fault.targets)}")
         for fault in history.faults
         if fault.injected <= end_time and (fault.healed is None or fault.healed >= start_time)
     ]
     for request in violation.requests[:MAX_LISTED_REQUESTS]:
-        timed_lines.append(
+        timestamped_lines.append(
             (request.sent_at, f"{request.id} asked{f' of {request.recipient}' if request.recipient else ''}")
         )
-        timed_lines += [
+        timestamped_lines += [
             (execution.started_at, f"{request.id} executed on {execution.node}") for execution in request.executions
         ]
-        timed_lines.append(
+        timestamped_lines.append(
             (
                 request.ended_at,
                 f"{request.id} {request.outcome}{f' by {request.error_type}' if request.error_type else ''}",
             )
         )
     omitted_count = len(violation.requests) - MAX_LISTED_REQUESTS
-    timeline = [f"  {timestamp - history.reference_time:7.2f} s  {line}" for timestamp, line in sorted(timed_lines)]
+    timeline = [
+        f"  {timestamp - history.reference_time:7.2f} s  {line}" for timestamp, line in sorted(timestamped_lines)
+    ]
     return "\n".join(
         [violation.message, *timeline, *([f"  and {omitted_count} requests more"] if omitted_count > 0 else [])]
     )

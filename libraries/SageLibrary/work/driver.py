@@ -74,15 +74,15 @@ class Driver:
         self._node = node
         self._python = python
         self._directory = f"/var/tmp/sage-driver-{secrets.token_hex(4)}"
-        arguments = {
+        request_fields = {
             "files": {file.name: file.read_text(encoding="utf-8") for file in files},
             "argv": [python, *argv],
             "environ": dict(environ),
             "works": workload_count,
             "wheels": [base64.b64encode(wheel.read_bytes()).decode() for wheel in wheels],
         }
-        if problem := self._send_request(arguments, START_TIMEOUT_SECONDS)["problem"]:
-            raise ApplicationError(f"the workload did not start: {problem}")
+        if start_error := self._send_request(request_fields, START_TIMEOUT_SECONDS)["problem"]:
+            raise ApplicationError(f"the workload did not start: {start_error}")
 
     def poll_progress(self, timeout_seconds: float = 0.0, known_output_length: int | None = None) -> ProgramProgress:
         """Wait up to ``timeout_seconds`` for the program to exit, and return its state and output.
@@ -108,15 +108,15 @@ class Driver:
         if (process := self._lab.run(self._node, argv, user="sage", stdin=text)).returncode:
             raise InfraError(f"{name} cannot be written on {self._node}: {process.stderr.strip()}")
 
-    def await_output(self, is_expected: Callable[[ProgramProgress], bool], timeout_seconds: float) -> bool:
-        """Wait until the program's output satisfies ``is_expected``.
+    def await_output(self, has_expected_output: Callable[[ProgramProgress], bool], timeout_seconds: float) -> bool:
+        """Wait until the program's output satisfies ``has_expected_output``.
 
         Return False if the program exits or the timeout expires first.
         """
         deadline, progress = Deadline(timeout_seconds), self.poll_progress()
-        while not is_expected(progress) and progress.is_running and not deadline.has_expired():
+        while not has_expected_output(progress) and progress.is_running and not deadline.has_expired():
             progress = self.poll_progress(min(deadline.remaining_seconds(), STDERR_POLL_SECONDS), len(progress.output))
-        return is_expected(progress)
+        return has_expected_output(progress)
 
     def stop_and_wait(self, timeout_seconds: float, result_patterns: Sequence[str] = ()) -> ProgramResult:
         """Ask the program to stop, and return its result. Kill it if it does not exit in ``timeout_seconds``.
@@ -132,9 +132,9 @@ class Driver:
         }
         return ProgramResult(**result)
 
-    def _send_request(self, arguments: dict[str, Any], timeout: float) -> dict[str, Any]:
+    def _send_request(self, request_fields: dict[str, Any], timeout: float) -> dict[str, Any]:
         script_source = PROCESS_CONTROL_SCRIPT.read_text(encoding="utf-8")
-        request = json.dumps({"directory": self._directory, **arguments})
+        request = json.dumps({"directory": self._directory, **request_fields})
         process = self._lab.run(
             self._node, [self._python, "-S", "-c", script_source], user="sage", timeout=timeout, stdin=request
         )

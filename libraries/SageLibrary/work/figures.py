@@ -25,9 +25,9 @@ def compute_workload_statistics(history: History, workload_name: str) -> Workloa
     )
     # The median rates cover only the whole seconds of the sending period. The chart shows every answer.
     send_duration_seconds = max((request.sent_at for request in requests), default=start_time) - start_time
-    answers_per_second = tuple(answer_counts_by_second[bucket] for bucket in range(int(send_duration_seconds)))
-    injected_at = min((fault.injected for fault in history.faults), default=None)
-    healed_at = max((fault.healed or end_time for fault in history.faults), default=None)
+    answers_per_second = tuple(answer_counts_by_second[second] for second in range(int(send_duration_seconds)))
+    first_fault_injected_at = min((fault.injected for fault in history.faults), default=None)
+    last_fault_healed_at = max((fault.healed or end_time for fault in history.faults), default=None)
     count_by_outcome = Counter(request.outcome for request in requests)
     stall_start, stall_seconds = _find_longest_stall(
         requests,
@@ -36,22 +36,24 @@ def compute_workload_statistics(history: History, workload_name: str) -> Workloa
         is_service=workload_name in history.service_workloads,
     )
     rate_before_fault = rate_during_fault = rate_after_recovery = recovery_seconds = None
-    if injected_at is not None and healed_at is not None:
-        fault_bucket = max(0, int(injected_at - start_time))
-        rate_before_fault = _median_or_none(answers_per_second[:fault_bucket])
+    if first_fault_injected_at is not None and last_fault_healed_at is not None:
+        fault_start_second = max(0, int(first_fault_injected_at - start_time))
+        rate_before_fault = _median_or_none(answers_per_second[:fault_start_second])
         recovery_seconds = _compute_recovery_seconds(
-            answers_per_second, fault_bucket, rate_before_fault, injected_at - start_time
+            answers_per_second, fault_start_second, rate_before_fault, first_fault_injected_at - start_time
         )
-        recovery_bucket = max(int(healed_at - start_time), fault_bucket + int(recovery_seconds or 0)) + 1
-        rate_during_fault = _median_or_none(answers_per_second[fault_bucket:recovery_bucket])
-        rate_after_recovery = _median_or_none(answers_per_second[recovery_bucket:])
+        first_recovered_second = (
+            max(int(last_fault_healed_at - start_time), fault_start_second + int(recovery_seconds or 0)) + 1
+        )
+        rate_during_fault = _median_or_none(answers_per_second[fault_start_second:first_recovered_second])
+        rate_after_recovery = _median_or_none(answers_per_second[first_recovered_second:])
     return WorkloadStatistics(
         workload_name,
         start_time,
         end_time,
         tuple(
-            answer_counts_by_second[bucket]
-            for bucket in range(max(len(answers_per_second), max(answer_counts_by_second, default=-1) + 1))
+            answer_counts_by_second[second]
+            for second in range(max(len(answers_per_second), max(answer_counts_by_second, default=-1) + 1))
         ),
         len(requests),
         count_by_outcome[RequestOutcome.ANSWERED],
@@ -101,24 +103,24 @@ def _find_longest_stall(
     ends with the next answer from the same recipient, such as an actor. For an HTTP workload (``is_service``), every
     wait ends with the recipient's next answer to any request.
     """
-    answer_times_by_key: dict[str, list[float]] = defaultdict(list)
+    answer_times_by_recipient: dict[str, list[float]] = defaultdict(list)
     for request in sorted(requests, key=lambda request: request.ended_at):
         if request.outcome is RequestOutcome.ANSWERED:
-            answer_times_by_key[request.recipient].append(request.ended_at)
+            answer_times_by_recipient[request.recipient].append(request.ended_at)
     longest_wait = end_time, 0.0
     for request in requests:
         wait_end = request.ended_at
         if is_service or request.outcome is not RequestOutcome.ANSWERED:
-            answer_times = answer_times_by_key[request.recipient]
-            index = bisect_left(answer_times, request.sent_at)
-            wait_end = answer_times[index] if index < len(answer_times) else end_time
+            answer_times = answer_times_by_recipient[request.recipient]
+            next_answer_index = bisect_left(answer_times, request.sent_at)
+            wait_end = answer_times[next_answer_index] if next_answer_index < len(answer_times) else end_time
         wait_start = max(request.sent_at, warm_up_end)
         longest_wait = max(longest_wait, (wait_start, wait_end - wait_start), key=lambda wait: wait[1])
     return longest_wait
 
 
 def _compute_recovery_seconds(
-    answers_per_second: Sequence[int], fault_bucket: int, baseline_rate: float | None, fault_offset_seconds: float
+    answers_per_second: Sequence[int], fault_start_second: int, baseline_rate: float | None, fault_offset_seconds: float
 ) -> float | None:
     """Return the number of seconds from the start of the fault until the throughput was back to normal for good.
 
@@ -126,14 +128,18 @@ def _compute_recovery_seconds(
     """
     if baseline_rate is None:
         return None
-    slow_buckets = [
-        bucket
-        for bucket in range(fault_bucket, len(answers_per_second))
-        if answers_per_second[bucket] < RECOVERED_THROUGHPUT_FRACTION * baseline_rate
+    low_throughput_seconds = [
+        second
+        for second in range(fault_start_second, len(answers_per_second))
+        if answers_per_second[second] < RECOVERED_THROUGHPUT_FRACTION * baseline_rate
     ]
-    if not slow_buckets:
+    if not low_throughput_seconds:
         return 0.0
-    return slow_buckets[-1] + 1 - fault_offset_seconds if slow_buckets[-1] + 1 < len(answers_per_second) else None
+    return (
+        low_throughput_seconds[-1] + 1 - fault_offset_seconds
+        if low_throughput_seconds[-1] + 1 < len(answers_per_second)
+        else None
+    )
 
 
 def _median_or_none(answers_per_second: Sequence[int]) -> float | None:

@@ -158,9 +158,9 @@ def make_promises_event(timestamp: float, promises: Iterable[object]) -> Event:
     return Event(timestamp, "should", "", {"promises": [str(promise) for promise in promises]})
 
 
-def make_replay_event(timestamp: float, row: Iterable[object]) -> Event:
+def make_replay_event(timestamp: float, robot_arguments: Iterable[object]) -> Event:
     """Create an event that stores the Robot test arguments needed to reproduce this run."""
-    return Event(timestamp, "row", "", {"cells": [str(cell) for cell in row]})
+    return Event(timestamp, "row", "", {"cells": [str(cell) for cell in robot_arguments]})
 
 
 def write(path: Path, events: Iterable[Event]) -> None:
@@ -178,8 +178,8 @@ def read(path: Path) -> History:
     Raises ValueError if the file records no workload, or if it was written in the format of a newer release.
     """
     events = read_events(path).events
-    if problem := next(filter(None, (describe_unsupported_format(event.details) for event in events)), ""):
-        raise ValueError(f"{path}: {problem}; {UPGRADE_ADVICE}")
+    if format_error := next(filter(None, (describe_unsupported_format(event.details) for event in events)), ""):
+        raise ValueError(f"{path}: {format_error}; {UPGRADE_ADVICE}")
     history = build_history(events)
     if not history.start_times:
         raise ValueError(f"{path} is not a workload history: it records no workload start")
@@ -188,19 +188,28 @@ def read(path: Path) -> History:
 
 def build_history(events: Sequence[Event]) -> History:
     """Build a history from events, which must be sorted by time."""
-    end_events = {event.details["request"]: event for event in events if event.name in set(RequestOutcome)}
-    executions = _collect_executions(events)
+    end_event_by_request_id = {event.details["request"]: event for event in events if event.name in set(RequestOutcome)}
+    executions_by_request_id = _collect_executions(events)
     last_event_time = events[-1].at if events else 0.0
     cpus_by_node: dict[str, float] = next((event.details["cpus"] for event in events if event.name == "cluster"), {})
-    send_events = {event.details["request"]: event for event in events if event.name == "asked"}
-    unmatched_end_events = [end for request, end in end_events.items() if request not in send_events]
-    start_events = sorted([*send_events.values(), *unmatched_end_events], key=lambda event: event.at)
+    send_event_by_request_id = {event.details["request"]: event for event in events if event.name == "asked"}
+    end_events_without_start = [
+        end_event
+        for request_id, end_event in end_event_by_request_id.items()
+        if request_id not in send_event_by_request_id
+    ]
+    start_events = sorted([*send_event_by_request_id.values(), *end_events_without_start], key=lambda event: event.at)
     last_time_by_event_name = {event.name: event.at for event in events}
     requests = tuple(
-        _build_request(start, end_events.get(start.details["request"]), executions, last_event_time)
-        for start in start_events
+        _build_request(
+            start_event,
+            end_event_by_request_id.get(start_event.details["request"]),
+            executions_by_request_id,
+            last_event_time,
+        )
+        for start_event in start_events
     )
-    read_back_by_request_id = {
+    read_back_results_by_request = {
         event.details["request"]: event.details for event in events if event.name == READ_BACK_EVENT
     }
     return History(
@@ -227,9 +236,11 @@ def build_history(events: Sequence[Event]) -> History:
         warm_up_end=last_time_by_event_name.get(WARM_UP_ENDED_EVENT),
         test_start_time=last_time_by_event_name.get(TEST_BEGAN_EVENT),
         writes=tuple(
-            WriteRecord(write_request, read_back["unique"], read_back["copies"], read_back.get("error", ""))
+            WriteRecord(
+                write_request, read_back_result["unique"], read_back_result["copies"], read_back_result.get("error", "")
+            )
             for write_request in requests
-            if (read_back := read_back_by_request_id.get(write_request.id))
+            if (read_back_result := read_back_results_by_request.get(write_request.id))
         ),
         failed_check_messages=tuple(event.details["message"] for event in events if event.name == CHECK_FAILED_EVENT),
         upgrade_start_time=last_time_by_event_name.get(UPGRADE_BEGAN_EVENT, math.inf),
@@ -238,7 +249,10 @@ def build_history(events: Sequence[Event]) -> History:
 
 
 def _build_request(
-    start_event: Event, end_event: Event | None, executions: dict[str, list[Execution]], last_event_time: float
+    start_event: Event,
+    end_event: Event | None,
+    executions_by_request_id: dict[str, list[Execution]],
+    last_event_time: float,
 ) -> Request:
     """Build a request from the events that logged its start and its end.
 
@@ -258,32 +272,32 @@ def _build_request(
         end_details.get("error", ""),
         end_details.get("said", ""),
         end_details.get("by_ray", False),
-        tuple(executions[start_details["request"]]),
+        tuple(executions_by_request_id[start_details["request"]]),
         tuple(end_details.get("upgraded", ())),
     )
 
 
 def _collect_executions(events: Iterable[Event]) -> dict[str, list[Execution]]:
-    executions: dict[str, list[Execution]] = defaultdict(list)
+    executions_by_request_id: dict[str, list[Execution]] = defaultdict(list)
     end_times = {event.details["execution"]: event.at for event in events if event.name == "execution ended"}
     for event in events:
         if event.name == "execution began":
             end_time = end_times.get(event.details["execution"])
-            executions[event.details["request"]].append(
+            executions_by_request_id[event.details["request"]].append(
                 Execution(event.node, event.at, end_time, event.details["cpus"])
             )
-    return executions
+    return executions_by_request_id
 
 
 def _collect_actor_lifetimes(events: Iterable[Event]) -> tuple[ActorLifetime, ...]:
     lifetimes: dict[str, ActorLifetime] = {}
     for event in events:
         if event.name == "alive":
-            incarnation_id = event.details["incarnation"]
+            actor_instance_id = event.details["incarnation"]
             first_heartbeat_time = (
-                lifetimes[incarnation_id].first_heartbeat_at if incarnation_id in lifetimes else event.at
+                lifetimes[actor_instance_id].first_heartbeat_at if actor_instance_id in lifetimes else event.at
             )
-            lifetimes[incarnation_id] = ActorLifetime(
-                event.details["key"], incarnation_id, event.node, first_heartbeat_time, event.at
+            lifetimes[actor_instance_id] = ActorLifetime(
+                event.details["key"], actor_instance_id, event.node, first_heartbeat_time, event.at
             )
     return tuple(lifetimes.values())

@@ -57,16 +57,16 @@ class WorkloadEvaluation:
 
     def format_violations(self) -> str:
         """Describe the first few violations with their evidence."""
-        descriptions = [
+        violation_descriptions = [
             format_violation(violation, self.history) for violation in self.violations[:MAX_REPORTED_VIOLATIONS]
         ]
         omitted_count = len(self.violations) - MAX_REPORTED_VIOLATIONS
-        replay_row = self.history.replay_row if self.violations else ""
+        reproducing_test_row = self.history.replay_row if self.violations else ""
         return "\n".join(
             [
-                *descriptions,
+                *violation_descriptions,
                 *([f"and {omitted_count} more like these"] if omitted_count > 0 else []),
-                *([f"to reproduce it:\n    {replay_row}"] if replay_row else []),
+                *([f"to reproduce it:\n    {reproducing_test_row}"] if reproducing_test_row else []),
             ]
         )
 

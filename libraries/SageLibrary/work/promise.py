@@ -103,7 +103,7 @@ class Promise:
         if match := re.fullmatch(rf"{REPLICA_RECOVERY_PHRASE} (.+)", phrase):
             limit = parse_timedelta(match[1])
             return cls(f"{REPLICA_RECOVERY_PHRASE} {limit.total_seconds():g} s", max_replica_recovery_time=limit)
-        examples = [
+        example_phrases = [
             *CHECK_BY_PROMISE_PHRASE,
             f"{MAX_STALL_PHRASE} 10 s",
             f"{MIN_ANSWER_RATE_PHRASE} 99.9 %",
@@ -111,7 +111,8 @@ class Promise:
             f"{REPLICA_RECOVERY_PHRASE} 60 s",
         ]
         raise ValueError(
-            f"unknown promise '{text}'{format_suggestion(text, examples)} Promises are: {', '.join(examples)}"
+            f"unknown promise '{text}'{format_suggestion(text, example_phrases)} Promises are: "
+            f"{', '.join(example_phrases)}"
         )
 
     @classmethod
@@ -156,44 +157,44 @@ class Promise:
 def _find_answer_rate_violations(
     history: History, workload_stats: Sequence[WorkloadStatistics], min_percent: float
 ) -> Iterator[Violation]:
-    for workload in workload_stats:
-        if workload.answered < workload.asked * min_percent / 100:
+    for stats in workload_stats:
+        if stats.answered < stats.asked * min_percent / 100:
             unanswered_requests = [
                 request
-                for request in history.get_requests(workload.name)
+                for request in history.get_requests(stats.name)
                 if request.outcome is not RequestOutcome.ANSWERED
             ]
-            count_by_cause = Counter(
+            count_by_failure_cause = Counter(
                 f"{request.error_type or 'no answer'} {request.error_message}".strip()
                 for request in unanswered_requests
             )
-            cause, count = count_by_cause.most_common(1)[0]
+            cause, count = count_by_failure_cause.most_common(1)[0]
             yield Violation(
-                f"{workload.name} answered {workload.answered} of {workload.asked} requests, "
+                f"{stats.name} answered {stats.answered} of {stats.asked} requests, "
                 f"should be {min_percent:g} % at least; {count} ended with: {cause}",
-                is_timing_only=workload.answered + sum(request.has_timed_out for request in unanswered_requests)
-                >= workload.asked * min_percent / 100,
+                is_timing_only=stats.answered + sum(request.has_timed_out for request in unanswered_requests)
+                >= stats.asked * min_percent / 100,
             )
 
 
 def _find_stall_violations(
     history: History, workload_stats: Sequence[WorkloadStatistics], limit_seconds: float
 ) -> Iterator[Violation]:
-    for workload in workload_stats:
-        if workload.stall > limit_seconds:
-            requests_up_to_stall = [
-                request for request in history.get_requests(workload.name) if request.sent_at <= workload.stalled
+    for stats in workload_stats:
+        if stats.stall > limit_seconds:
+            requests_sent_by_stall_start = [
+                request for request in history.get_requests(stats.name) if request.sent_at <= stats.stalled
             ]
             stalled_requests = [
-                request for request in requests_up_to_stall if request.sent_at == workload.stalled
-            ] or requests_up_to_stall
+                request for request in requests_sent_by_stall_start if request.sent_at == stats.stalled
+            ] or requests_sent_by_stall_start
             yield Violation(
-                f"{workload.name} stalled for {workload.stall:.1f} s, "
-                f"from {workload.stalled - history.reference_time:.1f} s on, "
+                f"{stats.name} stalled for {stats.stall:.1f} s, "
+                f"from {stats.stalled - history.reference_time:.1f} s on, "
                 f"should be {limit_seconds:g} s at most",
                 (max(stalled_requests, key=lambda request: request.ended_at),),
                 is_timing_only=True,
-                stall=Stall(workload.stalled, workload.stall, limit_seconds),
+                stall=Stall(stats.stalled, stats.stall, limit_seconds),
             )
 
 
@@ -212,14 +213,16 @@ def _find_latency_violations(history: History, percentile: float, limit_seconds:
             request.ended_at - request.sent_at if request.outcome is RequestOutcome.ANSWERED else math.inf
             for request in measured_requests
         )
-        latency = latencies[math.ceil(len(latencies) * percentile / 100) - 1] if latencies else 0.0
-        if latency > limit_seconds:
-            latency_text = f"{latency:.3f} s" if math.isfinite(latency) else "a request without an answer"
+        percentile_latency = latencies[math.ceil(len(latencies) * percentile / 100) - 1] if latencies else 0.0
+        if percentile_latency > limit_seconds:
+            latency_text = (
+                f"{percentile_latency:.3f} s" if math.isfinite(percentile_latency) else "a request without an answer"
+            )
             message = (
                 f"p{percentile:g} of {len(latencies)} requests to {workload_name} was {latency_text}, "
                 f"should be {limit_seconds:g} s at most"
             )
-            yield Violation(message, is_timing_only=math.isfinite(latency))
+            yield Violation(message, is_timing_only=math.isfinite(percentile_latency))
 
 
 def _find_replica_recovery_violations(history: History, limit_seconds: float) -> Iterator[Violation]:
@@ -228,10 +231,14 @@ def _find_replica_recovery_violations(history: History, limit_seconds: float) ->
     Replicas that are never restored are ignored here, because `checks.find_missing_replicas` reports them.
     """
     restored_at = history.replicas_restored_at
-    healed_at = max((fault.healed or fault.injected for fault in history.faults), default=None)
-    if restored_at is not None and healed_at is not None and limit_seconds < restored_at - healed_at < math.inf:
+    last_fault_healed_at = max((fault.healed or fault.injected for fault in history.faults), default=None)
+    if (
+        restored_at is not None
+        and last_fault_healed_at is not None
+        and limit_seconds < restored_at - last_fault_healed_at < math.inf
+    ):
         message = (
-            f"the replicas returned {restored_at - healed_at:.1f} s after the fault, "
+            f"the replicas returned {restored_at - last_fault_healed_at:.1f} s after the fault, "
             f"should be within {limit_seconds:g} s"
         )
         yield Violation(message, is_timing_only=True)

@@ -32,7 +32,7 @@ class RunningWorkloads:
     def __init__(
         self,
         lab: Lab,
-        programs: Sequence[Path],
+        workload_scripts: Sequence[Path],
         python: str,
         gcs_address: str,
         environ: Mapping[str, str],
@@ -46,23 +46,23 @@ class RunningWorkloads:
         """
         self._lab = lab
         self._run_id = secrets.token_hex(4)
-        files = [*programs, NODE_SCRIPTS_DIRECTORY / "driver.py", NODE_SCRIPTS_DIRECTORY / "executions.py"]
+        files = [*workload_scripts, NODE_SCRIPTS_DIRECTORY / "driver.py", NODE_SCRIPTS_DIRECTORY / "executions.py"]
         argv = [
             "driver.py",
             gcs_address,
             self._run_id,
             f"{scale_seconds(1):g}",
-            *(program.stem for program in programs),
+            *(program.stem for program in workload_scripts),
         ]
-        self._driver = Driver(lab, python, files, argv, environ, len(programs), wheels)
+        self._driver = Driver(lab, python, files, argv, environ, len(workload_scripts), wheels)
 
     def stop(self) -> list[Event]:
         """Stop sending requests, wait for the answers, and collect the events of the driver and all nodes."""
         result = self._driver.stop_and_wait(scale_seconds(STOP_TIMEOUT_SECONDS))
         driver_events = parse_node_events(self._lab, "head", result.output)
         with ThreadPoolExecutor(max_workers=len(self._lab.nodes)) as pool:
-            logs = pool.map(self._fetch_execution_log, (node.name for node in self._lab.nodes))
-            node_events = [event for log in logs for event in log]
+            events_per_node = pool.map(self._fetch_execution_log, (node.name for node in self._lab.nodes))
+            node_events = [event for execution_log in events_per_node for event in execution_log]
         return [
             *driver_events,
             *node_events,
@@ -86,18 +86,18 @@ def parse_node_events(lab: Lab, node: str, text: str) -> list[Event]:
     Containers share this machine's clock and need no conversion. For events from before the node's last reboot, the
     wall-clock time is used, because a reboot resets the monotonic clock.
     """
-    query_time = time.monotonic()
+    query_start_time = time.monotonic()
     uptime, _, boot_id = lab.run(node, ["cat", "/proc/uptime", str(BOOT_ID_PATH)]).stdout.split()
-    round_trip_seconds = time.monotonic() - query_time
+    round_trip_seconds = time.monotonic() - query_start_time
     clock_offset = (
         0.0
         if boot_id == BOOT_ID_PATH.read_text(encoding="utf-8").strip()
-        else float(uptime) - query_time - round_trip_seconds / 2
+        else float(uptime) - query_start_time - round_trip_seconds / 2
     )
     wall_clock_offset = time.time() - time.monotonic()
 
-    def to_local_time(event: Event) -> float:
+    def to_local_monotonic_time(event: Event) -> float:
         is_from_earlier_boot = event.details.get("boot", boot_id) != boot_id
         return float(event.details["wall"]) - wall_clock_offset if is_from_earlier_boot else event.at - clock_offset
 
-    return [replace(event, at=to_local_time(event)) for event in parse_events(text).events]
+    return [replace(event, at=to_local_monotonic_time(event)) for event in parse_events(text).events]

@@ -22,12 +22,12 @@ def find_lost_writes(history: History) -> Iterator[Violation]:
     if missing_writes := [write for write in acknowledged_writes if write.copy_count == 0]:
         heading = f"lost {len(missing_writes)} of {len(acknowledged_writes)} acknowledged writes"
         yield Violation(append_advice(_format_writes(heading, missing_writes, history), DURABILITY_ADVICE))
-    if unreadable_writes := [write for write in acknowledged_writes if write.copy_count is None]:
+    if writes_with_read_errors := [write for write in acknowledged_writes if write.copy_count is None]:
         heading = (
-            f"could not read {len(unreadable_writes)} of {len(acknowledged_writes)} "
-            f"acknowledged writes ({unreadable_writes[0].error})"
+            f"could not read {len(writes_with_read_errors)} of {len(acknowledged_writes)} "
+            f"acknowledged writes ({writes_with_read_errors[0].error})"
         )
-        yield Violation(_format_writes(heading, unreadable_writes, history))
+        yield Violation(_format_writes(heading, writes_with_read_errors, history))
 
 
 def find_duplicate_writes(history: History) -> Iterator[Violation]:
@@ -41,19 +41,19 @@ def get_unverifiable_reason(history: History) -> str:
     """Return the reason why the writes in a history cannot be verified, or an empty string if they can."""
     if not any(write.is_acknowledged for write in history.writes):
         return "applies to no acknowledged write: give a service's request read_back=, or a higher weight"
-    errors = (write.error for write in history.writes if write.copy_count is None)
-    return next((f"cannot be checked: reading a write back ended with {error}" for error in errors), "")
+    read_back_errors = (write.error for write in history.writes if write.copy_count is None)
+    return next((f"cannot be checked: reading a write back ended with {error}" for error in read_back_errors), "")
 
 
 def summarize_writes(writes: Sequence[WriteRecord]) -> str:
     acknowledged_copy_counts = [write.copy_count for write in writes if write.is_acknowledged]
-    unacknowledged_stored_flags = [bool(write.copy_count) for write in writes if not write.is_acknowledged]
+    is_stored_per_failed_write = [bool(write.copy_count) for write in writes if not write.is_acknowledged]
     text = (
         f"{sum(map(bool, acknowledged_copy_counts))} of {len(acknowledged_copy_counts)} acknowledged writes read back"
     )
     return text + (
-        f", and {sum(unacknowledged_stored_flags)} of {len(unacknowledged_stored_flags)} unacknowledged ones stored"
-        if unacknowledged_stored_flags
+        f", and {sum(is_stored_per_failed_write)} of {len(is_stored_per_failed_write)} unacknowledged ones stored"
+        if is_stored_per_failed_write
         else ""
     )
 
@@ -68,18 +68,18 @@ def _format_writes(heading: str, writes: Sequence[WriteRecord], history: History
         lines[MAX_LISTED_REQUESTS // 2 : -MAX_LISTED_REQUESTS // 2] = [
             f"{len(lines) - MAX_LISTED_REQUESTS} more, listed under 'every request' in the log"
         ]
-    faults = " and ".join(f"'{fault.kind}' on {', '.join(fault.targets)}" for fault in history.faults)
-    return "\n  ".join([f"{heading} under {faults}:" if faults else f"{heading}:", *lines])
+    faults_text = " and ".join(f"'{fault.kind}' on {', '.join(fault.targets)}" for fault in history.faults)
+    return "\n  ".join([f"{heading} under {faults_text}:" if faults_text else f"{heading}:", *lines])
 
 
 def _describe_write(write: WriteRecord, history: History) -> str:
     request = write.request
     if history.faults:
-        reference_time, reference_event = min(fault.injected for fault in history.faults), "the fault began"
+        reference_time, reference_description = min(fault.injected for fault in history.faults), "the fault began"
     else:
-        reference_time, reference_event = history.start_times[request.workload_name], "the traffic began"
+        reference_time, reference_description = history.start_times[request.workload_name], "the traffic began"
     before_or_after = "before" if request.sent_at < reference_time else "after"
-    send_time_text = f"{abs(request.sent_at - reference_time):.2f} s {before_or_after} {reference_event}"
+    send_time_text = f"{abs(request.sent_at - reference_time):.2f} s {before_or_after} {reference_description}"
     outcome = "acknowledged" if write.is_acknowledged else f"failed with {request.error_type}"
     copies_note = f", stored {write.copy_count} times" if write.copy_count else ""
     return (

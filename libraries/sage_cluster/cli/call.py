@@ -190,10 +190,12 @@ def print_nodes_and_exit(call: CliInvocation, query: Callable[[ClusterManager], 
     """Print the status of nodes, then exit: with 0 if all of them are running, otherwise with 1."""
     from sage_cluster.cli.console import print_node_problems, print_nodes
 
-    nodes, supervisor_views = query_cluster(call, lambda manager: (query(manager), manager.supervision.states()))
+    nodes, supervisor_state_by_node = query_cluster(
+        call, lambda manager: (query(manager), manager.supervision.states())
+    )
     if wants_json():
         print_json([asdict(node) for node in nodes])
     else:
-        print_nodes(nodes, supervisor_views)
+        print_nodes(nodes, supervisor_state_by_node)
         print_node_problems(nodes)
     sys.exit(0 if all(node.state == "running" for node in nodes) else 1)

@@ -221,8 +221,8 @@ def _validate_and_print_summary(manager: ConfigManager, *, show_sources: bool = 
     )
     for warning in (*iter_setting_warnings(loaded_config), *open_port_warnings):
         click.echo(f"{manager.path}: warning: {warning}", err=True)
-    if note := get_keepalive_advice(loaded_config):
-        click.echo(f"{manager.path}: note: {note}", err=True)
+    if keepalive_advice := get_keepalive_advice(loaded_config):
+        click.echo(f"{manager.path}: note: {keepalive_advice}", err=True)
     nodes = resolve_nodes(loaded_config, include_ssh_settings=show_sources)
     if wants_json():
         print_json([asdict(node) for node in nodes])
@@ -280,8 +280,8 @@ def make_unknown_key_error(key: str, extra_advice: str = "") -> ConfigError:
 
     from sage_cluster.config.reference import get_default_settings
 
-    matches = difflib.get_close_matches(key, get_default_settings(), n=1)
-    hint = f"perhaps it is {matches[0]}" if matches else "'sage-cluster config list' shows every key"
+    similar_keys = difflib.get_close_matches(key, get_default_settings(), n=1)
+    hint = f"perhaps it is {similar_keys[0]}" if similar_keys else "'sage-cluster config list' shows every key"
     return ConfigError(f"{key} is not a known key", fix=f"correct it: {hint}{extra_advice}")
 
 
@@ -302,12 +302,12 @@ def _get_previous_value(manager: ConfigManager, key: str) -> object:
 def _print_change(key: str, old_value: object, new_value: object) -> None:
     """Print a key's old and new values, and say when the change takes effect."""
     needs_restart = f"{key}.".startswith(tuple(f"{prefix}." for prefix in KEYS_NEEDING_RESTART))
-    activation_note = "when Ray starts again" if needs_restart and "health_check" not in key else "from now on"
+    takes_effect_text = "when Ray starts again" if needs_restart and "health_check" not in key else "from now on"
     if (key == "recovery.enabled" and new_value) or key.partition(".")[0] == "work":
-        activation_note = "from the next 'sage-cluster start' on"
+        takes_effect_text = "from the next 'sage-cluster start' on"
     may_be_secret = re.search(
         r"\b(env|env_vars)\b",
         f"{key} {[value for value in (old_value, new_value) if isinstance(value, dict | list)]}",
     )
     change_summary = "changed" if may_be_secret else f"{_format_value(old_value)} -> {_format_value(new_value)}"
-    click.echo(f"{key}: {change_summary}, {activation_note}")
+    click.echo(f"{key}: {change_summary}, {takes_effect_text}")

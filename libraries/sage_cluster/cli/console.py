@@ -99,9 +99,9 @@ def print_status(status: ClusterStatus) -> None:
     """Print the cluster's status: its nodes, configured jobs and applications, incidents, warnings and problems."""
     print_nodes(status.nodes, status.supervisor)
     if supervisor := status.supervised_by:
-        kind = "service" if supervisor.is_service else "process"
+        supervisor_kind = "service" if supervisor.is_service else "process"
         click.echo(
-            f"supervisor: {kind} {supervisor.pid} of {supervisor.user} on {supervisor.host}, "
+            f"supervisor: {supervisor_kind} {supervisor.pid} of {supervisor.user} on {supervisor.host}, "
             f"seen {supervisor.age:.0f} s ago"
         )
     if status.paused:
@@ -122,19 +122,21 @@ def print_jobs_and_applications(statuses: Sequence[WorkStatus]) -> None:
     """Print a table of the configured applications and jobs, followed by their error messages."""
     rows = [
         (
-            item.name,
-            item.kind,
-            click.style(item.state, fg="green" if item.is_well else "red"),
-            str(item.attempts or ""),
+            workload_status.name,
+            workload_status.kind,
+            click.style(workload_status.state, fg="green" if workload_status.is_well else "red"),
+            str(workload_status.attempts or ""),
         )
-        for item in statuses
+        for workload_status in statuses
     ]
     print_table(("WORK", "KIND", "STATE", "ATTEMPTS"), rows)
-    for item in statuses:
-        if item.message:
-            click.secho(f"{item.kind} {item.name}: {item.message}", fg="red")
-        elif item.last_error:
-            click.secho(f"{item.kind} {item.name}: last error: {item.last_error}", fg="yellow")
+    for workload_status in statuses:
+        if workload_status.message:
+            click.secho(f"{workload_status.kind} {workload_status.name}: {workload_status.message}", fg="red")
+        elif workload_status.last_error:
+            click.secho(
+                f"{workload_status.kind} {workload_status.name}: last error: {workload_status.last_error}", fg="yellow"
+            )
 
 
 def _print_warnings(warnings: Sequence[str]) -> None:
@@ -148,7 +150,7 @@ def _format_resources(resources: Mapping[str, float]) -> str:
     return ", ".join(f"{amount:g} {name}" for name, amount in resources.items() if not name.startswith(hidden_prefixes))
 
 
-def print_nodes(nodes: Sequence[NodeStatus], supervisor_views: Mapping[str, SupervisorView]) -> None:
+def print_nodes(nodes: Sequence[NodeStatus], supervisor_state_by_node: Mapping[str, SupervisorView]) -> None:
     """Print a table with each node's state, address and load.
 
     If the supervisor gives a reason for a node's state, the reason is printed below the table.
@@ -159,7 +161,7 @@ def print_nodes(nodes: Sequence[NodeStatus], supervisor_views: Mapping[str, Supe
             node.role,
             click.style(node.state, fg=STATE_COLOURS[node.state]),
             node.ray_state or "-",
-            supervisor_views[node.name]["state"] if node.name in supervisor_views else "-",
+            supervisor_state_by_node[node.name]["state"] if node.name in supervisor_state_by_node else "-",
             node.address or "-",
             _format_resources(node.resources) or "-",
             str(len(node.processes)),
@@ -169,8 +171,8 @@ def print_nodes(nodes: Sequence[NodeStatus], supervisor_views: Mapping[str, Supe
     ]
     print_table(("NODE", "ROLE", "STATE", "RAY SAYS", "SUPERVISOR", "ADDRESS", "OFFERS", "PROCESSES", "LOAD"), rows)
     for node in nodes:
-        if (supervisor_view := supervisor_views.get(node.name)) and supervisor_view["reason"]:
-            click.secho(f"{node.name}: {supervisor_view['state']}: {supervisor_view['reason']}", fg="yellow")
+        if (supervisor_state := supervisor_state_by_node.get(node.name)) and supervisor_state["reason"]:
+            click.secho(f"{node.name}: {supervisor_state['state']}: {supervisor_state['reason']}", fg="yellow")
 
 
 def print_node_problems(nodes: Sequence[NodeStatus]) -> None:

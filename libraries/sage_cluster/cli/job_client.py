@@ -61,8 +61,10 @@ class JobClient:
                 if (job.get("metadata") or {}).get("sage_job", "/-").rpartition("-")[0] == name
             ]
         if jobs and not jobs[-1].get("submission_id"):
-            driver = jobs[-1].get("driver_info") or {}
-            pid_and_host = escape_control_characters(f"{driver.get('pid')} on {driver.get('node_ip_address')}")
+            driver_info = jobs[-1].get("driver_info") or {}
+            pid_and_host = escape_control_characters(
+                f"{driver_info.get('pid')} on {driver_info.get('node_ip_address')}"
+            )
             raise NodeError(
                 f"job {name} is a driver that was not submitted, so Ray can neither stop it nor show its output",
                 where="head",

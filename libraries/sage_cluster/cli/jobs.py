@@ -50,12 +50,12 @@ def list_jobs(call: CliInvocation) -> None:
     from sage_cluster.ssh.text import escape_control_characters
 
     with open_job_client(call) as client:
-        jobs = [{key: entry.get(key) for key in LISTED_JOB_FIELDS} for entry in client.list_jobs()]
+        jobs = [{key: job_info.get(key) for key in LISTED_JOB_FIELDS} for job_info in client.list_jobs()]
     rows = []
-    for entry in jobs:
-        start_time = format_local_time(datetime.fromtimestamp((entry["start_time"] or 0) / 1000, UTC).isoformat())
-        command = str(entry["entrypoint"]).removeprefix("(\n").partition("\n")[0]  # declared jobs are wrapped
-        cells = entry["submission_id"] or entry["job_id"], entry["status"], start_time, command
+    for job_info in jobs:
+        start_time = format_local_time(datetime.fromtimestamp((job_info["start_time"] or 0) / 1000, UTC).isoformat())
+        command = str(job_info["entrypoint"]).removeprefix("(\n").partition("\n")[0]  # declared jobs are wrapped
+        cells = job_info["submission_id"] or job_info["job_id"], job_info["status"], start_time, command
         rows.append([escape_control_characters(str(cell)) for cell in cells])
     print_json_or_text(jobs, lambda: print_table(("JOB", "STATUS", "STARTED", "COMMAND"), rows, text=True))
 

@@ -29,7 +29,7 @@ RUN_COMMAND_SCRIPT = 'SHLVL=1 exec "${SHELL:-sh}" -c "$0"'
 Setting SHLVL stops bash from rereading ~/.bashrc, which could put a different Python first on PATH.
 """
 LOGIN_SHELL_SCRIPT = 'case $SHELL in *csh) exec "$SHELL" -l;; esac; sage_ray_path=$PATH exec "${SHELL:-sh}" -l -c "$0"'
-RESTORE_PATH_SCRIPT = """exec sh -c 'PATH=$sage_ray_path:$PATH; unset sage_ray_path; exec "${SHELL:-sh}"'"""
+SHELL_WITH_RAY_PATH_SCRIPT = """exec sh -c 'PATH=$sage_ray_path:$PATH; unset sage_ray_path; exec "${SHELL:-sh}"'"""
 """Shell code that restores Ray's PATH after login. On Debian, /etc/profile overwrites PATH."""
 
 
@@ -39,9 +39,9 @@ def get_user_and_known_hosts(target: Target, settings: SshConfig) -> tuple[str, 
     Each is "" if it is not configured, so that ssh falls back on ~/.ssh/config. The connections that sage-cluster opens
     itself have the same fallback.
     """
-    explicit_fields = settings.model_fields_set
-    user = target.user or (settings.user if "user" in explicit_fields else "")
-    return user, settings.known_hosts if "known_hosts" in explicit_fields else ""
+    explicitly_set_fields = settings.model_fields_set
+    user = target.user or (settings.user if "user" in explicitly_set_fields else "")
+    return user, settings.known_hosts if "known_hosts" in explicitly_set_fields else ""
 
 
 def quote_ssh_value(value: str) -> str:
@@ -107,7 +107,7 @@ def _wrap_in_ray_environment(node: RayNode, remote_command: list[str]) -> str:
     script = (
         [LOAD_RAY_ENV_SCRIPT + RUN_COMMAND_SCRIPT, *remote_command]
         if remote_command
-        else [LOAD_RAY_ENV_SCRIPT + LOGIN_SHELL_SCRIPT, RESTORE_PATH_SCRIPT]
+        else [LOAD_RAY_ENV_SCRIPT + LOGIN_SHELL_SCRIPT, SHELL_WITH_RAY_PATH_SCRIPT]
     )
     export_command = build_command_line(node.spec["pythons"], export_environ, node.spec, "")
     return shlex.join(["env", *env_assignments, "sh", "-c", *script, *export_command])

@@ -33,17 +33,21 @@ def ask_for_passphrases(call: CliInvocation) -> None:
 
     config = call.config_manager.load()
     settings = config.ssh
-    seen_key_settings = set()
+    seen_ssh_key_settings = set()
     for node in (get_head_node(config), *get_worker_nodes(config)):
         with suppress(SageError):
-            route = resolve_route(node.target.host, node.target.port, apply_target_overrides(node.target, settings))
-            key_settings = replace(route, host="", port=0, user="", known_hosts=(), host_key_alias="", proxy_command="")
-            if key_settings in seen_key_settings:
+            connection_settings = resolve_route(
+                node.target.host, node.target.port, apply_target_overrides(node.target, settings)
+            )
+            ssh_key_settings = replace(
+                connection_settings, host="", port=0, user="", known_hosts=(), host_key_alias="", proxy_command=""
+            )
+            if ssh_key_settings in seen_ssh_key_settings:
                 continue
-            seen_key_settings.add(key_settings)
-            with closing(LoginKeys(key_settings, node.name, settings.connect_timeout)) as identities:
+            seen_ssh_key_settings.add(ssh_key_settings)
+            with closing(LoginKeys(ssh_key_settings, node.name, settings.connect_timeout)) as login_keys:
                 try:
-                    next(identities.iter_keys())
+                    next(login_keys.iter_keys())
                 except PassphraseWantedError as error:
                     _prompt_for_passphrase(error.path)
 

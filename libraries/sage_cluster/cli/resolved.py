@@ -67,23 +67,23 @@ def print_settings(nodes: Sequence[ResolvedNode]) -> None:
     for node in nodes:
         values = {key: value for key, (value, _) in node.settings.items()}
         user_prefix = f"{values['user']}@" if "user" in values else ""
-        ray_location = next(
+        ray_installation_text = next(
             (f"{key} {values[key]}" for key in ("ray_version", *RAY_LOCATION_KEYS) if values.get(key)), "the PATH"
         )
         resources = (
             ", ".join(f"{key} {values[key]}" for key in RESOURCE_KEYS if values.get(key) is not None) or "all it has"
         )
         address = f"{user_prefix}{Target(node.host, node.port)}"
-        rows.append((node.name, node.role, address, ray_location, values["temp_dir"], resources))
+        rows.append((node.name, node.role, address, ray_installation_text, values["temp_dir"], resources))
     print_table(("NODE", "ROLE", "SSH", "RAY BY", "TEMP_DIR", "OFFERS"), rows)
 
 
 def print_setting_sources(nodes: Sequence[ResolvedNode]) -> None:
     """Print one row for each setting of each node, with the configuration key that sets it."""
     rows = [
-        ("" if number else node.name, key, str(value), source)
+        ("" if setting_index else node.name, key, str(value), source)
         for node in nodes
-        for number, (key, (value, source)) in enumerate(node.settings.items())
+        for setting_index, (key, (value, source)) in enumerate(node.settings.items())
     ]
     print_table(("NODE", "SETTING", "VALUE", "FROM"), rows)
 
@@ -104,14 +104,18 @@ def _resolve_directories(node: RayNode, settings: SettingsWithSources) -> Settin
 def _resolve_ssh_settings(config: Config, target: Target, settings: SettingsWithSources) -> SettingsWithSources:
     """Return a node's SSH settings and their sources: the configuration file, ~/.ssh/config or the defaults."""
     try:
-        route = resolve_route(target.host, target.port, apply_target_overrides(target, config.ssh))
+        connection_settings = resolve_route(target.host, target.port, apply_target_overrides(target, config.ssh))
     except SshError as error:
         return {"ssh": (str(error), SSH_CONFIG_SOURCE_LABEL)}
-    resolved_target = Target(route.host, route.port)
-    explicit_fields = config.ssh.model_fields_set
-    source_by_setting = {key: f"ssh.{key}" for key in ("user", "key_path", "known_hosts") if key in explicit_fields}
-    key_paths_text = route.key_path or ", ".join(
-        map(str, (*(["the agent's"] if not route.identities_only else []), *route.key_files))
+    resolved_target = Target(connection_settings.host, connection_settings.port)
+    explicitly_set_fields = config.ssh.model_fields_set
+    source_by_setting = {
+        key: f"ssh.{key}" for key in ("user", "key_path", "known_hosts") if key in explicitly_set_fields
+    }
+    key_paths_text = connection_settings.key_path or ", ".join(
+        map(
+            str, (*(["the agent's"] if not connection_settings.identities_only else []), *connection_settings.key_files)
+        )
     )
     ssh_settings = {
         "ssh address": (
@@ -119,7 +123,7 @@ def _resolve_ssh_settings(config: Config, target: Target, settings: SettingsWith
             "" if resolved_target == Target(target.host, target.port) else SSH_CONFIG_SOURCE_LABEL,
         ),
         "ssh user": (
-            route.user,
+            connection_settings.user,
             settings["user"][1] if "user" in settings else source_by_setting.get("user", SSH_CONFIG_SOURCE_LABEL),
         ),
         "ssh keys": (
@@ -129,10 +133,10 @@ def _resolve_ssh_settings(config: Config, target: Target, settings: SettingsWith
             else source_by_setting.get("key_path", SSH_CONFIG_SOURCE_LABEL),
         ),
         "known hosts": (
-            ", ".join(map(str, route.known_hosts)),
+            ", ".join(map(str, connection_settings.known_hosts)),
             source_by_setting.get("known_hosts", SSH_CONFIG_SOURCE_LABEL),
         ),
-        "known as": (route.host_key_alias, SSH_CONFIG_SOURCE_LABEL),
-        "proxy": (route.proxy_command, SSH_CONFIG_SOURCE_LABEL),
+        "known as": (connection_settings.host_key_alias, SSH_CONFIG_SOURCE_LABEL),
+        "proxy": (connection_settings.proxy_command, SSH_CONFIG_SOURCE_LABEL),
     }
     return {key: value for key, value in ssh_settings.items() if value[0]}

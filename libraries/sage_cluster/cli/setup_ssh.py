@@ -39,18 +39,18 @@ def setup_ssh(call: CliInvocation) -> None:
             _run_command(["ssh-keygen", "-t", "ed25519", "-N", "", "-f", str(key_path)])
             click.echo(f"{key_path}: {'made' if key_path.exists() else 'could not be made'}")
     login_errors = _collect_login_errors(call)
-    commands = [
+    copy_key_commands = [
         _build_copy_key_command(call, nodes[name], key_path_by_node[name])
         for name, error in login_errors.items()
         if isinstance(error, MISSING_SSH_KEY_ERRORS)
     ]
-    if commands and sys.stdin.isatty():
-        for command in commands:
+    if copy_key_commands and sys.stdin.isatty():
+        for command in copy_key_commands:
             _run_command(command)
         login_errors = _collect_login_errors(call)
-    elif commands:
+    elif copy_key_commands:
         click.echo("run these commands in a terminal, then run setup-ssh again:")
-        for command in commands:
+        for command in copy_key_commands:
             click.echo(f"  {shlex.join(command)}")
     for name in nodes:
         click.echo(login_errors.get(name) or f"{name}: login works")  # an error names the node itself

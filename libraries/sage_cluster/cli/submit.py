@@ -128,17 +128,17 @@ def submit(
 
     if len(arguments) == 1 and " " in arguments[0] and not os.path.lexists(Path(working_dir or ".", arguments[0])):
         arguments = ("sh", "-c", *arguments)  # Ray would treat the whole line as a program name
-    environment = _read_runtime_env(runtime_env, runtime_env_json)
+    job_runtime_env = _read_runtime_env(runtime_env, runtime_env_json)
     if not no_upload:
-        environment["working_dir"] = working_dir or environment.get("working_dir") or "."
-    archives = _pack_directories(call, environment)
+        job_runtime_env["working_dir"] = working_dir or job_runtime_env.get("working_dir") or "."
+    archives = _pack_directories(call, job_runtime_env)
     options = [f"--{name.replace('_', '-')}={value}" for name, value in ray_options.items() if value is not None]
     options += ["--no-wait"] * no_wait + ["--verbose"] * verbose
     # The variables go into a private file, since other users can read a command line.
     with open_job_client(call) as client, tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
-        for reference, archive in archives:
-            reference.set_value(client.upload_archive(archive))
-        yaml.safe_dump(environment, file)
+        for path_reference, archive in archives:
+            path_reference.set_value(client.upload_archive(archive))
+        yaml.safe_dump(job_runtime_env, file)
         file.flush()
         exit_status = client.run_ray_job_command("submit", *options, "--runtime-env", file.name, "--", *arguments)
     if no_wait and not exit_status:

@@ -52,15 +52,15 @@ def validate_document(path: Path, document: Document) -> Config:
     """
     if foreign_format := detect_foreign_format(document.data):
         raise make_foreign_format_error(path, foreign_format)
-    if problem := describe_unsupported_format(document.data):
-        raise NewerFormatError(problem, where=str(path), fix=UPGRADE_ADVICE)
+    if format_error := describe_unsupported_format(document.data):
+        raise NewerFormatError(format_error, where=str(path), fix=UPGRADE_ADVICE)
     data, migration_notes = migrate_config(document.data)
     try:
         config = Config.model_validate(data)
     except ValidationError as error:
         problems = [
-            _format_validation_error(path, document, tuple(item["loc"]), item)
-            for item in error.errors(include_url=False)
+            _format_validation_error(path, document, tuple(validation_error["loc"]), validation_error)
+            for validation_error in error.errors(include_url=False)
         ]
         raise ConfigError(
             "\n  ".join(["the configuration cannot be used:", *problems]),
@@ -74,11 +74,13 @@ def validate_document(path: Path, document: Document) -> Config:
     for text in iter_unexpanded_variable_warnings(config):
         _warn_once(path, text, f"{path}: {text}")
     _warn_about_unknown_keys(path, document)
-    skipped_commands = find_unsafe_setup_commands(document)
-    for skipped_command in skipped_commands:
+    unsafe_setup_commands = find_unsafe_setup_commands(document)
+    for skipped_command in unsafe_setup_commands:
         text = _format_skipped_command(path, document, skipped_command)
         _warn_once(path, text, text)
-    return Config.model_validate(remove_skipped_commands(data, skipped_commands)) if skipped_commands else config
+    return (
+        Config.model_validate(remove_skipped_commands(data, unsafe_setup_commands)) if unsafe_setup_commands else config
+    )
 
 
 def reject_ignored_hosts_and_commands(path: Path, document: Document, config: Config) -> None:
@@ -178,19 +180,19 @@ def _format_validation_error(
 ) -> str:
     reason = validation_error.get("ctx", {}).get("error")
     field_description = _describe_expected_value(key)
-    expected_description = (
+    expected_value_text = (
         str(reason) if reason else (field_description or validation_error["msg"].removeprefix("Input should be "))
     )
     key = key[:-1] if key[-1:] == (PYDANTIC_INVALID_KEY_MARKER,) else key
     location = f"{path}:{document.get_line_number(key)}"
     if not key:
-        return f"{location}: expected {expected_description}"
+        return f"{location}: expected {expected_value_text}"
     if validation_error["type"] == "missing":
         section = format_value(validation_error["input"])
-        return f"{location}: {format_key_path(key)} is missing in {section}, expected {expected_description}"
+        return f"{location}: {format_key_path(key)} is missing in {section}, expected {expected_value_text}"
     return (
         f"{location}: {format_key_path(key)} is {format_value(validation_error['input'])}, "
-        f"expected {expected_description}{_get_quoting_hint(validation_error)}"
+        f"expected {expected_value_text}{_get_quoting_hint(validation_error)}"
     )
 
 

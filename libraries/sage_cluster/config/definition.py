@@ -94,25 +94,25 @@ def extract_jobs_and_applications(shared_settings: Mapping[SettingKey, Any]) -> 
 def apply_overrides(
     config: Config,
     file_settings: Mapping[SettingKey, Any],
-    changes: Mapping[SettingKey, Any],
+    cluster_overrides: Mapping[SettingKey, Any],
     *,
-    mark_cluster_logins: bool,
+    flag_logins_from_cluster: bool,
 ) -> dict[str, Any]:
     """Return ``config`` as a dict, overridden with settings that were read from the cluster.
 
-    ``changes`` holds the cluster's settings; a value of None removes a setting. Local-only settings in ``changes``,
-    such as SSH keys, are ignored, because remote nodes must not control them. ``file_settings`` must be the result of
-    `extract_shared_settings` for ``config``.
+    ``cluster_overrides`` holds the cluster's settings; a value of None removes a setting. Local-only settings in
+    ``cluster_overrides``, such as SSH keys, are ignored, because remote nodes must not control them. ``file_settings``
+    must be the result of `extract_shared_settings` for ``config``.
 
-    With ``mark_cluster_logins``, a worker is flagged ``is_learned`` if its SSH login (host, port and user) came from
-    the cluster and is not in ``config``.
+    With ``flag_logins_from_cluster``, a worker is flagged ``is_learned`` if its SSH login (host, port and user) came
+    from the cluster and is not in ``config``.
     """
-    data, worker_entries = _dump_explicit_settings(config), _dump_workers_by_name(config)
+    config_data, worker_entries = _dump_explicit_settings(config), _dump_workers_by_name(config)
     configured_logins = {_get_ssh_login(worker_entry) for worker_entry in worker_entries.values()}
-    for key, value in changes.items():
+    for key, value in cluster_overrides.items():
         if key == AUTH_TOKEN_KEY:
             _set_nested_value(
-                data, key, f"{TOKENS_DIRECTORY}/{zlib.crc32(config.head.host.encode()):08x}" if value else None
+                config_data, key, f"{TOKENS_DIRECTORY}/{zlib.crc32(config.head.host.encode()):08x}" if value else None
             )
         elif key[0] == WORKER_ENTRY_SECTION and value is None:
             worker_entries.pop(key[1], None)
@@ -124,24 +124,24 @@ def apply_overrides(
         elif key[1] in _SHARED_KEYS_BY_SECTION.get(key[0], ()) or (
             key[0] == WORKER_GROUPS_SECTION and key[2] in _SHARED_NODE_KEYS
         ):
-            _set_nested_value(data, key, value)
-    if any(key[0] in JOB_AND_SERVE_SECTIONS for key in changes):
-        data.setdefault("work", {}).update(extract_jobs_and_applications({**file_settings, **changes}))
-    data.get("ssh", {}).pop("workers", None)
-    data["workers_ssh_hosts"] = []
-    groups = data[WORKER_GROUPS_SECTION] = {
-        name: {**group, "hosts": []} for name, group in data.get(WORKER_GROUPS_SECTION, {}).items()
+            _set_nested_value(config_data, key, value)
+    if any(key[0] in JOB_AND_SERVE_SECTIONS for key in cluster_overrides):
+        config_data.setdefault("work", {}).update(extract_jobs_and_applications({**file_settings, **cluster_overrides}))
+    config_data.get("ssh", {}).pop("workers", None)
+    config_data["workers_ssh_hosts"] = []
+    groups = config_data[WORKER_GROUPS_SECTION] = {
+        name: {**group, "hosts": []} for name, group in config_data.get(WORKER_GROUPS_SECTION, {}).items()
     }
     for name, worker_entry in worker_entries.items():
         group = worker_entry.pop("group", None)
-        hosts = groups.setdefault(group, {"hosts": []})["hosts"] if group else data["workers_ssh_hosts"]
-        login_origin_marker = (
+        hosts = groups.setdefault(group, {"hosts": []})["hosts"] if group else config_data["workers_ssh_hosts"]
+        from_cluster_flag = (
             {LOGIN_FROM_CLUSTER_FLAG: True}
-            if mark_cluster_logins and _get_ssh_login(worker_entry) not in configured_logins
+            if flag_logins_from_cluster and _get_ssh_login(worker_entry) not in configured_logins
             else {}
         )
-        hosts.append({**worker_entry, "name": None if name == worker_entry["host"] else name, **login_origin_marker})
-    return data
+        hosts.append({**worker_entry, "name": None if name == worker_entry["host"] else name, **from_cluster_flag})
+    return config_data
 
 
 def format_setting_key(key: SettingKey) -> str:
@@ -155,7 +155,7 @@ def format_setting_key(key: SettingKey) -> str:
 
 
 def _dump_workers_by_name(config: Config) -> dict[str, dict[str, Any]]:
-    group_settings_by_place = {
+    group_settings_by_worker = {
         worker.place: {"group": name, **({"user": group.user} if group.user else {})}
         for name, group in config.worker_groups.items()
         for worker in group.hosts or ()
@@ -163,7 +163,7 @@ def _dump_workers_by_name(config: Config) -> dict[str, dict[str, Any]]:
     names_by_place = config.names_by_place
     return {
         names_by_place[worker.place]: {
-            **group_settings_by_place.get(worker.place, {}),
+            **group_settings_by_worker.get(worker.place, {}),
             **_dump_explicit_settings(worker),
             "port": worker.port,
         }

@@ -113,8 +113,8 @@ class _YamlEditor:
             for key, value in node.value
         ]
         existing_names = {name for name, key, _ in entries if key.tag != _MERGE_TAG}
-        keep_mask = [key.tag == _MERGE_TAG or name in new_data for name, key, _ in entries]
-        if not any(keep_mask) and not (node.value == [] and node.flow_style):
+        keep_flags = [key.tag == _MERGE_TAG or name in new_data for name, key, _ in entries]
+        if not any(keep_flags) and not (node.value == [] and node.flow_style):
             self._replace_node(node, new_data, offset_after_colon)
             return
         for name, key, value in entries:
@@ -127,19 +127,19 @@ class _YamlEditor:
                     offset_after_colon=offset_after_colon,
                     is_in_flow_collection=bool(node.flow_style),
                 )
-        spans = [(key.start_mark.index, self._find_end_offset(value)) for _, key, value in entries]
-        self._remove_entries(spans, keep_mask, is_flow_collection=bool(node.flow_style))
+        entry_spans = [(key.start_mark.index, self._find_end_offset(value)) for _, key, value in entries]
+        self._remove_entries(entry_spans, keep_flags, is_flow_collection=bool(node.flow_style))
         new_entries = {
             name: value
             for name, value in new_data.items()
             if name not in existing_names and not (name in old_data and are_strictly_equal(old_data[name], value))
         }
         if new_entries and node.flow_style:
-            self._append_to_flow_collection(node, spans, _dump_in_flow_style(new_entries)[1:-1])
+            self._append_to_flow_collection(node, entry_spans, _dump_in_flow_style(new_entries)[1:-1])
         elif new_entries:
             indent = " " * node.value[0][0].start_mark.column
             self._insert_lines(
-                max(end for _, end in spans), _dump_in_block_style(new_entries, self.newline + indent), indent
+                max(end for _, end in entry_spans), _dump_in_block_style(new_entries, self.newline + indent), indent
             )
 
     def _edit_sequence(
@@ -153,23 +153,27 @@ class _YamlEditor:
                 )
             return
         # Keep the items that recur in the same order, and append the rest of the new list.
-        keep_mask, next_index = [], 0
+        keep_flags, kept_item_count = [], 0
         for old_item in old_data:
-            keep_mask.append(next_index < len(new_data) and are_strictly_equal(old_item, new_data[next_index]))
-            next_index += keep_mask[-1]
-        if not any(keep_mask) and not (items == [] and node.flow_style):
+            keep_flags.append(
+                kept_item_count < len(new_data) and are_strictly_equal(old_item, new_data[kept_item_count])
+            )
+            kept_item_count += keep_flags[-1]
+        if not any(keep_flags) and not (items == [] and node.flow_style):
             self._replace_node(node, new_data, offset_after_colon)
             return
         if node.flow_style:
-            spans = [(item.start_mark.index, self._find_end_offset(item)) for item in items]
-            self._remove_entries(spans, keep_mask, is_flow_collection=True)
-            if new_data[next_index:]:
-                self._append_to_flow_collection(node, spans, _dump_in_flow_style(new_data[next_index:])[1:-1])
+            entry_spans = [(item.start_mark.index, self._find_end_offset(item)) for item in items]
+            self._remove_entries(entry_spans, keep_flags, is_flow_collection=True)
+            if new_data[kept_item_count:]:
+                self._append_to_flow_collection(
+                    node, entry_spans, _dump_in_flow_style(new_data[kept_item_count:])[1:-1]
+                )
             return
         dash_offsets = [self.text.rfind("-", 0, item.start_mark.index) for item in items]
         self._remove_entries(
             [(dash_offset, self._find_end_offset(item)) for dash_offset, item in zip(dash_offsets, items, strict=True)],
-            keep_mask,
+            keep_flags,
             is_flow_collection=False,
         )
         last_item = items[-1]
@@ -177,7 +181,7 @@ class _YamlEditor:
         space_after_dash = space_after_dash if space_after_dash and space_after_dash.strip(" ") == "" else " "
         indent = " " * (dash_offsets[-1] - self._find_line_start(dash_offsets[-1]))
         is_flow_style = isinstance(last_item, CollectionNode) and last_item.flow_style
-        for value in new_data[next_index:]:
+        for value in new_data[kept_item_count:]:
             indented_newline = self.newline + indent + " " * (1 + len(space_after_dash))
             item_yaml = _dump_in_flow_style(value) if is_flow_style else _dump_in_block_style(value, indented_newline)
             self._insert_lines(self._find_end_offset(last_item), f"-{space_after_dash}{item_yaml}", indent)
@@ -209,53 +213,57 @@ class _YamlEditor:
             indent = " " * (len(line) - len(line.lstrip(" -")) + 2)
             self._insert_lines(offset_after_colon, _dump_in_block_style(new_data, self.newline + indent), indent)
             return
-        style = node.style if isinstance(node, ScalarNode) and node.style in ("'", '"') else None
+        quote_style = node.style if isinstance(node, ScalarNode) and node.style in ("'", '"') else None
         new_text = (
-            _dump_scalar(new_data, style)
-            if isinstance(new_data, str) and (style or not is_in_flow_collection)
+            _dump_scalar(new_data, quote_style)
+            if isinstance(new_data, str) and (quote_style or not is_in_flow_collection)
             else _dump_in_flow_style(new_data)
         )
         self.text_edits.append(
             (start, end, f" {new_text}" if start == end and offset_after_colon is not None else new_text)
         )
 
-    def _remove_entries(self, spans: list[tuple[int, int]], keep_mask: list[bool], *, is_flow_collection: bool) -> None:
-        for index, (start, end) in enumerate(spans):
-            if keep_mask[index]:
+    def _remove_entries(
+        self, entry_spans: list[tuple[int, int]], keep_flags: list[bool], *, is_flow_collection: bool
+    ) -> None:
+        for index, (start, end) in enumerate(entry_spans):
+            if keep_flags[index]:
                 continue
-            if is_flow_collection and any(keep_mask[:index]):
-                start = spans[index - 1][1]  # noqa: PLW2901 - also remove the preceding separator
-            elif is_flow_collection and index + 1 < len(spans):
-                end = spans[index + 1][0]  # noqa: PLW2901 - also remove the following separator
+            if is_flow_collection and any(keep_flags[:index]):
+                start = entry_spans[index - 1][1]  # noqa: PLW2901 - also remove the preceding separator
+            elif is_flow_collection and index + 1 < len(entry_spans):
+                end = entry_spans[index + 1][0]  # noqa: PLW2901 - also remove the following separator
             elif not is_flow_collection:
-                start, end = self._extend_to_whole_lines(start, end, spans[index + 1 :])  # noqa: PLW2901
+                start, end = self._extend_to_whole_lines(start, end, entry_spans[index + 1 :])  # noqa: PLW2901
             self.text_edits.append((start, end, ""))
 
-    def _extend_to_whole_lines(self, start: int, end: int, later_spans: list[tuple[int, int]]) -> tuple[int, int]:
+    def _extend_to_whole_lines(self, start: int, end: int, later_entry_spans: list[tuple[int, int]]) -> tuple[int, int]:
         line_start = self._find_line_start(start)
         if self.text[line_start:start].strip(" "):
             # The entry shares its line with a dash, so the next entry moves up.
-            return start, later_spans[0][0] if later_spans else end
+            return start, later_entry_spans[0][0] if later_entry_spans else end
         line_end = self.text.find("\n", end)
         if line_end >= 0:
             return line_start, line_end + 1
         newline_length = len(self.newline) if line_start else 0
         return line_start - newline_length, len(self.text)
 
-    def _append_to_flow_collection(self, node: CollectionNode, spans: list[tuple[int, int]], new_text: str) -> None:
-        if not spans:
-            position = node.end_mark.index - 1
-            self.text_edits.append((position, position, new_text))
+    def _append_to_flow_collection(
+        self, node: CollectionNode, entry_spans: list[tuple[int, int]], new_text: str
+    ) -> None:
+        if not entry_spans:
+            insert_offset = node.end_mark.index - 1
+            self.text_edits.append((insert_offset, insert_offset, new_text))
             return
-        last_separator = self.text[spans[-2][1] : spans[-1][0]] if len(spans) > 1 else ""
+        last_separator = self.text[entry_spans[-2][1] : entry_spans[-1][0]] if len(entry_spans) > 1 else ""
         separator = last_separator if re.fullmatch(r",\s*", last_separator) else ", "
-        position = spans[-1][1]
-        self.text_edits.append((position, position, separator + new_text))
+        insert_offset = entry_spans[-1][1]
+        self.text_edits.append((insert_offset, insert_offset, separator + new_text))
 
     def _insert_lines(self, after_offset: int, yaml_block: str, indent: str) -> None:
         line_end = self.text.find("\n", after_offset)
-        position = len(self.text) if line_end < 0 else line_end - len(self.newline) + 1
-        self.text_edits.append((position, position, self.newline + indent + yaml_block))
+        insert_offset = len(self.text) if line_end < 0 else line_end - len(self.newline) + 1
+        self.text_edits.append((insert_offset, insert_offset, self.newline + indent + yaml_block))
 
     def _find_end_offset(self, node: Node) -> int:
         """Return the offset at which a YAML node's text ends.

@@ -50,8 +50,8 @@ def has_requested_versions(name: str, config: Config) -> bool:
     if not (match := ENVIRONMENT_NAME_PATTERN.fullmatch(name)):
         return not any(configured_versions)
     return all(
-        f"{version}.".startswith(f"{prefix}.")
-        for version, prefix in zip(match.groups(), configured_versions, strict=True)
+        f"{version}.".startswith(f"{requested_version}.")
+        for version, requested_version in zip(match.groups(), configured_versions, strict=True)
     )
 
 

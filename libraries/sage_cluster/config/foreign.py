@@ -42,8 +42,8 @@ def detect_foreign_format(data: Mapping[Any, Any]) -> str:
         and (has_machine_addresses or not has_config_keys)
     ):
         return "sage" if data.keys() & SECTIONS_UNIQUE_TO_SAGE else "ray"
-    pools = [pool for pool in data.values() if isinstance(pool, dict) and "hosts" in pool]
-    return "skypilot" if pools and len(pools) == len(data) and not has_config_keys else ""
+    skypilot_pools = [pool for pool in data.values() if isinstance(pool, dict) and "hosts" in pool]
+    return "skypilot" if skypilot_pools and len(skypilot_pools) == len(data) and not has_config_keys else ""
 
 
 def make_foreign_format_error(path: Path, format_name: str) -> ConfigError:
@@ -72,12 +72,12 @@ def _count_characters(value: object) -> int:
 
 
 def convert_foreign_file(
-    file_name: str, data: Mapping[Any, Any], pool: str = "", cluster_settings: dict[str, Any] | None = None
+    file_name: str, data: Mapping[Any, Any], pool_or_group: str = "", cluster_settings: dict[str, Any] | None = None
 ) -> str:
     """Convert another tool's parsed cluster file, and return the text of a sage-cluster configuration.
 
-    The text begins with comments that list everything that was not imported. ``pool`` selects a SkyPilot pool or an
-    Ansible group. ``cluster_settings`` holds extra keys for the `cluster` section.
+    The text begins with comments that list everything that was not imported. ``pool_or_group`` selects a SkyPilot pool
+    or an Ansible group. ``cluster_settings`` holds extra keys for the `cluster` section.
 
     Raises ConfigError if the file lists no machines.
     """
@@ -87,9 +87,9 @@ def convert_foreign_file(
         case "sage":
             draft = import_sage_config(file_name, data)
         case "skypilot":
-            draft = import_skypilot_pool(file_name, data, pool)
+            draft = import_skypilot_pool(file_name, data, pool_or_group)
         case "ansible":
-            draft = import_ansible_inventory(file_name, data, pool)
+            draft = import_ansible_inventory(file_name, data, pool_or_group)
         case _:
             raise ConfigError(
                 "is not a cluster file of Ray or SkyPilot, a static Ansible inventory, or in SAGE's later format",

@@ -36,21 +36,21 @@ def migrate_config(data: Mapping[str, Any]) -> tuple[dict[str, Any], list[tuple[
     migrated_data, migration_notes = dict(data), []
     for section_name, config_key_by_option in _OPTION_REPLACEMENTS_BY_SECTION.items():
         section = data.get(section_name)
-        arguments = section.get("ray_args") if isinstance(section, dict) else None
+        ray_args = section.get("ray_args") if isinstance(section, dict) else None
         if (
             FORMAT_VERSION_KEY in data
-            or not isinstance(arguments, list)
-            or not all(isinstance(text, str) for text in arguments)
+            or not isinstance(ray_args, list)
+            or not all(isinstance(argument, str) for argument in ray_args)
         ):
             continue
         migrated_data[section_name] = new_section = {**data[section_name], "ray_args": []}
-        for option, value, original_arguments in _split_options(arguments, config_key_by_option):
+        for option, value, original_arguments in _split_options(ray_args, config_key_by_option):
             if option not in config_key_by_option or not value:
                 new_section["ray_args"] += original_arguments
-            elif key := config_key_by_option[option]:
-                new_section[key] = value.lower() in _TRUE_STRINGS if key == "dashboard" else value
+            elif config_key := config_key_by_option[option]:
+                new_section[config_key] = value.lower() in _TRUE_STRINGS if config_key == "dashboard" else value
                 migration_notes.append(
-                    (section_name, f"{option} is read as {section_name}.{key}; set that key instead")
+                    (section_name, f"{option} is read as {section_name}.{config_key}; set that key instead")
                 )
             else:
                 migration_notes.append((section_name, f"{option} is ignored, as the managers set it; remove it"))
@@ -64,13 +64,13 @@ def _split_options(arguments: list[str], options_with_value: Mapping[str, str]) 
     ``options_with_value`` take the next argument as their value.
     """
     remaining_arguments = iter(arguments)
-    for text in remaining_arguments:
-        option, equals_sign, value = text.partition("=")
+    for argument in remaining_arguments:
+        option, equals_sign, value = argument.partition("=")
         if (
             option in options_with_value
             and not equals_sign
             and (next_argument := next(remaining_arguments, None)) is not None
         ):
-            yield option, next_argument, [text, next_argument]
+            yield option, next_argument, [argument, next_argument]
         else:
-            yield option, value, [text]
+            yield option, value, [argument]

@@ -102,16 +102,16 @@ def merge_settings(layers: Iterable[tuple[str, Section]]) -> dict[str, tuple[Any
     ``layers`` holds (section name, section) pairs, from most specific to most general. More specific sections win.
     """
     settings: dict[str, tuple[Any, str]] = {}
-    for source, section in layers:
+    for section_name, section in layers:
         overridden_keys = RAY_LOCATION_KEYS if RAY_LOCATION_KEYS & settings.keys() else frozenset()
         explicit_keys = section.model_fields_set - overridden_keys
         for key in (key for key in NodeSettings.model_fields if key in explicit_keys):
             value = getattr(section, key)
             if key in settings and isinstance(value, dict):
-                settings[key] = ({**value, **settings[key][0]}, f"{settings[key][1]}, {source}")
+                settings[key] = ({**value, **settings[key][0]}, f"{settings[key][1]}, {section_name}")
             elif key in settings and isinstance(value, HealthCheck):
                 overrides = settings[key][0].model_dump(exclude_unset=True, exclude_none=True)
-                settings[key] = (value.model_copy(update=overrides), f"{settings[key][1]}, {source}")
+                settings[key] = (value.model_copy(update=overrides), f"{settings[key][1]}, {section_name}")
             elif value is not None:
-                settings.setdefault(key, (value, source))
+                settings.setdefault(key, (value, section_name))
     return settings

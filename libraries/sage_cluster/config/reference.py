@@ -48,23 +48,23 @@ workers_ssh_hosts:
 
 def render_reference() -> str:
     """Render the reference page: a table for each section, then a table of the top-level keys."""
-    parts = [PAGE_INTRODUCTION, _render_section_table("Settings of every node", NodeSettings)]
+    page_parts = [PAGE_INTRODUCTION, _render_section_table("Settings of every node", NodeSettings)]
     top_level_rows: list[str] = []
     for name, field in Config.model_fields.items():
         if section := _get_section_class(field):
-            parts.append(_render_section_table(name, section))
+            page_parts.append(_render_section_table(name, section))
         else:
             top_level_rows.append(_render_row(name, field, _read_field_docstrings(Config)[name]))
-    parts += [
+    page_parts += [
         _render_section_table("A worker in a list", Worker),
         _render_section_table("A group of workers", WorkerGroup),
     ]
-    parts += [
+    page_parts += [
         _render_section_table("A declared job", DeclaredJob),
         _render_section_table("A health check", HealthCheck),
     ]
-    parts.append(_render_table("## At the top level", "", top_level_rows))
-    return "\n".join(parts)
+    page_parts.append(_render_table("## At the top level", "", top_level_rows))
+    return "\n".join(page_parts)
 
 
 def _render_section_table(title: str, section: type[Section]) -> str:
@@ -88,22 +88,22 @@ def _render_section_table(title: str, section: type[Section]) -> str:
 
 def flatten_config(config: Config) -> dict[str, Any]:
     """Flatten a configuration into a mapping from dotted key names to values."""
-    values: dict[str, Any] = {}
+    value_by_dotted_key: dict[str, Any] = {}
     for name, value in config.model_dump(mode="json").items():
         if isinstance(getattr(config, name, None), Section):
-            values |= {f"{name}.{key}": item for key, item in value.items()}
+            value_by_dotted_key |= {f"{name}.{key}": item for key, item in value.items()}
         else:
-            values[name] = value
-    return values
+            value_by_dotted_key[name] = value
+    return value_by_dotted_key
 
 
 def get_default_settings() -> dict[str, Any]:
     return flatten_config(Config())
 
 
-def _render_table(title: str, text: str, rows: list[str]) -> str:
+def _render_table(title: str, introduction: str, rows: list[str]) -> str:
     header_rows = ["| key | default | allowed values | description |", "|---|---|---|---|"]
-    return "\n".join([title, "", *([text, ""] if text else []), *header_rows, *rows, ""])
+    return "\n".join([title, "", *([introduction, ""] if introduction else []), *header_rows, *rows, ""])
 
 
 def _render_row(key: str, field: FieldInfo, key_description: str) -> str:

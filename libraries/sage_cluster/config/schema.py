@@ -131,22 +131,22 @@ class HeadConfig(NodeSettings, _HeadNetworkSettings):
 
     @field_validator("ray_args")
     @classmethod
-    def _check_port_conflicts(cls, arguments: tuple[str, ...], info: ValidationInfo) -> tuple[str, ...]:
+    def _check_port_conflicts(cls, ray_args: tuple[str, ...], info: ValidationInfo) -> tuple[str, ...]:
         """Raise ValueError if two of the head's Ray services would use the same port, which Ray does not allow."""
         port_keys = ["head_port", "dashboard_port"] if info.data.get("dashboard") else ["head_port"]
         setting_by_port = {info.data[key]: f"head.{key}" for key in port_keys if key in info.data}
-        defaults = DEFAULT_PORT_BY_OPTION | {
+        default_ports = DEFAULT_PORT_BY_OPTION | {
             CLIENT_PORT_OPTION: info.data.get("ray_client_server_port") or DEFAULT_PORT_BY_OPTION[CLIENT_PORT_OPTION]
         }
         for option in ALL_PORT_OPTIONS:
-            port = get_port_option(arguments, option, defaults.get(option, 0))
+            port = get_port_option(ray_args, option, default_ports.get(option, 0))
             if port in setting_by_port:
                 raise ValueError(f"another port for {option}: {setting_by_port[port]} is {port} too")
             setting_by_port |= {port: option} if port else {}
-        if get_option_value(arguments, WORKER_PORT_LIST_OPTION) is not None:
-            return arguments
+        if get_option_value(ray_args, WORKER_PORT_LIST_OPTION) is not None:
+            return ray_args
         min_port, max_port = (
-            get_port_option(arguments, option, default) for option, default in WORKER_PORT_RANGE_DEFAULTS.items()
+            get_port_option(ray_args, option, default) for option, default in WORKER_PORT_RANGE_DEFAULTS.items()
         )
         for port, key in setting_by_port.items():
             if min_port and max_port and min_port <= port <= max_port:
@@ -154,7 +154,7 @@ class HeadConfig(NodeSettings, _HeadNetworkSettings):
                     f"worker ports (--min-worker-port {min_port}, --max-worker-port {max_port}) "
                     f"without {port}: {key} has it"
                 )
-        return arguments
+        return ray_args
 
 
 class WorkerConfig(NodeSettings):
@@ -409,12 +409,12 @@ class Config(Section):
         The sections are given as (dotted key, section) pairs. The worker's own entry comes first, followed by its
         worker group if it has one.
         """
-        group_layers_by_list_key = {
+        group_sections_by_hosts_key = {
             f"worker_groups.{name}.hosts": [(f"worker_groups.{name}", group)]
             for name, group in self.worker_groups.items()
         }
         return {
-            worker.place: [(f"{key}[{index}]", worker), *group_layers_by_list_key.get(key, [])]
+            worker.place: [(f"{key}[{index}]", worker), *group_sections_by_hosts_key.get(key, [])]
             for key, workers in self.worker_lists.items()
             for index, worker in enumerate(workers)
         }
@@ -424,8 +424,8 @@ class Config(Section):
 
     def sources(self, worker: Worker) -> Mapping[str, tuple[Any, str]]:
         """Return a worker's effective settings and where each was set, as ``{name: (value, section name)}``."""
-        worker_layers = self.settings_of_lists.get(worker.place) or [(str(worker), worker)]
-        return merge_settings([*worker_layers, ("worker", self.worker), ("remote", self.remote)])
+        worker_sections = self.settings_of_lists.get(worker.place) or [(str(worker), worker)]
+        return merge_settings([*worker_sections, ("worker", self.worker), ("remote", self.remote)])
 
     def configured(self, wanted: Worker) -> Worker:
         """Return the configured worker that has the same host and port as ``wanted``.
@@ -433,13 +433,15 @@ class Config(Section):
         If ``wanted`` has a name, the name must match too. Return ``wanted`` unchanged if there is no match. Raises
         ConfigError if several workers match.
         """
-        names = self.names_by_place
+        name_by_identity = self.names_by_place
         workers_at_address = [
             worker for worker in self.workers if (worker.host, worker.port) == (wanted.host, wanted.port)
         ]
-        matching_workers = [worker for worker in workers_at_address if wanted.name in (None, names[worker.place])]
+        matching_workers = [
+            worker for worker in workers_at_address if wanted.name in (None, name_by_identity[worker.place])
+        ]
         if len(matching_workers) > 1:
-            matching_names = ", ".join(names[worker.place] for worker in matching_workers)
+            matching_names = ", ".join(name_by_identity[worker.place] for worker in matching_workers)
             raise ConfigError(
                 f"several workers are at {wanted}: {matching_names}", fix="give the name of the one you mean"
             )
@@ -466,9 +468,9 @@ class Config(Section):
         When adding several workers at once, pass the others in ``beside``, so that each gets a different name. Raises
         ConfigError if a new worker's name is already taken.
         """
-        names = self.worker_names([*map(self.configured, beside), worker]) | self.names_by_place
-        name = names.pop(worker.place)
-        if name in (self.head.host, *names.values()):
+        name_by_identity = self.worker_names([*map(self.configured, beside), worker]) | self.names_by_place
+        name = name_by_identity.pop(worker.place)
+        if name in (self.head.host, *name_by_identity.values()):
             raise ConfigError(f"another node is named {name}", where=f"worker {worker}", fix="give it another name")
         return name
 

@@ -44,10 +44,12 @@ def find_unsafe_setup_commands(document: Document) -> list[SkippedCommand]:
     Normally, these are the commands that are known to be harmful. Files from `config import` in release 0.1.0 get a
     stricter check, because that release copied commands unchecked. In those files, unknown commands are unsafe too.
     """
-    skipped_entries = []
+    unsafe_commands = []
     is_legacy_import = bool(_LEGACY_CONFIG_HEADER_PATTERN.search(document.text))
     for key, command in (
-        entry for name in _NODE_SECTIONS for entry in _iter_setup_commands(document.data.get(name), (name,))
+        entry
+        for section_name in _NODE_SECTIONS
+        for entry in _iter_setup_commands(document.data.get(section_name), (section_name,))
     ):
         if reason := find_hazard_in_script(command):
             fix = "remove it: setup commands run before every operation, including status and dry runs"
@@ -56,12 +58,12 @@ def find_unsafe_setup_commands(document: Document) -> list[SkippedCommand]:
             fix = "remove it; if it only prepares the environment, remove the file's comment 'Made of ...' instead"
         else:
             continue
-        skipped_entries.append(
+        unsafe_commands.append(
             SkippedCommand(
                 key, command, reason, fix, tuple(_iter_environment_setup_parts(_try_parse_shell_command(command)))
             )
         )
-    return skipped_entries
+    return unsafe_commands
 
 
 def remove_skipped_commands(data: Mapping[str, Any], skipped_commands: list[SkippedCommand]) -> Any:  # noqa: ANN401 - the file's content
@@ -69,7 +71,7 @@ def remove_skipped_commands(data: Mapping[str, Any], skipped_commands: list[Skip
 
     Harmless parts of those commands, such as activating a virtual environment, are kept.
     """
-    replacements = {entry.key: entry.safe_parts for entry in skipped_commands}
+    safe_parts_by_key = {entry.key: entry.safe_parts for entry in skipped_commands}
 
     def copy_with_replacements(value: object, key: KeyPath) -> object:
         if isinstance(value, Mapping):
@@ -78,7 +80,7 @@ def remove_skipped_commands(data: Mapping[str, Any], skipped_commands: list[Skip
             return [
                 new_item
                 for index, item in enumerate(value)
-                for new_item in replacements.get((*key, index), [copy_with_replacements(item, (*key, index))])
+                for new_item in safe_parts_by_key.get((*key, index), [copy_with_replacements(item, (*key, index))])
             ]
         return value
 

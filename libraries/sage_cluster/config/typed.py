@@ -38,11 +38,13 @@ def apply_schema_types(data: object, dotted_key: str = "") -> Any:  # noqa: ANN4
 def _convert_scalars_to_expected_types(data: object, expected_type: Any) -> object:  # noqa: ANN401 - a type
     if isinstance(data, dict):
         has_string_keys = get_origin(expected_type) is dict
-        result = {}
+        converted_mapping = {}
         for key, value in data.items():
-            name = (key.text if has_string_keys else key.value) if isinstance(key, YamlScalar) else key
-            result[name] = _convert_scalars_to_expected_types(value, _get_item_type(expected_type, name))
-        return result
+            converted_key = (key.text if has_string_keys else key.value) if isinstance(key, YamlScalar) else key
+            converted_mapping[converted_key] = _convert_scalars_to_expected_types(
+                value, _get_item_type(expected_type, converted_key)
+            )
+        return converted_mapping
     if isinstance(data, list):
         return [
             _convert_scalars_to_expected_types(item, _get_item_type(expected_type, index))

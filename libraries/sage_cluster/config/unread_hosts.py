@@ -23,26 +23,29 @@ def find_unknown_keys_with_hosts(
     ``unknown_keys`` holds (unrecognised key, most similar valid key) pairs. If the file has no valid section at all,
     every unrecognised key is yielded, so that the cluster does not silently default to localhost.
     """
-    has_head = "host" in config.head.model_fields_set
+    is_head_host_set = "host" in config.head.model_fields_set
     has_no_known_keys = not document.data.keys() & (Config.model_fields.keys() - {"format_version"})
-    for key, closest_key in unknown_keys:
+    for key, most_similar_valid_key in unknown_keys:
         value: Any = document.data
         for part in key:
             value = value[part]
-        name = str(key[-1]).lower()
-        looks_like_head = _HEAD_FIELD_PATTERN.fullmatch(name) or (
-            _ADDRESS_FIELD_PATTERN.fullmatch(name) and key[:-1] in {(), ("head",), ("ssh",)}
+        field_name = str(key[-1]).lower()
+        looks_like_head = _HEAD_FIELD_PATTERN.fullmatch(field_name) or (
+            _ADDRESS_FIELD_PATTERN.fullmatch(field_name) and key[:-1] in {(), ("head",), ("ssh",)}
         )
-        looks_like_worker = _ADDRESS_FIELD_PATTERN.fullmatch(name) and key[0] in {"worker", "worker_groups"}
+        looks_like_worker = _ADDRESS_FIELD_PATTERN.fullmatch(field_name) and key[0] in {"worker", "worker_groups"}
         looks_like_hosts = (
-            _HOST_LIST_FIELD_PATTERN.fullmatch(name)
-            or _VALID_HOST_SETTING_PATTERN.fullmatch(closest_key)
+            _HOST_LIST_FIELD_PATTERN.fullmatch(field_name)
+            or _VALID_HOST_SETTING_PATTERN.fullmatch(most_similar_valid_key)
             or looks_like_worker
         )
         if (
             has_no_known_keys
-            or (_is_nonempty_str_list_or_dict(value) and (looks_like_hosts or (looks_like_head and not has_head)))
-            or _appears_to_list_hosts(value, match_head=not has_head, match_workers=not config.workers)
+            or (
+                _is_nonempty_str_list_or_dict(value)
+                and (looks_like_hosts or (looks_like_head and not is_head_host_set))
+            )
+            or _appears_to_list_hosts(value, match_head=not is_head_host_set, match_workers=not config.workers)
         ):
             yield key
 

@@ -90,10 +90,10 @@ def split_worker_address(text: str) -> dict[str, Any]:
 def parse_worker(text: str) -> Worker:
     """Parse a worker address such as "host", "host:port", "[::1]:port" or "user@host". Raises ConfigError."""
     try:
-        parts = split_worker_address(text.strip())
+        address_fields = split_worker_address(text.strip())
     except ValueError as error:
         raise ConfigError(f"worker {text!r}: expected {error}", fix=ADDRESS_FORMAT_ADVICE) from error
-    return make_worker(**parts)
+    return make_worker(**address_fields)
 
 
 def parse_workers(text: str) -> tuple[Worker, ...]:
@@ -111,11 +111,15 @@ def make_worker(host: str, port: int, **settings: Any) -> Worker:  # noqa: ANN40
         return Worker.model_validate({"host": host, "port": port, **settings})
     except ValidationError as error:
         first_error = error.errors(include_url=False)[0]
-        field = first_error["loc"][0]
-        expected = {"port": VALID_PORT_DESCRIPTION, "host": VALID_HOST_DESCRIPTION}.get(str(field), first_error["msg"])
-        value = {"host": host, "port": port, **settings}.get(str(field))
+        invalid_field = first_error["loc"][0]
+        valid_value_description = {"port": VALID_PORT_DESCRIPTION, "host": VALID_HOST_DESCRIPTION}.get(
+            str(invalid_field), first_error["msg"]
+        )
+        value = {"host": host, "port": port, **settings}.get(str(invalid_field))
         raise ConfigError(
-            f"{field} is {value!r}, expected {expected}", where=f"worker {host}:{port}", fix=ADDRESS_FORMAT_ADVICE
+            f"{invalid_field} is {value!r}, expected {valid_value_description}",
+            where=f"worker {host}:{port}",
+            fix=ADDRESS_FORMAT_ADVICE,
         ) from error
 
 
@@ -153,24 +157,24 @@ def choose_node_names(head_name: str, workers: Iterable[Worker]) -> dict[WorkerI
     """
     workers = list(workers)
     used_names = {head_name, *(worker.name for worker in workers if worker.name)}
-    names = {}
+    name_by_identity = {}
     for worker in workers:
-        names[worker.place] = worker.name or (str(worker) if worker.host in used_names else worker.host)
-        used_names.add(names[worker.place])
-    return names
+        name_by_identity[worker.place] = worker.name or (str(worker) if worker.host in used_names else worker.host)
+        used_names.add(name_by_identity[worker.place])
+    return name_by_identity
 
 
-def assign_worker_names(worker_list: object, names: Mapping[WorkerIdentity, str]) -> object:
+def assign_worker_names(worker_list: object, name_by_identity: Mapping[WorkerIdentity, str]) -> object:
     """Write explicit names into a worker list, and return the resulting list.
 
-    ``names`` maps workers to the names that they should get. A comma-separated string becomes a list of dicts if any of
-    its workers gets a name.
+    ``name_by_identity`` maps workers to the names that they should get. A comma-separated string becomes a list of
+    dicts if any of its workers gets a name.
     """
-    if not any(_parse_worker_identity(entry) in names for entry in _split_worker_list(worker_list)):
+    if not any(_parse_worker_identity(entry) in name_by_identity for entry in _split_worker_list(worker_list)):
         return worker_list
     named_entries = []
     for entry in _split_worker_list(worker_list):
-        name = names.get(_parse_worker_identity(entry))
+        name = name_by_identity.get(_parse_worker_identity(entry))
         entry_fields = split_worker_address(entry.strip()) if isinstance(entry, str) else entry
         named_entries.append(
             {**entry_fields, "name": name} if name else entry_fields if isinstance(worker_list, str) else entry
@@ -184,9 +188,9 @@ def add_to_worker_list(worker_list: object, worker: Worker) -> object:
         entries = list(_WORKER_ENTRY_PATTERN.finditer(worker_list))
         if not entries:
             return worker.login
-        end = entries[-1].end()
+        last_entry_end = entries[-1].end()
         separator = worker_list[entries[-2].end() : entries[-1].start()] if len(entries) > 1 else ","
-        return f"{worker_list[:end]}{separator}{worker.login}{worker_list[end:]}"
+        return f"{worker_list[:last_entry_end]}{separator}{worker.login}{worker_list[last_entry_end:]}"
     entries = worker_list if isinstance(worker_list, list) else []
     if entries and all(isinstance(entry, str) for entry in entries):
         return [*entries, worker.login]

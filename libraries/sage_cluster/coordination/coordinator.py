@@ -41,7 +41,7 @@ from sage_cluster.ssh.pool import SshPool
 from sage_cluster.ssh.watchdog import call_on_timeout
 from sage_cluster.waiting import Deadline
 
-KINDS_ALLOWED_AFTER_HEAD_MOVE = (Kind.MOVE, Kind.REPAIR, Kind.UNINSTALL)
+OPERATIONS_ALLOWED_AFTER_HEAD_MOVE = (Kind.MOVE, Kind.REPAIR, Kind.UNINSTALL)
 """The operations that are still allowed after the configured head has been replaced.
 
 A repair is harmless in that case, because all nodes are marked as stopped.
@@ -74,7 +74,7 @@ class Coordinator:
         self._lease: Lease | None = None
         self._stop_renewal_event = threading.Event()
         self._lease_loss_reason = ""
-        self._step_counter = itertools.count(1)
+        self._sequence_counter = itertools.count(1)
         self._quorum_wait_deadline: Deadline | None = None
 
     @property
@@ -110,10 +110,10 @@ class Coordinator:
 
         Waits up to ``wait`` seconds for the lease, and then raises ClusterBusyError.
         """
-        initial_lease, initial_unfinished_json, self.is_operation_refused = None, "", False
+        initial_lease, initial_operations_json, self.is_operation_refused = None, "", False
         try:
             self._begin_operation(operation, wait)
-            initial_lease, initial_unfinished_json = self._lease, self.intent.value(UNFINISHED_OPERATIONS_KEY)
+            initial_lease, initial_operations_json = self._lease, self.intent.value(UNFINISHED_OPERATIONS_KEY)
             self.is_resuming_operation = bool(find_first_attempt(self.intent, operation))
             proposal = ConfigEditProposal(self.config, operation)
             if self.is_resuming_operation or self.intent.value(
@@ -130,13 +130,13 @@ class Coordinator:
                             {UNAPPLIED_INITIAL_SETTINGS_KEY: list(comparison.get_unrecorded_edits())}
                         )
             self._save_unfinished_operations_on_release(
-                initial_unfinished_json
+                initial_operations_json
                 if self.is_operation_refused
                 else encode_unfinished_operations_without(self.intent, operation)
             )
         except SageError:  # the operation was refused, not interrupted
             if self._lease is initial_lease:
-                self._save_unfinished_operations_on_release(initial_unfinished_json)
+                self._save_unfinished_operations_on_release(initial_operations_json)
             raise
         finally:
             self.config.adopted_edits = {}
@@ -149,12 +149,12 @@ class Coordinator:
         """
         if (lease := self._lease) and lease.operation.applies_config_edits:
             proposal = ConfigEditProposal(self.config, lease.operation)
-            if proposed_values := proposal.build_update_saving_edits():
+            if pending_edits_update := proposal.build_update_saving_edits():
                 self.read_witness_records(
                     lease.config,
                     [copy_node_with_next_head(node, lease.config.head.host) for node in proposal.get_edited_workers()],
                 )
-                self.update_shared_config(proposed_values)
+                self.update_shared_config(pending_edits_update)
         self.mark_operation_unfinished({})
 
     def mark_operation_unfinished(self, extra_intent_values: Mapping[str, str]) -> None:
@@ -180,8 +180,8 @@ class Coordinator:
 
         The id is empty if the operation is not in the list of unfinished operations.
         """
-        attempt = find_first_attempt(self.intent, self._lease.operation) if self._lease else None
-        return str(attempt.clock) if attempt else ""
+        first_attempt = find_first_attempt(self.intent, self._lease.operation) if self._lease else None
+        return str(first_attempt.clock) if first_attempt else ""
 
     def move_lease_to_new_head(self, config: Config) -> None:
         """Release the lease on the old head, and acquire it on the new head that ``config`` names.
@@ -189,10 +189,10 @@ class Coordinator:
         This lets the running operation continue after the head has moved. Raises ClusterBusyError.
         """
         if lease := self._lease:
-            head_move_clock, _ = self.intent.version(NEW_HEAD_KEY)
+            head_move_timestamp, _ = self.intent.version(NEW_HEAD_KEY)
             self._save_unfinished_operations_on_release("")
             self._end_operation()
-            self.config.copy_to_new_head(lease.config.head.host, config.head.host, head_move_clock)
+            self.config.copy_to_new_head(lease.config.head.host, config.head.host, head_move_timestamp)
             self._begin_operation(lease.operation, 2 * config.cluster.lease_timeout, config, lease.clock + 1)
 
     def check_lease_held(self) -> None:
@@ -210,7 +210,7 @@ class Coordinator:
         return (
             list(self.intent.get_node_entry(node)[:2])
             if self.is_repairing
-            else [self._lease.clock, next(self._step_counter)]
+            else [self._lease.clock, next(self._sequence_counter)]
         )
 
     def get_stop_request_version(self, node: str) -> list[int]:
@@ -226,8 +226,8 @@ class Coordinator:
         lease = self._lease
         if lease is None or not values:
             return False
-        step, author = next(self._step_counter), get_user_at_host()
-        entries = {key: (lease.clock, step, value, author) for key, value in values.items()}
+        sequence_number, author = next(self._sequence_counter), get_user_at_host()
+        entries = {key: (lease.clock, sequence_number, value, author) for key, value in values.items()}
         self._intent_cache.add(lease.config.head.host, entries)
         if send_immediately:
             self._renew_lease(lease)
@@ -239,7 +239,7 @@ class Coordinator:
         Does nothing during a repair.
         """
         if values and self._lease and not self.is_repairing and not self._lease_loss_reason:
-            self.config.cache_values(values, (self._lease.clock, next(self._step_counter)), get_user_at_host())
+            self.config.cache_values(values, (self._lease.clock, next(self._sequence_counter)), get_user_at_host())
 
     def publish_shared_config(self) -> None:
         """Send the shared configuration immediately to the nodes that store it.
@@ -268,12 +268,12 @@ class Coordinator:
 
     def read_witness_records(self, config: Config, witnesses: Sequence[RayNode]) -> dict[str, SharedStateRecord]:
         """Read the shared state from the given nodes without taking the lease. The result is keyed by node name."""
-        nodes, timeout = RayNodes(self.pool, self), config.cluster.answer_timeout
+        node_client, timeout = RayNodes(self.pool, self), config.cluster.answer_timeout
         shared_config_checksum = self.config.cache.read(config.head.host).checksum
         total_timeout = config.ssh.connect_timeout + timeout
         return WitnessClient().query_in_parallel(
             witnesses,
-            lambda node: nodes.sync_shared_state(node, pack_entries({}), None, timeout, shared_config_checksum),
+            lambda node: node_client.sync_shared_state(node, pack_entries({}), None, timeout, shared_config_checksum),
             total_timeout,
         )
 
@@ -316,13 +316,13 @@ class Coordinator:
         return self._lease is not None and self._lease.operation.kind is Kind.REPAIR
 
     def _begin_operation(
-        self, operation: Operation, wait_seconds: float, config: Config | None = None, min_clock: int = 0
+        self, operation: Operation, wait_seconds: float, config: Config | None = None, min_timestamp: int = 0
     ) -> None:
         self._lease, self._lease_loss_reason = (lease := self.create_lease(OPERATION_LEASE_NAME, operation, config)), ""
-        lease.clock = min_clock
+        lease.clock = min_timestamp
         with call_on_timeout(PROGRESS_MESSAGE_DELAY_SECONDS, lambda: self._report("cluster", "taking the lease")):
             self._acquire_lease(lease, wait_seconds)
-        if operation.kind not in KINDS_ALLOWED_AFTER_HEAD_MOVE:
+        if operation.kind not in OPERATIONS_ALLOWED_AFTER_HEAD_MOVE:
             self.check_head_not_moved()
         if self.is_repairing and (reason := self._find_reason_not_to_repair(lease)):
             raise ClusterBusyError(f"cannot {operation.label}: {reason}", where="cluster", fix="it will be retried")
@@ -331,10 +331,15 @@ class Coordinator:
             target=self._run_lease_renewal_loop, args=(lease, self._stop_renewal_event), name="lease", daemon=True
         ).start()
 
-    def _save_unfinished_operations_on_release(self, unfinished_json: str) -> None:
+    def _save_unfinished_operations_on_release(self, operations_json: str) -> None:
         if (lease := self._lease) and lease.operation.arguments and not self._lease_loss_reason:
             lease.entries_on_release = {
-                UNFINISHED_OPERATIONS_KEY: (lease.clock, next(self._step_counter), unfinished_json, get_user_at_host())
+                UNFINISHED_OPERATIONS_KEY: (
+                    lease.clock,
+                    next(self._sequence_counter),
+                    operations_json,
+                    get_user_at_host(),
+                )
             }
 
     def _end_operation(self) -> None:

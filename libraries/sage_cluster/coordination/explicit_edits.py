@@ -27,10 +27,10 @@ def track_explicit_edits(config_manager: ConfigManager, dotted_key: str) -> Iter
     yield edited_keys
     if old_file_settings is not None:
         comparison = shared_config.compare()
-        all_values = old_file_settings | comparison.file_settings | comparison.newer_cluster_settings
+        all_settings = old_file_settings | comparison.file_settings | comparison.newer_cluster_settings
         edited_keys += [
             key
-            for key in all_values
+            for key in all_settings
             if old_file_settings.get(key) != comparison.file_settings.get(key) or ".".join(key) == shared_dotted_key
         ]
         shared_config.record_explicit_edits(edited_keys)

@@ -72,11 +72,11 @@ class Intent:
             if key.startswith(prefix) and entry[2]
         }
 
-    def get_node_entry(self, node: str) -> VersionedEntry:
-        return get_node_entry(self.entries, node)
+    def get_node_entry(self, node_name: str) -> VersionedEntry:
+        return get_node_entry(self.entries, node_name)
 
-    def is_stopped(self, node: str) -> bool:
-        return self.get_node_entry(node)[2] == INTENT_STOPPED
+    def is_stopped(self, node_name: str) -> bool:
+        return self.get_node_entry(node_name)[2] == INTENT_STOPPED
 
     @property
     def wanted_nodes(self) -> set[str]:
@@ -90,14 +90,18 @@ class Intent:
         - The file was saved after the cluster was stopped. ``file_mtime_ms`` is its modification time.
         - No settings have been recorded on the cluster since.
         """
-        stop_clock = self.version(ALL_NODES_KEY)[0]
-        if not 0 < stop_clock <= file_mtime_ms or self.value(NEW_HEAD_KEY) or self.value(UNFINISHED_OPERATIONS_KEY):
+        cluster_stop_timestamp = self.version(ALL_NODES_KEY)[0]
+        if (
+            not 0 < cluster_stop_timestamp <= file_mtime_ms
+            or self.value(NEW_HEAD_KEY)
+            or self.value(UNFINISHED_OPERATIONS_KEY)
+        ):
             return False
         # Release 0.2.0 records no settings when it starts a node. Such a start can be recognised because it leaves the
         # list of unfinished operations unchanged.
-        unfinished_list_clock = self.version(UNFINISHED_OPERATIONS_KEY)[0]
+        last_operation_timestamp = self.version(UNFINISHED_OPERATIONS_KEY)[0]
         return all(
-            self.get_node_entry(node)[0] > max(file_mtime_ms, unfinished_list_clock) for node in self.wanted_nodes
+            self.get_node_entry(node)[0] > max(file_mtime_ms, last_operation_timestamp) for node in self.wanted_nodes
         )
 
     @cached_property
@@ -175,14 +179,14 @@ class SharedStateCache:
                 self._unsaved_entries[head_host] = merge_entries(self._unsaved_entries.get(head_host, {}), entries)
             self._change_count += 1
 
-    def store_creation_time_if_missing(self, head_host: str, clock: int) -> None:
+    def store_creation_time_if_missing(self, head_host: str, timestamp: int) -> None:
         """Store the creation time of the cluster's shared state, unless it is already stored.
 
-        The creation time is the timestamp of the oldest entry or the timestamp ``clock``, whichever is earlier.
+        The creation time is the timestamp of the oldest entry or the timestamp ``timestamp``, whichever is earlier.
         """
         if EPOCH_KEY not in (entries := self.read(head_host).entries):
-            oldest_clock = min((entry[0] for entry in entries.values() if entry[0]), default=clock)
-            self.add(head_host, copy_with_epoch(entries, min(clock, oldest_clock)))
+            oldest_timestamp = min((entry[0] for entry in entries.values() if entry[0]), default=timestamp)
+            self.add(head_host, copy_with_epoch(entries, min(timestamp, oldest_timestamp)))
 
     def _prepare_directory(self) -> None:
         """Prepare the cache directory before a write. The default implementation does nothing."""
@@ -223,10 +227,10 @@ class IntentCache(SharedStateCache):
             key in (ALL_NODES_KEY, EPOCH_KEY) or key.startswith(NODE_KEY_PREFIX)
             for key, _ in new_intent.entries.items() - old_intent.entries.items()
         ):
-            wanted_names = new_intent.wanted_nodes
+            wanted_node_names = new_intent.wanted_nodes
             self._membership.record_remote_starts_and_stops(
-                filter(has_entry_changed, wanted_names),
-                lambda node: has_entry_changed(node) and node not in wanted_names,
+                filter(has_entry_changed, wanted_node_names),
+                lambda node: has_entry_changed(node) and node not in wanted_node_names,
             )
 
 

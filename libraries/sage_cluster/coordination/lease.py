@@ -89,7 +89,7 @@ class Lease:
         operation: Operation,
         config: Config,
         shared_config: SharedConfig,
-        nodes: RayNodes,
+        node_client: RayNodes,
         cache: IntentCache,
         timeout: float,
     ) -> None:
@@ -111,7 +111,7 @@ class Lease:
         self.entries_on_release: dict[str, VersionedEntry] = {}
         """Entries that take effect when the lease is released. They are discarded if this process dies first."""
         self._name = name
-        self._nodes = nodes
+        self._node_client = node_client
         self._intent_cache = cache
         self._shared_config = shared_config
         self._config_checksum_by_witness: dict[str, str] = {}
@@ -153,14 +153,14 @@ class Lease:
                 if self._granting_witnesses:
                     self.release()
                 return other_holder
-            latest_clock = max(
+            latest_timestamp = max(
                 [
                     self._get_latest_cached_timestamp(),
                     *(record["leases"][self._name]["clock"] for record in self._get_records_granting_lease()),
                 ]
             )
-            if latest_clock >= self.clock:  # another controller's clock is ahead
-                self.clock = latest_clock + 1
+            if latest_timestamp >= self.clock:  # another controller's clock is ahead
+                self.clock = latest_timestamp + 1
                 self._send_request(witnesses_to_wait_for=self._granting_witnesses)
             return None
 
@@ -226,7 +226,7 @@ class Lease:
                 == cached_shared_config.checksum
             )
             packed_shared_config = "" if can_omit_shared_config else pack_entries(cached_shared_config.entries)
-            record = self._nodes.sync_shared_state(
+            record = self._node_client.sync_shared_state(
                 node, packed_intent, request, self._request_timeout, cached_shared_config.checksum, packed_shared_config
             )
             self._config_checksum_by_witness[node.name] = record.get("definition_tag", "")
@@ -260,8 +260,8 @@ class Lease:
         """Return the workers that must now store the lease too, because the configured worker list has changed."""
         with suppress(ConfigError):
             if (config := self._shared_config.load()).head.host == self.config.head.host:
-                original_names = {node.name for node in get_witnesses(self.config)}
-                return [node for node in get_witnesses(config) if node.name not in original_names]
+                original_witness_names = {node.name for node in get_witnesses(self.config)}
+                return [node for node in get_witnesses(config) if node.name not in original_witness_names]
         return []
 
     def _get_records_granting_lease(self) -> list[SharedStateRecord]:

@@ -27,26 +27,26 @@ class ConfigEditProposal:
         self._key: SettingKey = (PROPOSAL_SECTION, operation.command)
         self._owner = f"{get_user_at_host()} {shared_config.path.resolve()}"
 
-    def get_edits_by_other_operators(self, min_clock: int) -> dict[SettingKey, Any]:
+    def get_edits_by_other_operators(self, min_timestamp: int) -> dict[SettingKey, Any]:
         """Return the configuration edits left pending by another operator's interrupted run of the same command.
 
         The following edits are left out:
 
-        - Edits that are older than the logical timestamp ``min_clock``.
+        - Edits that are older than the logical timestamp ``min_timestamp``.
         - Edits to a setting that has been changed again since.
         - Edits that the current user made in the same configuration file. The user may have interrupted the command in
           order to correct them.
         """
         comparison = self._shared_config.compare()
-        if (entry := comparison.edit_proposals.get(self._key)) and entry.clock >= min_clock:
+        if (saved_proposal := comparison.edit_proposals.get(self._key)) and saved_proposal.clock >= min_timestamp:
             with suppress(ValueError):  # withdrawn, or damaged
-                owner, edits = _PROPOSAL_ADAPTER.validate_python(entry.value)
+                owner, edits = _PROPOSAL_ADAPTER.validate_python(saved_proposal.value)
                 superseded_keys = {
                     *comparison.get_unrecorded_edits(),
                     *(
                         key
                         for key, recorded_entry in comparison.recorded_settings.items()
-                        if recorded_entry.clock > entry.clock
+                        if recorded_entry.clock > saved_proposal.clock
                     ),
                 }
                 return {
@@ -71,8 +71,8 @@ class ConfigEditProposal:
 
     def build_update_clearing_edits(self) -> dict[SettingKey, object]:
         """Build an update that deletes a finished command's pending edits from the cluster's shared configuration."""
-        entry = self._shared_config.compare().edit_proposals.get(self._key)
-        return {self._key: None} if entry and entry.value else {}
+        saved_proposal = self._shared_config.compare().edit_proposals.get(self._key)
+        return {self._key: None} if saved_proposal and saved_proposal.value else {}
 
     def get_edited_workers(self) -> list[RayNode]:
         """Return the workers that were added or changed in the local configuration file."""

@@ -92,10 +92,10 @@ class ConfigComparison:
 class SharedConfig:
     """Merges the local configuration file with the settings recorded on the cluster. The file is never written."""
 
-    def __init__(self, file: ConfigManager) -> None:
-        self.file = file
-        self.path = file.path
-        self.cache = SharedConfigCache(file.path)
+    def __init__(self, config_manager: ConfigManager) -> None:
+        self.file = config_manager
+        self.path = config_manager.path
+        self.cache = SharedConfigCache(config_manager.path)
         self.adopted_edits: dict[SettingKey, Any] = {}
         self.candidate_environment: str | None = None
         """The name of an environment that this process is testing before the cluster switches to it."""
@@ -115,7 +115,7 @@ class SharedConfig:
             self.file.load(),
             comparison.file_settings,
             comparison.newer_cluster_settings | comparison.adopted_edits,
-            mark_cluster_logins=False,
+            flag_logins_from_cluster=False,
         )
 
     def compare(self) -> ConfigComparison:
@@ -123,15 +123,15 @@ class SharedConfig:
 
         The result is cached, because it is needed for every node.
         """
-        config, files = self.file.load(), [self.path]
+        config, config_paths = self.file.load(), [self.path]
         if isinstance(config.work.serve, str):
-            files.append(self.path.resolve().parent / Path(config.work.serve).expanduser())
+            config_paths.append(self.path.resolve().parent / Path(config.work.serve).expanduser())
         # A changed file yields a new Config object, so the object's id detects a change without another system call.
         # System calls are slow with many threads. The key holds the object too, so that its id cannot be reused.
         cache_key = (
             id(config),
             config,
-            [get_file_version(file) for file in files[1:]],
+            [get_file_version(file) for file in config_paths[1:]],
             self.cache.get_change_token(),
             self._keys_assumed_edited,
             self.adopted_edits,
@@ -140,7 +140,7 @@ class SharedConfig:
         if (cache_entry := self._cached_comparison) is None or cache_entry[0] != cache_key:
             cache_entry = self._cached_comparison = (
                 cache_key,
-                self._apply_selected_environment(self._build_comparison(config, files)),
+                self._apply_selected_environment(self._build_comparison(config, config_paths)),
             )
         return cache_entry[1]
 
@@ -169,16 +169,18 @@ class SharedConfig:
         The warning names the settings but not their values, which may be secrets.
         """
         comparison = self.compare()
-        if not (names := sorted(map(format_setting_key, comparison.newer_cluster_settings))):
+        if not (outdated_keys := sorted(map(format_setting_key, comparison.newer_cluster_settings))):
             return []
         authors = ", ".join(
             sorted({comparison.recorded_settings[key].author for key in comparison.newer_cluster_settings})
         )
-        keys_text = ", ".join(names[:MAX_KEYS_IN_WARNING]) + (
-            f" and {len(names) - MAX_KEYS_IN_WARNING} more" if names[MAX_KEYS_IN_WARNING:] else ""
+        keys_text = ", ".join(outdated_keys[:MAX_KEYS_IN_WARNING]) + (
+            f" and {len(outdated_keys) - MAX_KEYS_IN_WARNING} more" if outdated_keys[MAX_KEYS_IN_WARNING:] else ""
         )
-        effect = "conflict with it" if comparison.conflict_message else "stay in effect"
-        return [f"this file predates changes by {authors}, which {effect} ({keys_text}); {OUTDATED_FILE_ADVICE}"]
+        consequence_text = "conflict with it" if comparison.conflict_message else "stay in effect"
+        return [
+            f"this file predates changes by {authors}, which {consequence_text} ({keys_text}); {OUTDATED_FILE_ADVICE}"
+        ]
 
     def save_baseline(self, intent: Intent) -> None:
         """Save the local configuration file's current values as the baseline for detecting later edits.
@@ -205,9 +207,9 @@ class SharedConfig:
         if the file has never been compared with the cluster's settings.
         """
         self.mark_edited(keys)
-        comparison, clock = self.compare(), time.time_ns() // 1_000_000
+        comparison, now_ms = self.compare(), time.time_ns() // 1_000_000
         edits = {
-            json.dumps(key): (clock, 0, compute_value_digest(comparison.file_settings.get(key)), "") for key in keys
+            json.dumps(key): (now_ms, 0, compute_value_digest(comparison.file_settings.get(key)), "") for key in keys
         }
         self.cache.add(_get_edits_cache_key(comparison.config.head.host), edits)
 
@@ -255,20 +257,22 @@ class SharedConfig:
         self.adopted_edits = {key: value for key, value in self.adopted_edits.items() if key not in values}
         self.mark_unedited(values)
 
-    def copy_to_new_head(self, old_head: str, new_head: str, move_clock: int) -> None:
+    def copy_to_new_head(self, old_head_host: str, new_head_host: str, move_timestamp: int) -> None:
         """Copy the locally cached shared configuration to the new head's host name after a head move.
 
         The cache is keyed by the head's host name. Any entries left under the new name from before the move are
-        discarded. ``move_clock`` is the logical timestamp of the move.
+        discarded. ``move_timestamp`` is the logical timestamp of the move.
         """
-        self.cache.add(new_head, copy_with_epoch(self.cache.read(old_head).entries, move_clock))
-        self.cache.add(_get_baseline_cache_key(new_head), self.cache.read(_get_baseline_cache_key(old_head)).entries)
+        self.cache.add(new_head_host, copy_with_epoch(self.cache.read(old_head_host).entries, move_timestamp))
+        self.cache.add(
+            _get_baseline_cache_key(new_head_host), self.cache.read(_get_baseline_cache_key(old_head_host)).entries
+        )
 
     def _save_baseline_digests(self, digests: Mapping[SettingKey, str]) -> None:
         if digests:
             cache_key = _get_baseline_cache_key(self.file.load().head.host)
-            clock = self.cache.read(cache_key).latest_timestamp + 1
-            self.cache.add(cache_key, {json.dumps(key): (clock, 0, value, "") for key, value in digests.items()})
+            timestamp = self.cache.read(cache_key).latest_timestamp + 1
+            self.cache.add(cache_key, {json.dumps(key): (timestamp, 0, value, "") for key, value in digests.items()})
 
     def _apply_selected_environment(self, comparison: ConfigComparison) -> ConfigComparison:
         if recorded_selection := comparison.environment_records.get(environment.ENVIRONMENT_SELECTION_KEY):
@@ -282,14 +286,14 @@ class SharedConfig:
             comparison.config = comparison.config.with_environment_name(name)
         return comparison
 
-    def _build_comparison(self, config: Config, files: list[Path]) -> ConfigComparison:
+    def _build_comparison(self, config: Config, config_paths: list[Path]) -> ConfigComparison:
         recorded_entries = decode_settings(self.cache.read(config.head.host).entries)
         serve_config = config.work.serve
         file_mtime_ms = 0
-        base_digests = self.cache.read(_get_baseline_cache_key(config.head.host))
+        baseline_digests = self.cache.read(_get_baseline_cache_key(config.head.host))
         explicit_edits = self.cache.read(_get_edits_cache_key(config.head.host))
         if initial_settings_record := recorded_entries.pop(UNAPPLIED_INITIAL_SETTINGS_KEY, None):
-            recorded_entries |= infer_removed_settings(initial_settings_record, recorded_entries, base_digests)
+            recorded_entries |= infer_removed_settings(initial_settings_record, recorded_entries, baseline_digests)
         try:
             serve_config = read_serve_config(self.path, serve_config) if isinstance(serve_config, str) else serve_config
         except ConfigError:  # reported when the `work` section is applied; this error must not prevent a stop
@@ -297,11 +301,13 @@ class SharedConfig:
                 {key: entry for key, entry in recorded_entries.items() if key[0] not in JOB_AND_SERVE_SECTIONS},
                 None,
             )
-        for file in files:
+        for file in config_paths:
             with suppress(OSError):
                 file_mtime_ms = max(file_mtime_ms, file.stat().st_mtime_ns // 1_000_000)
-        proposals = {key: recorded_entries.pop(key) for key in list(recorded_entries) if key[0] == PROPOSAL_SECTION}
-        environments = {
+        edit_proposals = {
+            key: recorded_entries.pop(key) for key in list(recorded_entries) if key[0] == PROPOSAL_SECTION
+        }
+        environment_records = {
             key: recorded_entries.pop(key).value
             for key in list(recorded_entries)
             if key[0] == environment.ENVIRONMENT_SECTION
@@ -311,27 +317,27 @@ class SharedConfig:
             extract_shared_settings(config, serve_config),
             recorded_entries,
             file_mtime_ms,
-            edit_proposals=proposals,
+            edit_proposals=edit_proposals,
             adopted_edits=self.adopted_edits,
-            environment_records=environments,
+            environment_records=environment_records,
             has_initial_settings_record=initial_settings_record is not None,
         )
         for key, entry in recorded_entries.items():
             json_key = json.dumps(key)
-            file_digest, base_digest = (
+            file_digest, baseline_digest = (
                 compute_value_digest(comparison.file_settings.get(key)),
-                base_digests.value(json_key),
+                baseline_digests.value(json_key),
             )
             is_explicitly_edited = key in self._keys_assumed_edited or (
-                not base_digest
+                not baseline_digest
                 and explicit_edits.value(json_key) == file_digest
                 and explicit_edits.version(json_key)[0] >= entry.clock
             )
-            if not is_explicitly_edited and entry.is_newer_than(file_digest, base_digest, file_mtime_ms):
+            if not is_explicitly_edited and entry.is_newer_than(file_digest, baseline_digest, file_mtime_ms):
                 comparison.newer_cluster_settings[key] = entry.value
-            if entry.is_possibly_removed_from_file(file_digest, base_digest, file_mtime_ms):
+            if entry.is_possibly_removed_from_file(file_digest, baseline_digest, file_mtime_ms):
                 comparison.possibly_removed_keys.append(key)
-            elif file_digest != base_digest and (
+            elif file_digest != baseline_digest and (
                 key in comparison.newer_cluster_settings or file_digest == entry.history[-1]
             ):
                 comparison.new_baseline_digests[key] = file_digest
@@ -339,12 +345,12 @@ class SharedConfig:
             key: value for key, value in comparison.newer_cluster_settings.items() if key[0] == WORKER_ENTRY_SECTION
         }
         # After a conflict, a stop still has to reach every member.
-        for changes in filter(
+        for overrides in filter(
             None, (comparison.newer_cluster_settings | comparison.adopted_edits, newer_worker_entries)
         ):
             try:
                 comparison.config = Config.model_validate(
-                    apply_overrides(config, comparison.file_settings, changes, mark_cluster_logins=True)
+                    apply_overrides(config, comparison.file_settings, overrides, flag_logins_from_cluster=True)
                 )
                 break
             except ValidationError as error:
@@ -356,9 +362,9 @@ class SharedConfig:
         return comparison
 
 
-def _get_baseline_cache_key(head: str) -> str:
-    return f"bases of {head}"
+def _get_baseline_cache_key(head_host: str) -> str:
+    return f"bases of {head_host}"
 
 
-def _get_edits_cache_key(head: str) -> str:
-    return f"edits of {head}"
+def _get_edits_cache_key(head_host: str) -> str:
+    return f"edits of {head_host}"

@@ -39,20 +39,20 @@ class RecordedSetting:
     clock: int
     author: str
 
-    def is_newer_than(self, file_digest: str, base_digest: str, file_mtime_ms: int) -> bool:
+    def is_newer_than(self, file_digest: str, baseline_digest: str, file_mtime_ms: int) -> bool:
         """Return whether this recorded value is newer than the value in the local configuration file.
 
-        ``file_digest`` is the digest of the file's current value. ``base_digest`` is the digest of the file's value at
-        the last comparison, and is empty if there was no comparison.
+        ``file_digest`` is the digest of the file's current value. ``baseline_digest`` is the digest of the file's value
+        at the last comparison, and is empty if there was no comparison.
         """
-        if self.history[-1] in (file_digest, base_digest):
+        if self.history[-1] in (file_digest, baseline_digest):
             return False
-        if not base_digest:
+        if not baseline_digest:
             return file_digest in (ABSENT_VALUE_DIGEST, *self.history) or file_mtime_ms < self.clock
-        base_index = max((index for index, value in enumerate(self.history) if value == base_digest), default=0)
-        return file_digest in (base_digest, *self.history[base_index:])
+        baseline_index = max((index for index, value in enumerate(self.history) if value == baseline_digest), default=0)
+        return file_digest in (baseline_digest, *self.history[baseline_index:])
 
-    def is_possibly_removed_from_file(self, file_digest: str, base_digest: str, file_mtime_ms: int) -> bool:
+    def is_possibly_removed_from_file(self, file_digest: str, baseline_digest: str, file_mtime_ms: int) -> bool:
         """Return whether the operator may have deliberately removed this setting from the local configuration file.
 
         All of these conditions must hold:
@@ -63,7 +63,7 @@ class RecordedSetting:
         - The file was last saved no earlier than the setting was recorded.
         """
         return (
-            not base_digest
+            not baseline_digest
             and file_digest == ABSENT_VALUE_DIGEST
             and ABSENT_VALUE_DIGEST not in self.history
             and file_mtime_ms >= self.clock
@@ -81,7 +81,7 @@ def infer_removed_settings(
 
     The keys in ``initial_settings_record`` are exempt: the other file has them, but they were not applied.
     """
-    removals = {}
+    removed_settings = {}
     with suppress(ValueError):  # a damaged entry
         known_keys = _SETTING_KEYS_ADAPTER.validate_python(initial_settings_record.value).union(
             recorded_keys, [UNAPPLIED_INITIAL_SETTINGS_KEY]
@@ -89,10 +89,10 @@ def infer_removed_settings(
         for json_key in baseline.entries:
             if (key := _SETTING_KEY_ADAPTER.validate_json(json_key)) not in known_keys:
                 history = [baseline.value(json_key), ABSENT_VALUE_DIGEST]
-                removals[key] = RecordedSetting(
+                removed_settings[key] = RecordedSetting(
                     None, history, initial_settings_record.clock, initial_settings_record.author
                 )
-    return removals
+    return removed_settings
 
 
 def encode_setting(value: object, earlier_digests: list[str]) -> str:
@@ -103,10 +103,12 @@ def encode_setting(value: object, earlier_digests: list[str]) -> str:
 def decode_settings(entries: Mapping[str, VersionedEntry]) -> dict[SettingKey, RecordedSetting]:
     """Decode cache entries into `RecordedSetting` objects, skipping entries that are malformed."""
     settings = {}
-    for json_key, (clock, _, text, author) in entries.items():
+    for json_key, (timestamp, _, setting_json, author) in entries.items():
         with suppress(ValueError):
             key = _SETTING_KEY_ADAPTER.validate_json(json_key)
-            (value, earlier_digests) = _VALUE_AND_HISTORY_ADAPTER.validate_json(text)
+            (value, earlier_digests) = _VALUE_AND_HISTORY_ADAPTER.validate_json(setting_json)
             if len(key) > 1 and "".join(key).isprintable():
-                settings[key] = RecordedSetting(value, [*earlier_digests, compute_value_digest(value)], clock, author)
+                settings[key] = RecordedSetting(
+                    value, [*earlier_digests, compute_value_digest(value)], timestamp, author
+                )
     return settings

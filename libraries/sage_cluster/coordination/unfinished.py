@@ -49,12 +49,12 @@ def find_first_attempt(intent: Intent, operation: Operation) -> UnfinishedOperat
     return next((entry for entry in list_unfinished_operations(intent) if entry.command == operation.command), None)
 
 
-def encode_unfinished_operations_with(intent: Intent, operation: Operation, clock: int) -> str:
+def encode_unfinished_operations_with(intent: Intent, operation: Operation, timestamp: int) -> str:
     """Return the list of unfinished operations as JSON, with ``operation`` added."""
     new_entries = (
         []
         if find_first_attempt(intent, operation)
-        else [(operation.kind, operation.command, get_user_at_host(), clock)]
+        else [(operation.kind, operation.command, get_user_at_host(), timestamp)]
     )
     return json.dumps([*list_unfinished_operations(intent), *new_entries][-MAX_UNFINISHED_OPERATIONS:])
 

@@ -38,11 +38,11 @@ def merge_record_entries(
     records: Iterable[SharedStateRecord], record_key: Literal["entries", "definition"] = "entries"
 ) -> dict[str, VersionedEntry]:
     """Merge the copies of the cluster's shared state that several nodes returned. Malformed copies are skipped."""
-    copies = []
+    entries_per_witness = []
     for record in records:
         with suppress(ValueError):
-            copies.append(unpack_entries(record.get(record_key, "")))
-    return merge_entries(*copies)
+            entries_per_witness.append(unpack_entries(record.get(record_key, "")))
+    return merge_entries(*entries_per_witness)
 
 
 def find_latest_lease(records: Iterable[SharedStateRecord], lease_name: str) -> LeaseState | None:
@@ -66,19 +66,19 @@ class WitnessClient:
         witnesses: Sequence[RayNode],
         send_request: Callable[[RayNode], SharedStateRecord],
         timeout: float,
-        awaited_names: Collection[str] | None = None,
+        names_to_wait_for: Collection[str] | None = None,
     ) -> dict[str, SharedStateRecord]:
         """Query the given nodes in parallel, and return their responses keyed by node name.
 
-        Waits up to ``timeout`` for the nodes in ``awaited_names``, which defaults to all nodes. Once a majority has
+        Waits up to ``timeout`` for the nodes in ``names_to_wait_for``, which defaults to all nodes. Once a majority has
         responded, the others get only a short grace period.
         """
         response_queue: queue.SimpleQueue[tuple[RayNode, SharedStateRecord | None]] = queue.SimpleQueue()
         deadline = Deadline(timeout)
         for node in witnesses:
-            arguments = (node, self._witness_locks[node.name], send_request, deadline, response_queue)
-            threading.Thread(target=_query_witness, args=arguments, name=f"witness-{node.name}", daemon=True).start()
-        pending_names = {node.name for node in witnesses if awaited_names is None or node.name in awaited_names}
+            thread_args = (node, self._witness_locks[node.name], send_request, deadline, response_queue)
+            threading.Thread(target=_query_witness, args=thread_args, name=f"witness-{node.name}", daemon=True).start()
+        pending_names = {node.name for node in witnesses if names_to_wait_for is None or node.name in names_to_wait_for}
         records: dict[str, SharedStateRecord] = {}
         while pending_names and not deadline.has_expired():
             try:
@@ -93,8 +93,10 @@ class WitnessClient:
         return records
 
 
-def is_majority(witnesses: Sequence[RayNode], names: Collection[str]) -> bool:
-    return 2 * sum_voting_weights(node for node in witnesses if node.name in names) > sum_voting_weights(witnesses)
+def is_majority(witnesses: Sequence[RayNode], responding_names: Collection[str]) -> bool:
+    return 2 * sum_voting_weights(node for node in witnesses if node.name in responding_names) > sum_voting_weights(
+        witnesses
+    )
 
 
 def _query_witness(

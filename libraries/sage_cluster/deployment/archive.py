@@ -55,7 +55,7 @@ def pack_archive(
             where=str(source),
             fix='write it like ["*.csv", "/tmp/"]',
         )
-    buffer, prefix = io.BytesIO(), f"{Path(os.path.normpath(source.absolute())).name}/" if is_module else ""
+    buffer, member_prefix = io.BytesIO(), f"{Path(os.path.normpath(source.absolute())).name}/" if is_module else ""
     try:
         if source.is_file():
             tree = SourceTree(source.parent, (source.name,), ())
@@ -64,8 +64,8 @@ def pack_archive(
                 source, UploadOptions(ray_excludes=excludes, include_data_files=True, config=config)
             )
         with zipfile.ZipFile(buffer, "w") as archive:
-            for name in tree.files:
-                _add_file(archive, tree.root / name, prefix + name)
+            for relative_path in tree.files:
+                _add_file(archive, tree.root / relative_path, member_prefix + relative_path)
                 if buffer.tell() > MAX_ARCHIVE_BYTES:
                     break
             # Add a marker file, because Ray strips the top-level directory if it is the archive's only entry.
@@ -79,9 +79,9 @@ def pack_archive(
     return Archive(buffer.getvalue(), summarize_omitted_paths(tree.omitted_paths))
 
 
-def _add_file(archive: zipfile.ZipFile, path: Path, name: str) -> None:
+def _add_file(archive: zipfile.ZipFile, path: Path, member_name: str) -> None:
     """Add a file to a zip archive. The timestamp is omitted, so that the archive is reproducible."""
-    member = zipfile.ZipInfo(name)
+    member = zipfile.ZipInfo(member_name)
     member.external_attr = (path.stat().st_mode & ~0o022) << 16
     member.compress_type = zipfile.ZIP_DEFLATED
     with path.open("rb") as source, archive.open(member, "w") as target:

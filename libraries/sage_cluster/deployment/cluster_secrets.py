@@ -32,14 +32,14 @@ class ClusterSecrets:
 
         The tokens come from the cluster's token file and from ~/.sage/tokens. Raises ConfigError.
         """
-        token_files, paths, tokens = list(Path(TOKENS_DIRECTORY).expanduser().glob("*")), [], []
+        token_files, private_paths, tokens = list(Path(TOKENS_DIRECTORY).expanduser().glob("*")), [], []
         if config:
-            paths = [config.path, *StatePaths.for_config(config.path).list_all_paths()]
-            paths += config.path.parent.glob(f".{config.path.name}.*")
+            private_paths = [config.path, *StatePaths.for_config(config.path).list_all_paths()]
+            private_paths += config.path.parent.glob(f".{config.path.name}.*")
             if token_path := config.load().cluster.auth_token_path:
                 token_files.append(Path(token_path).expanduser())
         for file in token_files:
             with suppress(OSError):
                 if file.is_file() and TOKEN_PATTERN.fullmatch(token := file.read_text("ascii", "replace").strip()):
                     tokens.append(token.encode())
-        return cls(frozenset(Path(os.path.realpath(path)) for path in paths), tuple(tokens))
+        return cls(frozenset(Path(os.path.realpath(path)) for path in private_paths), tuple(tokens))

@@ -30,9 +30,9 @@ class IgnoreRules:
                     valid_lines.append(line)
         return IgnoreRules((*self.pattern_sets, (directory, tuple(valid_lines), GitIgnoreSpec.from_lines(valid_lines))))
 
-    def with_ignore_file(self, directory: Path, name: str) -> IgnoreRules:
+    def with_ignore_file(self, directory: Path, file_name: str) -> IgnoreRules:
         """Return these rules extended with the patterns in an ignore file. A missing file adds nothing."""
-        file = directory / name
+        file = directory / file_name
         if not file.is_file():
             return self
         return self.with_patterns(directory, file.read_text("utf-8-sig", "replace").splitlines())
@@ -43,9 +43,9 @@ class IgnoreRules:
         As in git, the ignore file closest to the path takes precedence.
         """
         for directory, lines, spec in reversed(self.pattern_sets):
-            index = spec.check_file(path.relative_to(directory).as_posix() + "/" * is_directory).index
-            if index is not None:
-                return lines[index].rstrip()
+            matching_line_index = spec.check_file(path.relative_to(directory).as_posix() + "/" * is_directory).index
+            if matching_line_index is not None:
+                return lines[matching_line_index].rstrip()
         return ""
 
     def is_ignored(self, path: Path, *, is_directory: bool) -> bool:
@@ -54,10 +54,17 @@ class IgnoreRules:
     def has_negated_pattern_under(self, path: Path) -> bool:
         """Return whether a negated pattern, such as ``!models/best.pt``, re-includes something inside a directory."""
         for directory, pattern in self._iter_negated_patterns():
-            parts, pattern_parts = path.relative_to(directory).parts, pattern.strip("/").split("/")
-            can_match_descendants = len(pattern_parts) > len(parts) or "**" in pattern_parts
-            prefix = pattern_parts[: pattern_parts.index("**")] if "**" in pattern_parts else pattern_parts
-            if prefix and prefix[0].strip("*") and can_match_descendants and all(map(fnmatchcase, parts, prefix)):
+            path_parts, pattern_parts = path.relative_to(directory).parts, pattern.strip("/").split("/")
+            can_match_descendants = len(pattern_parts) > len(path_parts) or "**" in pattern_parts
+            leading_pattern_parts = (
+                pattern_parts[: pattern_parts.index("**")] if "**" in pattern_parts else pattern_parts
+            )
+            if (
+                leading_pattern_parts
+                and leading_pattern_parts[0].strip("*")
+                and can_match_descendants
+                and all(map(fnmatchcase, path_parts, leading_pattern_parts))
+            ):
                 return True
         return False
 

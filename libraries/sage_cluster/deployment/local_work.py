@@ -47,7 +47,7 @@ def pack_workload_files(
         local_reference = local_references.get(key)
         if not (local_reference and local_reference.is_local and local_reference.value == reference.value):
             continue
-        base_dir = _get_relative_path_base(config, key[0])
+        base_dir = _get_workload_base_dir(config, key[0])
         if not local_reference.refers_to_code:
             reference.set_value(_read_requirements_file(base_dir, local_reference))
             continue
@@ -66,10 +66,10 @@ def pack_workload_files(
     return packed_work
 
 
-def _get_relative_path_base(config: ConfigManager, kind: str) -> Path:
-    directory, serve = config.path.resolve().parent, config.load().work.serve
-    is_in_serve_file = kind == "application" and isinstance(serve, str)
-    return (directory / Path(serve).expanduser()).parent if is_in_serve_file else directory
+def _get_workload_base_dir(config: ConfigManager, workload_kind: str) -> Path:
+    config_dir, serve_setting = config.path.resolve().parent, config.load().work.serve
+    is_in_serve_file = workload_kind == "application" and isinstance(serve_setting, str)
+    return (config_dir / Path(serve_setting).expanduser()).parent if is_in_serve_file else config_dir
 
 
 def _read_requirements_file(base_dir: Path, reference: PathReference) -> list[str]:
@@ -77,6 +77,10 @@ def _read_requirements_file(base_dir: Path, reference: PathReference) -> list[st
 
     The file is looked up in the environment's working directory first, and then in ``base_dir``.
     """
-    name = Path(reference.value).expanduser()
-    path_in_working_dir = base_dir / Path(str(reference.runtime_env.get("working_dir", ""))).expanduser() / name
-    return read_requirement_lines(path_in_working_dir if path_in_working_dir.is_file() else base_dir / name)
+    requirements_path = Path(reference.value).expanduser()
+    path_in_working_dir = (
+        base_dir / Path(str(reference.runtime_env.get("working_dir", ""))).expanduser() / requirements_path
+    )
+    return read_requirement_lines(
+        path_in_working_dir if path_in_working_dir.is_file() else base_dir / requirements_path
+    )

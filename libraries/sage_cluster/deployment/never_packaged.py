@@ -150,11 +150,11 @@ def is_data_path(path: str) -> bool:
 
 def contains_any_token(path: Path, tokens: Sequence[bytes]) -> bool:
     """Return whether a file contains any of the given tokens. Raises OSError."""
-    text = b""
+    search_window = b""
     with path.open("rb") as file:
         while tokens and (chunk := file.read(_CHUNK_BYTES)):
-            text = text[-max(map(len, tokens)) :] + chunk
-            if any(token in text for token in tokens):
+            search_window = search_window[-max(map(len, tokens)) :] + chunk
+            if any(token in search_window for token in tokens):
                 return True
     return False
 
@@ -176,10 +176,12 @@ def contains_private_key(path: Path) -> bool:
     previous_chunk_tail = b""
     with path.open("rb") as file:
         while chunk := file.read(_CHUNK_BYTES):
-            text = previous_chunk_tail + chunk
-            if not previous_chunk_tail and _PEM_HEADER_PATTERN.match(text):
+            search_window = previous_chunk_tail + chunk
+            if not previous_chunk_tail and _PEM_HEADER_PATTERN.match(search_window):
                 return True
-            if any(marker in text for marker in _PRIVATE_KEY_MARKERS) and _PRIVATE_KEY_PATTERN.search(text):
+            if any(marker in search_window for marker in _PRIVATE_KEY_MARKERS) and _PRIVATE_KEY_PATTERN.search(
+                search_window
+            ):
                 return True
             previous_chunk_tail = chunk[-_CHUNK_OVERLAP_BYTES:]
     return False

@@ -52,9 +52,16 @@ def build_sage_cluster_package(platform: NodePlatform, settings: DeployConfig) -
             fix="install it on a machine that stays on instead: sage-cluster supervisor install",
         )
     files = tuple(_iter_source_files())
-    imports = ("sage_cluster.supervision.process",)
+    modules_to_test = ("sage_cluster.supervision.process",)
     wheel = Wheel(
-        Path(), "sage-cluster", sage_cli.VERSION, (), files, imports, (ENTRY_POINT,), {"sage-cluster": ENTRY_POINT}
+        Path(),
+        "sage-cluster",
+        sage_cli.VERSION,
+        (),
+        files,
+        modules_to_test,
+        (ENTRY_POINT,),
+        {"sage-cluster": ENTRY_POINT},
     )
     return make_package(wheel, [read_wheel(path) for path in fetch_dependency_wheels(platform, settings)], ())
 

@@ -67,15 +67,15 @@ def make_package(
 
     If two files have the same path, the project's file wins. If ``project`` is None, only dependencies are included.
     """
-    files: dict[str, PackageFile] = {}
+    files_by_path: dict[str, PackageFile] = {}
     for wheel in (
         *sorted(dependencies, key=lambda dependency: dependency.name, reverse=True),
         *([project] if project else []),
     ):
-        files |= {member.path: member for member in wheel.members}
-    sorted_files = tuple(files[path] for path in sorted(files))
-    lines = (f"{file.path}\0{file.digest}\0{file.executable}\n" for file in sorted_files)
-    digest = hashlib.sha256("".join(lines).encode()).hexdigest()
+        files_by_path |= {member.path: member for member in wheel.members}
+    sorted_files = tuple(files_by_path[path] for path in sorted(files_by_path))
+    hash_input_lines = (f"{file.path}\0{file.digest}\0{file.executable}\n" for file in sorted_files)
+    digest = hashlib.sha256("".join(hash_input_lines).encode()).hexdigest()
     if project is None:
         return Package(f"requirements-0-{digest[:8]}", sorted_files, (), (), {})
     return Package(

@@ -20,16 +20,16 @@ def should_deploy_without_build(root: Path) -> bool:
     """Return whether a project should be deployed as plain files instead of being built. Raises DeploymentError."""
     if (root / "setup.py").is_file():
         return False
-    content = _read_pyproject(root)
-    tools = content.get("tool", {})
-    if tools.get("uv", {}).get("package") is False:
+    pyproject = _read_pyproject(root)
+    tool_table = pyproject.get("tool", {})
+    if tool_table.get("uv", {}).get("package") is False:
         return True
-    if "build-system" in content or "setuptools" in tools or (content and (root / "setup.cfg").is_file()):
+    if "build-system" in pyproject or "setuptools" in tool_table or (pyproject and (root / "setup.cfg").is_file()):
         return False
     # Without a package, setuptools refuses to choose among several modules.
     has_package = (root / "src").is_dir() or any(path.parent.name != "tests" for path in root.glob("*/__init__.py"))
     modules = {path.stem for path in root.glob("*.py")} - _MODULES_IGNORED_BY_SETUPTOOLS
-    return "project" not in content or (len(modules) > 1 and not has_package)
+    return "project" not in pyproject or (len(modules) > 1 and not has_package)
 
 
 def wrap_directory_as_wheel(tree: SourceTree) -> Wheel:
@@ -40,9 +40,12 @@ def wrap_directory_as_wheel(tree: SourceTree) -> Wheel:
     """
     root = tree.root
     for name in tree.files:
-        if (module := re.fullmatch(r"(\w+)(/__init__)?\.py", name)) and module[1] in {"ray", *sys.stdlib_module_names}:
+        if (module_match := re.fullmatch(r"(\w+)(/__init__)?\.py", name)) and module_match[1] in {
+            "ray",
+            *sys.stdlib_module_names,
+        }:
             raise DeploymentError(
-                f"this file would hide the module '{module[1]}' from Ray's own processes",
+                f"this file would hide the module '{module_match[1]}' from Ray's own processes",
                 where=str(root / name),
                 fix="rename it, or list it in .rayignore",
             )

@@ -103,18 +103,21 @@ class NodePlatform:
         return [*tags, f"linux_{self.machine}"]
 
 
-def check_versions_match_head(node: str, node_platform: NodePlatform, head: str, head_platform: NodePlatform) -> None:
+def check_versions_match_head(
+    node_name: str, node_platform: NodePlatform, head_name: str, head_platform: NodePlatform
+) -> None:
     """Raise NodeError if a node's Python or Ray version differs from the head's. Ray requires an exact match."""
-    for name, node_version, head_version in (
+    for software_name, node_version, head_version in (
         ("Python", node_platform.python, head_platform.python),
         ("Ray", node_platform.ray, head_platform.ray),
     ):
         if node_version != head_version:
             raise NodeError(
-                f"{name} {node_version or 'is missing'} here, but {head_version or 'none'} "
-                f"on the head {head}; nothing was sent",
-                where=node,
-                fix=f"install {name} {head_version} there, or name another python_path, ray_command or conda_env; "
+                f"{software_name} {node_version or 'is missing'} here, but {head_version or 'none'} "
+                f"on the head {head_name}; nothing was sent",
+                where=node_name,
+                fix=f"install {software_name} {head_version} there, "
+                "or name another python_path, ray_command or conda_env; "
                 "or have both installed by cluster.python_version and cluster.ray_version",
             )
 

@@ -35,16 +35,16 @@ def read_project_requirements(path: Path, extras: tuple[str, ...] = ()) -> list[
         ) from error
 
 
-def _iter_pinned_versions(content: dict[str, Any]) -> Iterator[str]:
-    for package in content["package"]:
+def _iter_pinned_versions(lockfile: dict[str, Any]) -> Iterator[str]:
+    for package in lockfile["package"]:
         if "registry" in package.get("source", {"registry"}):
             markers = " or ".join(f"({marker})" for marker in package.get("resolution-markers", ()))
             markers = package["markers"] if isinstance(package.get("markers"), str) else markers
             yield f"{package['name']}=={package['version']}" + (f"; {markers}" if markers else "")
 
 
-def _iter_dependencies(path: Path, content: dict[str, Any], extras: tuple[str, ...]) -> Iterator[str]:
-    project, tool_table = content.get("project", {}), content.get("tool", {})
+def _iter_dependencies(path: Path, pyproject: dict[str, Any], extras: tuple[str, ...]) -> Iterator[str]:
+    project, tool_table = pyproject.get("project", {}), pyproject.get("tool", {})
     uv_table, poetry_table = tool_table.get("uv", {}), tool_table.get("poetry", {})
     dependencies = project.get("dependencies", []) + [
         entry for name in extras for entry in project["optional-dependencies"][name]
@@ -57,12 +57,12 @@ def _iter_dependencies(path: Path, content: dict[str, Any], extras: tuple[str, .
         for name, constraint in poetry_dependencies.items()
         for line in _convert_poetry_dependency(name, constraint)
     ]
-    sources = {
+    source_by_package = {
         canonicalize_name(name): source for name, source in (uv_table.get("sources", {}) | poetry_dependencies).items()
     }
     for line in dependencies:
         name = canonicalize_name(re.split(r"[^\w.-]", line.strip())[0])
-        source = sources.get(name, {})
+        source = source_by_package.get(name, {})
         # Refuse other sources: the default index may have an unrelated package with the same name.
         if any(CUSTOM_PACKAGE_SOURCE_KEYS & set(entry) for entry in (source if isinstance(source, list) else [source])):
             raise DeploymentError(
@@ -71,22 +71,28 @@ def _iter_dependencies(path: Path, content: dict[str, Any], extras: tuple[str, .
                 fix="name a requirements file with an --index-url or --find-links that has its wheel",
             )
         yield line
-    for index in uv_table.get("index", ()):
-        if not index.get("explicit"):
-            yield f"--{'' if index.get('default') else 'extra-'}index-url {index['url']}"
+    for package_index in uv_table.get("index", ()):
+        if not package_index.get("explicit"):
+            yield f"--{'' if package_index.get('default') else 'extra-'}index-url {package_index['url']}"
     if not dependencies and "dependencies" in project.get("dynamic", ()):
-        files = tool_table["setuptools"]["dynamic"]["dependencies"]["file"]
-        yield from (f"-r {file}" for file in ([files] if isinstance(files, str) else files))
+        requirements_files = tool_table["setuptools"]["dynamic"]["dependencies"]["file"]
+        yield from (
+            f"-r {file}"
+            for file in ([requirements_files] if isinstance(requirements_files, str) else requirements_files)
+        )
 
 
 def _convert_poetry_dependency(name: str, constraint: Any) -> Iterator[str]:  # noqa: ANN401 - a version, or a table with one
-    table = {"version": constraint} if isinstance(constraint, str) else constraint
-    if not table.get("optional"):
+    dependency_table = {"version": constraint} if isinstance(constraint, str) else constraint
+    if not dependency_table.get("optional"):
         version_specifier = ",".join(
-            filter(None, (_convert_poetry_constraint(part.strip()) for part in table.get("version", "*").split(",")))
+            filter(
+                None,
+                (_convert_poetry_constraint(part.strip()) for part in dependency_table.get("version", "*").split(",")),
+            )
         )
-        marker = f"; {table['markers']}" if "markers" in table else ""
-        yield f"{name}[{','.join(table.get('extras', ()))}]{version_specifier}{marker}"
+        marker = f"; {dependency_table['markers']}" if "markers" in dependency_table else ""
+        yield f"{name}[{','.join(dependency_table.get('extras', ()))}]{version_specifier}{marker}"
 
 
 def _convert_poetry_constraint(text: str) -> str:

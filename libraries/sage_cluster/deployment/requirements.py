@@ -70,7 +70,7 @@ def read_requirements(entries: Iterable[str]) -> Requirements:
 
 
 def _parse_requirements_file(
-    path: Path, kind: str, include_chain: tuple[Path, ...], extras: tuple[str, ...] = ()
+    path: Path, requirement_kind: str, include_chain: tuple[Path, ...], extras: tuple[str, ...] = ()
 ) -> Iterator[tuple[str, str]]:
     if path.resolve() in include_chain:
         raise DeploymentError("the requirements file includes itself", where=str(path), fix="remove that line")
@@ -81,10 +81,10 @@ def _parse_requirements_file(
             fix="name a requirements file, pyproject.toml, uv.lock or poetry.lock",
         )
     if path.suffix == ".lock" and b"[[package]]" in (path.read_bytes() if path.is_file() else b""):
-        yield from _parse_requirements_file(path.with_name(PYPROJECT_FILE_NAME), kind, include_chain)
+        yield from _parse_requirements_file(path.with_name(PYPROJECT_FILE_NAME), requirement_kind, include_chain)
         yield from (("constraints", _normalize_specifier(line, str(path))) for line in read_project_requirements(path))
         return
-    for number, line in (
+    for line_number, line in (
         [(0, text) for text in read_project_requirements(path, extras)]
         if path.suffix == ".toml"
         else _read_logical_lines(path)
@@ -94,13 +94,13 @@ def _parse_requirements_file(
         ).is_file():
             project_extras = tuple(re.findall(r"[\w.-]+", project_match[1] or ""))
             yield from _parse_requirements_file(
-                path.with_name(PYPROJECT_FILE_NAME), kind, (*include_chain, path.resolve()), project_extras
+                path.with_name(PYPROJECT_FILE_NAME), requirement_kind, (*include_chain, path.resolve()), project_extras
             )
         elif include_match := _INCLUDE_PATTERN.fullmatch(line):
             is_constraint = include_match[1] in {"-c", "--constraint"}
             yield from _parse_requirements_file(
                 path.parent / include_match[2],
-                "constraints" if is_constraint else kind,
+                "constraints" if is_constraint else requirement_kind,
                 (*include_chain, path.resolve()),
             )
         elif find_links_match := _FIND_LINKS_PATTERN.fullmatch(line):
@@ -113,7 +113,7 @@ def _parse_requirements_file(
         elif _INDEX_OPTION_PATTERN.fullmatch(line):
             yield "options", line
         else:
-            yield kind, _normalize_specifier(line, f"{path}:{number}" if number else str(path))
+            yield requirement_kind, _normalize_specifier(line, f"{path}:{line_number}" if line_number else str(path))
 
 
 def _read_logical_lines(path: Path) -> Iterator[tuple[int, str]]:
@@ -128,11 +128,11 @@ def _read_logical_lines(path: Path) -> Iterator[tuple[int, str]]:
     is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     text = data.decode("utf-16" if is_utf16 else "utf-8-sig", "replace")
     logical_line = ""
-    for number, line in enumerate([*text.splitlines(), ""], start=1):
+    for line_number, line in enumerate([*text.splitlines(), ""], start=1):
         logical_line += line.removesuffix("\\")
         if not line.endswith("\\"):
             if content := _COMMENT_OR_HASH_PATTERN.sub("", logical_line).strip():
-                yield number, content
+                yield line_number, content
             logical_line = ""
 
 

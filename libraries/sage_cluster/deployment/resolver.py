@@ -49,8 +49,8 @@ def resolve_requirements(
     requirements: Requirements,
     platform: NodePlatform,
     wheels_dir: Path | None,
-    task: str,
-    fix: str = DEPENDENCY_ERROR_ADVICE,
+    task_description: str,
+    error_advice: str = DEPENDENCY_ERROR_ADVICE,
 ) -> dict[str, str]:
     """Resolve requirements for a platform, and return the packages that are not yet installed there.
 
@@ -96,7 +96,7 @@ def resolve_requirements(
             ]
             write_lines(constraints_file, [*installed_constraints, *requirements.constraints])
             try:
-                result = run_tool(argv, _build_uv_environ(pip_settings), task, fix)
+                result = run_tool(argv, _build_uv_environ(pip_settings), task_description, error_advice)
             except DeploymentError as error:
                 packages_named_in_error = sorted(installed_versions.keys() & re.findall(r"([\w-]+)[<>=\[]", error.what))
                 error.what += "".join(
@@ -110,8 +110,8 @@ def resolve_requirements(
                 break
             packages_with_extras |= packages_missing_extras
     lines = [" ".join(line.split()) for line in result.stdout.replace("\\\n", "").splitlines() if line[:1].isalnum()]
-    lines_by_name = {re.split(r"[ =]", line)[0]: line for line in lines}
-    return {name: line for name, line in lines_by_name.items() if name not in dict(platform.installed)}
+    pin_by_package = {re.split(r"[ =]", line)[0]: line for line in lines}
+    return {name: line for name, line in pin_by_package.items() if name not in dict(platform.installed)}
 
 
 def write_lines(path: Path, lines: Iterable[str]) -> None:

@@ -130,7 +130,12 @@ class NodeSession(Generic[ResponseT]):
     """
 
     def __init__(
-        self, pool: SshPool, node: RayNode, command: Callable[[RequestT], ResponseT], spec: RequestT, timeout: float
+        self,
+        pool: SshPool,
+        node: RayNode,
+        node_function: Callable[[RequestT], ResponseT],
+        spec: RequestT,
+        timeout: float,
     ) -> None:
         self._pool = pool
         self._node = node
@@ -141,10 +146,10 @@ class NodeSession(Generic[ResponseT]):
         self._needs_manifest = False
         self._is_ready_to_activate = False
         self._final_response: ResponseT | None = None
-        self._command = command
+        self._node_function = node_function
         self._answer_nonce, self._message_nonce = new_nonce(), new_nonce()
-        arguments = {**spec, "message_frame": f"{ANSWER_PREFIX}{self._message_nonce}"}
-        argv = build_command_line(node.spec["pythons"], command, arguments, self._answer_nonce)
+        spec_with_marker = {**spec, "message_frame": f"{ANSWER_PREFIX}{self._message_nonce}"}
+        argv = build_command_line(node.spec["pythons"], node_function, spec_with_marker, self._answer_nonce)
         self._stream = pool.start_stream(node.target, argv, ANSWER_PREFIX)
         self._send_buffer = bytearray()
         self.bytes_sent = 0
@@ -248,7 +253,7 @@ class NodeSession(Generic[ResponseT]):
             raise self._make_timeout_error()
         for line in lines:
             if (answer := find_answer(line, self._answer_nonce)) is not None:
-                self._final_response = parse_answer(self._command, answer, self._node.name)
+                self._final_response = parse_answer(self._node_function, answer, self._node.name)
             elif (answer := find_answer(line, self._message_nonce)) is not None:
                 message: DeployMessage = parse_answer_as_type(DeployMessage, answer, self._node.name)
                 if "facts" in message:

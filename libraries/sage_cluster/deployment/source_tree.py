@@ -81,20 +81,20 @@ class SourceTree:
     def compute_digest(self) -> str:
         """Return a SHA-256 hash of the selected files' names, executable flags and contents."""
         tree_hash = hashlib.sha256()
-        for name in self.files:
-            path = self.root / name
+        for relative_path in self.files:
+            path = self.root / relative_path
             with path.open("rb") as file:
                 content_digest = hashlib.file_digest(file, "sha256").hexdigest()
-            tree_hash.update(f"{name}\0{os.access(path, os.X_OK)}\0{content_digest}\n".encode())
+            tree_hash.update(f"{relative_path}\0{os.access(path, os.X_OK)}\0{content_digest}\n".encode())
         return tree_hash.hexdigest()
 
     def copy_to(self, directory: Path) -> None:
         """Copy only the selected files into an empty directory. Raises DeploymentError if a file cannot be copied."""
         try:
-            for name in self.files:
-                target = directory / name
+            for relative_path in self.files:
+                target = directory / relative_path
                 target.parent.mkdir(parents=True, exist_ok=True)
-                shutil.copy2(self.root / name, target)
+                shutil.copy2(self.root / relative_path, target)
         except OSError as error:
             raise DeploymentError(
                 f"the project changed while it was read: {error.strerror}",
@@ -161,12 +161,14 @@ def _find_largest_paths(size_by_path: dict[str, int]) -> list[tuple[str, int]]:
     total_size_by_path = Counter(size_by_path)
     for name, size in size_by_path.items():
         total_size_by_path.update({f"{parent}/": size for parent in Path(name).parents[:-1]})
-    threshold = sum(size_by_path.values()) * LARGE_PATH_MIN_SIZE_FRACTION
-    large_paths = {name for name, size in total_size_by_path.items() if size >= threshold}
-    parents = {f"{parent}/" for name in large_paths for parent in Path(name).parents}
-    return [row for row in total_size_by_path.most_common() if not large_paths or row[0] in large_paths - parents][
-        :MAX_LARGE_PATHS_SHOWN
-    ]
+    min_large_bytes = sum(size_by_path.values()) * LARGE_PATH_MIN_SIZE_FRACTION
+    large_paths = {name for name, size in total_size_by_path.items() if size >= min_large_bytes}
+    parents_of_large_paths = {f"{parent}/" for name in large_paths for parent in Path(name).parents}
+    return [
+        path_and_size
+        for path_and_size in total_size_by_path.most_common()
+        if not large_paths or path_and_size[0] in large_paths - parents_of_large_paths
+    ][:MAX_LARGE_PATHS_SHOWN]
 
 
 def summarize_omitted_paths(omitted_paths: Iterable[OmittedPath]) -> tuple[str, ...]:
@@ -176,9 +178,11 @@ def summarize_omitted_paths(omitted_paths: Iterable[OmittedPath]) -> tuple[str, 
         if Path(entry.path).name not in {"__pycache__", ".git"}:
             paths_by_reason.setdefault(entry.reason, []).append(entry.path)
     lines = []
-    for reason, names in paths_by_reason.items():
-        suffix = f" and {len(names) - MAX_LISTED_PATHS_PER_REASON} more" if names[MAX_LISTED_PATHS_PER_REASON:] else ""
-        lines.append(f"{', '.join(names[:MAX_LISTED_PATHS_PER_REASON])}{suffix} ({reason})")
+    for reason, paths in paths_by_reason.items():
+        truncation_note = (
+            f" and {len(paths) - MAX_LISTED_PATHS_PER_REASON} more" if paths[MAX_LISTED_PATHS_PER_REASON:] else ""
+        )
+        lines.append(f"{', '.join(paths[:MAX_LISTED_PATHS_PER_REASON])}{truncation_note} ({reason})")
     return tuple(lines)
 
 
@@ -186,11 +190,11 @@ def _format_mib(size_bytes: int) -> str:
     return f"{size_bytes / 1024**2:,.1f}".removesuffix(".0") + " MiB"
 
 
-def _resolves_to_selected_file(root: Path, name: str, files: Set[str]) -> bool:
-    if not (root / name).is_symlink():
+def _resolves_to_selected_file(root: Path, relative_path: str, selected_files: Set[str]) -> bool:
+    if not (root / relative_path).is_symlink():
         return True
-    target = (root / name).resolve()
-    return target.is_relative_to(root.resolve()) and target.relative_to(root.resolve()).as_posix() in files
+    target = (root / relative_path).resolve()
+    return target.is_relative_to(root.resolve()) and target.relative_to(root.resolve()).as_posix() in selected_files
 
 
 class _TreeScanner:
@@ -208,99 +212,115 @@ class _TreeScanner:
         self._home = Path.home().resolve()
 
     def walk(
-        self, relative_dir: str, git_rules: IgnoreRules, ray_rules: IgnoreRules, parent_reason: str = ""
+        self,
+        relative_dir: str,
+        gitignore_rules: IgnoreRules,
+        rayignore_rules: IgnoreRules,
+        parent_omission_reason: str = "",
     ) -> Iterator[tuple[str, str]]:
         """Walk a directory recursively, and yield (path, reason for omitting it) pairs.
 
-        The reason is "" for a path that is uploaded. ``parent_reason`` is the reason for omitting the directory itself,
-        if there is one.
+        The reason is "" for a path that is uploaded. ``parent_omission_reason`` is the reason for omitting the
+        directory itself, if there is one.
         """
         directory = self._root / relative_dir
-        git_rules, ray_rules = (
-            git_rules.with_ignore_file(directory, ".gitignore"),
-            ray_rules.with_ignore_file(directory, ".rayignore"),
+        gitignore_rules, rayignore_rules = (
+            gitignore_rules.with_ignore_file(directory, ".gitignore"),
+            rayignore_rules.with_ignore_file(directory, ".rayignore"),
         )
-        ray_rules = ray_rules if relative_dir else ray_rules.with_patterns(directory, self._options.ray_excludes)
+        rayignore_rules = (
+            rayignore_rules if relative_dir else rayignore_rules.with_patterns(directory, self._options.ray_excludes)
+        )
         resolved_dir = directory.resolve()
         for path in sorted(directory.iterdir()):
             is_directory = os.path.isdir(path)  # noqa: PTH112 - Path.is_dir raises for a link into a closed directory
-            pattern = ray_rules.find_matching_pattern(path, is_directory=is_directory)
-            is_explicitly_included = _is_explicitly_included(pattern, path.name)
+            rayignore_pattern = rayignore_rules.find_matching_pattern(path, is_directory=is_directory)
+            is_explicitly_included = _is_explicitly_included(rayignore_pattern, path.name)
             if is_directory and path.is_symlink():
                 is_directory = is_explicitly_included and not any(
                     ancestor.resolve().is_relative_to(path.resolve()) for ancestor in path.parents
                 )
-            name = relative_dir + path.name + "/" * is_directory
+            relative_path = relative_dir + path.name + "/" * is_directory
             if is_explicitly_included:
-                self.explicitly_included_paths.add(name)
-            reason = self._find_omission_reason(name, resolved_dir / path.name, pattern)
-            if not reason and not pattern.startswith("!"):
-                reason = parent_reason or GIT_IGNORED_REASON * git_rules.is_ignored(path, is_directory=is_directory)
+                self.explicitly_included_paths.add(relative_path)
+            reason = self._find_omission_reason(relative_path, resolved_dir / path.name, rayignore_pattern)
+            if not reason and not rayignore_pattern.startswith("!"):
+                reason = parent_omission_reason or GIT_IGNORED_REASON * gitignore_rules.is_ignored(
+                    path, is_directory=is_directory
+                )
             if not is_directory:
-                yield name, reason or ("" if os.path.isfile(path) else EXTERNAL_LINK_REASON)  # noqa: PTH113 - as above
+                yield relative_path, reason or ("" if os.path.isfile(path) else EXTERNAL_LINK_REASON)  # noqa: PTH113 - as above
             elif not os.access(path, os.R_OK | os.X_OK):
-                yield name, reason or UNREADABLE_REASON  # for example, database files created by a container
+                yield relative_path, reason or UNREADABLE_REASON  # for example, database files created by a container
             elif not reason:
-                yield from self.walk(name, git_rules, ray_rules)
-            elif ray_rules.has_negated_pattern_under(path) or (
-                reason == GIT_IGNORED_REASON and ray_rules.has_unanchored_negated_pattern()
+                yield from self.walk(relative_path, gitignore_rules, rayignore_rules)
+            elif rayignore_rules.has_negated_pattern_under(path) or (
+                reason == GIT_IGNORED_REASON and rayignore_rules.has_unanchored_negated_pattern()
             ):
-                child_omission_reasons = dict(self.walk(name, git_rules, ray_rules, reason))
-                yield from [(name, reason)] if all(child_omission_reasons.values()) else child_omission_reasons.items()
+                child_omission_reasons = dict(self.walk(relative_path, gitignore_rules, rayignore_rules, reason))
+                yield from (
+                    [(relative_path, reason)]
+                    if all(child_omission_reasons.values())
+                    else child_omission_reasons.items()
+                )
             else:
-                yield name, reason
+                yield relative_path, reason
 
-    def find_secret_omission_reason(self, name: str) -> str:
+    def find_secret_omission_reason(self, relative_path: str) -> str:
         """Search a file for secrets. Return the reason to omit the file, or "" if it is safe to upload."""
-        path = self._root / name
+        path = self._root / relative_path
         try:
             if contains_private_key(path):
                 return PRIVATE_KEY_REASON
             if contains_any_token(path, self._secrets.tokens):
                 return CLUSTER_TOKEN_REASON
-            is_explicit = (
-                name in self.explicitly_included_paths or self._deploy_exclude_spec.check_file(name).include is False
+            is_explicitly_included = (
+                relative_path in self.explicitly_included_paths
+                or self._deploy_exclude_spec.check_file(relative_path).include is False
             )
-            return ACCESS_TOKEN_REASON if not is_explicit and contains_access_token(path.resolve()) else ""
+            return ACCESS_TOKEN_REASON if not is_explicitly_included and contains_access_token(path.resolve()) else ""
         except OSError:
             return UNREADABLE_REASON
 
-    def _find_omission_reason(self, name: str, path: Path, pattern: str) -> str:
+    def _find_omission_reason(self, relative_path: str, path: Path, rayignore_pattern: str) -> str:
         """Return the reason to omit a path, or "" if there is none. Git's ignore rules are not checked here.
 
-        ``pattern`` is the .rayignore pattern that matches the path.
+        ``rayignore_pattern`` is the .rayignore pattern that matches the path.
         """
-        if (is_excluded := self._deploy_exclude_spec.check_file(name).include) is not None:
+        if (is_excluded := self._deploy_exclude_spec.check_file(relative_path).include) is not None:
             return DEPLOY_EXCLUDE_MATCH_REASON if is_excluded else ""
-        if name in self.explicitly_included_paths:
+        if relative_path in self.explicitly_included_paths:
             return ""
-        if pattern and not pattern.startswith("!"):
+        if rayignore_pattern and not rayignore_pattern.startswith("!"):
             return RAYIGNORE_MATCH_REASON
         if path in self._secrets.paths:
             return CLUSTER_FILE_REASON
-        is_unwanted_data = not (self._options.include_data_files or pattern) and is_data_path(name)
-        if is_unwanted_data or self._is_denylisted(name):
+        is_unwanted_data = not (self._options.include_data_files or rayignore_pattern) and is_data_path(relative_path)
+        if is_unwanted_data or self._is_denylisted(relative_path):
             return DENYLISTED_REASON
         return HOME_DOTFILE_REASON if path.parent == self._home and path.name.startswith(".") else ""
 
-    def _is_denylisted(self, name: str) -> bool:
-        path = self._root / name
-        if not name.endswith("/"):
-            return is_secret_or_cache_path(name)
+    def _is_denylisted(self, relative_path: str) -> bool:
+        path = self._root / relative_path
+        if not relative_path.endswith("/"):
+            return is_secret_or_cache_path(relative_path)
         if any(os.path.lexists(path / marker) for marker in ("pyvenv.cfg", "conda-meta")):
             return True
         # Below a directory that was included on request, only the subdirectory's own name counts.
-        parent = name.removesuffix(f"{path.name}/")
-        return is_secret_or_cache_path(f"included/{path.name}/" if parent and is_secret_or_cache_path(parent) else name)
+        parent = relative_path.removesuffix(f"{path.name}/")
+        return is_secret_or_cache_path(
+            f"included/{path.name}/" if parent and is_secret_or_cache_path(parent) else relative_path
+        )
 
 
-def _is_explicitly_included(pattern: str, name: str) -> bool:
+def _is_explicitly_included(pattern: str, file_name: str) -> bool:
     """Return whether a ``!`` pattern is specific enough to allow the upload of a file that looks like a secret.
 
     The pattern must name the file (``!.env``) or a type of secret file (``!*.pem``). Broad patterns such as
     ``!config/`` and ``!*.json`` are not enough.
     """
-    basename = pattern[1:].rstrip("/").rpartition("/")[2]
+    pattern_basename = pattern[1:].rstrip("/").rpartition("/")[2]
     return pattern.startswith("!") and (
-        basename == name or (fnmatchcase(name, basename) and is_secret_or_cache_path(basename))
+        pattern_basename == file_name
+        or (fnmatchcase(file_name, pattern_basename) and is_secret_or_cache_path(pattern_basename))
     )

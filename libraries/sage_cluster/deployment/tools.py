@@ -22,7 +22,9 @@ Test labs replace it, because package indexes cannot be reached from inside a la
 """
 
 
-def run_tool(argv: Sequence[str], environ: Mapping[str, str], task: str, fix: str) -> subprocess.CompletedProcess[str]:
+def run_tool(
+    argv: Sequence[str], extra_environ: Mapping[str, str], task_description: str, error_advice: str
+) -> subprocess.CompletedProcess[str]:
     """Run a program with extra environment variables.
 
     Raises DeploymentError if the program fails. The error includes the last lines of output.
@@ -30,7 +32,7 @@ def run_tool(argv: Sequence[str], environ: Mapping[str, str], task: str, fix: st
     try:
         result = run_subprocess(
             argv,
-            env={**os.environ, **environ},
+            env={**os.environ, **extra_environ},
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
@@ -38,11 +40,13 @@ def run_tool(argv: Sequence[str], environ: Mapping[str, str], task: str, fix: st
             cwd="/",
         )
     except subprocess.TimeoutExpired as error:
-        raise DeploymentError(f"could not {task} within {TOOL_TIMEOUT_SECONDS:g} s", fix="try again later") from error
+        raise DeploymentError(
+            f"could not {task_description} within {TOOL_TIMEOUT_SECONDS:g} s", fix="try again later"
+        ) from error
     if result.returncode:
         lines = (result.stdout + result.stderr).strip().splitlines()[-MAX_ERROR_OUTPUT_LINES:]
         output = re.sub(r"://[^/\s]*@", "://", "\n".join(lines))
-        raise DeploymentError(f"could not {task}:\n{output}", where="controller", fix=fix)
+        raise DeploymentError(f"could not {task_description}:\n{output}", where="controller", fix=error_advice)
     return result
 
 

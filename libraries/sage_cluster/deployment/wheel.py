@@ -81,26 +81,26 @@ class PackageFile:
     iter_chunks: Callable[[], Iterable[bytes]] = field(compare=False)
 
     @classmethod
-    def from_bytes(cls, path: str, data: bytes) -> PackageFile:
+    def from_bytes(cls, install_path: str, data: bytes) -> PackageFile:
         """Create a package file from bytes in memory. The bytes are sent uncompressed."""
 
         def iter_chunks() -> Iterator[bytes]:
             return (data[start : start + CHUNK_BYTES] for start in range(0, len(data) or 1, CHUNK_BYTES))
 
-        return cls(path, hashlib.sha256(data).hexdigest(), len(data), False, len(data), False, iter_chunks)
+        return cls(install_path, hashlib.sha256(data).hexdigest(), len(data), False, len(data), False, iter_chunks)
 
     @classmethod
-    def from_file(cls, path: str, source: Path) -> PackageFile:
+    def from_file(cls, install_path: str, local_path: Path) -> PackageFile:
         """Create a package file from a local file.
 
         Small files are read into memory, so that editing them does not disturb a running deployment.
         """
-        executable = os.access(source, os.X_OK)
-        if source.stat().st_size <= MAX_IN_MEMORY_FILE_BYTES:
-            return replace(cls.from_bytes(path, source.read_bytes()), executable=executable)
-        with source.open("rb") as file:
+        is_executable = os.access(local_path, os.X_OK)
+        if local_path.stat().st_size <= MAX_IN_MEMORY_FILE_BYTES:
+            return replace(cls.from_bytes(install_path, local_path.read_bytes()), executable=is_executable)
+        with local_path.open("rb") as file:
             digest, size = hashlib.file_digest(file, "sha256").hexdigest(), file.tell()
-        return cls(path, digest, size, executable, size, False, FileRange(str(source), 0, size))
+        return cls(install_path, digest, size, is_executable, size, False, FileRange(str(local_path), 0, size))
 
 
 @dataclass(frozen=True)
@@ -130,7 +130,7 @@ def read_wheel(path: Path) -> Wheel:
         raise _make_damaged_wheel_error(path, f"it cannot be read: {str(error) or type(error).__name__}") from error
 
 
-def _parse_wheel(path: Path, archive: zipfile.ZipFile, descriptor: int) -> Wheel:
+def _parse_wheel(path: Path, archive: zipfile.ZipFile, wheel_fd: int) -> Wheel:
     name, version = [*path.name.split("-"), ""][:2]
     dist_info = next(
         (member_name for member_name in archive.namelist() if re.fullmatch(r"[^/]+\.dist-info/RECORD", member_name)),
@@ -151,7 +151,7 @@ def _parse_wheel(path: Path, archive: zipfile.ZipFile, descriptor: int) -> Wheel
             raise _make_damaged_wheel_error(path, f"'{info.filename}' is a symbolic link, which a wheel must not have")
         is_executable = bool(mode & 0o111) or install_path.startswith("bin/")
         is_deflated = info.compress_type == zipfile.ZIP_DEFLATED
-        member_range = FileRange(str(path), _find_data_offset(descriptor, info), info.compress_size)
+        member_range = FileRange(str(path), _find_data_offset(wheel_fd, info), info.compress_size)
         members.append(
             PackageFile(
                 install_path, digest, info.file_size, is_executable, info.compress_size, is_deflated, member_range
@@ -167,9 +167,9 @@ def _parse_wheel(path: Path, archive: zipfile.ZipFile, descriptor: int) -> Wheel
     )
 
 
-def _find_data_offset(descriptor: int, info: zipfile.ZipInfo) -> int:
+def _find_data_offset(wheel_fd: int, info: zipfile.ZipInfo) -> int:
     """Return the file offset at which a zip member's data begins, just after its local header."""
-    header = os.pread(descriptor, _LOCAL_HEADER_BYTES, info.header_offset)
+    header = os.pread(wheel_fd, _LOCAL_HEADER_BYTES, info.header_offset)
     name_and_extra_lengths: tuple[int, ...] = struct.unpack("<HH", header[-4:])
     return info.header_offset + _LOCAL_HEADER_BYTES + sum(name_and_extra_lengths)
 
@@ -183,7 +183,11 @@ def _parse_record_file(path: Path, text: str) -> dict[str, str]:
 
 
 def _verify_member(
-    wheel_path: Path, archive: zipfile.ZipFile, info: zipfile.ZipInfo, recorded_digests: dict[str, str], dist_info: str
+    wheel_path: Path,
+    archive: zipfile.ZipFile,
+    info: zipfile.ZipInfo,
+    recorded_digests: dict[str, str],
+    dist_info_dir: str,
 ) -> str:
     """Verify a file in a wheel against the RECORD, and return its SHA-256 in hex. Raises DeploymentError."""
     if info.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
@@ -194,13 +198,13 @@ def _verify_member(
     with archive.open(info) as file:
         while chunk := file.read(1 << 20):
             hasher.update(chunk)
-    if not info.filename.startswith(f"{dist_info}RECORD"):
+    if not info.filename.startswith(f"{dist_info_dir}RECORD"):
         recorded_digest = recorded_digests.get(info.filename, "")
-        algorithm, _, value = recorded_digest.partition("=")
+        algorithm, _, expected_digest = recorded_digest.partition("=")
         actual_digest = base64.urlsafe_b64encode(
             hasher.digest() if algorithm == "sha256" else _hash_member(archive, info, algorithm)
         ).decode()
-        if not value or actual_digest.rstrip("=") != value.rstrip("="):
+        if not expected_digest or actual_digest.rstrip("=") != expected_digest.rstrip("="):
             raise _make_damaged_wheel_error(
                 wheel_path, f"'{info.filename}' does not match its RECORD ({recorded_digest or 'no digest'})"
             )
@@ -224,35 +228,37 @@ def _get_install_path(wheel_path: Path, member_name: str) -> str:
 
 
 def _find_top_level_modules(members: list[PackageFile]) -> tuple[str, ...]:
-    names = set()
+    module_names = set()
     for member in members:
         top_level_name, *subpath_parts = member.path.split("/")[1:] or ("",)
         if member.path.startswith("site/") and member.path.endswith(MODULE_SUFFIXES):
-            names.add(top_level_name if subpath_parts else top_level_name.split(".")[0])
-    return tuple(sorted(name for name in names if name.isidentifier() and name not in IGNORED_TOP_LEVEL_MODULES))
+            module_names.add(top_level_name if subpath_parts else top_level_name.split(".")[0])
+    return tuple(sorted(name for name in module_names if name.isidentifier() and name not in IGNORED_TOP_LEVEL_MODULES))
 
 
-def _read_requirements(path: Path, archive: zipfile.ZipFile, name: str) -> tuple[str, ...]:
-    if name not in archive.namelist():
-        raise _make_damaged_wheel_error(path, f"it has no {name}")
-    metadata = email.message_from_bytes(archive.read(name))
+def _read_requirements(wheel_path: Path, archive: zipfile.ZipFile, member_name: str) -> tuple[str, ...]:
+    if member_name not in archive.namelist():
+        raise _make_damaged_wheel_error(wheel_path, f"it has no {member_name}")
+    metadata = email.message_from_bytes(archive.read(member_name))
     requirements = [*metadata.get_all("Requires-Dist", []), *metadata.get_all("Requires-Python", [])]
-    return (*path.stem.split("-")[2:], *sorted(map(str, requirements)))
+    return (*wheel_path.stem.split("-")[2:], *sorted(map(str, requirements)))
 
 
-def _read_entry_points(path: Path, archive: zipfile.ZipFile, name: str) -> tuple[dict[str, str], tuple[str, ...]]:
+def _read_entry_points(
+    wheel_path: Path, archive: zipfile.ZipFile, member_name: str
+) -> tuple[dict[str, str], tuple[str, ...]]:
     """Return a wheel's console scripts, keyed by name, and a tuple of all its entry points.
 
     Entry points that require an optional extra are omitted.
     """
-    if name not in archive.namelist():
+    if member_name not in archive.namelist():
         return {}, ()
     parser = configparser.ConfigParser(delimiters=("=",), interpolation=None, strict=False)
     parser.optionxform = str  # type: ignore[assignment,method-assign]  # names keep their case, as the format says
     try:
-        parser.read_string(archive.read(name).decode())
+        parser.read_string(archive.read(member_name).decode())
     except (configparser.Error, UnicodeDecodeError) as error:
-        raise _make_damaged_wheel_error(path, f"its entry_points.txt cannot be read: {error}") from error
+        raise _make_damaged_wheel_error(wheel_path, f"its entry_points.txt cannot be read: {error}") from error
     entry_points = {
         group: {key: value.strip() for key, value in parser.items(group) if "[" not in value}
         for group in parser.sections()
@@ -260,7 +266,7 @@ def _read_entry_points(path: Path, archive: zipfile.ZipFile, name: str) -> tuple
     scripts = entry_points.get("console_scripts", {})
     invalid_names = [key for key in scripts if not re.fullmatch(r"[\w.-]+", key) or key.startswith(".")]
     if invalid_names:
-        raise _make_damaged_wheel_error(path, f"the command '{invalid_names[0]}' is not a valid file name")
+        raise _make_damaged_wheel_error(wheel_path, f"the command '{invalid_names[0]}' is not a valid file name")
     return scripts, tuple(sorted({value for group in entry_points.values() for value in group.values()}))
 
 

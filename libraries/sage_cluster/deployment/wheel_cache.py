@@ -29,18 +29,20 @@ NO_REQUIREMENTS = Requirements()
 class WheelCache:
     """A cache of built and downloaded wheels, stored in ``directory``.
 
-    ``wheels`` is an optional local directory for pip to use instead of a package index. ``replaceable_packages`` lists
-    packages that are downloaded even if a node already has a version of them.
+    ``local_wheels_dir`` is an optional local directory for pip to use instead of a package index.
+    ``replaceable_packages`` lists packages that are downloaded even if a node already has a version of them.
     """
 
-    def __init__(self, directory: Path, wheels: Path | None = None, replaceable_packages: Sequence[str] = ()) -> None:
+    def __init__(
+        self, directory: Path, local_wheels_dir: Path | None = None, replaceable_packages: Sequence[str] = ()
+    ) -> None:
         self._replaceable_packages = set(map(normalize_package_name, replaceable_packages)) - {"ray"}
         self._directory = directory
-        self._local_wheels_dir = wheels
-        if wheels and not wheels.is_dir():
+        self._local_wheels_dir = local_wheels_dir
+        if local_wheels_dir and not local_wheels_dir.is_dir():
             raise DeploymentError(
                 "the directory of wheels does not exist",
-                where=str(wheels),
+                where=str(local_wheels_dir),
                 fix="correct or remove deploy.wheels",
             )
 
@@ -50,13 +52,13 @@ class WheelCache:
         with tempfile.TemporaryDirectory(prefix="sage-build-") as staging_dir:
             tree.copy_to(Path(staging_dir))
 
-            def build(directory: Path) -> None:
+            def build_wheel_into(directory: Path) -> None:
                 self._run_pip(["wheel", "--no-deps", "--wheel-dir", str(directory), staging_dir], f"build {tree.root}")
 
             # The cache key uses the digest of the copy, because the original tree may change during the build. It also
             # includes the Python version, because compiled extensions depend on it.
-            key = f"{sys.implementation.cache_tag}-{replace(tree, root=Path(staging_dir)).compute_digest()}"
-            directory = self._get_or_create_entry("built", key, build)
+            cache_key = f"{sys.implementation.cache_tag}-{replace(tree, root=Path(staging_dir)).compute_digest()}"
+            directory = self._get_or_create_entry("built", cache_key, build_wheel_into)
         wheels = list(directory.glob("*.whl"))
         if len(wheels) != 1:
             raise DeploymentError(
@@ -82,21 +84,25 @@ class WheelCache:
         requirements_key = f"{wheel.name}{wheel.requires}" if wheel else ""
         requirements_key += str(requirements) if requirements.specifiers else ""
         # The "uv" prefix invalidates entries from earlier releases, which were resolved for the local platform.
-        key = hashlib.sha256(f"uv{requirements_key}{platform}{self._fingerprint_local_wheels()}".encode()).hexdigest()
+        cache_key = hashlib.sha256(
+            f"uv{requirements_key}{platform}{self._fingerprint_local_wheels()}".encode()
+        ).hexdigest()
 
         def resolve_and_download(directory: Path) -> None:
             project_specifiers = [f"{project_name} @ {wheel.path.absolute().as_uri()}"] if wheel else []
-            task = f"resolve what {wheel.path.name} needs" if wheel else f"resolve {', '.join(requirements.names)}"
+            task_description = (
+                f"resolve what {wheel.path.name} needs" if wheel else f"resolve {', '.join(requirements.names)}"
+            )
             pins = resolve_requirements(
                 replace(requirements, specifiers=(*requirements.specifiers, *project_specifiers)),
                 platform,
                 self._local_wheels_dir,
-                task,
+                task_description,
             )
             pins.pop(project_name, None)
             self.download(pins, platform, directory, requirements.options)
 
-        return sorted(self._get_or_create_entry("needed", key, resolve_and_download).glob("*.whl"))
+        return sorted(self._get_or_create_entry("needed", cache_key, resolve_and_download).glob("*.whl"))
 
     def download(
         self, pins: Mapping[str, str], platform: NodePlatform, directory: Path, options: Sequence[str] = ()
@@ -112,9 +118,9 @@ class WheelCache:
             download_args = ["download", "--no-deps", "--require-hashes", "--dest", str(directory), "-r", str(file)]
             self._run_pip([*download_args, *platform.build_pip_options()], f"fetch {', '.join(pins)}")
 
-    def _get_or_create_entry(self, kind: str, key: str, populate: Callable[[Path], None]) -> Path:
+    def _get_or_create_entry(self, subdirectory: str, key: str, populate: Callable[[Path], None]) -> Path:
         """Return the directory of a cache entry. A missing entry is created atomically by calling ``populate``."""
-        entry_dir = self._directory / kind / key[:32]
+        entry_dir = self._directory / subdirectory / key[:32]
         if entry_dir.is_dir():
             os.utime(entry_dir)
             return entry_dir
@@ -138,5 +144,10 @@ class WheelCache:
         wheel_stats = sorted((path.name, path.stat()) for path in self._local_wheels_dir.glob("*.whl"))
         return " ".join(f"{name}:{stat.st_size}:{stat.st_mtime_ns}" for name, stat in wheel_stats)
 
-    def _run_pip(self, arguments: Sequence[str], task: str) -> None:
-        run_tool([*PIP_COMMAND, *arguments], build_pip_environ(self._local_wheels_dir), task, DEPENDENCY_ERROR_ADVICE)
+    def _run_pip(self, arguments: Sequence[str], task_description: str) -> None:
+        run_tool(
+            [*PIP_COMMAND, *arguments],
+            build_pip_environ(self._local_wheels_dir),
+            task_description,
+            DEPENDENCY_ERROR_ADVICE,
+        )

@@ -26,9 +26,9 @@ def read_cached_wheel(path: Path) -> Wheel:
     with suppress(OSError, ValueError, LookupError, TypeError):
         file_stat = path.stat()
         stat_signature = [file_stat.st_ino, file_stat.st_size, file_stat.st_mtime_ns, file_stat.st_ctime_ns]
-        content = json.loads(index_path.read_bytes())
-        if content["signature"] == stat_signature:
-            return _deserialize_wheel(path, content)
+        index_data = json.loads(index_path.read_bytes())
+        if index_data["signature"] == stat_signature:
+            return _deserialize_wheel(path, index_data)
     wheel = read_wheel(path)
     with suppress(OSError):  # a full or read-only cache only costs time
         temp_file = index_path.with_name(f".{secrets.token_hex(8)}")
@@ -47,13 +47,15 @@ def _serialize_wheel(wheel: Wheel) -> dict[str, Any]:
     return {**vars(wheel), "path": wheel.path.name, "members": members}
 
 
-def _deserialize_wheel(path: Path, content: dict[str, Any]) -> Wheel:
-    source = str(path)
+def _deserialize_wheel(path: Path, index_data: dict[str, Any]) -> Wheel:
+    wheel_path = str(path)
     members = tuple(
-        PackageFile(name, digest, size, executable, packed_size, is_deflated, FileRange(source, offset, packed_size))
-        for name, digest, size, executable, packed_size, is_deflated, offset in content["members"]
+        PackageFile(
+            name, digest, size, executable, transfer_size, is_deflated, FileRange(wheel_path, offset, transfer_size)
+        )
+        for name, digest, size, executable, transfer_size, is_deflated, offset in index_data["members"]
     )
-    requires, imports, entry_points = (tuple(content[key]) for key in ("requires", "imports", "entry_points"))
+    requires, imports, entry_points = (tuple(index_data[key]) for key in ("requires", "imports", "entry_points"))
     return Wheel(
-        path, content["name"], content["version"], requires, members, imports, entry_points, content["scripts"]
+        path, index_data["name"], index_data["version"], requires, members, imports, entry_points, index_data["scripts"]
     )

@@ -19,22 +19,24 @@ import rattler
 from rattler import package_streaming
 
 
-async def solve(channel: str, offline_dir: str, specs: list[str], subdir: str, glibc_version: str) -> dict[str, str]:
+async def solve(
+    channel: str, offline_dir: str, specs: list[str], conda_platform: str, glibc_version: str
+) -> dict[str, str]:
     """Resolve conda package specs, and return each package's SHA-256, keyed by its path in the channel.
 
     If ``offline_dir`` is not empty, packages come from that directory instead of the channel.
     """
-    paths = (
+    offline_package_paths = (
         [path for pattern in ("*.conda", "*.tar.bz2") for path in Path(offline_dir).glob(pattern)]
         if offline_dir
         else []
     )
-    local_records = [await rattler.RepoDataRecord.from_package_archive(path) for path in paths]
+    local_records = [await rattler.RepoDataRecord.from_package_archive(path) for path in offline_package_paths]
     records = await rattler.solve(
         [] if offline_dir else [channel],
         specs,
-        platforms=[rattler.Subdir(subdir), "noarch"],
-        additional_packages=[record for record in local_records if record.subdir in {subdir, "noarch"}],
+        platforms=[rattler.Subdir(conda_platform), "noarch"],
+        additional_packages=[record for record in local_records if record.subdir in {conda_platform, "noarch"}],
         virtual_packages=[
             rattler.GenericVirtualPackage(rattler.PackageName(name), rattler.Version(version), rattler.BuildString("0"))
             for name, version in {"__glibc": glibc_version, "__linux": "3.10", "__unix": "0"}.items()
@@ -47,10 +49,13 @@ async def solve(channel: str, offline_dir: str, specs: list[str], subdir: str, g
     return {f"{record.subdir}/{record.file_name}": (record.sha256 or b"").hex() for record in sorted_records}
 
 
-async def download(channel: str, names: list[str], directory: str) -> None:
+async def download(channel: str, paths_in_channel: list[str], directory: str) -> None:
     client = rattler.Client.default_client()
-    for name in names:
-        url, target = f"{rattler.Channel(channel).base_url}{name}", Path(directory, Path(name).name)
+    for path_in_channel in paths_in_channel:
+        url, target = (
+            f"{rattler.Channel(channel).base_url}{path_in_channel}",
+            Path(directory, Path(path_in_channel).name),
+        )
         if url.startswith("file:"):
             shutil.copyfile(unquote(urlsplit(url).path), target)
         else:

@@ -84,7 +84,7 @@ class Installer:
         Each result's ``details["has_release"]`` says whether the node has a deployed release of the project.
         """
 
-        def install(node: RayNode) -> Mapping[str, object]:
+        def install_on_node(node: RayNode) -> Mapping[str, object]:
             environment = NodeEnvironment(self._context, node, environment_name)
             state = environment.query_installation_state()
             if environment_name != UNMANAGED_ENVIRONMENT_NAME and not state.is_installed:
@@ -95,7 +95,7 @@ class Installer:
         return run_on_nodes(
             self._context,
             nodes,
-            install,
+            install_on_node,
             running_phase="preparing Python and Ray",
             success_phase="prepared",
             max_parallel=max_parallel,
@@ -129,9 +129,9 @@ class Installer:
         )
 
     def drop_unused_lockfiles(self) -> None:
-        names_in_use = self.environment_selection.current, self.environment_selection.previous
+        environments_in_use = self.environment_selection.current, self.environment_selection.previous
         self._context.coordinator.update_shared_config(
-            {key: None for key in self._lockfiles if key[1] not in names_in_use}
+            {key: None for key in self._lockfiles if key[1] not in environments_in_use}
         )
 
     @cached_property
@@ -146,32 +146,34 @@ class Installer:
                 lockfiles[key] = EnvironmentLockfile.model_validate(value)
         return lockfiles
 
-    def _get_package_files(self, name: str, platform: Platform, node: RayNode) -> dict[Path, str]:
+    def _get_package_files(self, environment_name: str, platform: Platform, node: RayNode) -> dict[Path, str]:
         with self._package_files_mutex:
-            if (name, platform) not in self._package_files_or_errors:
+            if (environment_name, platform) not in self._package_files_or_errors:
                 try:
-                    self._package_files_or_errors[name, platform] = self._package_cache.fetch_files(
-                        self._get_or_resolve_lockfile(name, platform), platform
+                    self._package_files_or_errors[environment_name, platform] = self._package_cache.fetch_files(
+                        self._get_or_resolve_lockfile(environment_name, platform), platform
                     )
                 except DeploymentError as error:
-                    self._package_files_or_errors[name, platform] = error
-        if isinstance(files := self._package_files_or_errors[name, platform], DeploymentError):
-            raise NodeError(files.what, where=f"{node.name}: {files.where}", fix=files.fix)
-        return files
+                    self._package_files_or_errors[environment_name, platform] = error
+        if isinstance(files_or_error := self._package_files_or_errors[environment_name, platform], DeploymentError):
+            raise NodeError(files_or_error.what, where=f"{node.name}: {files_or_error.where}", fix=files_or_error.fix)
+        return files_or_error
 
-    def _get_or_resolve_lockfile(self, name: str, platform: Platform) -> EnvironmentLockfile:
+    def _get_or_resolve_lockfile(self, environment_name: str, platform: Platform) -> EnvironmentLockfile:
         """Return the lock file that pins an environment's packages for a platform.
 
         A missing lock file is created from the environment's Python and Ray versions, and is saved on the cluster.
         """
-        if not (lockfile := self._lockfiles.get((ENVIRONMENT_SECTION, name, str(platform)))):
-            ((python_version, ray_version),) = ENVIRONMENT_NAME_PATTERN.findall(name)
+        if not (lockfile := self._lockfiles.get((ENVIRONMENT_SECTION, environment_name, str(platform)))):
+            ((python_version, ray_version),) = ENVIRONMENT_NAME_PATTERN.findall(environment_name)
             self._save_lockfile(
-                name, platform, lockfile := self._package_cache.resolve_lockfile(python_version, ray_version, platform)
+                environment_name,
+                platform,
+                lockfile := self._package_cache.resolve_lockfile(python_version, ray_version, platform),
             )
         return lockfile
 
-    def _save_lockfile(self, name: str, platform: Platform, lockfile: EnvironmentLockfile) -> None:
+    def _save_lockfile(self, environment_name: str, platform: Platform, lockfile: EnvironmentLockfile) -> None:
         self._context.coordinator.update_shared_config(
-            {(ENVIRONMENT_SECTION, name, str(platform)): lockfile.model_dump()}
+            {(ENVIRONMENT_SECTION, environment_name, str(platform)): lockfile.model_dump()}
         )

@@ -31,16 +31,16 @@ class Platform(NamedTuple):
     glibc_minor: int
 
     @classmethod
-    def for_node(cls, node: str, machine: str, libc: str) -> Platform:
+    def for_node(cls, node_name: str, architecture: str, libc: str) -> Platform:
         """Return the platform for a node's CPU architecture and C library. Raises NodeError if it is not supported."""
         match = re.match(r"glibc 2\.(\d{1,3})", libc)
-        if machine not in CONDA_SUBDIR_BY_ARCH or not match or int(match[1]) < min(TARGET_GLIBC_MINOR_VERSIONS):
+        if architecture not in CONDA_SUBDIR_BY_ARCH or not match or int(match[1]) < min(TARGET_GLIBC_MINOR_VERSIONS):
             raise NodeError(
-                f"Python and Ray cannot be installed on {machine} with {libc}; nothing was sent",
-                where=node,
+                f"Python and Ray cannot be installed on {architecture} with {libc}; nothing was sent",
+                where=node_name,
                 fix="use Linux on x86_64 or aarch64, with glibc 2.17 or newer",
             )
-        return cls(machine, next(minor for minor in TARGET_GLIBC_MINOR_VERSIONS if minor <= int(match[1])))
+        return cls(architecture, next(minor for minor in TARGET_GLIBC_MINOR_VERSIONS if minor <= int(match[1])))
 
     def __str__(self) -> str:
         return f"{self.machine}-glibc2.{self.glibc_minor}"

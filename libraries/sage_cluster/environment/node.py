@@ -55,18 +55,22 @@ class NodeEnvironment:
         node = self._node
         if node.spec.get("needs_mark"):  # the probe verifies that the machine belongs to this cluster
             self._context.nodes.probe(node)
-        facts = self._run_script_function("inspect", is_query=True)
-        platform = Platform.for_node(node.name, facts.get("machine", ""), facts.get("libc") or "an unknown C library")
-        if facts.get("installed", platform.machine) != platform.machine:
+        node_info = self._run_script_function("inspect", is_query=True)
+        platform = Platform.for_node(
+            node.name, node_info.get("machine", ""), node_info.get("libc") or "an unknown C library"
+        )
+        if node_info.get("installed", platform.machine) != platform.machine:
             raise NodeError(
                 f"{self._sage_home} is shared with a node that has another processor",
                 where=node.name,
                 fix="give each node its own directory: sage_home: ~/.sage/{name}",
             )
-        free_space_match = re.fullmatch(r"(\d{1,20}) (\d{1,20})", facts.get("free", ""))
+        free_space_match = re.fullmatch(r"(\d{1,20}) (\d{1,20})", node_info.get("free", ""))
         free_bytes = int(free_space_match[1]) * int(free_space_match[2]) if free_space_match else 0
-        received_files = frozenset(facts.get("received", "").split())
-        return InstallationState(platform, "installed" in facts, "deployed" in facts, received_files, free_bytes)
+        received_files = frozenset(node_info.get("received", "").split())
+        return InstallationState(
+            platform, "installed" in node_info, "deployed" in node_info, received_files, free_bytes
+        )
 
     def install(self, packages: Mapping[Path, str], state: InstallationState) -> None:
         """Send the missing packages to the node, install them, and check that Ray can be imported.
@@ -94,16 +98,16 @@ class NodeEnvironment:
         self._context.report(self._node.name, "unpacking Python and Ray")
         self._run_script_function("install", state.platform.machine, *(path.name for path in packages))
 
-    def activate(self, previous_name: str) -> None:
+    def activate(self, previous_environment: str) -> None:
         """Point the ``current`` symlink at this environment.
 
-        Unused environments are deleted, except for the one named ``previous_name``.
+        Unused environments are deleted, except for the one named ``previous_environment``.
         """
-        self._run_script_function("activate", previous_name)
+        self._run_script_function("activate", previous_environment)
 
-    def _stream_packages(self, packages: Mapping[Path, str]) -> Iterator[bytes]:
-        total_bytes, bytes_sent, next_report_deadline = _sum_file_sizes(packages), 0, Deadline(0)
-        for path, digest in packages.items():
+    def _stream_packages(self, digest_by_path: Mapping[Path, str]) -> Iterator[bytes]:
+        total_bytes, bytes_sent, next_report_deadline = _sum_file_sizes(digest_by_path), 0, Deadline(0)
+        for path, digest in digest_by_path.items():
             yield f"{path.stat().st_size} {digest} {path.name}\n".encode()
             with path.open("rb") as file:
                 while chunk := file.read(CHUNK_BYTES):
@@ -116,43 +120,43 @@ class NodeEnvironment:
                     yield chunk
 
     def _run_script_function(
-        self, function: str, *arguments: str, stdin: Iterable[bytes] = (), is_query: bool = False
+        self, function_name: str, *arguments: str, stdin: Iterable[bytes] = (), is_query: bool = False
     ) -> dict[str, str]:
-        node, script = self._node, b64encode(files(__package__).joinpath("node.sh").read_bytes()).decode()
+        node, base64_script = self._node, b64encode(files(__package__).joinpath("node.sh").read_bytes()).decode()
         owner_id = zlib.crc32(f"{node.name} {node.spec['temp_dir']}".encode())
         argv = [
             "sh",
             "-c",
             DECODE_AND_RUN_SCRIPT,
-            script,
-            function,
+            base64_script,
+            function_name,
             self._sage_home,
             f"{owner_id:08x}",
             self._name,
             *arguments,
         ]
         timeout = node.spec["answer_timeout"] if is_query else self._context.config.load().deploy.timeout
-        timeout_key = "cluster.answer_timeout" if is_query else "deploy.timeout"
+        timeout_config_key = "cluster.answer_timeout" if is_query else "deploy.timeout"
         try:
             result = self._context.pool.run(node.target, argv, timeout=timeout, stdin=stdin)
         except CommandTimeoutError as error:
             raise CommandTimeoutError(
-                f"the step '{function}' for Python and Ray did not end within {timeout:g} s",
+                f"the step '{function_name}' for Python and Ray did not end within {timeout:g} s",
                 where=node.name,
-                fix=f"check the node and its link, then try again; a slow one needs a longer {timeout_key}",
+                fix=f"check the node and its link, then try again; a slow one needs a longer {timeout_config_key}",
             ) from error
-        answers = {
+        output_fields = {
             key: escape_control_characters(value)
             for key, value in re.findall(rf"^{ANSWER_PREFIX}(\w+)=(.*)", result.stdout, re.MULTILINE)
         }
-        if function not in answers:
+        if function_name not in output_fields:
             raise NodeError(
                 f"Python and Ray cannot be installed in {self._sage_home}: "
                 f"{escape_control_characters(result.stderr.strip()[-1500:])}",
                 where=node.name,
                 fix="correct that, or name another directory in sage_home, then try again",
             )
-        return answers
+        return output_fields
 
 
 def _sum_file_sizes(paths: Iterable[Path]) -> int:

@@ -44,17 +44,17 @@ class PackageCache:
             return EnvironmentLockfile.model_validate_json(lockfile_path.read_bytes())
         self._report(f"resolving Python {requested_python} and Ray {requested_ray} for {platform}")
         is_offline = self._offline_dir and any(self._offline_dir.glob(f"{CONDA_INSTALLER_NAME}-*"))
-        specs = [
+        conda_specs = [
             f"python {requested_python}.*",
             "python_abi * *_cp3" + requested_python.split(".")[1],
             *PACKAGING_TOOLS,
         ]  # not free-threaded
-        sources = self._channel, str(self._offline_dir) if is_offline else ""
+        channel_and_offline_dir = self._channel, str(self._offline_dir) if is_offline else ""
         conda_packages = _run_conda_helper(
             f"find Python {requested_python}",
             "solve",
-            *sources,
-            specs,
+            *channel_and_offline_dir,
+            conda_specs,
             CONDA_SUBDIR_BY_ARCH[platform.machine],
             f"2.{platform.glibc_minor}",
         )
@@ -101,13 +101,17 @@ class PackageCache:
             digest_by_path = {
                 self._packages_dir / name: digest for name, digest in lockfile.digest_by_file_name.items()
             }
-            archive = next(path for path in digest_by_path if path.name.startswith(f"{CONDA_INSTALLER_NAME}-"))
-            installer = self._cache_dir / "installers" / digest_by_path.pop(archive) / CONDA_INSTALLER_NAME
-            if not installer.is_file():
-                _run_conda_helper(f"unpack {archive.name}", "extract", str(archive), str(temp_dir))
-                installer.parent.mkdir(parents=True, exist_ok=True)
-                (temp_dir / "bin" / CONDA_INSTALLER_NAME).replace(installer)
-        return {installer: compute_file_digest(installer), **digest_by_path}
+            installer_archive = next(
+                path for path in digest_by_path if path.name.startswith(f"{CONDA_INSTALLER_NAME}-")
+            )
+            installer_path = (
+                self._cache_dir / "installers" / digest_by_path.pop(installer_archive) / CONDA_INSTALLER_NAME
+            )
+            if not installer_path.is_file():
+                _run_conda_helper(f"unpack {installer_archive.name}", "extract", str(installer_archive), str(temp_dir))
+                installer_path.parent.mkdir(parents=True, exist_ok=True)
+                (temp_dir / "bin" / CONDA_INSTALLER_NAME).replace(installer_path)
+        return {installer_path: compute_file_digest(installer_path), **digest_by_path}
 
     def _fetch_missing_files(
         self, lockfile: EnvironmentLockfile, platform: Platform, missing_files: dict[str, str], temp_dir: Path
@@ -154,6 +158,10 @@ def compute_file_digest(path: Path) -> str:
     return ""
 
 
-def _run_conda_helper(task: str, *request: object) -> Any:  # noqa: ANN401 - JSON
+def _run_conda_helper(task_description: str, *function_and_args: object) -> Any:  # noqa: ANN401 - JSON
     argv = [sys.executable, "-P", str(Path(__file__).with_name("conda.py"))]
-    return json.loads(run_tool(argv, {"SAGE_CONDA_REQUEST": json.dumps(request)}, task, INSTALLATION_ADVICE).stdout)
+    return json.loads(
+        run_tool(
+            argv, {"SAGE_CONDA_REQUEST": json.dumps(function_and_args)}, task_description, INSTALLATION_ADVICE
+        ).stdout
+    )

@@ -44,8 +44,8 @@ from sage_cluster.ssh.pool import SshPool
 from sage_cluster.ssh.text import escape_control_characters
 from sage_cluster.state.auth_token import read_or_create_token, read_token
 
-Spec = TypeVar("Spec", bound=protocol.NodeSpec)
-Answer = TypeVar("Answer")
+SpecT = TypeVar("SpecT", bound=protocol.NodeSpec)
+ResponseT = TypeVar("ResponseT")
 log = logging.getLogger(__name__)
 MAX_RAYLETS_PER_QUERY = 250
 """The maximum number of raylets in one query.
@@ -126,9 +126,9 @@ class RayNodes:
     Methods raise SshError if SSH fails, or NodeError if the node reports an error.
     """
 
-    def __init__(self, pool: SshPool, versions: RequestVersionSource) -> None:
+    def __init__(self, pool: SshPool, request_version_source: RequestVersionSource) -> None:
         self._pool = pool
-        self._request_version_source = versions
+        self._request_version_source = request_version_source
 
     @warn_on_clock_skew
     def start(
@@ -197,14 +197,14 @@ class RayNodes:
             "grace": grace,
             "version": self._request_version_source.get_stop_request_version(node.name),
         }
-        answer = self._call(node, stop, spec, grace + 2 * node.spec["answer_timeout"])
-        if answer["remaining"]:
+        stop_response = self._call(node, stop, spec, grace + 2 * node.spec["answer_timeout"])
+        if stop_response["remaining"]:
             raise NodeError(
-                f"processes {answer['remaining']} survived even SIGKILL",
+                f"processes {stop_response['remaining']} survived even SIGKILL",
                 where=node.name,
                 fix="they are stuck in the kernel (state D in ps): check the node's disks and network mounts",
             )
-        return answer
+        return stop_response
 
     @warn_on_clock_skew
     def probe(self, node: RayNode, *, versions: bool = False) -> protocol.ProbeResponse:
@@ -285,52 +285,61 @@ class RayNodes:
     def sync_shared_state(
         self,
         node: RayNode,
-        entries: str,
-        lease: protocol.LeaseRequest | None,
+        packed_entries: str,
+        lease_request: protocol.LeaseRequest | None,
         timeout: float,
         shared_config_checksum: str = "",
         packed_shared_config: str = "",
     ) -> protocol.SharedStateRecord:
         """Update a node's copy of the cluster's shared state, and return the updated copy.
 
-        ``entries`` holds the serialized entries to merge. If ``lease`` is given, that lease is requested too.
+        ``packed_entries`` holds the serialized entries to merge. If ``lease_request`` is given, that lease is requested
+        too.
         """
         private_env = {CLUSTER_DEFINITION_KEY: packed_shared_config} if packed_shared_config else {}
         spec: protocol.StateSyncSpec = {
             **node.spec,
-            "entries": entries,
-            "lease": lease,
+            "entries": packed_entries,
+            "lease": lease_request,
             "definition_tag": shared_config_checksum,
             "env": private_env,
         }
         return self.call(node, exchange, spec, timeout)
 
-    def call(self, node: RayNode, command: Callable[[Spec], Answer], spec: Spec, timeout: float) -> Answer:
+    def call(
+        self, node: RayNode, node_function: Callable[[SpecT], ResponseT], spec: SpecT, timeout: float
+    ) -> ResponseT:
         """Run a function of `sage_cluster.on_node` on the node with the argument ``spec``, and return its result.
 
         The environment variables in ``spec["env"]`` may be secret, so they are sent on standard input.
         """
-        return self._call_with_env_on_stdin(node, command, spec, timeout, "")
+        return self._call_with_env_on_stdin(node, node_function, spec, timeout, "")
 
     def kill_raylet(self, node: RayNode) -> int | None:
         """Simulate a crash by sending SIGKILL to the node's raylet. Return its pid, or None if none was running."""
         return self._call(node, kill_raylet, node.spec, node.spec["answer_timeout"])["pid"]
 
-    def read_log(self, node: RayNode, log: str, lines: int, filter_text: str = "") -> protocol.LogTailResponse:
-        spec: protocol.LogSpec = {**node.spec, "log": log, "lines": lines, "containing": filter_text}
+    def read_log(self, node: RayNode, log_name: str, num_lines: int, filter_text: str = "") -> protocol.LogTailResponse:
+        spec: protocol.LogSpec = {**node.spec, "log": log_name, "lines": num_lines, "containing": filter_text}
         return self._call(node, read_log, spec, node.spec["answer_timeout"])
 
     def follow_log(
-        self, node: RayNode, log: str, on_output: Callable[[str], None], seconds: float, lines: int, filter_text: str
+        self,
+        node: RayNode,
+        log_name: str,
+        on_output: Callable[[str], None],
+        duration_seconds: float,
+        num_lines: int,
+        filter_text: str,
     ) -> None:
-        """Stream a node's log to ``on_output``, starting with the last ``lines`` lines.
+        """Stream a node's log to ``on_output``, starting with the last ``num_lines`` lines.
 
         If Ray restarts, continue with the log of the new session. With ``filter_text``, only the lines that contain it
         are streamed.
         """
         partial_line = ""
 
-        def forward_matching(text: str) -> None:
+        def forward_matching_lines(text: str) -> None:
             nonlocal partial_line
             if filter_text:
                 *complete_lines, partial_line = (partial_line + text).split("\n")
@@ -338,8 +347,8 @@ class RayNodes:
             if text:
                 on_output(text)
 
-        log_tail = self.read_log(node, log, lines, filter_text)
-        forward_matching(log_tail["text"])
+        log_tail = self.read_log(node, log_name, num_lines, filter_text)
+        forward_matching_lines(log_tail["text"])
         # With inotify, tail would keep watching the old session's directory, which is moved when the session ends.
         tail_command = [
             "tail",
@@ -354,8 +363,8 @@ class RayNodes:
             self._pool.run(
                 node.target,
                 tail_command,
-                timeout=seconds,
-                on_output=lambda text: forward_matching(escape_control_characters(text)),
+                timeout=duration_seconds,
+                on_output=lambda text: forward_matching_lines(escape_control_characters(text)),
             )
         if partial_line and filter_text in partial_line:
             on_output(partial_line)
@@ -399,7 +408,9 @@ class RayNodes:
             "peers": list(request.peer_hosts),
             "head_raylet": request.head_raylet,
             "counts_on": {
-                row["node_id"]: row["node_ip"] for row in request.alive_nodes if row["node_name"] == node.name
+                node_info["node_id"]: node_info["node_ip"]
+                for node_info in request.alive_nodes
+                if node_info["node_name"] == node.name
             },
             "token_authentication": node.auth_token_path is not None,
             "token_fallback": node.allows_auth_fallback,
@@ -415,48 +426,48 @@ class RayNodes:
     def _call_with_env_on_stdin(
         self,
         node: RayNode,
-        command: Callable[[Spec], Answer],
-        spec: Spec,
+        node_function: Callable[[SpecT], ResponseT],
+        spec: SpecT,
         timeout: float,
         stdin: str,
         on_output: Callable[[str], None] | None = None,
-    ) -> Answer:
+    ) -> ResponseT:
         """Run a function on a node, keeping the environment variables in ``spec["env"]`` off the command line.
 
         The variables are sent on standard input, followed by the text in ``stdin``.
         """
         if not spec["env"]:
-            return self._call(node, command, spec, timeout, stdin, on_output=on_output)
+            return self._call(node, node_function, spec, timeout, stdin, on_output=on_output)
         stdin_with_env = f"{json.dumps(spec['env'])}\n{stdin}\n"
         try:
             return self._call(
-                node, command, spec, timeout, stdin_with_env, {private_input.ENV_PROMPT_KEY: ""}, on_output
+                node, node_function, spec, timeout, stdin_with_env, {private_input.ENV_PROMPT_KEY: ""}, on_output
             )
         except RemoteStdinConsumedError:
-            with closing(InteractiveRemoteCall(self._pool, node, command, spec, timeout)) as call:
+            with closing(InteractiveRemoteCall(self._pool, node, node_function, spec, timeout)) as call:
                 call.send(stdin_with_env)
                 return call.wait_for_response(timeout)
 
     def _call(
         self,
         node: RayNode,
-        command: Callable[[Spec], Answer],
-        spec: Spec,
+        node_function: Callable[[SpecT], ResponseT],
+        spec: SpecT,
         timeout: float,
         stdin: str = "",
         extra_spec: Mapping[str, str] | None = None,
         on_output: Callable[[str], None] | None = None,
-    ) -> Answer:
+    ) -> ResponseT:
         nonce = new_nonce()
-        argv = build_command_line(node.spec["pythons"], command, {**spec, **(extra_spec or {})}, nonce)
-        log.debug("%s: %s", node.name, command.__name__)
+        argv = build_command_line(node.spec["pythons"], node_function, {**spec, **(extra_spec or {})}, nonce)
+        log.debug("%s: %s", node.name, node_function.__name__)
         result = self._pool.run(node.target, argv, timeout=timeout, stdin=stdin, on_output=on_output)
         answer = find_answer(result.stdout, nonce)
         # The cluster record contains secrets, so it is not logged.
-        log_text = "the record" if command.__name__ == exchange.__name__ else make_excerpt(answer or "nothing")
-        log.debug("%s: %s answered after %.2f s: %s", node.name, command.__name__, result.elapsed, log_text)
+        log_text = "the record" if node_function.__name__ == exchange.__name__ else make_excerpt(answer or "nothing")
+        log.debug("%s: %s answered after %.2f s: %s", node.name, node_function.__name__, result.elapsed, log_text)
         if answer is not None:
-            return parse_answer(command, answer, node.name)
+            return parse_answer(node_function, answer, node.name)
         if NO_PYTHON_MESSAGE in result.stderr:
             raise NoPythonError(
                 escape_control_characters(result.stderr.strip()[-2000:]),
@@ -470,7 +481,7 @@ class RayNodes:
                 f"the node has run out of a resource: {output}", where=node.name, fix=f"{advice}; then try again"
             )
         raise NodeError(
-            f"'{command.__name__}' ended with status {result.returncode} and no answer: {output}",
+            f"'{node_function.__name__}' ended with status {result.returncode} and no answer: {output}",
             where=node.name,
             fix=f"see whether {node.spec['pythons'][0]} runs there, and whether a login script ends the shell "
             f"(ssh {node.target.host} true); set python_path or ray_command in the configuration",

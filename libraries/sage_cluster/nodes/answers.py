@@ -22,8 +22,8 @@ from sage_cluster.ssh.connection import SshStream
 from sage_cluster.ssh.text import escape_control_characters
 
 MAX_EXCERPT_LENGTH = 200
-Spec = TypeVar("Spec")
-Answer = TypeVar("Answer")
+SpecT = TypeVar("SpecT")
+ResponseT = TypeVar("ResponseT")
 
 
 class NoPythonError(NodeError):
@@ -62,14 +62,14 @@ def make_message_reader(on_message: Callable[[str], None], marker: str) -> Calla
     return handle_chunk
 
 
-def parse_answer(command: Callable[[Spec], Answer], text: str, node_name: str) -> Answer:
+def parse_answer(node_function: Callable[[SpecT], ResponseT], answer_json: str, node_name: str) -> ResponseT:
     """Parse a node's JSON reply, and validate it against the return type of the function that the node ran.
 
     Raises RayStartError if `ray start` failed on the node. Raises NodeError if the node reports another problem, or if
     the JSON does not match the function's return type.
     """
-    return_type = getattr(protocol, command.__annotations__["return"])
-    answer = parse_answer_as_type(protocol.ErrorResponse | return_type, text, node_name)
+    return_type = getattr(protocol, node_function.__annotations__["return"])
+    answer = parse_answer_as_type(protocol.ErrorResponse | return_type, answer_json, node_name)
     if "kind" in answer:
         if answer["kind"] == RayStartFailedError.__name__:
             fix = answer.get("advice") or f"see 'sage-cluster logs {node_name}', correct the cause, then start again"
@@ -79,26 +79,31 @@ def parse_answer(command: Callable[[Spec], Answer], text: str, node_name: str) -
                 answer["problem"], where=node_name, fix="restrict that to interactive shells"
             )
         raise NodeError(answer["problem"], where=node_name)
-    return cast(Answer, answer)
+    return cast(ResponseT, answer)
 
 
-def parse_answer_as_type(answer_type: Any, text: str, node_name: str) -> Any:  # noqa: ANN401 - a TypedDict, or a union of them
+def parse_answer_as_type(answer_type: Any, answer_json: str, node_name: str) -> Any:  # noqa: ANN401 - a TypedDict, or a union of them
     """Parse a node's JSON reply, and escape the control characters in its strings.
 
     Raises NodeError if the reply does not match ``answer_type``.
     """
     try:
-        answer = _get_type_adapter(answer_type).validate_json(text, strict=True)
+        answer = _get_type_adapter(answer_type).validate_json(answer_json, strict=True)
     except ValidationError as error:
-        detail = error.errors(include_url=False, include_input=False, include_context=False)[-1]
-        field_path = ".".join(map(str, detail["loc"]))
+        last_error = error.errors(include_url=False, include_input=False, include_context=False)[-1]
+        field_path = ".".join(map(str, last_error["loc"]))
         raise NodeError(
-            f"the node's answer is invalid: {field_path or 'JSON'}: {detail['msg']}; it begins: {make_excerpt(text)}",
+            f"the node's answer is invalid: {field_path or 'JSON'}: {last_error['msg']}; it begins: "
+            f"{make_excerpt(answer_json)}",
             where=node_name,
             fix="check which program python_path runs there, then try again",
         ) from error
     # Fast path: most answers contain no control character, literal or escaped.
-    return answer if text.isprintable() and "\\" not in text else _escape_control_characters_recursively(answer)
+    return (
+        answer
+        if answer_json.isprintable() and "\\" not in answer_json
+        else _escape_control_characters_recursively(answer)
+    )
 
 
 def _escape_control_characters_recursively(value: Any) -> Any:  # noqa: ANN401 - whatever is in an answer

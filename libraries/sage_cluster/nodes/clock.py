@@ -8,11 +8,11 @@ from functools import wraps
 from typing import Any, ParamSpec, TypeVar, cast
 
 Arguments = ParamSpec("Arguments")
-Answer = TypeVar("Answer")
+ResponseT = TypeVar("ResponseT")
 MAX_CLOCK_SKEW_SECONDS = 10.0
 
 
-def warn_on_clock_skew(send_request: Callable[Arguments, Answer]) -> Callable[Arguments, Answer]:
+def warn_on_clock_skew(send_request: Callable[Arguments, ResponseT]) -> Callable[Arguments, ResponseT]:
     """Decorate a function that queries a node, so that its reply warns if the node's clock is wrong.
 
     The node reports its time in the reply's ``clock`` field. The decorator removes that field, and adds a warning if
@@ -20,7 +20,7 @@ def warn_on_clock_skew(send_request: Callable[Arguments, Answer]) -> Callable[Ar
     """
 
     @wraps(send_request)
-    def wrapper(*args: Arguments.args, **kwargs: Arguments.kwargs) -> Answer:
+    def wrapper(*args: Arguments.args, **kwargs: Arguments.kwargs) -> ResponseT:
         sent_at = time.time()
         answer: Any = send_request(*args, **kwargs)
         received_at, node_time = time.time(), answer.pop("clock", sent_at)
@@ -31,6 +31,6 @@ def warn_on_clock_skew(send_request: Callable[Arguments, Answer]) -> Callable[Ar
                 "machine's, which distorts the times in Ray's logs and metrics and can break TLS; "
                 "synchronise both (timedatectl set-ntp true)"
             )
-        return cast(Answer, answer)
+        return cast(ResponseT, answer)
 
     return wrapper

@@ -30,11 +30,11 @@ def compute_settings_fingerprint(node: RayNode) -> str:
     return ",".join(f"{key}:{digest:x}" for key, digest in digests.items())
 
 
-def find_changed_settings(node: RayNode, start_fingerprint: str) -> list[str]:
+def find_changed_settings(node: RayNode, fingerprint_at_start: str) -> list[str]:
     """Return the names of the settings that have changed since Ray was started on the node."""
     old_digests, new_digests = (
-        dict(part.partition(":")[::2] for part in text.split(","))
-        for text in (start_fingerprint, compute_settings_fingerprint(node))
+        dict(part.partition(":")[::2] for part in fingerprint.split(","))
+        for fingerprint in (fingerprint_at_start, compute_settings_fingerprint(node))
     )
     return [key for key, digest in new_digests.items() if old_digests.get(key, digest) != digest]
 

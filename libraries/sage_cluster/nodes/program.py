@@ -75,7 +75,7 @@ SHELL_SAFE_ESCAPES = {"\\\\": "\\u005c", "!": "\\u0021", "'": "\\u0027"}
 
 
 def build_command_line(
-    python_candidates: Sequence[str], command: Callable[..., object], spec: Mapping[str, object], nonce: str
+    python_candidates: Sequence[str], node_function: Callable[..., object], spec: Mapping[str, object], nonce: str
 ) -> list[str]:
     """Build the command line that runs a function of `sage_cluster.on_node` on a node with the argument ``spec``.
 
@@ -90,8 +90,8 @@ def build_command_line(
         "-c",
         LAUNCHER_SCRIPT,
         "sh",
-        bundle_module_as_program(command.__module__),
-        command.__name__,
+        bundle_module_as_program(node_function.__module__),
+        node_function.__name__,
         spec_json,
         nonce,
         *python_candidates,
@@ -104,12 +104,15 @@ def bundle_module_as_program(module_name: str) -> str:
 
     The program takes three arguments: the function's name, its input as JSON, and a nonce that tags the reply.
     """
-    sources: dict[str, str] = {}
+    source_by_module: dict[str, str] = {}
     for module in (ENTRY_MODULE, module_name):
-        _collect_module_sources(module, sources)
-    packages = {name.rpartition(".")[0] for name in sources} | {ON_NODE_PACKAGE.partition(".")[0]}
+        _collect_module_sources(module, source_by_module)
+    packages = {name.rpartition(".")[0] for name in source_by_module} | {ON_NODE_PACKAGE.partition(".")[0]}
     loader_source = LOADER_TEMPLATE.format(
-        sources=sources | dict.fromkeys(packages, ""), command=module_name, entry=ENTRY_MODULE, answer=ANSWER_PREFIX
+        sources=source_by_module | dict.fromkeys(packages, ""),
+        command=module_name,
+        entry=ENTRY_MODULE,
+        answer=ANSWER_PREFIX,
     )
     return BOOTSTRAP_TEMPLATE.format(
         packed=json.dumps(b64encode(zlib.compress(loader_source.encode())).decode()),
@@ -120,20 +123,22 @@ def bundle_module_as_program(module_name: str) -> str:
     )
 
 
-def _collect_module_sources(module: str, sources: dict[str, str]) -> None:
-    """Add the source code of a module to ``sources``, and recursively add the on_node modules that it imports."""
-    if module in sources:
+def _collect_module_sources(module: str, source_by_module: dict[str, str]) -> None:
+    """Add a module's source to ``source_by_module``, and recursively add the on_node modules that it imports."""
+    if module in source_by_module:
         return
     source = TYPE_CHECKING_PATTERN.sub(
         lambda match: "\n" * match[0].count("\n"), _find_module_file(module).read_text("utf-8")
     )
-    sources[module] = DOCSTRING_PATTERN.sub(
+    source_by_module[module] = DOCSTRING_PATTERN.sub(
         lambda match: f'{match["indent"]}""' + "\n" * match["text"].count("\n"), source
     )
     for imported_module, import_list in IMPORT_PATTERN.findall(source):
-        names = [f"{imported_module}.{name}" for name in re.findall(r"\w+", import_list)]
-        for dependency in [name for name in names if _find_module_file(name).is_file()] or [imported_module]:
-            _collect_module_sources(dependency, sources)
+        candidate_submodules = [f"{imported_module}.{name}" for name in re.findall(r"\w+", import_list)]
+        for dependency in [name for name in candidate_submodules if _find_module_file(name).is_file()] or [
+            imported_module
+        ]:
+            _collect_module_sources(dependency, source_by_module)
 
 
 def _find_module_file(module: str) -> Traversable:

@@ -17,23 +17,28 @@ from sage_cluster.ssh.connection import FIRST_OUTPUT_TIMEOUT_SECONDS
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.waiting import Deadline
 
-Answer = TypeVar("Answer")
+ResponseT = TypeVar("ResponseT")
 
 
-class InteractiveRemoteCall(Generic[Answer]):
+class InteractiveRemoteCall(Generic[ResponseT]):
     """A remote command that has started and is waiting for its environment variables on standard input.
 
     The node kills the command if it exceeds ``timeout``. Call `close` when done.
     """
 
     def __init__(
-        self, pool: SshPool, node: RayNode, command: Callable[[Any], Answer], spec: Mapping[str, object], timeout: float
+        self,
+        pool: SshPool,
+        node: RayNode,
+        node_function: Callable[[Any], ResponseT],
+        spec: Mapping[str, object],
+        timeout: float,
     ) -> None:
-        self._command = command
+        self._node_function = node_function
         self._node = node
         self._nonce, prompt = new_nonce(), f"{ANSWER_PREFIX}{new_nonce()}"
         argv = build_command_line(
-            node.spec["pythons"], command, {**spec, private_input.ENV_PROMPT_KEY: prompt}, self._nonce
+            node.spec["pythons"], node_function, {**spec, private_input.ENV_PROMPT_KEY: prompt}, self._nonce
         )
         argv_with_timeout = [
             "timeout",
@@ -48,15 +53,15 @@ class InteractiveRemoteCall(Generic[Answer]):
         """Send input to the command. Raises ConnectionLostError."""
         self._stream.send(lines)
 
-    def wait_for_response(self, timeout: float) -> Answer:
+    def wait_for_response(self, timeout: float) -> ResponseT:
         """Wait for the command's reply and return it. Raises CommandTimeoutError, ConnectionLostError or NodeError."""
         deadline = Deadline(timeout)
         while not deadline.has_expired():
             for line in self._stream.read_lines(deadline.remaining_seconds()):
                 if (answer := find_answer(line, self._nonce)) is not None:
-                    return parse_answer(self._command, answer, self._node.name)
+                    return parse_answer(self._node_function, answer, self._node.name)
         raise CommandTimeoutError(
-            f"'{self._command.__name__}' did not end within {timeout:g} s",
+            f"'{self._node_function.__name__}' did not end within {timeout:g} s",
             where=self._node.name,
             fix="check the node's load and network, or allow more time (cluster.start_timeout)",
         )

@@ -82,8 +82,8 @@ def get_worker_node(config: Config, worker: Worker, *, other_new_workers: Sequen
 
 def get_worker_nodes(config: Config, limit: int | None = None) -> list[RayNode]:
     """Return the worker nodes in configuration order. If ``limit`` is given, return at most that many."""
-    names = config.names_by_place
-    return [_build_worker_node(config, worker, names[worker.place]) for worker in config.workers[:limit]]
+    names_by_place = config.names_by_place
+    return [_build_worker_node(config, worker, names_by_place[worker.place]) for worker in config.workers[:limit]]
 
 
 def get_worker_nodes_by_name(config: Config, names: Iterable[str]) -> list[RayNode]:
@@ -163,15 +163,15 @@ def _build_node(
     )
 
 
-def _add_health_check(spec: NodeSpec, check: HealthCheck) -> None:
-    required_gpu_count = (spec["num_gpus"] or 0) if check.gpus else 0
-    if check.command or required_gpu_count:
+def _add_health_check(spec: NodeSpec, health_check: HealthCheck) -> None:
+    required_gpu_count = (spec["num_gpus"] or 0) if health_check.gpus else 0
+    if health_check.command or required_gpu_count:
         spec["health_check"] = {
-            "command": check.command or "",
+            "command": health_check.command or "",
             "gpus": required_gpu_count,
-            "timeout": check.timeout,
-            "interval": check.interval,
-            "failures": check.failures,
+            "timeout": health_check.timeout,
+            "interval": health_check.interval,
+            "failures": health_check.failures,
         }
 
 
@@ -210,11 +210,11 @@ def _list_python_candidates(settings: NodeSettings) -> list[str]:
 
     Ray's own interpreter comes first, because it is always recent enough.
     """
-    pythons = [settings.python_path] if settings.python_path else []
+    python_paths = [settings.python_path] if settings.python_path else []
     if settings.ray_command and "/" in settings.ray_command:
-        pythons.append(settings.ray_command.rpartition("/")[0] + "/python3")
+        python_paths.append(settings.ray_command.rpartition("/")[0] + "/python3")
     if name := settings.conda_env:
         env_subdir = "" if name == "base" else f"/envs/{name}"
         env_directories = [name] if "/" in name else [f"{prefix}{env_subdir}" for prefix in CONDA_PREFIXES]
-        pythons += [f"{env_directory}/bin/python3" for env_directory in env_directories]
-    return [*pythons, "python3"]
+        python_paths += [f"{env_directory}/bin/python3" for env_directory in env_directories]
+    return [*python_paths, "python3"]

@@ -46,10 +46,10 @@ def build_cluster_node_statuses(
     """Convert probe results into the head's status, the workers' statuses, and the rows of Ray's node table."""
     head, head_probe = probe_results[0]
     rows = [] if isinstance(head_probe, SageError) else head_probe.get("nodes", [])
-    indexed_rows = NodeTableIndex(rows)
+    node_table = NodeTableIndex(rows)
     return (
         build_head_status(head, head_probe),
-        tuple(build_node_status(node, probe, indexed_rows) for node, probe in probe_results[1:]),
+        tuple(build_node_status(node, probe, node_table) for node, probe in probe_results[1:]),
         rows,
     )
 

@@ -50,12 +50,16 @@ def get_address_warnings(spec: StartSpec, address: str) -> list[str]:
 def check_route_to_head(spec: StartSpec) -> None:
     """Raise StartError if this worker cannot connect to the head's GCS or to the head's raylet."""
     gcs_address = ports.join_host_port(spec["head_host"], spec["head_port"])
-    if problem := ports.get_connection_error(spec["head_host"], spec["head_port"], ports.CONNECT_TIMEOUT_SECONDS):
-        raise _make_unreachable_error(gcs_address, problem)
+    if connection_error := ports.get_connection_error(
+        spec["head_host"], spec["head_port"], ports.CONNECT_TIMEOUT_SECONDS
+    ):
+        raise _make_unreachable_error(gcs_address, connection_error)
     head_raylet = spec["head_raylet"]
-    problem = ports.diagnose_raylet_connection(head_raylet, _find_source_address_to_head(spec)) if head_raylet else ""
-    if problem:
-        raise StartError(problem)
+    connection_error = (
+        ports.diagnose_raylet_connection(head_raylet, _find_source_address_to_head(spec)) if head_raylet else ""
+    )
+    if connection_error:
+        raise StartError(connection_error)
 
 
 def check_route_to_planned_head(spec: StartSpec) -> None:
@@ -155,9 +159,10 @@ def _find_source_address_to_head(spec: StartSpec) -> str:
         raise StartError(f"there is no route from this node to the head {spec['head_host']}: {error}") from error
 
 
-def _make_unreachable_error(head_gcs_address: str, problem: str) -> StartError:
+def _make_unreachable_error(head_gcs_address: str, connection_error: str) -> StartError:
     return StartError(
         f"the head's GCS at {head_gcs_address} does not answer from this node: "
-        f"{problem}; set head.bind_host to an address of the head that the workers reach and restart, or let the "
+        f"{connection_error}; set head.bind_host to an address of the head that the workers reach and restart, "
+        "or let the "
         "head's firewall accept all TCP from them"
     )

@@ -63,9 +63,11 @@ def add_agent_port_arguments(
     ports are free, the arguments are returned unchanged. The processes in ``stopping_pids`` will be stopped first, so
     their ports count as free.
     """
-    options = (AGENT_LISTEN_PORT_OPTION, *RANDOM_AGENT_PORT_OPTIONS)
+    agent_port_options = (AGENT_LISTEN_PORT_OPTION, *RANDOM_AGENT_PORT_OPTIONS)
     unset_options = [
-        option for option in options if not get_port_option(arguments, option, DEFAULT_PORT_BY_OPTION.get(option, 0))
+        option
+        for option in agent_port_options
+        if not get_port_option(arguments, option, DEFAULT_PORT_BY_OPTION.get(option, 0))
     ]
     ports = list(islice(_iter_free_ports(spec, arguments, stopping_pids), len(unset_options)))
     if len(ports) < len(unset_options):
@@ -127,8 +129,8 @@ def _iter_free_ports(spec: NodeSpec, arguments: Sequence[str], stopping_pids: Co
         int(port) for port in re.findall(r"\d+", get_option_value(arguments, WORKER_PORT_LIST_OPTION) or "")
     }
     ports_being_freed = find_listening_ports(set(stopping_pids)) if stopping_pids else {}
-    offset = zlib.crc32(f"{spec['name']} {spec['temp_dir']}".encode()) % len(AGENT_PORT_RANGE)
-    for port in (*AGENT_PORT_RANGE[offset:], *AGENT_PORT_RANGE[:offset]):
+    start_index = zlib.crc32(f"{spec['name']} {spec['temp_dir']}".encode()) % len(AGENT_PORT_RANGE)
+    for port in (*AGENT_PORT_RANGE[start_index:], *AGENT_PORT_RANGE[:start_index]):
         if (
             port not in reserved_ports
             and not min_worker_port <= port <= max_worker_port

@@ -95,16 +95,19 @@ def check_arguments(spec: StartSpec, environment: RayEnvironment, command: Seque
     ]
     with suppress(OSError, subprocess.TimeoutExpired):
         result = run(argv, {**environment.environ, **AUTH_DISABLED_ENVIRON}, spec["answer_timeout"], cwd=None)
-        reason = " ".join(
+        rejection_reason = " ".join(
             ANSI_COLOUR_PATTERN.sub("", result.stdout.partition(ERROR_LINE_PREFIX)[2]).split()
         ) or _get_system_config_error(spec, environment)
-        if reason:
-            raise StartError(f"'ray start' would refuse this node's ray_args or resources; correct them: {reason}")
+        if rejection_reason:
+            raise StartError(
+                f"'ray start' would refuse this node's ray_args or resources; correct them: {rejection_reason}"
+            )
 
 
 def _are_arguments_known_valid(spec: StartSpec) -> bool:
     max_safe_object_store_bytes = min(
-        DEFAULT_OBJECT_STORE_FRACTION * cgroups.get_memory_limits()[1], get_disk_space(SHARED_MEMORY_DIR)[1]
+        DEFAULT_OBJECT_STORE_FRACTION * cgroups.get_usable_and_detected_memory()[1],
+        get_disk_space(SHARED_MEMORY_DIR)[1],
     )
     resources_need_check = (
         spec["num_gpus"] or spec["resources"] or (spec["object_store_memory"] or 0) > max_safe_object_store_bytes

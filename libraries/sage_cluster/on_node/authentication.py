@@ -143,12 +143,14 @@ def get_driver_auth_hint(temp_dir: str, ray_version: str) -> str:
     from sage_cluster.on_node.versions import parse_major_minor
 
     if read_stored_token(temp_dir):
-        assignments = f"{AUTH_MODE_VARIABLE}=token RAY_AUTH_TOKEN_PATH={shlex.quote(f'{temp_dir}/{TOKEN_FILE_NAME}')}"
+        env_assignments = (
+            f"{AUTH_MODE_VARIABLE}=token RAY_AUTH_TOKEN_PATH={shlex.quote(f'{temp_dir}/{TOKEN_FILE_NAME}')}"
+        )
     elif parse_major_minor(ray_version) >= FIRST_VERSION_WITH_DEFAULT_AUTH:
-        assignments = f"{AUTH_MODE_VARIABLE}=disabled"
+        env_assignments = f"{AUTH_MODE_VARIABLE}=disabled"
     else:
         return ""
-    return f"ray.init() on the head needs {assignments}; 'sage-cluster ssh' sets that"
+    return f"ray.init() on the head needs {env_assignments}; 'sage-cluster ssh' sets that"
 
 
 def client_environ(spec: NodeSpec) -> EnvironResponse:

@@ -33,11 +33,11 @@ def authorize(spec: AuthorizedKeysSpec) -> ChangeResponse:
         with open(f"{os.path.dirname(path)}/.sage-cluster.lock", "a") as lock:  # nodes may share a home
             fcntl.flock(lock, fcntl.LOCK_EX)
             old_lines = _read_lines(path)
-            key_lines = [f"{SSH_KEY_OPTIONS} {spec['key']}"] if spec["key"] else []
+            lines_to_add = [f"{SSH_KEY_OPTIONS} {spec['key']}"] if spec["key"] else []
             retained_lines = [
-                line for line in old_lines if line in key_lines or line.rpartition(" ")[2] not in spec["revoke"]
+                line for line in old_lines if line in lines_to_add or line.rpartition(" ")[2] not in spec["revoke"]
             ]
-            new_lines = [*retained_lines, *(line for line in key_lines if line not in retained_lines)]
+            new_lines = [*retained_lines, *(line for line in lines_to_add if line not in retained_lines)]
             if new_lines != old_lines:
                 replace_private_file(path, "".join(f"{line}\n" for line in new_lines))
     except OSError as error:

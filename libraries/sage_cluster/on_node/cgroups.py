@@ -9,34 +9,38 @@ CGROUP_ROOT = "/sys/fs/cgroup"
 PROC_CGROUP_PATH = "/proc/self/cgroup"
 
 
-def get_cpu_limits() -> tuple[float, int]:
+def get_usable_and_detected_cpus() -> tuple[float, int]:
     """Return the number of CPUs that this process can use, and the number that Ray detects.
 
     The two can differ, because Ray reads only the topmost visible cgroup.
     """
     total_cpus = os.cpu_count() or 1
-    quotas = []
+    cpu_quotas = []
     for cgroup_dir in _list_cgroup_directories("cpu"):
-        fields = _read_file_fields(f"{cgroup_dir}/cpu.max") or _read_file_fields(
+        quota_and_period = _read_words(f"{cgroup_dir}/cpu.max") or _read_words(
             f"{cgroup_dir}/cpu.cfs_quota_us"
-        ) + _read_file_fields(f"{cgroup_dir}/cpu.cfs_period_us")
-        quotas.append(int(fields[0]) / int(fields[1]) if fields[1:] and fields[0].isdecimal() else total_cpus)
+        ) + _read_words(f"{cgroup_dir}/cpu.cfs_period_us")
+        cpu_quotas.append(
+            int(quota_and_period[0]) / int(quota_and_period[1])
+            if quota_and_period[1:] and quota_and_period[0].isdecimal()
+            else total_cpus
+        )
     cpu_ranges = [
-        part.split("-") for field in _read_file_fields(f"{CGROUP_ROOT}/cpuset/cpuset.cpus") for part in field.split(",")
+        part.split("-") for field in _read_words(f"{CGROUP_ROOT}/cpuset/cpuset.cpus") for part in field.split(",")
     ]
     cpuset_size = sum(int(bounds[-1]) - int(bounds[0]) + 1 for bounds in cpu_ranges) or total_cpus
-    return min(len(os.sched_getaffinity(0)), *quotas), int(min(quotas[0], cpuset_size))
+    return min(len(os.sched_getaffinity(0)), *cpu_quotas), int(min(cpu_quotas[0], cpuset_size))
 
 
-def get_memory_limits() -> tuple[int, int]:
+def get_usable_and_detected_memory() -> tuple[int, int]:
     """Return the amount of memory that this process can use and the amount that Ray detects, both in bytes."""
     total_bytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     limits = []
     for cgroup_dir in _list_cgroup_directories("memory"):
-        limit = "".join(
-            _read_file_fields(f"{cgroup_dir}/memory.max") or _read_file_fields(f"{cgroup_dir}/memory.limit_in_bytes")
+        limit_text = "".join(
+            _read_words(f"{cgroup_dir}/memory.max") or _read_words(f"{cgroup_dir}/memory.limit_in_bytes")
         )
-        limits.append(min(total_bytes, int(limit)) if limit.isdecimal() else total_bytes)
+        limits.append(min(total_bytes, int(limit_text)) if limit_text.isdecimal() else total_bytes)
     return min(limits), limits[0]
 
 
@@ -51,7 +55,7 @@ def count_oom_kills() -> int:
         "" if is_cgroup_v1_host else f"{CGROUP_ROOT}/memory/memory.oom_control",
         "/proc/vmstat",
     ):
-        if "oom_kill" in (fields := _read_file_fields(path)):
+        if "oom_kill" in (fields := _read_words(path)):
             return int(fields[fields.index("oom_kill") + 1])
     return 0
 
@@ -61,7 +65,7 @@ def _list_cgroup_directories(controller: str) -> list[str]:
 
     ``controller`` is the name of a cgroup controller, such as "cpu" or "memory".
     """
-    rows = [line.split(":", 2) for line in _read_file_fields(PROC_CGROUP_PATH) if line.count(":") > 1]
+    rows = [line.split(":", 2) for line in _read_words(PROC_CGROUP_PATH) if line.count(":") > 1]
     path_by_controller = {name: path for _, names, path in rows for name in names.split(",")}
     root_dir, path = (
         (f"{CGROUP_ROOT}/{controller}", path_by_controller[controller])
@@ -72,7 +76,7 @@ def _list_cgroup_directories(controller: str) -> list[str]:
     return [root_dir + "/".join(names[: end + 1]) for end in range(len(names))]
 
 
-def _read_file_fields(path: str) -> list[str]:
+def _read_words(path: str) -> list[str]:
     with suppress(OSError), open(path, errors="replace") as file:
         return file.read().split()
     return []

@@ -93,7 +93,7 @@ def fsync_directory(directory: str) -> None:
         os.close(descriptor)
 
 
-def list_file_names_after_prefix(spec: NodeSpec, prefix: str) -> list[str]:
+def list_file_name_suffixes(spec: NodeSpec, prefix: str) -> list[str]:
     """Find the cluster data files whose names start with ``prefix``, and return the rest of each name."""
     try:
         names = os.listdir(get_cluster_data_dir(spec))

@@ -37,10 +37,10 @@ def find_conda_env(name: str, environ: Mapping[str, str], timeout_factor: float 
                 env_dir = candidate.absolute()
                 # An unrelated conda must not activate a micromamba environment.
                 fallback_install_dirs = () if env_dir.parent.parent in install_dirs else install_dirs
-                scripts = (
+                activation_scripts = (
                     root / CONDA_INIT_SCRIPT_PATH for root in (env_dir, env_dir.parent.parent, *fallback_install_dirs)
                 )
-                return env_dir, next((script for script in scripts if script.is_file()), None)
+                return env_dir, next((script for script in activation_scripts if script.is_file()), None)
     available_names = sorted({env_path.name for root in install_dirs for env_path in (root / "envs").glob("*")})
     hint = (
         f"there are: {', '.join(available_names)}"
@@ -93,10 +93,10 @@ def _list_candidate_env_dirs(name: str, environ: Mapping[str, str]) -> list[Path
     The paths come from conda's environment variables, its installation directories, ``~/.conda/envs`` and
     ``~/.conda/environments.txt``.
     """
-    env_directories = [
+    env_parent_dirs = [
         directory for key in ("CONDA_ENVS_PATH", "CONDA_ENVS_DIRS") for directory in environ.get(key, "").split(":")
     ]
-    candidates = [Path(directory, name).expanduser() for directory in env_directories if directory]
+    candidates = [Path(directory, name).expanduser() for directory in env_parent_dirs if directory]
     candidates += [root if name == "base" else root / "envs" / name for root in _list_install_roots(environ)]
     candidates.append(Path(f"~/.conda/envs/{name}").expanduser())
     with suppress(OSError, UnicodeError):

@@ -114,14 +114,14 @@ def get_storage_warnings(spec: NodeSpec, raylet: Process | None) -> list[str]:
         warnings += get_log_size_warnings(
             log_dir, spec["log_limits"]["max_bytes"] if "log_limits" in spec else None, total_bytes
         )
-    shared_memory_space = get_disk_space(SHARED_MEMORY_DIR)
+    shm_free_and_total_bytes = get_disk_space(SHARED_MEMORY_DIR)
     if raylet:
         is_object_store_on_disk = raylet.options.get("--plasma-directory", SHARED_MEMORY_DIR) != SHARED_MEMORY_DIR
     else:
-        is_object_store_on_disk = (spec["object_store_memory"] or 0) > shared_memory_space[0]
+        is_object_store_on_disk = (spec["object_store_memory"] or 0) > shm_free_and_total_bytes[0]
     if is_object_store_on_disk and get_option_value(spec["ray_args"], "--plasma-directory") is None:
         warnings.append(
             f"the object store falls back to the disk, which is slow, as {SHARED_MEMORY_DIR} has only "
-            f"{shared_memory_space[1] / 1e6:.0f} MB; enlarge it, or lower object_store_memory"
+            f"{shm_free_and_total_bytes[1] / 1e6:.0f} MB; enlarge it, or lower object_store_memory"
         )
     return warnings

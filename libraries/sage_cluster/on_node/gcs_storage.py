@@ -24,7 +24,7 @@ class StorageNotSupportedError(CannotError):
     """Ray on this node cannot keep the GCS's tables on disk; the message names its version."""
 
 
-def remove_storage(temp_dir: str) -> bool:
+def remove_gcs_storage(temp_dir: str) -> bool:
     """Delete the GCS's on-disk database if this user owns it. Returns whether a database was deleted."""
     directory = state_files.find_state_path(temp_dir, STORAGE_DIR_NAME)
     if not directory or not Path(directory).is_dir():

@@ -47,8 +47,8 @@ def run_health_check(spec: NodeSpec, environment: RayEnvironment) -> str:
     # If nvidia-smi is missing, the GPUs are from another vendor or are only logical resources.
     if health_check_settings["gpus"] and shutil.which("nvidia-smi", path=environ.get("PATH")):
         problem, output = _run_command(["nvidia-smi", "-L"], environ, deadline)
-        if (count := _count_gpus(output)) < health_check_settings["gpus"]:
-            gpu_problem = problem or f"lists {count} GPUs"
+        if (gpu_count := _count_gpus(output)) < health_check_settings["gpus"]:
+            gpu_problem = problem or f"lists {gpu_count} GPUs"
             return _format_failure(f"num_gpus is {health_check_settings['gpus']}, but nvidia-smi {gpu_problem}", output)
     if not health_check_settings["command"]:
         return ""
@@ -83,8 +83,8 @@ def _run_command(argv: list[str], environ: Mapping[str, str], deadline: float) -
         except OSError as error:
             return f"cannot run ({error.strerror})", ""
         try:
-            status = process.wait(deadline - time.monotonic())
-            problem = f"exited with status {status}" if status else ""
+            exit_status = process.wait(deadline - time.monotonic())
+            problem = f"exited with status {exit_status}" if exit_status else ""
         except subprocess.TimeoutExpired:
             problem = "timed out (health_check.timeout)"
         # A process that hangs in a driver or a network mount outlives SIGKILL.

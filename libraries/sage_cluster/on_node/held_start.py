@@ -45,7 +45,7 @@ def held_start(spec: StartSpec) -> StartResponse:
         if not (line := sys.stdin.readline()):
             raise StartRequestNotReceivedError("the controller did not release this start; start again")
         result: StartResponse = handle_request(
-            with_node_lock_unless_stopped(partial(start_node, launcher=preloaded_cli)),
+            with_node_lock_unless_stopped(partial(start_node, preloaded_cli=preloaded_cli)),
             {**json.loads(line), "env": spec["env"]},
         )
         return result

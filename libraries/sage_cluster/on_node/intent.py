@@ -56,20 +56,20 @@ def merge_entries(*replicas: Mapping[str, VersionedEntry]) -> VersionedEntries:
     }
 
 
-def copy_with_epoch(entries: Mapping[str, VersionedEntry], clock: int) -> VersionedEntries:
-    """Return a copy of ``entries`` that records ``clock`` as the cluster's creation time (its "epoch").
+def copy_with_epoch(entries: Mapping[str, VersionedEntry], epoch: int) -> VersionedEntries:
+    """Return a copy of ``entries`` that records ``epoch`` as the cluster's creation time (its "epoch").
 
-    ``clock`` is a logical timestamp. Entries that were written before that time are kept.
+    ``epoch`` is a logical timestamp. Entries that were written before that time are kept.
     """
-    return {**entries, EPOCH_KEY: (clock, 0, "", "")}
+    return {**entries, EPOCH_KEY: (epoch, 0, "", "")}
 
 
-def get_node_entry(entries: Mapping[str, VersionedEntry], node: str) -> VersionedEntry:
-    """Return the latest entry that says whether ``node`` should be running or stopped.
+def get_node_entry(entries: Mapping[str, VersionedEntry], node_name: str) -> VersionedEntry:
+    """Return the latest entry that says whether ``node_name`` should be running or stopped.
 
     Returns an empty entry with clock 0 if nothing is recorded.
     """
-    return max(entries.get(f"{NODE_KEY_PREFIX}{node}", EMPTY_ENTRY), entries.get(ALL_NODES_KEY, EMPTY_ENTRY))
+    return max(entries.get(f"{NODE_KEY_PREFIX}{node_name}", EMPTY_ENTRY), entries.get(ALL_NODES_KEY, EMPTY_ENTRY))
 
 
 def compute_entries_checksum(entries: Mapping[str, VersionedEntry]) -> str:
@@ -77,8 +77,8 @@ def compute_entries_checksum(entries: Mapping[str, VersionedEntry]) -> str:
 
     The checksum covers only keys and timestamps, so it reveals nothing about the values.
     """
-    versions = sorted((key, *entry[:2]) for key, entry in entries.items())
-    return f"{zlib.crc32(json.dumps(versions).encode()):08x}" if entries else ""
+    keys_and_timestamps = sorted((key, *entry[:2]) for key, entry in entries.items())
+    return f"{zlib.crc32(json.dumps(keys_and_timestamps).encode()):08x}" if entries else ""
 
 
 def parse_entries(content: object) -> VersionedEntries:

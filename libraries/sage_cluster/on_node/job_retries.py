@@ -87,11 +87,11 @@ def _record_failure(
         "is_reported": submission_id in spec["reported"] or (not is_new_failure and last_failure["is_reported"]),
     }
     # A new head runs a failed job again, unless the job has used up its configured retries.
-    if (entry := {**failure, "is_exhausted": 0 < retry_limit < attempt}) != last_failure:
+    if (failure_record := {**failure, "is_exhausted": 0 < retry_limit < attempt}) != last_failure:
         other_failures = {
             key: other_failure for key, other_failure in failures.items() if other_failure["name"] != name
         }
-        write_job_failures(spec, {**other_failures, job_identity: entry})
+        write_job_failures(spec, {**other_failures, job_identity: failure_record})
     return failure
 
 
@@ -101,14 +101,14 @@ def _get_error_message(run: dict[str, Any], raylet: Process) -> str:
     The last exception in the driver's log is put in front of Ray's message, unless that message already contains it.
     Ray's message alone may hide the cause, because it ends with many unrelated log lines after a node is lost.
     """
-    reason = shorten_ray_message(run.get("message"))
+    ray_message = shorten_ray_message(run.get("message"))
     path = f"{raylet.options.get('--log-dir')}/job-driver-{run['submission_id']}.log"
     with suppress(OSError), open(path, "rb") as log:
         log.seek(max(0, os.path.getsize(path) - LOG_TAIL_BYTES))
         exception_lines = EXCEPTION_LINE_PATTERN.findall(log.read(LOG_TAIL_BYTES).decode(errors="replace"))
-        if exception_lines and exception_lines[-1] not in reason:
-            return f"{exception_lines[-1][:MAX_MESSAGE_CHARACTERS]}\n...{reason}"
-    return reason
+        if exception_lines and exception_lines[-1] not in ray_message:
+            return f"{exception_lines[-1][:MAX_MESSAGE_CHARACTERS]}\n...{ray_message}"
+    return ray_message
 
 
 def _is_driver_running(spec: JobRetrySpec, run: dict[str, Any]) -> bool:

@@ -46,13 +46,14 @@ def submit_job(spec: NodeSpec, ray_api: RayRestClient, name: str, job: dict[str,
     """Submit a job to Ray as run number ``last_run_number + 1``, and return the submission id. Raises WorkError."""
     identity = get_job_identity(name, job)
     # The job itself records its success: the head may die before the job's status is queried.
-    marker_path = shlex.quote(
+    success_marker_path = shlex.quote(
         f"{cluster_files.get_cluster_data_dir(spec)}/{FINISHED_JOB_FILE_PREFIX}{get_job_success_key(name, job)}"
     )
     # Ray refuses a second job with this id, whoever submits it. Earlier runs may have been deleted.
     submission_id = f"{identity}-{ray_api.short_head_node_id}-{last_run_number + 1}"
     request = {
-        "entrypoint": f"(\n{job['entrypoint']}\n) && {{ touch {marker_path} && sync {marker_path} || true; }}",
+        "entrypoint": f"(\n{job['entrypoint']}\n) && "
+        f"{{ touch {success_marker_path} && sync {success_marker_path} || true; }}",
         "submission_id": submission_id,
         "runtime_env": job["runtime_env"],
         "metadata": {"sage_job": identity, "sage_head": ray_api.short_head_node_id},

@@ -84,12 +84,12 @@ class PreloadedRayCli:
     The subprocess writes its standard output and standard error to the file ``output``.
     """
 
-    def __init__(self, environment: RayEnvironment, prefix: Sequence[str], environ: Mapping[str, str]) -> None:
+    def __init__(self, environment: RayEnvironment, launcher_argv: Sequence[str], environ: Mapping[str, str]) -> None:
         self._ray_path = environment.ray
         self._environ = dict(environ)
         self._was_command_sent = False
         self.output: IO[bytes] = tempfile.TemporaryFile()  # noqa: SIM115 - closed by `discard`
-        argv = [*environment.shell_state, *environment.activate, *prefix, environment.ray]
+        argv = [*environment.shell_state, *environment.activate, *launcher_argv, environment.ray]
         self.process = subprocess.Popen(
             argv,
             env=self._environ,
@@ -105,9 +105,9 @@ class PreloadedRayCli:
 
         Returns None if `ray` is not the standard script that pip installs, or if the subprocess cannot be started.
         """
-        if prefix := get_fast_ray_cli_prefix(environment, environ):
+        if launcher_argv := get_fast_ray_cli_prefix(environment, environ):
             with suppress(OSError):
-                return cls(environment, prefix, environ)
+                return cls(environment, launcher_argv, environ)
         return None
 
     def try_send_command(self, command: Sequence[str], environ: Mapping[str, str]) -> bool:

@@ -69,7 +69,7 @@ def login_environ(commands: tuple[str, ...], launcher: str = "", timeout_factor:
         except (OSError, subprocess.TimeoutExpired) as error:
             problem = describe_query_error(error)
         stdout_file.seek(0)
-        text = stdout_file.read().decode(errors="surrogateescape")
+        shell_output = stdout_file.read().decode(errors="surrogateescape")
     if problem or result.returncode:
         if not has_user_commands:
             return {}
@@ -79,7 +79,7 @@ def login_environ(commands: tuple[str, ...], launcher: str = "", timeout_factor:
             else "a command of setup_commands"
         )
         raise EnvironmentNotFoundError(f"{failed_step} failed: {problem}")
-    entries = text.rpartition(f"\n{OUTPUT_MARKER}\n")[2].split("\0")
+    entries = shell_output.rpartition(f"\n{OUTPUT_MARKER}\n")[2].split("\0")
     return dict(entry.split("=", 1) for entry in entries if "=" in entry)
 
 

@@ -37,7 +37,7 @@ def get_logout_cleanup_warnings() -> list[str]:
         property_values = run(
             [*LOGIND_QUERY_COMMAND, *LOGIND_PROPERTIES], {}, QUERY_TIMEOUT_SECONDS
         ).stdout.splitlines()
-        is_in_session = bool(re.search(r"/session-\w+\.scope", PROC_CGROUP_PATH.read_text()))
+        is_in_login_session = bool(re.search(r"/session-\w+\.scope", PROC_CGROUP_PATH.read_text()))
         is_lingering = (LINGER_DIR / user.pw_name).exists()
     except (OSError, KeyError, subprocess.TimeoutExpired):
         return []
@@ -45,18 +45,23 @@ def get_logout_cleanup_warnings() -> list[str]:
         return []
     kill_user_processes_value, kill_only_users_value, excluded_users, remove_ipc_value = property_values
     name, quoted_name = user.pw_name, f'"{user.pw_name}"'
-    is_exempt = quoted_name in excluded_users or (not user.pw_uid and '"' not in excluded_users)
+    is_exempt_from_kill = quoted_name in excluded_users or (not user.pw_uid and '"' not in excluded_users)
     is_killed_at_logout = (
         quoted_name in kill_only_users_value if '"' in kill_only_users_value else kill_user_processes_value == "b true"
     )
-    if is_in_session and is_killed_at_logout and not is_exempt:
+    if is_in_login_session and is_killed_at_logout and not is_exempt_from_kill:
         return [
             "logind ends Ray when the SSH session that started it closes (KillUserProcesses); "
             f"add {name} to KillExcludeUsers in /etc/systemd/logind.conf"
         ]
     # Processes inside a login session keep their user logged in. If Ray is outside one, the end of any later login
     # counts as a logout.
-    if not is_in_session and remove_ipc_value == "b true" and user.pw_uid >= FIRST_REGULAR_UID and not is_lingering:
+    if (
+        not is_in_login_session
+        and remove_ipc_value == "b true"
+        and user.pw_uid >= FIRST_REGULAR_UID
+        and not is_lingering
+    ):
         return [
             f"logind removes the shared memory of Ray's tasks when {name} logs out (RemoveIPC); "
             f"run 'loginctl enable-linger {name}'"

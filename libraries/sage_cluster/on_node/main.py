@@ -37,8 +37,8 @@ def handle_request(command: Callable[[Any], Any], spec: Any) -> Any:  # noqa: AN
             write_member_marker(spec)
         return command(resolve_temp_dir(spec))
     except CannotError as error:
-        advice = {"advice": error.advice} if error.advice else {}
-        return {"problem": str(error), "kind": type(error).__name__, **advice}
+        advice_fields = {"advice": error.advice} if error.advice else {}
+        return {"problem": str(error), "kind": type(error).__name__, **advice_fields}
 
 
 def _get_short_user_name() -> str:

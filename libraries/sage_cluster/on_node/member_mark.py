@@ -44,10 +44,10 @@ def check_membership(spec: NodeSpec) -> None:
     A marker that was created with a different ``temp_dir`` is also accepted.
     """
     state_dir, directory_name = os.path.split(cluster_files.get_cluster_data_dir(spec))
-    suffix = directory_name[directory_name.rindex("-cluster-") :]
+    cluster_dir_suffix = directory_name[directory_name.rindex("-cluster-") :]
     with suppress(OSError):
         if any(
-            name.endswith(suffix) and os.path.exists(f"{state_dir}/{name}/{MARKER_FILE_NAME}")
+            name.endswith(cluster_dir_suffix) and os.path.exists(f"{state_dir}/{name}/{MARKER_FILE_NAME}")
             for name in os.listdir(state_dir)
         ):
             return

@@ -84,7 +84,7 @@ def with_node_lock_unless_stopped(command: Callable[[Spec], Answer]) -> Callable
 
 
 @contextmanager
-def hold_node_lock(temp_dir: str, node: str = "") -> Iterator[None]:
+def hold_node_lock(temp_dir: str, node_name: str = "") -> Iterator[None]:
     """Hold the lock for starting or stopping Ray in ``temp_dir``. Raises NodeBusyError.
 
     A process takes the lock by giving itself a special process name; see proc_pid_comm(5). Such a lock needs no file
@@ -93,7 +93,7 @@ def hold_node_lock(temp_dir: str, node: str = "") -> Iterator[None]:
     if _is_controller_disconnected():
         raise NodeBusyError("the controller of this command is gone; nothing was done")
     original_process_name = PROCESS_NAME_FILE.read_text(errors="replace").strip()
-    lock_name = _make_lock_process_name(temp_dir, node)
+    lock_name = _make_lock_process_name(temp_dir, node_name)
     PROCESS_NAME_FILE.write_text(lock_name)
     try:
         _kill_older_lock_holders(lock_name, temp_dir)
@@ -155,12 +155,12 @@ def _is_controller_disconnected() -> bool:
     return any(event & (select.POLLHUP | select.POLLERR) for _, event in poller.poll(0))
 
 
-def is_used_by_another_node(temp_dir: str, node: str) -> bool:
+def is_locked_by_another_node(temp_dir: str, node_name: str) -> bool:
     """Return whether a start or stop command for a different node holds the lock on ``temp_dir``.
 
     Two nodes conflict in this way if they are configured with the same machine and the same directory.
     """
-    lock_name = _make_lock_process_name(temp_dir, node)
+    lock_name = _make_lock_process_name(temp_dir, node_name)
     return any(
         process.command[:LOCK_NAME_PREFIX_LENGTH] == lock_name[:LOCK_NAME_PREFIX_LENGTH]
         and process.command != lock_name
@@ -188,11 +188,11 @@ def _get_network_namespace(pid: int) -> str:
         return ""  # The process has exited or belongs to another user.
 
 
-def _make_lock_process_name(temp_dir: str, node: str = "") -> str:
+def _make_lock_process_name(temp_dir: str, node_name: str = "") -> str:
     """Return the process name that identifies a holder of the node lock.
 
-    The name contains checksums of ``temp_dir`` and ``node``, because the kernel allows only 15 characters.
+    The name contains checksums of ``temp_dir`` and ``node_name``, because the kernel allows only 15 characters.
     """
     # A host can see the processes in its containers. Including the pid namespace keeps it from killing them.
     directory_key = f"{Path('/proc/self/ns/pid').readlink()} {Path(temp_dir)}"
-    return f"sage{zlib.crc32(directory_key.encode()):08x}{zlib.crc32(node.encode()) & 0xFFF:03x}"
+    return f"sage{zlib.crc32(directory_key.encode()):08x}{zlib.crc32(node_name.encode()) & 0xFFF:03x}"

@@ -60,16 +60,16 @@ def diagnose_raylet_connection(raylet: RayletEndpoint, source_address: str) -> s
     """
     address, worker_port = raylet["address"], raylet["worker_port"]
     for port in filter(None, (*raylet["ports"], worker_port)):
-        problem = get_connection_error(address, port, CONNECT_TIMEOUT_SECONDS)
-        if problem == os.strerror(errno.ENETUNREACH):
+        connection_error = get_connection_error(address, port, CONNECT_TIMEOUT_SECONDS)
+        if connection_error == os.strerror(errno.ENETUNREACH):
             return (
                 f"Ray's packets do not pass from {source_address} to {address}, as there is no route; add one, "
                 "or set the "
                 "bind_host of both nodes to addresses in a common network"
             )
-        if problem and not (port == worker_port and problem == os.strerror(errno.ECONNREFUSED)):
+        if connection_error and not (port == worker_port and connection_error == os.strerror(errno.ECONNREFUSED)):
             return (
-                f"Ray's packets do not pass from {source_address} to port {port} of {address}: {problem}; "
+                f"Ray's packets do not pass from {source_address} to port {port} of {address}: {connection_error}; "
                 f"let {address} accept "
                 f"all TCP from {source_address}, such as by 'ufw allow proto tcp from {source_address}' there"
             )
@@ -169,9 +169,9 @@ def _describe_listener(port: int) -> str:
 def read_listening_sockets() -> list[ListeningSocket]:
     """Return a ``(port, inode, is_loopback)`` tuple for each listening TCP socket."""
     sockets = []
-    for table in ("/proc/net/tcp", "/proc/net/tcp6"):
+    for table_path in ("/proc/net/tcp", "/proc/net/tcp6"):
         try:
-            with open(table) as lines:
+            with open(table_path) as lines:
                 rows = [line.split() for line in lines]
         except FileNotFoundError:
             continue

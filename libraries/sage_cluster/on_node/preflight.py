@@ -20,7 +20,7 @@ from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.former_directory import matches_node_name
 from sage_cluster.on_node.gcs_storage import build_gcs_storage_environ
 from sage_cluster.on_node.health_check import run_health_check
-from sage_cluster.on_node.node_lock import is_used_by_another_node
+from sage_cluster.on_node.node_lock import is_locked_by_another_node
 from sage_cluster.on_node.processes import get_environ_value, get_process_uid
 from sage_cluster.on_node.ray_arguments import (
     ALL_PORT_OPTIONS,
@@ -101,8 +101,10 @@ def run_preflight_checks(spec: StartSpec, token: str, launcher_pid: int = 0) -> 
         raise StartError(f"Ray cannot start its own processes from '{ray_path}', since the path has a space; move it")
     versions = check_versions(spec, environment)
     check_resources(spec, environment)
-    if failure := run_health_check(spec, environment):
-        raise StartError(f"{failure}\nRay was not started; repair the node, or correct its health_check or num_gpus")
+    if health_check_failure := run_health_check(spec, environment):
+        raise StartError(
+            f"{health_check_failure}\nRay was not started; repair the node, or correct its health_check or num_gpus"
+        )
     check_auth_environment(environment, {**os.environ, **environment.environ}, token)
     if spec["role"] == "head" and spec["dashboard"]:
         _check_dashboard_packages(environment)
@@ -265,8 +267,12 @@ def _is_port_free(port: int) -> bool:
 
 
 def _find_healthy_raylet(spec: StartSpec, running_processes: list[Process]) -> Process | None:
-    roles = {process.role for process in running_processes if process.state != "T"}
-    if spec["fence"] or "raylet" not in roles or (spec["role"] == "head" and "gcs" not in roles):
+    unsuspended_roles = {process.role for process in running_processes if process.state != "T"}
+    if (
+        spec["fence"]
+        or "raylet" not in unsuspended_roles
+        or (spec["role"] == "head" and "gcs" not in unsuspended_roles)
+    ):
         return None
     raylet = next(process for process in running_processes if process.role == "raylet")
     if has_missing_session_files(raylet):
@@ -291,7 +297,7 @@ def _check_temp_dir_not_shared(spec: StartSpec, running_processes: list[Process]
             f"the Ray of another node, '{node_names.pop()}', runs on this machine in temp_dir {temp_dir}; "
             "put {name} into temp_dir, or stop that one first if it was renamed"
         )
-    if is_used_by_another_node(temp_dir, spec["name"]):
+    if is_locked_by_another_node(temp_dir, spec["name"]):
         raise StartError(
             f"another node of the configuration is this machine, and has the same temp_dir {temp_dir}; "
             "put {name} into temp_dir, or remove one of the two"

@@ -42,10 +42,10 @@ def probe(spec: ProbeSpec) -> ProbeResponse:
     raylet = next((process for process in processes if process.role == "raylet"), None)
     gcs = next((process for process in processes if process.role == "gcs"), None)
     sockets = read_listening_sockets()
-    ray_fields = _probe_ray_node_list(spec, gcs, other_user_processes)
+    node_list_fields = _probe_ray_node_list(spec, gcs, other_user_processes)
     return {
-        **ray_fields,
-        **_read_cluster_wide_fields(spec, raylet if "nodes" in ray_fields else None),
+        **node_list_fields,
+        **_read_cluster_wide_fields(spec, raylet if "nodes" in node_list_fields else None),
         "fingerprint": get_environ_value(raylet.environ, SETTINGS_FINGERPRINT_VARIABLE) if raylet else "",
         **_get_versions_if_requested(spec, raylet),
         "processes": [
@@ -102,15 +102,15 @@ def _read_cluster_wide_fields(spec: NodeSpec, head_raylet: Process | None) -> Op
     ``record`` is the node's copy of the cluster's shared state, if it has one. ``work`` is the status of the configured
     jobs and Serve applications, and is included only if the node is a responsive head.
     """
-    files = cluster_files.list_file_names_after_prefix(spec, "")
+    file_names = cluster_files.list_file_name_suffixes(spec, "")
     fields: OptionalProbeFields = {}
     with suppress(CannotError):
-        if "leases.json" in files:
+        if "leases.json" in file_names:
             from sage_cluster.on_node.record import read_shared_state
 
-            if record := read_shared_state(spec):
-                fields["record"] = record
-        if head_raylet and spec["dashboard"] and "work.json" in files:
+            if shared_state := read_shared_state(spec):
+                fields["record"] = shared_state
+        if head_raylet and spec["dashboard"] and "work.json" in file_names:
             from sage_cluster.on_node.work import get_work_status_rows
 
             fields["work"] = get_work_status_rows(spec, head_raylet)

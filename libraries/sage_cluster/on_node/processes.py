@@ -50,18 +50,18 @@ def read_process_stat(pid: int) -> ProcessStat | None:
     return ProcessStat(pid, int(fields[19]), int(fields[1]), state, pid_and_name.partition("(")[2])
 
 
-def read_proc_strings(pid: int, file: str) -> tuple[str, ...]:
+def read_proc_strings(pid: int, file_name: str) -> tuple[str, ...]:
     """Return the NUL-separated strings in a process's ``cmdline`` or ``environ`` file.
 
     The result is empty if the process has exited or if the file is not readable.
     """
-    return tuple(string for string in _read_proc_file(pid, file).split("\0") if string)
+    return tuple(string for string in _read_proc_file(pid, file_name).split("\0") if string)
 
 
-def _read_proc_file(pid: int, file: str) -> str:
+def _read_proc_file(pid: int, file_name: str) -> str:
     """Return the content of a file in /proc/<pid>, or "" if the process has exited or the file is not readable."""
     try:
-        with open(f"/proc/{pid}/{file}", "rb", buffering=0) as stream:
+        with open(f"/proc/{pid}/{file_name}", "rb", buffering=0) as stream:
             return stream.read().decode(errors="replace")
     except OSError:
         return ""

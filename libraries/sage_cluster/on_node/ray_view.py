@@ -273,8 +273,10 @@ def _read_ray_environ(temp_dir: str) -> dict[str, str]:
 
     The SAGE_CLUSTER_* variables are left out, because a process that has them would be mistaken for part of Ray.
     """
-    server = next((process for process in find_session_processes(temp_dir) if process.role in ("raylet", "gcs")), None)
-    entries = (entry.partition("=") for entry in (server.environ if server else ()))
+    raylet_or_gcs = next(
+        (process for process in find_session_processes(temp_dir) if process.role in ("raylet", "gcs")), None
+    )
+    entries = (entry.partition("=") for entry in (raylet_or_gcs.environ if raylet_or_gcs else ()))
     return {name: value for name, _, value in entries if name and not name.startswith("SAGE_CLUSTER_")}
 
 

@@ -44,7 +44,7 @@ def exchange(spec: StateSyncSpec) -> SharedStateRecord:
     """
     try:
         received_entries = intent.unpack_entries(spec["entries"])
-        definition = (
+        cluster_definition = (
             intent.unpack_entries(spec["env"][CLUSTER_DEFINITION_KEY]) if CLUSTER_DEFINITION_KEY in spec["env"] else {}
         )
     except ValueError as error:
@@ -54,13 +54,13 @@ def exchange(spec: StateSyncSpec) -> SharedStateRecord:
     try:
         with open(f"{cluster_files.make_cluster_data_dir(spec)}/lock", "a") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
-            if definition:
+            if cluster_definition:
                 cluster_files.write_json(
                     spec,
                     CLUSTER_DEFINITION_KEY,
                     {
                         "entries": intent.merge_entries(
-                            _read_versioned_entries(spec, CLUSTER_DEFINITION_KEY), definition
+                            _read_versioned_entries(spec, CLUSTER_DEFINITION_KEY), cluster_definition
                         )
                     },
                 )
@@ -68,7 +68,7 @@ def exchange(spec: StateSyncSpec) -> SharedStateRecord:
             if (entries := intent.merge_entries(stored_entries, received_entries)) != stored_entries:
                 cluster_files.write_json(spec, INTENT_FILE_NAME, {"entries": entries})
             leases = cluster_files.read_json(spec, LEASES_FILE_NAME)
-            outcome = _apply_lease_request(leases, spec["lease"]) if spec["lease"] else "none"
+            lease_outcome = _apply_lease_request(leases, spec["lease"]) if spec["lease"] else "none"
             if spec["lease"]:
                 cluster_files.write_json(spec, LEASES_FILE_NAME, leases, sync_to_disk=False)
             record = _add_config_to_record(spec, _build_record(entries, leases), spec["definition_tag"])
@@ -78,7 +78,7 @@ def exchange(spec: StateSyncSpec) -> SharedStateRecord:
             **_add_config_to_record(spec, _build_record(_load_desired_state(spec), {}), spec["definition_tag"]),
             "problem": problem,
         }
-    return {**record, "outcome": outcome, "missed_stop": _is_head_running_despite_stop(spec, entries)}
+    return {**record, "outcome": lease_outcome, "missed_stop": _is_head_running_despite_stop(spec, entries)}
 
 
 def read_shared_state(spec: NodeSpec) -> SharedStateRecord | None:
@@ -119,10 +119,10 @@ def _read_versioned_entries(spec: NodeSpec, name: str) -> intent.VersionedEntrie
 
 
 def _load_desired_state(spec: NodeSpec) -> intent.VersionedEntries:
-    job_keys = cluster_files.list_file_names_after_prefix(spec, FINISHED_JOB_FILE_PREFIX)
+    job_keys = cluster_files.list_file_name_suffixes(spec, FINISHED_JOB_FILE_PREFIX)
     return {
         **_read_versioned_entries(spec, INTENT_FILE_NAME),
-        **{f"{intent.FINISHED_JOB_KEY_PREFIX}{job}": (0, 1, "yes", "") for job in job_keys},
+        **{f"{intent.FINISHED_JOB_KEY_PREFIX}{job_key}": (0, 1, "yes", "") for job_key in job_keys},
     }
 
 
@@ -132,12 +132,12 @@ def _apply_lease_request(leases: dict[str, Any], request: LeaseRequest) -> str:
     The outcome is "taken" for a new holder, "kept" for a renewal by the same holder, "refused" or "released".
     """
     lease, requester = leases.get(request["name"]), request["holder"]
-    is_holder = lease is not None and lease["holder"]["id"] == requester["id"]
+    requester_holds_lease = lease is not None and lease["holder"]["id"] == requester["id"]
     if not request["seconds"]:
-        if lease and is_holder:
+        if lease and requester_holds_lease:
             lease["seconds"] = 0.0
         return "released"
-    if lease and not is_holder and _get_lease_state(lease)["is_live"]:
+    if lease and not requester_holds_lease and _get_lease_state(lease)["is_live"]:
         holder = lease["holder"]
         # A controller's file lock admits one process at a time, so an earlier holder from that controller has ended.
         if holder["controller"] != requester["controller"] and holder["id"] != request["replaces"]:
@@ -147,13 +147,13 @@ def _apply_lease_request(leases: dict[str, Any], request: LeaseRequest) -> str:
         "holder": requester,
         "seconds": request["seconds"],
         "clock": request["clock"],
-        "earlier_clock": max(lease["earlier_clock"], 0 if is_holder else lease["clock"]) if lease else 0,
+        "earlier_clock": max(lease["earlier_clock"], 0 if requester_holds_lease else lease["clock"]) if lease else 0,
         "note": request["note"],
-        "is_awaited": bool(lease and is_holder and lease["is_awaited"]),
+        "is_awaited": bool(lease and requester_holds_lease and lease["is_awaited"]),
         "boot": _read_boot_id(),
         "renewed": _get_uptime_seconds(),
     }
-    return "kept" if is_holder else "taken"
+    return "kept" if requester_holds_lease else "taken"
 
 
 def _build_record(entries: intent.VersionedEntries, leases: dict[str, Any]) -> SharedStateRecord:
@@ -167,11 +167,11 @@ def _build_record(entries: intent.VersionedEntries, leases: dict[str, Any]) -> S
 
 def _get_lease_state(lease: dict[str, Any]) -> LeaseState:
     is_same_boot = lease["boot"] == _read_boot_id()
-    age = _get_uptime_seconds() - (lease["renewed"] if is_same_boot else 0.0)
+    age_seconds = _get_uptime_seconds() - (lease["renewed"] if is_same_boot else 0.0)
     return {
         "holder": lease["holder"],
-        "age": age,
-        "is_live": is_same_boot and age < lease["seconds"],
+        "age": age_seconds,
+        "is_live": is_same_boot and age_seconds < lease["seconds"],
         "is_released": not lease["seconds"],
         "is_awaited": lease["is_awaited"],
         "clock": lease["earlier_clock"],

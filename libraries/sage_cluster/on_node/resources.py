@@ -50,7 +50,7 @@ def check_resources(spec: StartSpec, environment: RayEnvironment) -> None:
 
 def get_resource_warnings(spec: StartSpec) -> list[str]:
     """Return warnings if Ray would advertise more CPUs, GPUs or memory than its tasks can use on this node."""
-    usable_cpus, detected_cpus = cgroups.get_cpu_limits()
+    usable_cpus, detected_cpus = cgroups.get_usable_and_detected_cpus()
     configured_cpus = get_resource_amount(spec["num_cpus"], spec["ray_args"], "--num-cpus")
     advertised_cpus = detected_cpus if configured_cpus is None else configured_cpus
     warnings = [
@@ -72,7 +72,7 @@ def get_resource_warnings(spec: StartSpec) -> list[str]:
 
 
 def _get_memory_warning(spec: StartSpec) -> str:
-    usable_bytes, detected_bytes = cgroups.get_memory_limits()
+    usable_bytes, detected_bytes = cgroups.get_usable_and_detected_memory()
     task_memory_bytes = get_resource_amount(spec["memory"], spec["ray_args"], "--memory")
     object_store_bytes = get_resource_amount(spec["object_store_memory"], spec["ray_args"], "--object-store-memory")
     advertised_bytes = detected_bytes if task_memory_bytes is None else task_memory_bytes + (object_store_bytes or 0)

@@ -103,7 +103,7 @@ class RayRestClient:
         jobs = (
             self.fetch_job_runs()
             if submission_ids is None
-            else [self.call("GET", f"{JOBS_API_PATH}{run}") for run in submission_ids]
+            else [self.call("GET", f"{JOBS_API_PATH}{submission_id}") for submission_id in submission_ids]
         )
         return {job["metadata"]["sage_job"]: job for job in jobs if job}
 

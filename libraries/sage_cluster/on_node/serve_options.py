@@ -36,10 +36,12 @@ def find_changes_needing_restart(
     }
     live_options = {**DEFAULT_SERVE_OPTIONS, **old_options, **_extract_startup_options(serve_status)}
     # Ray always ignores unknown HTTP options, and it does not report the options of Serve's controller.
-    comparable_names = (name for name in new_options if name in live_options or name.startswith("controller_options."))
+    option_names_to_compare = (
+        name for name in new_options if name in live_options or name.startswith("controller_options.")
+    )
     return [
         name
-        for name in comparable_names
+        for name in option_names_to_compare
         if _to_number_if_numeric(new_options[name]) != _to_number_if_numeric(live_options.get(name))
     ]
 

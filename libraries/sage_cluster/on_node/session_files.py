@@ -46,9 +46,9 @@ def list_session_log_dirs(temp_dir: str) -> list[Path]:
         Path(link) for link, target in find_session_symlinks(temp_dir).items() if _is_owned_directory(Path(target))
     ]
     return [
-        session / "logs"
-        for session in sorted(list_session_directories(temp_dir) + links)
-        if (session / "logs").is_dir()
+        session_dir / "logs"
+        for session_dir in sorted(list_session_directories(temp_dir) + links)
+        if (session_dir / "logs").is_dir()
     ]
 
 
@@ -70,13 +70,13 @@ def symlink_external_session_dirs(temp_dir: str, processes: Sequence[Process]) -
 
     These symlinks can be missing if an earlier version of sage-cluster-lab started Ray.
     """
-    for session in {process.external_session_dir for process in processes} - {
+    for session_dir in {process.external_session_dir for process in processes} - {
         "",
         *find_session_symlinks(temp_dir).values(),
     }:
-        if _is_owned_directory(Path(session)):
+        if _is_owned_directory(Path(session_dir)):
             with suppress(OSError):  # a full disk must not prevent a stop
-                create_session_symlinks(temp_dir, session)
+                create_session_symlinks(temp_dir, session_dir)
 
 
 def _get_in_use_marker_path(temp_dir: str, session_dir: Path) -> Path:
@@ -94,15 +94,15 @@ def _find_owned_directories(parent_dir: str, pattern: str) -> list[Path]:
         return []  # nothing there belongs to this user
 
 
-def remove_sessions(temp_dir: str, log_dir: str, keep_count: int, limits: LogLimits | None = None) -> list[str]:
+def remove_sessions(temp_dir: str, log_dir: str, max_saved_sessions: int, limits: LogLimits | None = None) -> list[str]:
     """Delete this user's Ray session directories in ``temp_dir``, and move their logs to ``log_dir``.
 
     Only paths with the names that Ray creates are touched. A session directory remains if it has files of another user,
     such as a container's root, or if another node on this machine still uses it. Returns the names of the removed
     sessions.
 
-    The logs of the newest ``keep_count`` sessions are retained. Logs that cannot be moved stay in ``temp_dir`` until
-    the next call. ``limits`` caps the age and the total size of the logs in ``temp_dir`` and ``log_dir``.
+    The logs of the newest ``max_saved_sessions`` sessions are retained. Logs that cannot be moved stay in ``temp_dir``
+    until the next call. ``limits`` caps the age and the total size of the logs in ``temp_dir`` and ``log_dir``.
     """
     initial_unarchived_logs = list_unarchived_logs(temp_dir)
     links = find_session_symlinks(temp_dir).items()
@@ -122,14 +122,14 @@ def remove_sessions(temp_dir: str, log_dir: str, keep_count: int, limits: LogLim
             removed_names.append(directory.name)
     _remove_ray_discovery_files(Path(temp_dir))
     state_files.remove_state_file(temp_dir, DASHBOARD_COMMAND_FILE)
-    for logs in set(list_unarchived_logs(temp_dir)).difference(initial_unarchived_logs):
+    for unarchived_log_dir in set(list_unarchived_logs(temp_dir)).difference(initial_unarchived_logs):
         with suppress(OSError):
-            os.utime(logs)  # The age of these logs counts from now.
+            os.utime(unarchived_log_dir)  # The age of these logs counts from now.
     if log_dir and limits:  # Prune first, because moving the logs could fill the disk of log_dir.
         log_directories = [*list_session_directories(os.path.expanduser(log_dir)), *list_unarchived_logs(temp_dir)]
         log_limits.prune_session_logs(log_directories, limits["max_bytes"], limits["max_days"])
     if log_dir:
-        _archive_logs(temp_dir, Path(log_dir).expanduser(), keep_count)
+        _archive_logs(temp_dir, Path(log_dir).expanduser(), max_saved_sessions)
     return removed_names
 
 
@@ -150,8 +150,8 @@ def _detach_from_shared_session(link: Path, session_dir: Path, should_save_logs:
     session_exists = _is_owned_directory(session_dir)
     if session_exists and should_save_logs:
         with suppress(OSError):
-            saved_logs = _make_unique_path(link.with_name(f"{SAVED_LOGS_PREFIX}{link.name}"))
-            shutil.copytree(session_dir / "logs", saved_logs, symlinks=True, copy_function=_link_or_copy)
+            saved_log_dir = _make_unique_path(link.with_name(f"{SAVED_LOGS_PREFIX}{link.name}"))
+            shutil.copytree(session_dir / "logs", saved_log_dir, symlinks=True, copy_function=_link_or_copy)
     try:
         link.unlink()
         if not session_exists:
@@ -211,8 +211,8 @@ def list_unarchived_logs(temp_dir: str) -> list[Path]:
     return _find_owned_directories(temp_dir, f"{SAVED_LOGS_PREFIX}{SESSION_NAME_GLOB}")
 
 
-def _archive_logs(temp_dir: str, log_dir: Path, keep_count: int) -> None:
-    """Move the logs of finished sessions from ``temp_dir`` to ``log_dir``, and keep only the newest ``keep_count``.
+def _archive_logs(temp_dir: str, log_dir: Path, max_saved_sessions: int) -> None:
+    """Move the logs of finished sessions from ``temp_dir`` to ``log_dir``, keeping the newest ``max_saved_sessions``.
 
     A full, unavailable, read-only or slow ``log_dir`` must not keep the node from stopping. Logs that cannot be moved
     in time are therefore left for the next call.
@@ -233,18 +233,18 @@ def _archive_logs(temp_dir: str, log_dir: Path, keep_count: int) -> None:
                 target_file.write(chunk)
         shutil.copystat(source, target)
 
-    for logs in list_unarchived_logs(temp_dir):
+    for unarchived_log_dir in list_unarchived_logs(temp_dir):
         with suppress(OSError):
             log_dir.mkdir(parents=True, exist_ok=True)
-            destination = _make_unique_path(log_dir / logs.name.removeprefix(SAVED_LOGS_PREFIX))
+            destination = _make_unique_path(log_dir / unarchived_log_dir.name.removeprefix(SAVED_LOGS_PREFIX))
             try:
-                shutil.move(logs, destination, copy_function=copy_with_deadline)
+                shutil.move(unarchived_log_dir, destination, copy_function=copy_with_deadline)
             except OSError:
                 shutil.rmtree(destination, ignore_errors=True)
                 raise
     for saved_log_dirs in (list_session_directories(str(log_dir)), list_unarchived_logs(temp_dir)):
-        for old_logs in saved_log_dirs[: max(0, len(saved_log_dirs) - keep_count)]:
-            shutil.rmtree(old_logs, ignore_errors=True)
+        for old_log_dir in saved_log_dirs[: max(0, len(saved_log_dirs) - max_saved_sessions)]:
+            shutil.rmtree(old_log_dir, ignore_errors=True)
 
 
 def _make_unique_path(path: Path) -> Path:

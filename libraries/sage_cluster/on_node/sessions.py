@@ -135,7 +135,7 @@ def find_own_and_foreign_processes(temp_dir: str) -> tuple[list[Process], list[P
         if process.pid not in session_pids and get_process_uid(process.pid) != -1
     ]
     node_ids = {process_by_pid[pid].node_id for pid in session_pids} - {""}
-    environ_markers = {
+    session_environ_entries = {
         f"{RAYLET_PID_VARIABLE}={pid}" for pid in session_pids if process_by_pid[pid].role == "raylet"
     } | {f"{TEMP_DIR_VARIABLE}={temp_dir}"}
     session_pids |= {
@@ -143,7 +143,7 @@ def find_own_and_foreign_processes(temp_dir: str) -> tuple[list[Process], list[P
         for process in process_by_pid.values()
         if (
             (process.node_id in node_ids and process.role not in ROLES_WITH_SESSION_ARGUMENT)
-            or not environ_markers.isdisjoint(process.environ)
+            or not session_environ_entries.isdisjoint(process.environ)
         )
         and get_process_uid(process.pid) == uid
     }
@@ -158,10 +158,10 @@ def find_own_and_foreign_processes(temp_dir: str) -> tuple[list[Process], list[P
             break
         session_pids |= child_pids
     session_pids -= _get_own_and_ancestor_pids(process_by_pid)
-    rank_by_role = {"raylet": 0, "gcs": 1}
+    sort_order_by_role = {"raylet": 0, "gcs": 1}
     return sorted(
         (process_by_pid[pid] for pid in session_pids),
-        key=lambda process: (rank_by_role.get(process.role, 2), process.pid),
+        key=lambda process: (sort_order_by_role.get(process.role, 2), process.pid),
     ), foreign_processes
 
 

@@ -39,7 +39,7 @@ from sage_cluster.on_node.conditions import get_noexec_warnings, get_storage_war
 from sage_cluster.on_node.deploy.environ import build_release_environ
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.errors import StartError
-from sage_cluster.on_node.gcs_storage import RECONNECT_TIMEOUT_ENVIRON, make_storage_directory, remove_storage
+from sage_cluster.on_node.gcs_storage import RECONNECT_TIMEOUT_ENVIRON, make_storage_directory, remove_gcs_storage
 from sage_cluster.on_node.interfaces import build_network_variables, get_gloo_variables
 from sage_cluster.on_node.keepalive import build_keepalive_arguments
 from sage_cluster.on_node.launcher import PreloadedRayCli, get_fast_ray_cli_prefix
@@ -183,20 +183,20 @@ def start(spec: StartSpec) -> StartResponse:
     return start_node(spec)
 
 
-def start_node(spec: StartSpec, launcher: PreloadedRayCli | None = None) -> StartResponse:
+def start_node(spec: StartSpec, preloaded_cli: PreloadedRayCli | None = None) -> StartResponse:
     """Start Ray on this node. The caller must hold the node lock. Raises CannotError.
 
-    ``launcher`` is a process that has already imported Ray. It is used to run `ray start` if possible.
+    ``preloaded_cli`` is a process that has already imported Ray. It is used to run `ray start` if possible.
     """
     temp_dir = spec["temp_dir"]
     token = receive_token() if spec["token_authentication"] else ""
     if spec["role"] == "worker":
         member_mark.write_member_marker(spec)
     increase_open_file_limit()
-    preflight_result = preflight.run_preflight_checks(spec, token, launcher.process.pid if launcher else 0)
+    preflight_result = preflight.run_preflight_checks(spec, token, preloaded_cli.process.pid if preloaded_cli else 0)
     symlink_external_session_dirs(temp_dir, preflight_result.running_processes)
     if preflight_result.raylet:
-        pid, identity = preflight_result.raylet.pid, get_raylet_identity(preflight_result.raylet)
+        pid, raylet_identity = preflight_result.raylet.pid, get_raylet_identity(preflight_result.raylet)
         return {
             "already_running": True,
             "cleared": [],
@@ -205,7 +205,7 @@ def start_node(spec: StartSpec, launcher: PreloadedRayCli | None = None) -> Star
             "warnings": [],
             "clock": time.time(),
             "fingerprint": get_environ_value(preflight_result.raylet.environ, SETTINGS_FINGERPRINT_VARIABLE),
-            **identity,
+            **raylet_identity,
         }
     if inherited_temp_dir := head_directory.get_inherited_temp_dir(spec, preflight_result.environment):
         head_directory.check_inherited_temp_dir(inherited_temp_dir)
@@ -215,7 +215,7 @@ def start_node(spec: StartSpec, launcher: PreloadedRayCli | None = None) -> Star
         force_stop(temp_dir)
     cleanup_notes += remove_sessions(temp_dir, spec["log_dir"], spec["keep_logs"], spec.get("log_limits"))
     if spec["role"] == "head" and not spec["recover"]:
-        remove_storage(temp_dir)
+        remove_gcs_storage(temp_dir)
     preflight.check_directory_usable(temp_dir)
     if spec["role"] == "worker":
         addresses.check_route_to_head(spec)
@@ -229,15 +229,15 @@ def start_node(spec: StartSpec, launcher: PreloadedRayCli | None = None) -> Star
     with session_lock, ThreadPoolExecutor(max_workers=1) as executor:
         store_token(temp_dir, preflight_result.token)
         make_storage_directory(preflight_result.gcs_storage_environ)
-        report_future = executor.submit(report_dead_raylets, spec, dead_node_ids)
-        _run_ray_start(command, preflight_result, spec, launcher, address)
-    cleanup_notes += report_future.result()
+        dead_raylet_report_future = executor.submit(report_dead_raylets, spec, dead_node_ids)
+        _run_ray_start(command, preflight_result, spec, preloaded_cli, address)
+    cleanup_notes += dead_raylet_report_future.result()
     preflight.restrict_directory_permissions(temp_dir)
     for process in find_session_processes(temp_dir):
         if process.role == "raylet":
             symlink_external_session_dirs(temp_dir, [process])
             save_oom_kill_baseline(temp_dir, oom_kills_before)
-            pid, identity = process.pid, get_raylet_identity(process)
+            pid, raylet_identity = process.pid, get_raylet_identity(process)
             return {
                 "already_running": False,
                 "cleared": cleanup_notes,
@@ -246,7 +246,7 @@ def start_node(spec: StartSpec, launcher: PreloadedRayCli | None = None) -> Star
                 "fingerprint": get_environ_value(process.environ, SETTINGS_FINGERPRINT_VARIABLE),
                 "warnings": _collect_warnings(spec, address, process),
                 "clock": time.time(),
-                **identity,
+                **raylet_identity,
             }
     error_lines, log_tails = _read_fatal_log_lines(temp_dir), _read_log_tails(temp_dir)
     force_stop(temp_dir)
@@ -373,14 +373,14 @@ def _get_free_port_arguments(spec: StartSpec, stopping_pids: Collection[int] = (
         default_agent_port in find_listening_ports(set(stopping_pids)) or not describe_port_owner(default_agent_port)
     ):
         return []
-    port_options_by_override = {
+    port_option_groups = {
         AGENT_LISTEN_PORT_OPTION: (AGENT_LISTEN_PORT_OPTION,),
         WORKER_PORT_LIST_OPTION: tuple(WORKER_PORT_RANGE_DEFAULTS),
     }
     user_options = {argument.partition("=")[0] for argument in spec["ray_args"]}
     return [
         f"{option}=0"
-        for overriding_option, port_options in port_options_by_override.items()
+        for overriding_option, port_options in port_option_groups.items()
         for option in port_options
         if user_options.isdisjoint({overriding_option, *port_options})
     ]
@@ -545,8 +545,8 @@ def _await_ray_start(
                 return _abort_start(process, now - start_time)
     finally:
         handle.close()
-    status = process.wait()
-    return f"ended with status {status}" if status else ""
+    exit_status = process.wait()
+    return f"ended with status {exit_status}" if exit_status else ""
 
 
 def _find_server_logs(temp_dir: str) -> dict[str, str]:
@@ -581,11 +581,13 @@ def _read_fatal_log_lines(temp_dir: str) -> str:
 
     Each log is searched in full, because its end holds only the stack trace.
     """
-    logs = [
+    log_paths = [
         log_dir / name for log_dir in list_session_log_dirs(temp_dir)[-1:] for name in LOG_NAME_BY_SERVER_ROLE.values()
     ]
-    lines = [FATAL_LINE_PATTERN.search(log.read_text(errors="replace")) for log in logs if log.is_file()]
-    return "".join(f"\n{line[0]}" for line in lines if line)
+    fatal_line_matches = [
+        FATAL_LINE_PATTERN.search(log.read_text(errors="replace")) for log in log_paths if log.is_file()
+    ]
+    return "".join(f"\n{match[0]}" for match in fatal_line_matches if match)
 
 
 def _read_log_tails(temp_dir: str) -> str:

@@ -27,7 +27,7 @@ def get_start_failure_advice(output: str, num_oom_kills: int) -> str:
     if num_oom_kills:
         return (
             f"the OOM killer ended a process during the start, "
-            f"with {cgroups.get_memory_limits()[0] / 1e6:.0f} MB allowed here: "
+            f"with {cgroups.get_usable_and_detected_memory()[0] / 1e6:.0f} MB allowed here: "
             "free or add memory, lower num_cpus, or set head.dashboard to false"
         )
     if advice := get_system_limit_advice(output):
@@ -43,7 +43,7 @@ def get_system_limit_advice(output: str) -> str:
 
 
 def _get_timeout_advice() -> str:
-    usable_cpus, load, total_cpus = cgroups.get_cpu_limits()[0], os.getloadavg()[0], os.cpu_count() or 1
+    usable_cpus, load, total_cpus = cgroups.get_usable_and_detected_cpus()[0], os.getloadavg()[0], os.cpu_count() or 1
     if usable_cpus < 1:
         return f"a cgroup limits this node to {usable_cpus:g} CPUs: raise that limit, or cluster.start_timeout"
     if load > total_cpus + 1:

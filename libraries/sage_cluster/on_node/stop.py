@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from sage_cluster.on_node import cluster_files, default_address, stop_mark
 from sage_cluster.on_node.authentication import remove_token
 from sage_cluster.on_node.errors import CannotError
-from sage_cluster.on_node.gcs_storage import remove_storage
+from sage_cluster.on_node.gcs_storage import remove_gcs_storage
 from sage_cluster.on_node.node_lock import with_node_lock
 from sage_cluster.on_node.ports import CONNECT_TIMEOUT_SECONDS, get_connection_error, is_routable, resolve_host
 from sage_cluster.on_node.processes import ProcessStat, get_environ_value, send_signals, wait_for_exit
@@ -84,7 +84,7 @@ def stop(spec: StopSpec) -> StopResponse:
         [] if remaining_pids else remove_sessions(temp_dir, spec["log_dir"], spec["keep_logs"], spec.get("log_limits"))
     )
     if not remaining_pids:
-        remove_storage(temp_dir)
+        remove_gcs_storage(temp_dir)
         remove_token(temp_dir)
         if spec.get("role") == "head" and "head_port" in spec:
             default_address.remove_address_file(spec["head_port"])

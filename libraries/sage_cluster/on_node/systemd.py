@@ -74,11 +74,12 @@ def install_unit(unit: str, argv: Sequence[str]) -> str:
 
     Returns the journalctl command that shows the unit's log. Raises SystemdError.
     """
-    target = "multi-user.target" if _is_root() else "default.target"
+    boot_target = "multi-user.target" if _is_root() else "default.target"
     try:
         os.makedirs(os.path.dirname(_get_unit_path(unit)), exist_ok=True)
         replace_private_file(
-            _get_unit_path(unit), UNIT_TEMPLATE.format(command=" ".join(map(quote_exec_argument, argv)), target=target)
+            _get_unit_path(unit),
+            UNIT_TEMPLATE.format(command=" ".join(map(quote_exec_argument, argv)), target=boot_target),
         )
         os.chmod(_get_unit_path(unit), 0o644)
     except OSError as error:

@@ -116,14 +116,14 @@ def get_unsupported_option_reason(environment: RayEnvironment, option: str) -> s
     GCS silently ignores unknown options. Raises VersionMismatchError if the installation cannot be queried.
     """
     output = _run_version_command([environment.python, "-c", CHECK_GCS_OPTION_PROGRAM, option], environment)
-    version, _, has_option = output.strip().partition(" ")
-    return "" if has_option == "True" else f"Ray {version} has not"
+    version, _, has_option_text = output.strip().partition(" ")
+    return "" if has_option_text == "True" else f"Ray {version} has not"
 
 
 def _check_versions_match(
     local_versions: RayAndPythonVersions,
     required_versions: RayAndPythonVersions,
-    requirement_source: str,
+    requirement_phrase: str,
     environment: RayEnvironment,
 ) -> None:
     if local_versions == required_versions:
@@ -143,7 +143,7 @@ def _check_versions_match(
     )
     raise VersionMismatchError(
         f"Ray {local_versions['ray']} on Python {local_versions['python']} would run here, "
-        f"but {requirement_source} Ray {required_versions['ray']} on Python "
+        f"but {requirement_phrase} Ray {required_versions['ray']} on Python "
         f"{required_versions['python']}; nothing was started. "
         "All nodes need the same Ray and Python versions: install them, or "
         f"let ray_command, python_path or conda_env name the right one{hint}. To have both installed, set "

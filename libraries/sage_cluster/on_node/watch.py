@@ -67,9 +67,9 @@ class RayProcessMonitor:
         self._poller.register(STDIN_FD, select.POLLIN)
         self._watch_new_processes()
         threading.Thread(target=self._run_query_loop, daemon=True).start()
-        last_poll_time = time.monotonic()
+        last_process_scan_time = time.monotonic()
         next_heartbeat_time = 0.0
-        self._reset_idle_timer()
+        self._reset_ping_timeout()
         while True:
             now = time.monotonic()
             if now >= next_heartbeat_time:
@@ -81,18 +81,22 @@ class RayProcessMonitor:
                     stdin_data = os.read(STDIN_FD, 4096)
                     if not stdin_data:
                         return
-                    self._reset_idle_timer()
+                    self._reset_ping_timeout()
                     if b"respawn dashboard\n" in stdin_data:
                         self._respawn_dashboard()
                 else:
                     self._report_exit(descriptor)
-            for key in [key for key, process in self._watched_processes.items() if key < 0 and not is_alive(process)]:
-                self._report_exit(key)
-            if time.monotonic() - last_poll_time >= POLL_SECONDS:
+            for negated_pid in [
+                negated_pid
+                for negated_pid, process in self._watched_processes.items()
+                if negated_pid < 0 and not is_alive(process)
+            ]:
+                self._report_exit(negated_pid)
+            if time.monotonic() - last_process_scan_time >= POLL_SECONDS:
                 self._watch_new_processes()
-                last_poll_time = time.monotonic()
+                last_process_scan_time = time.monotonic()
 
-    def _reset_idle_timer(self) -> None:
+    def _reset_ping_timeout(self) -> None:
         """Restart the timer that kills this process if the controller stops sending pings.
 
         The timer uses a signal, so it works even if this process is blocked in a write.

@@ -115,9 +115,9 @@ def apply_work(spec: ApplyWorkSpec) -> WorkStatusResponse:
             return {"work": status_rows}
         submission_ids = _replace_jobs_and_apps(spec, ray_api, last_good_work, declared_work)
     _wait_for_jobs_and_apps(spec, ray_api, last_good_work, submission_ids)
-    failed_item = f"{failed_row['kind']} {failed_row['name']}"
+    failed_job_or_app = f"{failed_row['kind']} {failed_row['name']}"
     raise WorkError(
-        f"Ray could not start {failed_item}: {failed_row['message']}\ncorrect it; {PREVIOUS_WORK_KEPT_MESSAGE}"
+        f"Ray could not start {failed_job_or_app}: {failed_row['message']}\ncorrect it; {PREVIOUS_WORK_KEPT_MESSAGE}"
     )
 
 
@@ -221,15 +221,15 @@ def _find_failed_job_or_app(
     and reports the failure only later.
     """
     new_apps, old_apps = ((work["serve"] or {}).get("applications", ()) for work in (declared_work, last_good_work))
-    failed_state_name_pairs = {("DEPLOY_FAILED", app.get("name", "default")) for app in new_apps if app not in old_apps}
+    start_failure_keys = {("DEPLOY_FAILED", app.get("name", "default")) for app in new_apps if app not in old_apps}
     latest_runs = ray_api.fetch_latest_job_runs(submission_ids)
     for name, job in declared_work["jobs"].items():
         if (
             job != last_good_work["jobs"].get(name)
             and latest_runs.get(get_job_identity(name, job), {}).get("driver_exit_code") is None
         ):
-            failed_state_name_pairs.add(("FAILED", name))
-    return next((row for row in rows if (row["state"], row["name"]) in failed_state_name_pairs), None)
+            start_failure_keys.add(("FAILED", name))
+    return next((row for row in rows if (row["state"], row["name"]) in start_failure_keys), None)
 
 
 @contextmanager
@@ -284,14 +284,14 @@ def _reconcile_jobs(
     latest_run_id_by_job, failures = {}, read_job_failures(spec)
     for identity, job in jobs_by_identity.items():
         runs = [run for run in all_runs if run["metadata"]["sage_job"] == identity]
-        states = [run["status"] for run in runs]
+        run_states = [run["status"] for run in runs]
         if runs:
             latest_run_id_by_job[identity] = runs[-1]["submission_id"]
         success_key = get_job_success_key(identity.rpartition("-")[0], job)
         if (
             success_key in succeeded_job_keys
-            or {*ACTIVE_JOB_STATES, "SUCCEEDED"} & set(states)
-            or (states and spec["restores"])
+            or {*ACTIVE_JOB_STATES, "SUCCEEDED"} & set(run_states)
+            or (run_states and spec["restores"])
         ):
             continue
         if spec["restores"] and failures.get(identity, {}).get("is_exhausted"):
@@ -326,8 +326,8 @@ def _build_status_rows(
         if failure := failures.get(get_job_identity(name, job)):
             was_retried = state == "SUCCEEDED" or run.get("submission_id", failure["run"]) != failure["run"]
             if not was_retried and (run or failure["is_exhausted"]):  # without a run, it failed on an earlier head
-                prefix = "" if failure["is_final"] else "a retry is pending after: "
-                row["state"], row["message"] = "FAILED", prefix + failure["error"]
+                retry_notice = "" if failure["is_final"] else "a retry is pending after: "
+                row["state"], row["message"] = "FAILED", retry_notice + failure["error"]
             row["attempts"], row["last_error"] = failure["attempt"] + was_retried, failure["error"]
         elif state != "NOT_STARTED":
             row["attempts"] = 1

@@ -79,20 +79,20 @@ def publish_packages(spec: NodeSpec, ray_api: RayRestClient, work: dict[str, Any
         ray_api.call("PUT", PACKAGES_API_PATH + PACKAGE_URI_PREFIX.replace("://", "/") + name, data)
 
 
-def remove_unused_packages(spec: NodeSpec, address: str, *active_work_configs: dict[str, Any] | None) -> None:
+def remove_unused_packages(spec: NodeSpec, head_address: str, *active_work_configs: dict[str, Any] | None) -> None:
     """Delete all uploaded code archives except those used by ``active_work_configs``.
 
     The archives are deleted from the disk and from the GCS. The gRPC client here does not support TLS, so a GCS that
     uses TLS keeps its copies until it restarts.
     """
     used_names = {name for work in active_work_configs if work for name in _get_package_names(work)}
-    for name in set(cluster_files.list_file_names_after_prefix(spec, PACKAGE_FILE_PREFIX)) - used_names:
+    for name in set(cluster_files.list_file_name_suffixes(spec, PACKAGE_FILE_PREFIX)) - used_names:
         with suppress(OSError, ValueError):
             os.unlink(_get_package_path(spec, name))
             request = grpc_call.encode_field(1, (PACKAGE_URI_PREFIX + name).encode())
             token = read_stored_token(spec["temp_dir"])
             grpc_call.call_unary_method(
-                address, spec["head_port"], GCS_DELETE_METHOD, request, spec["answer_timeout"], token
+                head_address, spec["head_port"], GCS_DELETE_METHOD, request, spec["answer_timeout"], token
             )
 
 

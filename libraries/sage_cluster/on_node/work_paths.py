@@ -65,8 +65,8 @@ def find_path_references(work: dict[str, Any]) -> dict[tuple[str, ...], PathRefe
                 for index in range(len(value) if isinstance(value, list) else 0):
                     reference_by_location[(*location, field, str(index))] = PathReference(runtime_env, field, index)
             elif value is not None:
-                item = None if _get_value_or_none(value, "packages") is None else "packages"
-                reference_by_location[(*location, field)] = PathReference(runtime_env, field, item)
+                packages_key = None if _get_value_or_none(value, "packages") is None else "packages"
+                reference_by_location[(*location, field)] = PathReference(runtime_env, field, packages_key)
     return reference_by_location
 
 

@@ -81,8 +81,13 @@ class Journal(CallableJournal):
         for observer in self.observers:
             observer(entry)
         try:
-            if problem := self._get_unsupported_format_reason():
-                log.warning("%s: '%s' is not recorded, as %s; upgrade sage-cluster-lab", self.path, event, problem)
+            if unsupported_format_reason := self._get_unsupported_format_reason():
+                log.warning(
+                    "%s: '%s' is not recorded, as %s; upgrade sage-cluster-lab",
+                    self.path,
+                    event,
+                    unsupported_format_reason,
+                )
                 return
             self._append(json.dumps(entry, default=str).encode() + b"\n")
         except OSError as error:
@@ -110,12 +115,12 @@ class Journal(CallableJournal):
         events = [event for line in lines if (event := _parse_event(line))]
         if len(events) < len(lines) and not self._has_warned_of_bad_lines:
             self._has_warned_of_bad_lines = True
-            reason = (
-                f", as {problem}; upgrade sage-cluster-lab"
-                if (problem := self._get_unsupported_format_reason())
+            upgrade_hint = (
+                f", as {unsupported_format_reason}; upgrade sage-cluster-lab"
+                if (unsupported_format_reason := self._get_unsupported_format_reason())
                 else ""
             )
-            log.warning("%s: unreadable lines were skipped (%d)%s", self.path, len(lines) - len(events), reason)
+            log.warning("%s: unreadable lines were skipped (%d)%s", self.path, len(lines) - len(events), upgrade_hint)
         return events
 
     def _get_unsupported_format_reason(self) -> str:

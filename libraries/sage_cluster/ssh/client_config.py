@@ -113,19 +113,19 @@ def _load_host_options(host: str, port: int, settings: SshConfig) -> Mapping[str
         SYSTEM_SSH_CONFIG_PATH,
         *sorted(SYSTEM_SSH_CONFIG_PATH.with_name("ssh_config.d").glob("*.conf")),
     ]
-    file_versions = []
+    config_file_stats = []
     for file in config_files:
         try:
-            file_versions.append((str(file), file.stat().st_mtime_ns, file.stat().st_size))
+            config_file_stats.append((str(file), file.stat().st_mtime_ns, file.stat().st_size))
         except OSError:
             continue
     ssh_path = shutil.which("ssh")
-    if not ssh_path or not _config_sets_supported_options(user_config, tuple(file_versions)):
+    if not ssh_path or not _config_sets_supported_options(user_config, tuple(config_file_stats)):
         return {}
     argv = [ssh_path, "-G", *_get_config_file_arguments()]
     argv += ["-p", str(port)] if port != SSH_PORT else []
     argv += ["-l", settings.user] if "user" in settings.model_fields_set else []
-    return _read_effective_ssh_options((*argv, "--", host), tuple(file_versions))
+    return _read_effective_ssh_options((*argv, "--", host), tuple(config_file_stats))
 
 
 def _get_config_file_arguments() -> tuple[str, ...]:
@@ -142,8 +142,8 @@ def _get_config_file_arguments() -> tuple[str, ...]:
 
 
 @lru_cache(maxsize=8)
-def _config_sets_supported_options(user_config: Path, file_versions: tuple[tuple[str, int, int], ...]) -> bool:
-    for name, *_ in file_versions:
+def _config_sets_supported_options(user_config: Path, config_file_stats: tuple[tuple[str, int, int], ...]) -> bool:
+    for name, *_ in config_file_stats:
         try:
             text = Path(name).read_text(encoding="utf-8", errors="replace")
         except OSError:
@@ -157,7 +157,7 @@ def _config_sets_supported_options(user_config: Path, file_versions: tuple[tuple
 
 @lru_cache(maxsize=4096)
 def _read_effective_ssh_options(
-    argv: tuple[str, ...], _file_versions: tuple[tuple[str, int, int], ...]
+    argv: tuple[str, ...], _config_file_stats: tuple[tuple[str, int, int], ...]
 ) -> Mapping[str, str]:
     """Run `ssh -G` and return its options as a mapping. The values of a repeated option are joined by newlines."""
     try:

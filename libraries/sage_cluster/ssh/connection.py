@@ -200,15 +200,15 @@ class SshConnection:
             finally:
                 with contextlib.suppress(*CONNECTION_ERRORS):
                     channel.close()
-        elapsed = time.monotonic() - start_time
+        elapsed_seconds = time.monotonic() - start_time
         returncode = channel.recv_exit_status() if has_exited and channel.exit_status_ready() else None
         # A command may also exit with these statuses itself.
-        if not has_exited or (returncode in TIMEOUT_EXIT_STATUSES and elapsed >= timeout and self.is_open):
+        if not has_exited or (returncode in TIMEOUT_EXIT_STATUSES and elapsed_seconds >= timeout and self.is_open):
             raise self._make_timeout_error(argv, timeout, f"last output: {reader.format_last_line()}")
         if returncode is None or (returncode == KILLED_EXIT_STATUS and not self.is_open):
             raise self.make_connection_lost_error("the connection closed before the command ended")
         return CommandResult(
-            returncode, reader.get_text("stdout"), reader.get_text("stderr"), elapsed, reader.is_truncated
+            returncode, reader.get_text("stdout"), reader.get_text("stderr"), elapsed_seconds, reader.is_truncated
         )
 
     def query_persistent_command(self, argv: Sequence[str], marker: str) -> str | None:
@@ -402,13 +402,13 @@ class SshStream:
         send_timeout_seconds = max(idle_timeout, self._connection.answer_timeout)
         self._channel.settimeout(send_timeout_seconds)
         while data:
-            buffered_bytes = len(self._channel.in_buffer)
+            output_bytes_before_send = len(self._channel.in_buffer)
             try:
                 with self._abort_on_timeout(send_timeout_seconds):
                     bytes_sent = self._channel.send(data)
             except CONNECTION_ERRORS as error:
                 is_still_producing_output = (
-                    isinstance(error, TimeoutError) and len(self._channel.in_buffer) > buffered_bytes
+                    isinstance(error, TimeoutError) and len(self._channel.in_buffer) > output_bytes_before_send
                 )
                 if is_still_producing_output and not deadline.has_expired():
                     continue
@@ -520,7 +520,7 @@ class _OutputReader:
             self._append("stderr", self._channel.recv_stderr(65536))
         return has_stdout or has_stderr
 
-    def _append(self, stream: str, chunk: bytes) -> None:
-        free_bytes = MAX_OUTPUT_BYTES - len(self._buffers[stream])
-        self._buffers[stream] += chunk[:free_bytes]
+    def _append(self, stream_name: str, chunk: bytes) -> None:
+        free_bytes = MAX_OUTPUT_BYTES - len(self._buffers[stream_name])
+        self._buffers[stream_name] += chunk[:free_bytes]
         self.is_truncated = self.is_truncated or len(chunk) > free_bytes

@@ -42,7 +42,7 @@ from sage_cluster.waiting import POLL_SECONDS, Deadline
 
 KEEPALIVE_INTERVAL_SECONDS = 5
 IDLE_POLL_INTERVAL_SECONDS = 1.0
-MAX_HANDSHAKE_QUEUE_SECONDS = 10.0
+RECONNECT_AFTER_WAIT_SECONDS = 10.0
 CLIENT_BLOCKED_BANNER = "Not allowed at this time"
 """The message that OpenSSH 9.8 and later sends to a client that it has blocked after failed logins."""
 log = logging.getLogger(__name__)
@@ -65,7 +65,7 @@ def open_connection(
     sock = _connect(target, route, settings.connect_timeout)
     connected_at = time.monotonic()
     with handshake_slot or nullcontext():
-        if time.monotonic() - connected_at > MAX_HANDSHAKE_QUEUE_SECONDS:
+        if time.monotonic() - connected_at > RECONNECT_AFTER_WAIT_SECONDS:
             # Reconnect, because sshd counts the wait against LoginGraceTime and could disconnect during the login.
             sock.close()
             sock = _connect(target, route, settings.connect_timeout)
@@ -198,10 +198,10 @@ def _connect(target: Target, route: SshRoute, timeout: float) -> socket.socket:
     try:
         _await_banner(target, sock, timeout)
     except (OSError, SshError) as error:
-        error_output = sock.read_stderr() if isinstance(sock, _ProxySocket) else ""
+        proxy_stderr = sock.read_stderr() if isinstance(sock, _ProxySocket) else ""
         sock.close()
-        if error_output:
-            raise _make_handshake_error(host_label, f"'{route.proxy_command}' says: {error_output}") from error
+        if proxy_stderr:
+            raise _make_handshake_error(host_label, f"'{route.proxy_command}' says: {proxy_stderr}") from error
         if isinstance(error, OSError) and error.errno in UNREACHABLE_ERRNOS:
             raise _make_timeout_error(host_label, error.strerror or str(error)) from error
         if isinstance(error, SshError):
@@ -274,28 +274,33 @@ def _await_banner(target: Target, sock: socket.socket, timeout_seconds: float) -
     peeked_bytes = b""
     while not re.search(rb"^SSH-[^\n]*\n", peeked_bytes, re.MULTILINE):
         first_line = escape_control_characters(peeked_bytes.split(b"\n")[0].rstrip()[:60].decode(errors="replace"))
-        detail = f"; it says '{first_line}'" if peeked_bytes else ""
+        server_output_suffix = f"; it says '{first_line}'" if peeked_bytes else ""
         if len(peeked_bytes) >= MAX_BANNER_BYTES:
             raise ConnectionLostError(
-                f"the server on this port does not speak SSH{detail}", where=str(target), fix="correct the port"
+                f"the server on this port does not speak SSH{server_output_suffix}",
+                where=str(target),
+                fix="correct the port",
             )
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, len(peeked_bytes) + 1)  # so that poll waits for more
         if deadline.has_expired() or not (events := poller.poll(deadline.remaining_seconds() * 1000)):
             raise _make_timeout_error(
-                str(target), f"it accepts connections, but sent no SSH banner within {timeout_seconds:g} s{detail}"
+                str(target),
+                f"it accepts connections, but sent no SSH banner within {timeout_seconds:g} s{server_output_suffix}",
             )
         previous_bytes, peeked_bytes = peeked_bytes, sock.recv(MAX_BANNER_BYTES, socket.MSG_PEEK)
         if len(peeked_bytes) > len(previous_bytes):
             continue
         if events[0][1] & (select.POLLRDHUP | select.POLLHUP | select.POLLERR):
-            if CLIENT_BLOCKED_BANNER in detail:
+            if CLIENT_BLOCKED_BANNER in server_output_suffix:
                 raise ConnectionLostError(
                     "sshd temporarily refuses logins from this machine, because earlier ones failed",
                     where=str(target),
                     fix="correct the user or key that failed, wait a minute, then try again (PerSourcePenalties in "
                     "sshd_config(5)); sshd also refuses while too many logins are pending (MaxStartups)",
                 )
-            raise _make_handshake_error(str(target), f"it closed the connection before its banner{detail}")
+            raise _make_handshake_error(
+                str(target), f"it closed the connection before its banner{server_output_suffix}"
+            )
         time.sleep(POLL_SECONDS)  # a proxy's socket ignores SO_RCVLOWAT
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, 1)
 
@@ -322,20 +327,20 @@ def _log_in(target: Target, route: SshRoute, transport: paramiko.Transport, time
     transport.auth_timeout = (
         2 * timeout_seconds
     )  # the watchdog must fire first: paramiko reports silence as a refused key
-    required_methods: list[str] = []
+    required_auth_methods: list[str] = []
     was_key_refused = False
-    with closing(LoginKeys(route, host_label, timeout_seconds)) as identities:
+    with closing(LoginKeys(route, host_label, timeout_seconds)) as login_keys:
 
         def abort_login() -> None:
             shut_down_socket(transport.sock)
-            identities.close()
+            login_keys.close()
 
         with call_on_timeout(timeout_seconds, abort_login) as watchdog:
-            for key in identities.iter_keys():
+            for key in login_keys.iter_keys():
                 try:
-                    required_methods = transport.auth_publickey(user, key)
+                    required_auth_methods = transport.auth_publickey(user, key)
                 except paramiko.BadAuthenticationType as error:
-                    required_methods = error.allowed_types
+                    required_auth_methods = error.allowed_types
                     break
                 except paramiko.AuthenticationException:
                     # paramiko raises the same exception for a refused key, a timeout and a closed connection.
@@ -348,14 +353,14 @@ def _log_in(target: Target, route: SshRoute, transport: paramiko.Transport, time
                     break
                 if transport.is_authenticated():
                     return
-                if required_methods:
+                if required_auth_methods:
                     break
     if watchdog.has_fired:
         raise _make_timeout_error(host_label, f"the login had no answer in {timeout_seconds:g} s")
-    if required_methods:
+    if required_auth_methods:
         raise AuthenticationError(
             f"the node requires more than a key from user '{user}': "
-            f"{escape_control_characters(', '.join(required_methods))}",
+            f"{escape_control_characters(', '.join(required_auth_methods))}",
             where=host_label,
             fix="allow this user to log in there with a key alone (AuthenticationMethods publickey)",
         )
@@ -366,7 +371,7 @@ def _log_in(target: Target, route: SshRoute, transport: paramiko.Transport, time
             fix="see sshd's log there: a login that took too long (LoginGraceTime), or a user who may not log in",
         )
     raise AuthenticationError(
-        f"user '{user}' is not accepted with {identities.description}",
+        f"user '{user}' is not accepted with {login_keys.description}",
         where=host_label,
         fix="'sage-cluster setup-ssh' puts the public key there; or correct ssh.user and ssh.key_path",
     )

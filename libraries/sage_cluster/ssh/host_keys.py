@@ -69,10 +69,10 @@ class HostKey:
         if key.public_blob is not None:
             base64_blob = base64.b64encode(key.public_blob.key_blob)
             try:
-                identity = load_ssh_public_identity(key.public_blob.key_type.encode() + b" " + base64_blob)
+                key_or_certificate = load_ssh_public_identity(key.public_blob.key_type.encode() + b" " + base64_blob)
             except (ValueError, UnsupportedAlgorithm):
-                identity = None
-            certificate = identity if isinstance(identity, SSHCertificate) else None
+                key_or_certificate = None
+            certificate = key_or_certificate if isinstance(key_or_certificate, SSHCertificate) else None
         return cls(_get_base_key_type(key.get_name()), key.asbytes(), certificate)
 
     def __str__(self) -> str:
@@ -178,52 +178,53 @@ class KnownHosts:
         HostKeyChangedError if the key has changed or is revoked.
         """
         host = host.lower()
-        name = format_known_hosts_name(host, port)
+        known_hosts_name = format_known_hosts_name(host, port)
         status = self._get_key_status(host, port, key)
         if status is _KeyStatus.OK:
             return
         if status is _KeyStatus.REVOKED:
-            locations = ", ".join(
-                entry.location for entry in self._find_entries(name) if entry.marker == REVOKED_MARKER
+            revocation_locations = ", ".join(
+                entry.location for entry in self._find_entries(known_hosts_name) if entry.marker == REVOKED_MARKER
             )
             raise HostKeyChangedError(
-                f"its host key {key} is revoked ({locations})",
-                where=name,
-                fix="do not connect: someone else may have this key; give the machine a new host key, and its "
-                "line to the file",
+                f"its host key {key} is revoked ({revocation_locations})",
+                where=known_hosts_name,
+                fix="do not connect: someone else may have this key; generate a new host key on the machine, "
+                "and add it to the file",
             )
         if status is _KeyStatus.CHANGED:
-            old_key = next(entry for entry in self._find_entries(name) if not entry.marker)
+            old_key = next(entry for entry in self._find_entries(known_hosts_name) if not entry.marker)
             raise HostKeyChangedError(
                 f"it shows host key {_compute_fingerprint(key.blob)}, "
                 f"but {old_key.location} has {_compute_fingerprint(old_key.blob)}",
-                where=name,
+                where=known_hosts_name,
                 fix="find out why: a reinstalled machine, another machine at this address, or an attack; only then "
-                f"remove the old key (ssh-keygen -R '{name}' -f {old_key.location.rpartition(':')[0]}) and add the "
+                f"remove the old key (ssh-keygen -R '{known_hosts_name}' -f "
+                f"{old_key.location.rpartition(':')[0]}) and add the "
                 "new one",
             )
         if not accept_new and self.user_file == Path(os.devnull):
             raise HostKeyUnknownError(
                 f"its host key {key} is not known, and no file of known hosts is set (UserKnownHostsFile or "
                 f"ssh.known_hosts is {os.devnull}); StrictHostKeyChecking does not apply here",
-                where=name,
+                where=known_hosts_name,
                 fix="set ssh.known_hosts to a file, such as ~/.sage/known_hosts; then add the key to it, "
                 "or set ssh.host_keys to accept-new to trust a first contact",
             )
         if not accept_new:
             raise HostKeyUnknownError(
                 f"its host key {key} is not in {self.user_file}",
-                where=name,
+                where=known_hosts_name,
                 fix="compare the fingerprint with the machine's own (ssh-keygen -lf /etc/ssh/ssh_host_*_key.pub), then "
                 "add the key to the file, or set ssh.host_keys to accept-new to trust a first contact",
             )
         if INVALID_HOST_CHARACTERS & set(host):
             raise HostKeyUnknownError(
                 f"its host key {key} is new, and a name like {host!r} cannot be recorded",
-                where=name,
+                where=known_hosts_name,
                 fix="use its name",
             )
-        self._save_key(name, key)
+        self._save_key(known_hosts_name, key)
 
     def _get_key_status(self, host: str, port: int, key: HostKey) -> _KeyStatus:
         """Classify a host key as known, new, changed or revoked.
@@ -330,8 +331,8 @@ def _build_known_hosts_index(
     """
     lines_by_name: dict[str, list[_KnownHostsLine]] = {}
     pattern_lines: list[_KnownHostsLine] = []
-    for number, text in enumerate(path.read_bytes().decode(errors="replace").split("\n"), 1):
-        line = _parse_line(text, number)
+    for line_number, text in enumerate(path.read_bytes().decode(errors="replace").split("\n"), 1):
+        line = _parse_line(text, line_number)
         if line and (line.host_field.startswith("|") or set(line.host_field) & set("*?!")):
             pattern_lines.append(line)
         elif line:
@@ -340,7 +341,7 @@ def _build_known_hosts_index(
     return lines_by_name, pattern_lines
 
 
-def _parse_line(text: str, number: int) -> _KnownHostsLine | None:
+def _parse_line(text: str, line_number: int) -> _KnownHostsLine | None:
     text = text.strip(" \t\r")
     if not text or text.startswith("#"):
         return None
@@ -351,7 +352,7 @@ def _parse_line(text: str, number: int) -> _KnownHostsLine | None:
         if marker not in (CERT_AUTHORITY_MARKER, REVOKED_MARKER) or text.startswith("@"):
             return None
     fields = re.split(r"[ \t]+", text, maxsplit=1)
-    return _KnownHostsLine(number, marker, *fields) if len(fields) == 2 else None  # noqa: PLR2004
+    return _KnownHostsLine(line_number, marker, *fields) if len(fields) == 2 else None  # noqa: PLR2004
 
 
 def _matches_host(host_field: str, name: str) -> bool:
@@ -372,9 +373,10 @@ def _matches_host(host_field: str, name: str) -> bool:
 
 
 def _matches_pattern(text: str, pattern: str) -> bool:
-    wildcards = {"*": ".*", "?": "."}
+    regex_by_wildcard = {"*": ".*", "?": "."}
     return (
-        re.fullmatch("".join(wildcards.get(char) or re.escape(char) for char in pattern), text, re.DOTALL) is not None
+        re.fullmatch("".join(regex_by_wildcard.get(char) or re.escape(char) for char in pattern), text, re.DOTALL)
+        is not None
     )
 
 

@@ -48,15 +48,15 @@ class LoginKeys:
             yield from _iter_certificate_then_plain_key(self._load_key_file(self._route.key_path), self._route.key_path)
             return
         has_no_keys, last_error = True, None
-        files = [path for path in self._route.key_files if path.exists()]
+        key_files = [path for path in self._route.key_files if path.exists()]
         if not self._route.identities_only:
-            configured_public_keys = {_read_public_key(path, b"") for path in files}
+            configured_public_keys = {_read_public_key(path, b"") for path in key_files}
             for agent_key in sorted(
                 self._agent.fetch_keys(self._host_label), key=lambda key: key.blob not in configured_public_keys
             ):
                 has_no_keys = False
                 yield agent_key
-        for path in files:
+        for path in key_files:
             try:
                 key = self._load_key_file(path)
             except AuthenticationError as error:
@@ -113,9 +113,9 @@ class LoginKeys:
 class _SshAgentClient(AgentSSH):
     """An SSH agent client that connects on first use and applies a timeout to its requests."""
 
-    def __init__(self, path: str, timeout_seconds: float) -> None:
+    def __init__(self, socket_path: str, timeout_seconds: float) -> None:
         super().__init__()
-        self._socket_path = path
+        self._socket_path = socket_path
         self._timeout_seconds = timeout_seconds
         self._sock: socket.socket | None = None
 
@@ -170,9 +170,9 @@ def _read_public_key(path: Path, key_file_content: bytes) -> bytes:
     with suppress(*KEY_LOAD_ERRORS):
         if key_file_content.startswith((b"ssh-", b"ecdsa-", b"sk-")):
             return bytes(PublicBlob.from_string(key_file_content.decode()).key_blob)
-        public_path = path.with_name(f"{path.name}.pub")
-        if public_path.exists():
-            return bytes(PublicBlob.from_file(str(public_path)).key_blob)
+        public_key_path = path.with_name(f"{path.name}.pub")
+        if public_key_path.exists():
+            return bytes(PublicBlob.from_file(str(public_key_path)).key_blob)
     return _extract_embedded_public_key(key_file_content)
 
 

@@ -32,7 +32,7 @@ A handshake that takes longer is waiting for its node and no longer competes for
 """
 
 Node = TypeVar("Node")
-Answer = TypeVar("Answer")
+ResultT = TypeVar("ResultT")
 
 
 class SshPool:
@@ -84,7 +84,7 @@ class SshPool:
         connection = self._connections.get(target)
         return connection.query_persistent_command(argv, marker) if connection and connection.is_open else None
 
-    def _call_with_connection(self, target: Target, use_connection: Callable[[SshConnection], Answer]) -> Answer:
+    def _call_with_connection(self, target: Target, use_connection: Callable[[SshConnection], ResultT]) -> ResultT:
         connection = self.get_connection(target)
         try:
             return use_connection(connection)
@@ -110,8 +110,8 @@ class SshPool:
             existing_connection = self._connections.get(target)
             if existing_connection and existing_connection.is_open:
                 return existing_connection
-            if concurrent_error := attempt.get_error_since(called_at):
-                raise copy.copy(concurrent_error)
+            if other_thread_error := attempt.get_error_since(called_at):
+                raise copy.copy(other_thread_error)
             attempt.is_connecting = True
         failure: SshError | None = None
         try:
@@ -131,8 +131,8 @@ class SshPool:
             wait=wait_exponential_jitter(multiplier=INITIAL_BACKOFF_SECONDS, max=MAX_BACKOFF_SECONDS),
             reraise=True,
         )
-        slots = self._slots_for_failed_nodes if attempt.error else self._handshake_slots
-        return call_with_retries(lambda: open_connection(target, settings, hold_handshake_slot(slots)))
+        handshake_semaphore = self._slots_for_failed_nodes if attempt.error else self._handshake_slots
+        return call_with_retries(lambda: open_connection(target, settings, hold_handshake_slot(handshake_semaphore)))
 
     def disconnect(self, target: Target) -> None:
         """Close the connection to a node, so that the next command opens a new one."""
@@ -199,8 +199,8 @@ def hold_handshake_slot(slots: threading.BoundedSemaphore) -> Iterator[None]:
 
 
 def map_in_parallel(
-    nodes: Iterable[Node], work: Callable[[Node], Answer], max_threads: int
-) -> list[tuple[Node, Answer | SageError]]:
+    nodes: Iterable[Node], work: Callable[[Node], ResultT], max_threads: int
+) -> list[tuple[Node, ResultT | SageError]]:
     """Call ``work`` for each node in up to ``max_threads`` threads. Return (node, result) pairs in the input order.
 
     If a call raises SageError, the error becomes that node's result and the other calls continue. Any other exception
@@ -208,7 +208,7 @@ def map_in_parallel(
     calls do not prevent the program from exiting.
     """
     node_list = list(nodes)
-    results_by_index: dict[int, Answer | SageError] = {}
+    results_by_index: dict[int, ResultT | SageError] = {}
     pending_nodes: queue.SimpleQueue[tuple[int, Node]] = queue.SimpleQueue()
     for item in enumerate(node_list):
         pending_nodes.put(item)

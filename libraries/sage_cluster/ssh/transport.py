@@ -55,7 +55,7 @@ class ClientTransport(paramiko.Transport):
 
         Each callback returns the maximum number of seconds to wait before it is called again.
         """
-        self.packetizer = _BoundedPacketizer(sock, weakref.proxy(self))
+        self.packetizer = _SizeLimitedPacketizer(sock, weakref.proxy(self))
         self.packetizer.set_log(self.logger)
         security_options = self.get_security_options()
         # The other ciphers need a MAC, which paramiko compares in Python.
@@ -119,7 +119,7 @@ class _BufferedSocket:
         return data[:size]
 
 
-class _BoundedPacketizer(Packetizer):
+class _SizeLimitedPacketizer(Packetizer):
     def __init__(self, sock: socket.socket, transport: ClientTransport) -> None:
         super().__init__(cast(socket.socket, _BufferedSocket(sock)))
         self._transport = transport

@@ -49,7 +49,7 @@ def parse_holder(text: str) -> LockHolder | None:
     return cast(LockHolder, fields) if has_valid_numbers and has_valid_strings else None
 
 
-def make_holder_from_pid(pid: int, lock_stat: os.stat_result) -> LockHolder | None:
+def make_holder_from_pid(pid: int, lock_file_stat: os.stat_result) -> LockHolder | None:
     """Build a LockHolder for an old-style lock file, which contains only a pid. Return None for an invalid pid.
 
     The first release of this package wrote such files. An unrelated process may have the same pid by now, so the holder
@@ -57,22 +57,22 @@ def make_holder_from_pid(pid: int, lock_stat: os.stat_result) -> LockHolder | No
     """
     if not 0 < pid <= MAX_PID:
         return None
-    start_ticks = get_process_start_time(pid)
+    process_start_ticks = get_process_start_time(pid)
     return {
         "operation": "supervise",
         "pid": pid,
-        "start": start_ticks if start_ticks and _holds_lock(pid, lock_stat) else -1,
+        "start": process_start_ticks if process_start_ticks and _holds_lock(pid, lock_file_stat) else -1,
         "host": socket.gethostname(),
-        "since": datetime.fromtimestamp(lock_stat.st_mtime, UTC).isoformat(timespec="milliseconds"),
+        "since": datetime.fromtimestamp(lock_file_stat.st_mtime, UTC).isoformat(timespec="milliseconds"),
     }
 
 
-def _holds_lock(pid: int, lock_stat: os.stat_result) -> bool:
+def _holds_lock(pid: int, lock_file_stat: os.stat_result) -> bool:
     with suppress(OSError):
         for descriptor_link in Path(f"/proc/{pid}/fd").iterdir():
             with suppress(OSError):  # the descriptor may have been closed in the meantime
                 fdinfo_path = Path(f"/proc/{pid}/fdinfo/{descriptor_link.name}")
-                if os.path.samestat(descriptor_link.stat(), lock_stat) and " WRITE " in fdinfo_path.read_text(
+                if os.path.samestat(descriptor_link.stat(), lock_file_stat) and " WRITE " in fdinfo_path.read_text(
                     encoding="utf-8"
                 ):
                     return True

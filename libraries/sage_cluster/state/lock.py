@@ -92,10 +92,10 @@ class Lock:
             return False
         descriptor, holder = self._descriptor_and_holder
         # A laptop's host name may change with the network. With the old name, this process would appear to be remote.
-        entry = json.dumps({**holder, "host": socket.gethostname()}).encode()
+        holder_json = json.dumps({**holder, "host": socket.gethostname()}).encode()
         try:
-            if os.pread(descriptor, len(entry), 0) != entry:
-                self._overwrite_content(descriptor, entry)
+            if os.pread(descriptor, len(holder_json), 0) != holder_json:
+                self._overwrite_content(descriptor, holder_json)
             return _is_same_file(descriptor, self.path)
         except OSError:
             return True  # if the disk is failing, no other process can take the lock either
@@ -126,18 +126,18 @@ class Lock:
     def get_current_holder(self) -> LockHolder | None:
         """Return the current lock holder, or None if no running process is recorded. The lock is not acquired."""
         holder = self.read_recorded_holder()
-        return holder if holder and self._is_valid_holder(holder) else None
+        return holder if holder and self._is_holder_presumed_alive(holder) else None
 
     def get_dead_holder(self) -> LockHolder | None:
         """Return the most recent holder if it exited without releasing the lock, and None otherwise."""
         holder = self.read_recorded_holder()
-        return holder if holder and not self._is_valid_holder(holder) else None
+        return holder if holder and not self._is_holder_presumed_alive(holder) else None
 
     def get_owner_uid(self) -> int:
         """Return the uid of the lock file's owner. Raises OSError."""
         return self.path.lstat().st_uid
 
-    def _is_valid_holder(self, holder: LockHolder) -> bool:
+    def _is_holder_presumed_alive(self, holder: LockHolder) -> bool:
         return is_alive(holder) or (self._respect_remote_holders and not is_local_holder(holder))
 
     def _acquire(self, wait_seconds: float) -> int:

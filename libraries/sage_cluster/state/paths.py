@@ -36,10 +36,12 @@ class StatePaths:
             real_config_path.stem if real_config_path.suffix == ".yaml" else f".{real_config_path.name}",
         )
         # The first release named the files after the configuration file's stem, and did not follow symbolic links.
-        given_path = Path(os.path.realpath(config_path.parent), config_path.name)
-        legacy_paths = cls._from_base_name(given_path, given_path.stem)
-        belongs_to_other_config = given_path.suffix != ".yaml" and os.path.lexists(given_path.with_suffix(".yaml"))
-        if legacy_paths == current_paths or belongs_to_other_config or not legacy_paths._has_journal():
+        unresolved_config_path = Path(os.path.realpath(config_path.parent), config_path.name)
+        legacy_paths = cls._from_base_name(unresolved_config_path, unresolved_config_path.stem)
+        has_yaml_sibling = unresolved_config_path.suffix != ".yaml" and os.path.lexists(
+            unresolved_config_path.with_suffix(".yaml")
+        )
+        if legacy_paths == current_paths or has_yaml_sibling or not legacy_paths._has_journal():
             return current_paths
         # A supervisor of the first release may still hold its lock, so that cluster keeps using the legacy paths.
         return (

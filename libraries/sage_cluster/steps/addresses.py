@@ -24,12 +24,12 @@ def resolve_worker_nodes(config: Config, workers: Sequence[Worker]) -> list[RayN
 
 def resolve_nodes_to_remove(shared_config: SharedConfig, address: str) -> list[RayNode]:
     config = shared_config.load()
-    named_workers = [
-        (source.names_by_place[entry.place], entry)
-        for source in (shared_config.file.load(), config)
-        for entry in source.workers
+    name_worker_pairs = [
+        (source_config.names_by_place[entry.place], entry)
+        for source_config in (shared_config.file.load(), config)
+        for entry in source_config.workers
     ]
-    address_by_name = {name: f"{name}={worker}" for name, worker in named_workers}
+    address_by_name = {name: f"{name}={worker}" for name, worker in name_worker_pairs}
     addresses = ",".join(dict.fromkeys(address_by_name.get(part.strip(), part.strip()) for part in address.split(",")))
     nodes = [get_worker_node(config, worker) for worker in parse_workers(addresses)]
     return list({node.name: node for node in nodes}.values())  # without duplicates

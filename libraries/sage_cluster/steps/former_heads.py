@@ -61,19 +61,19 @@ class FormerHeadTracker:
         The machine is first told that the head has moved, so that a supervisor running there does not restart Ray.
         Raises NodeError or SshError.
         """
-        config, intent_key = self._context.config.load(), f"{FORMER_HEAD_PREFIX}{head.name}"
-        clock, step, port, author = self._coordinator.intent.entries[intent_key]
+        config, former_head_key = self._context.config.load(), f"{FORMER_HEAD_PREFIX}{head.name}"
+        clock, step, port, author = self._coordinator.intent.entries[former_head_key]
         if not port:
             return
-        intent_entries = {
+        head_moved_entries = {
             ALL_NODES_KEY: (clock, step, INTENT_STOPPED, author),
             NEW_HEAD_KEY: (clock, step, config.head.host, author),
         }
-        self._nodes.sync_shared_state(head, pack_entries(intent_entries), None, config.cluster.answer_timeout)
-        probe = self._nodes.probe(head)
-        raylet = probe["raylet"]
+        self._nodes.sync_shared_state(head, pack_entries(head_moved_entries), None, config.cluster.answer_timeout)
+        probe_result = self._nodes.probe(head)
+        raylet = probe_result["raylet"]
         is_worker_now = raylet and raylet["gcs_address"].rpartition(":")[0].strip("[]") != raylet["address"]
-        if probe["processes"] and not is_worker_now:
+        if probe_result["processes"] and not is_worker_now:
             self._nodes.stop(head, grace=0.0)
-        self._coordinator.record_intent({intent_key: ""})
+        self._coordinator.record_intent({former_head_key: ""})
         self._context.journal.record("former head stopped", node=head.name)

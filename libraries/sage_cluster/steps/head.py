@@ -18,7 +18,7 @@ from sage_cluster.nodes.spec import RayNode, get_head_node, select_peer_hosts
 from sage_cluster.on_node.protocol import DashboardStatus, HeadStartResponse
 from sage_cluster.steps.parallel import run_on_nodes, start_with_retry
 
-StageCallback = Callable[[str], None] | None
+StartupStageCallback = Callable[[str], None] | None
 
 
 @dataclass(frozen=True)
@@ -34,7 +34,9 @@ class HeadStartResult:
     is_newly_started: bool
 
 
-def start_head(context: ClusterContext, request: StartRequest, on_stage: StageCallback = None) -> HeadStartResult:
+def start_head(
+    context: ClusterContext, request: StartRequest, on_stage: StartupStageCallback = None
+) -> HeadStartResult:
     """Start the head unless it is already running. A NodeError or SshError is returned as a failed result.
 
     ``on_stage`` is called from another thread each time the head reaches a new startup stage.
@@ -65,10 +67,12 @@ def start_head(context: ClusterContext, request: StartRequest, on_stage: StageCa
             except NodeError as error:
                 details["problem"] = dashboard_problem = str(error)
         if uses_current_settings(head, start_reply):
-            applied_sections = (
+            applied_config_sections = (
                 SECTIONS_AFFECTING_HEAD if config.workers else (*SECTIONS_AFFECTING_HEAD, *SECTIONS_AFFECTING_WORKERS)
             )
-            context.coordinator.record_applied_edits(lambda key: key[0] in applied_sections and key not in VERSION_KEYS)
+            context.coordinator.record_applied_edits(
+                lambda key: key[0] in applied_config_sections and key not in VERSION_KEYS
+            )
         context.membership.mark_wanted([head.name])
         return details
 
@@ -81,7 +85,7 @@ def start_head(context: ClusterContext, request: StartRequest, on_stage: StageCa
 
 
 def _start_ray(
-    context: ClusterContext, head: RayNode, request: StartRequest, on_stage: StageCallback
+    context: ClusterContext, head: RayNode, request: StartRequest, on_stage: StartupStageCallback
 ) -> HeadStartResponse:
     try:
         return start_with_retry(context, head, partial(context.nodes.start_head, head, request, on_stage=on_stage))

@@ -37,11 +37,11 @@ class DryRunPlanner:
         self._context.config.check_no_conflicts()
         config = self._context.config.load()
         head, workers = get_head_node(config), get_worker_nodes(config)
-        plans: dict[str, StartPlan] = {}
+        plans_by_node: dict[str, StartPlan] = {}
         (head_result,) = self._plan_starts(
-            [head], StartRequest(fence=restart, peer_hosts=select_peer_hosts(config)), plans
+            [head], StartRequest(fence=restart, peer_hosts=select_peer_hosts(config)), plans_by_node
         )
-        if (head_plan := plans.get(head.name)) is None:
+        if (head_plan := plans_by_node.get(head.name)) is None:
             error = "it would not be started, because the head would not start"
             return (
                 head_result,
@@ -53,7 +53,7 @@ class DryRunPlanner:
         raylet = self._nodes.probe(head, versions=False)["raylet"] if restart else None
         session = raylet["session"] if raylet else NEW_SESSION_PLACEHOLDER
         request = StartRequest.from_head_plan(head_plan, fence=restart, session=session)
-        return (head_result, *self._plan_starts(workers, request, plans))
+        return (head_result, *self._plan_starts(workers, request, plans_by_node))
 
     def plan_reconcile(self) -> tuple[NodeResult, ...]:
         """Return the steps needed to start all configured nodes and to drain any nodes that are not configured."""
@@ -91,9 +91,9 @@ class DryRunPlanner:
             get_worker_nodes(self._context.config.load()) if workers is None else workers, restart=True
         )
         failed_names = ", ".join(result.name for result in results if not result.success)
-        reason = f"{failed_names} would not start again"
+        skip_reason = f"{failed_names} would not start again"
         return tuple(
-            make_skipped_result(result.name, reason) if failed_names and result.success else result
+            make_skipped_result(result.name, skip_reason) if failed_names and result.success else result
             for result in results
         )
 
@@ -117,11 +117,14 @@ class DryRunPlanner:
         return self._plan_on_nodes(workers, plan_node_removal)
 
     def _plan_starts(
-        self, nodes: Sequence[RayNode], request: StartRequest, plans: dict[str, StartPlan]
+        self, nodes: Sequence[RayNode], request: StartRequest, plans_by_node: dict[str, StartPlan]
     ) -> tuple[NodeResult, ...]:
-        """Plan the start of the nodes, and store each node's plan in ``plans``."""
+        """Plan the start of the nodes, and store each node's plan in ``plans_by_node``."""
         return self._plan_on_nodes(
-            nodes, lambda node: _describe_start_plan(plans.setdefault(node.name, self._nodes.plan_start(node, request)))
+            nodes,
+            lambda node: _describe_start_plan(
+                plans_by_node.setdefault(node.name, self._nodes.plan_start(node, request))
+            ),
         )
 
     def _plan_on_nodes(

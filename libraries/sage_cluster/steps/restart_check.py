@@ -25,14 +25,14 @@ ACCESS_ERRORS = (AuthenticationError, ConnectionRefusedByHostError, HostKeyChang
 
 
 def prepare_restart(
-    context: ClusterContext, head: RayNode, workers: Sequence[RayNode], cluster_state_message: str, *, check: bool
+    context: ClusterContext, head: RayNode, workers: Sequence[RayNode], error_footer: str, *, check: bool
 ) -> None:
     """Save the authentication token, and check that the nodes could start again after being stopped.
 
     Stopping the head deletes its token, so the token is downloaded first. If ``check`` is true, the head and the
     running workers are then checked.
 
-    Raises ConfigError, or a NodeError that lists every problem found. ``cluster_state_message`` becomes the last line
+    Raises ConfigError, or a NodeError that lists every problem found. ``error_footer`` becomes the last line
     of the NodeError, and should tell the user what state the cluster was left in.
     """
     context.config.check_no_conflicts()
@@ -43,10 +43,10 @@ def prepare_restart(
     if not check:
         return
 
-    if reasons := "\n".join(map(str, _find_start_errors(context, head, workers))):
+    if start_errors_text := "\n".join(map(str, _find_start_errors(context, head, workers))):
         context.coordinator.is_operation_refused = True
         raise NodeError(
-            f"{reasons}\nto go ahead anyway, add --no-check (check=False in Python)\n{cluster_state_message}"
+            f"{start_errors_text}\nto go ahead anyway, add --no-check (check=False in Python)\n{error_footer}"
         )
 
 
@@ -55,7 +55,7 @@ def _find_start_errors(context: ClusterContext, head: RayNode, workers: Sequence
     try:
         head_raylet = nodes.probe(head)["raylet"]
         nodes.download_token_if_missing(head)
-        plan = nodes.plan_start(
+        head_start_plan = nodes.plan_start(
             head,
             StartRequest(
                 True, session=head_raylet["session"] if head_raylet else "", peer_hosts=select_peer_hosts(config)
@@ -63,9 +63,9 @@ def _find_start_errors(context: ClusterContext, head: RayNode, workers: Sequence
         )
     except (NodeError, SshError) as error:
         return [error]
-    request = StartRequest.from_head_plan(plan, fence=True)
+    request = StartRequest.from_head_plan(head_start_plan, fence=True)
 
-    def check_worker(worker: RayNode) -> None:
+    def check_worker_can_restart(worker: RayNode) -> None:
         try:
             raylet = nodes.probe(worker)["raylet"]
         except (NodeError, SshError) as error:
@@ -75,11 +75,13 @@ def _find_start_errors(context: ClusterContext, head: RayNode, workers: Sequence
         if raylet:
             nodes.plan_start(worker, replace(request, session=raylet["session"]))
 
-    return [error for _, error in map_in_parallel(workers, check_worker, config.ssh.max_connections) if error]
+    return [
+        error for _, error in map_in_parallel(workers, check_worker_can_restart, config.ssh.max_connections) if error
+    ]
 
 
 def _is_alive_in_ray(context: ClusterContext, worker: RayNode) -> bool:
     with suppress(NodeError, SshError):
-        rows = context.nodes.probe(get_head_node(context.config.load())).get("nodes", [])
-        return any(row["node_name"] == worker.name and row["state"] == "ALIVE" for row in rows)
+        ray_node_table = context.nodes.probe(get_head_node(context.config.load())).get("nodes", [])
+        return any(row["node_name"] == worker.name and row["state"] == "ALIVE" for row in ray_node_table)
     return False

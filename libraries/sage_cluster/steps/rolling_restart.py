@@ -72,7 +72,7 @@ class RollingRestart:
                 failed_node_name = node.name
         return tuple(results[node.name] for node in workers)
 
-    def _restart_worker(self, node: RayNode, required_names: Collection[str]) -> NodeResult:
+    def _restart_worker(self, node: RayNode, required_alive_names: Collection[str]) -> NodeResult:
         start_time = time.monotonic()
         stop_details: Mapping[str, Any] = {}
         try:
@@ -80,11 +80,11 @@ class RollingRestart:
             alive_nodes_by_name = {ray_node_info["node_name"]: ray_node_info for ray_node_info in alive_nodes}
             ray_node_info = alive_nodes_by_name.get(node.name)
             if ray_node_info:
-                missing_names = [
-                    name for name in required_names if name != node.name and name not in alive_nodes_by_name
+                down_worker_names = [
+                    name for name in required_alive_names if name != node.name and name not in alive_nodes_by_name
                 ]
-                if missing_names:
-                    raise _RequiredWorkerDownError(f"{', '.join(missing_names)} is away")
+                if down_worker_names:
+                    raise _RequiredWorkerDownError(f"{', '.join(down_worker_names)} is away")
                 self._context.journal.record("away", node=node.name)
                 drain_and_stop = partial(
                     self._worker_steps.drain_and_stop, head_address=head_address, node_id=ray_node_info["node_id"]
@@ -120,10 +120,12 @@ class RollingRestart:
         return raylet["address"], [row for row in head_probe["nodes"] if row["state"] == "ALIVE"]
 
 
-def make_skipped_result(node: str, reason: str) -> NodeResult:
+def make_skipped_result(node_name: str, reason: str) -> NodeResult:
     """Return a failed result for a worker whose restart was skipped because of a problem with another worker.
 
     ``reason`` describes that problem, for example "worker-2 is away".
     """
-    error = f"{node}: not restarted, because {reason}\n  -> see to that first, then restart again, or add --no-check"
-    return NodeResult(node, False, WAITING_PHASE, error=error)
+    error = (
+        f"{node_name}: not restarted, because {reason}\n  -> see to that first, then restart again, or add --no-check"
+    )
+    return NodeResult(node_name, False, WAITING_PHASE, error=error)

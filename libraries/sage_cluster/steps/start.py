@@ -24,13 +24,13 @@ from sage_cluster.waiting import SIGNAL_POLL_SECONDS, join_threads
 
 
 class HeadAndWorkersStarter:
-    """Starts the head, and the workers that are listed in ``names``. The caller must hold the cluster's lock."""
+    """Starts the head, and the workers that are listed in ``worker_names``. The caller must hold the cluster's lock."""
 
-    def __init__(self, context: ClusterContext, names: Collection[str], request: StartRequest) -> None:
+    def __init__(self, context: ClusterContext, worker_names: Collection[str], request: StartRequest) -> None:
         self._request = request
         self._context = context
         self._config = context.config.load()
-        self._workers = [node for node in get_worker_nodes(self._config) if node.name in names]
+        self._workers = [node for node in get_worker_nodes(self._config) if node.name in worker_names]
         self._prepared_starts = PreparedWorkerStarts(context)
         self._head_start_attempts = 0
         self._head_ready_or_failed = threading.Event()
@@ -45,13 +45,13 @@ class HeadAndWorkersStarter:
         ready for workers to join, and also if the head fails to start. The workers are started in the calling thread,
         so that Ctrl-C can interrupt them.
         """
-        membership, previously_wanted_names = self._context.membership, self._context.membership.read_wanted_nodes()
+        membership, already_supervised_names = self._context.membership, self._context.membership.read_wanted_nodes()
         thread = threading.Thread(target=self._start_head, name="start-head", daemon=True)
         with closing(self._prepared_starts):
             thread.start()
             while not self._head_ready_or_failed.wait(SIGNAL_POLL_SECONDS):
                 pass
-            head_attempts_before_join, is_head_starting = self._head_start_attempts, not self._head_future.done()
+            initial_head_attempt_count, is_head_starting = self._head_start_attempts, not self._head_future.done()
             if is_head_starting:  # record the head before any worker, in case this process is killed
                 membership.mark_wanted([self._config.head.host])
             before_starting_workers()
@@ -65,12 +65,14 @@ class HeadAndWorkersStarter:
         if head_result.is_running:  # a second attempt has a new session, which the workers have to join
             return (
                 head_result,
-                workers_result if self._head_start_attempts == head_attempts_before_join else self._start_workers(None),
+                workers_result
+                if self._head_start_attempts == initial_head_attempt_count
+                else self._start_workers(None),
             )
         if workers_result:  # the head failed after all
-            new_workers = [node for node in self._workers if node.name not in previously_wanted_names]
+            new_workers = [node for node in self._workers if node.name not in already_supervised_names]
             membership.mark_unwanted(
-                {self._config.head.host, *(node.name for node in new_workers)} - previously_wanted_names
+                {self._config.head.host, *(node.name for node in new_workers)} - already_supervised_names
             )
             WorkerSteps(self._context).stop(new_workers, force=True)
         return head_result, None

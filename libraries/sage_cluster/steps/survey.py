@@ -14,17 +14,21 @@ def probe_cluster(context: ClusterContext) -> ProbeResults:
     The nodes may store a newer configuration than this machine has. If so, it is fetched and the query is repeated.
     """
     config = context.config.load()
-    probes, local_checksum = (
+    probe_results, cached_config_checksum = (
         probe_all_nodes(context.nodes, config),
         context.config.cache.read(config.head.host).checksum,
     )
-    witness_records = [
-        (witness, probe["record"])
-        for witness, probe in probes[: 1 + WITNESS_WORKER_COUNT]
+    nodes_with_shared_state = [
+        (probed_node, probe["record"])
+        for probed_node, probe in probe_results[: 1 + WITNESS_WORKER_COUNT]
         if not isinstance(probe, SageError) and "record" in probe
     ]
     context.coordinator.fetch_shared_config(
-        [node for node, record in witness_records if record.get("definition_tag", "") not in ("", local_checksum)]
+        [
+            node
+            for node, shared_state in nodes_with_shared_state
+            if shared_state.get("definition_tag", "") not in ("", cached_config_checksum)
+        ]
     )
     new_config = context.config.load()
-    return probes if new_config == config else probe_all_nodes(context.nodes, new_config)
+    return probe_results if new_config == config else probe_all_nodes(context.nodes, new_config)

@@ -60,16 +60,19 @@ class WorkerSteps:
         config = self._context.config.load()
         head, request = get_head_node(config), self.build_join_request(fence=fence)
         self._nodes.download_token_if_missing(head)
-        attempted_names: list[str] = []
+        attempted_worker_names: list[str] = []
         start_replies: dict[str, StartResponse] = {}
 
         def start(node: RayNode) -> StartResponse:
-            attempted_names.append(node.name)
+            attempted_worker_names.append(node.name)
             start_replies[node.name] = start_with_retry(
                 self._context,
                 node,
-                lambda seconds: self._nodes.start(
-                    node, request, seconds, prepared_starts.pop_prepared_start(node) if prepared_starts else None
+                lambda timeout_seconds: self._nodes.start(
+                    node,
+                    request,
+                    timeout_seconds,
+                    prepared_starts.pop_prepared_start(node) if prepared_starts else None,
                 ),
             )
             return start_replies[node.name]
@@ -86,10 +89,10 @@ class WorkerSteps:
             )
         except KeyboardInterrupt:
             self._context.membership.mark_wanted(
-                attempted_names
+                attempted_worker_names
             )  # these workers will finish starting, and would otherwise run unsupervised
             raise
-        self._record_settings(
+        self._record_worker_settings(
             nodes,
             {
                 worker.name
@@ -118,17 +121,17 @@ class WorkerSteps:
             [node for node in workers_unreachable_from_head if not start_replies[node.name]["already_running"]],
             force=True,
         )
-        rows_by_id = {row["node_id"]: row for row in node_list_response["nodes"]}
+        ray_nodes_by_id = {row["node_id"]: row for row in node_list_response["nodes"]}
         results_by_name = {
             node_result.name: _verify_join(
-                node_result, start_replies.get(node_result.name), rows_by_id, node_list_response["blocked"]
+                node_result, start_replies.get(node_result.name), ray_nodes_by_id, node_list_response["blocked"]
             )
             for node_result in results
         }
         disconnected_names = {
             name
-            for name, answer in start_replies.items()
-            if answer["already_running"] and not results_by_name[name].success
+            for name, start_reply in start_replies.items()
+            if start_reply["already_running"] and not results_by_name[name].success
         }
         if restart_disconnected:
             results_by_name |= {
@@ -137,7 +140,7 @@ class WorkerSteps:
             }
         return tuple(results_by_name.values())
 
-    def _record_settings(self, nodes: Sequence[RayNode], up_to_date_names: Collection[str]) -> None:
+    def _record_worker_settings(self, nodes: Sequence[RayNode], up_to_date_names: Collection[str]) -> None:
         """Record the workers' settings in the cluster's shared configuration.
 
         ``up_to_date_names`` lists the workers that now run with the current settings. Other existing workers keep their
@@ -208,9 +211,9 @@ class WorkerSteps:
         if isinstance(worker_probe, SageError) and status.ray_state == "ALIVE":
             raise worker_probe
         if not is_configured and not status.processes:
-            detail = f", and does not answer: {worker_probe.what}" if isinstance(worker_probe, SageError) else ""
+            error_suffix = f", and does not answer: {worker_probe.what}" if isinstance(worker_probe, SageError) else ""
             raise NodeError(
-                f"this worker is neither in the configuration nor in the cluster{detail}",
+                f"this worker is neither in the configuration nor in the cluster{error_suffix}",
                 where=node.name,
                 fix=f"the workers are: {', '.join(worker.name for worker in get_worker_nodes(config)) or 'none'}",
             )
@@ -275,8 +278,8 @@ class WorkerSteps:
         self._nodes.drain(head, address=head_address, node_id=node.node_id, timeout=timeout)
 
         def has_left_cluster() -> bool:
-            rows = self._nodes.fetch_node_table(head, address=head_address)["nodes"]
-            return all(row["state"] != "ALIVE" for row in rows if row["node_id"] == node.node_id)
+            ray_node_table = self._nodes.fetch_node_table(head, address=head_address)["nodes"]
+            return all(row["state"] != "ALIVE" for row in ray_node_table if row["node_id"] == node.node_id)
 
         if not wait_until(has_left_cluster, timeout, interval_seconds=1.0):
             raise NodeError(

@@ -46,7 +46,7 @@ class AlertDispatcher:
         self._leadership = leadership
         self._receivers = receivers
         self._events: queue.SimpleQueue[Event | None] = queue.SimpleQueue()
-        self._unannounced_incidents: dict[str, Event] = {}
+        self._incidents_awaiting_alert: dict[str, Event] = {}
         self._nodes_with_open_incident: set[str] = set()
         self._alert_delay_deadline = Deadline(0)
 
@@ -62,51 +62,59 @@ class AlertDispatcher:
             try:
                 with suppress(queue.Empty):
                     if (
-                        event := self._events.get(timeout=POLL_SECONDS if self._unannounced_incidents else None)
+                        event := self._events.get(timeout=POLL_SECONDS if self._incidents_awaiting_alert else None)
                     ) is None:
                         return
                     self._handle_event(event)
-                if self._unannounced_incidents and self._events.empty():
-                    self._announce_pending_incidents()
+                if self._incidents_awaiting_alert and self._events.empty():
+                    self._send_pending_incident_alerts()
             except SageError as error:
                 log.warning("an alert is lost: %s", error)
 
     def _handle_event(self, event: Event) -> None:
-        node, kind = event.get("node", ""), event.get("state") or event["event"]
-        if kind == "lost" and node not in self._nodes_with_open_incident and node not in self._unannounced_incidents:
-            if not self._unannounced_incidents:
+        node, state_or_event_name = event.get("node", ""), event.get("state") or event["event"]
+        if (
+            state_or_event_name == "lost"
+            and node not in self._nodes_with_open_incident
+            and node not in self._incidents_awaiting_alert
+        ):
+            if not self._incidents_awaiting_alert:
                 self._leadership.refresh_lease()
-            self._unannounced_incidents[node] = event
-        elif kind == "repairing":
-            self._announce_incident(node)
-        elif kind in ("running", "let go"):
-            self._unannounced_incidents.pop(node, None)
-            if kind == "running" and node in self._nodes_with_open_incident:
+            self._incidents_awaiting_alert[node] = event
+        elif state_or_event_name == "repairing":
+            self._send_incident_alert(node)
+        elif state_or_event_name in ("running", "let go"):
+            self._incidents_awaiting_alert.pop(node, None)
+            if state_or_event_name == "running" and node in self._nodes_with_open_incident:
                 self._send_alert("recovered", event)
             self._nodes_with_open_incident.discard(node)
-        elif event["event"] in ALERT_NAME_BY_EVENT and (event.get("action") != "rejoin" or kind == "repair failed"):
-            self._announce_incident(node)
-            self._send_alert(ALERT_NAME_BY_EVENT[kind], event)
-            if kind == "quarantined":  # a health check quarantines a node without an incident
+        elif event["event"] in ALERT_NAME_BY_EVENT and (
+            event.get("action") != "rejoin" or state_or_event_name == "repair failed"
+        ):
+            self._send_incident_alert(node)
+            self._send_alert(ALERT_NAME_BY_EVENT[state_or_event_name], event)
+            if state_or_event_name == "quarantined":  # a health check quarantines a node without an incident
                 self._nodes_with_open_incident.add(node)
 
-    def _announce_pending_incidents(self) -> None:
+    def _send_pending_incident_alerts(self) -> None:
         leadership = self._leadership
         if leadership.other_operator_is_active or leadership.is_paused or not leadership.is_leader:
             self._alert_delay_deadline = Deadline(
                 ALERT_DELAY_IN_HEARTBEATS * self._context.config.load().recovery.heartbeat_interval
             )
         elif self._alert_delay_deadline.has_expired():
-            for node in self._unannounced_incidents.keys() & self._context.membership.read_wanted_nodes():
-                self._announce_incident(node)
+            for node in self._incidents_awaiting_alert.keys() & self._context.membership.read_wanted_nodes():
+                self._send_incident_alert(node)
 
-    def _announce_incident(self, node: str) -> None:
-        if event := self._unannounced_incidents.pop(node, None):
+    def _send_incident_alert(self, node: str) -> None:
+        if event := self._incidents_awaiting_alert.pop(node, None):
             self._nodes_with_open_incident.add(node)
             self._send_alert("incident", event)
 
-    def _send_alert(self, name: str, event: Event) -> None:
-        origin = {"cluster": self._context.config.load().head.host, "supervisor": socket.gethostname()}
+    def _send_alert(self, alert_name: str, event: Event) -> None:
+        sender_fields = {"cluster": self._context.config.load().head.host, "supervisor": socket.gethostname()}
         details = {key: event[key] for key in EVENT_KEYS_SHOWN_IN_ALERTS if event.get(key)}
         for receiver in self._receivers:
-            receiver({"event": name, "node": event.get("node", ""), "time": event["time"], **origin, **details})
+            receiver(
+                {"event": alert_name, "node": event.get("node", ""), "time": event["time"], **sender_fields, **details}
+            )

@@ -106,9 +106,9 @@ class NodeRecord:
         before the next heartbeat arrives.
         """
         self.attempts, self.dashboard_restart_count, self.next_repair_time, self.attempted_repairs = 0, 0, 0.0, []
-        last_heartbeat, required_roles = self.heartbeat, {"raylet", "gcs"} if self.role == "head" else {"raylet"}
+        last_heartbeat, required_processes = self.heartbeat, {"raylet", "gcs"} if self.role == "head" else {"raylet"}
         self.discard_heartbeat(now)
-        if last_heartbeat and required_roles <= set(last_heartbeat["running"]):
+        if last_heartbeat and required_processes <= set(last_heartbeat["running"]):
             self.heartbeat = last_heartbeat
 
     def apply_event(self, event: NodeEvent, now: float) -> None:
@@ -119,8 +119,8 @@ class NodeRecord:
             if event.get("after_oom_kill"):
                 self.oom_killed_roles.add(event["ended"])
             if self.heartbeat:
-                running_roles = [role for role in self.heartbeat["running"] if role != event["ended"]]
-                self.heartbeat = {**self.heartbeat, "running": running_roles}
+                running_processes = [role for role in self.heartbeat["running"] if role != event["ended"]]
+                self.heartbeat = {**self.heartbeat, "running": running_processes}
         else:
             self.contact_error = event.get("contact_error", self.contact_error)
             self.sshd_refuses = event.get("sshd_refuses", self.sshd_refuses)
@@ -143,11 +143,11 @@ def assess_health(  # noqa: PLR0911, PLR0912 - one return per cause, the most se
 
     ``ray_states`` maps node ids to their states in Ray. It is None if Ray cannot be queried.
     """
-    silent_seconds = now - (record.last_heartbeat_time if record.heartbeat else record.monitored_since)
-    if record.heartbeat is None and record.state and silent_seconds <= settings.suspect_after:
+    seconds_without_heartbeat = now - (record.last_heartbeat_time if record.heartbeat else record.monitored_since)
+    if record.heartbeat is None and record.state and seconds_without_heartbeat <= settings.suspect_after:
         return HealthVerdict(record.state, record.reason)
-    if record.heartbeat is None or silent_seconds > settings.suspect_after:
-        return _assess_silent_node(record, ray_states, silent_seconds, settings)
+    if record.heartbeat is None or seconds_without_heartbeat > settings.suspect_after:
+        return _assess_node_without_heartbeat(record, ray_states, seconds_without_heartbeat, settings)
     heartbeat = record.heartbeat
     oom_suffix = " after an OOM kill" if record.oom_killed_roles - {"dashboard"} else ""
     if record.role == "head" and "gcs" not in heartbeat["running"]:
@@ -161,14 +161,16 @@ def assess_health(  # noqa: PLR0911, PLR0912 - one return per cause, the most se
             return HealthVerdict(Health.SUSPECT, reason)
         return HealthVerdict(Health.LOST, reason, RepairAction.FENCE)
     is_rejoining = now < record.rejoin_deadline
-    suspended_roles = [role for role in heartbeat["stopped"] if role in ("raylet", "gcs")]
-    if suspended_roles or heartbeat["health"] == "hung":
-        reason = f"its {' and '.join(suspended_roles) or 'raylet'} hangs"
+    suspended_processes = [role for role in heartbeat["stopped"] if role in ("raylet", "gcs")]
+    if suspended_processes or heartbeat["health"] == "hung":
+        reason = f"its {' and '.join(suspended_processes) or 'raylet'} hangs"
         # A suspended process certainly hangs. A slow agent may only be busy, and fencing would kill running work.
-        if is_rejoining and not suspended_roles:
+        if is_rejoining and not suspended_processes:
             return HealthVerdict(Health.SUSPECT, f"{reason}: it is looking for its head")
-        timeout = settings.hung_after if suspended_roles else SLOW_AGENT_TIMEOUT_FACTOR * settings.hung_after
-        if record.unhealthy_since is None or now - record.unhealthy_since < timeout:
+        hang_timeout_seconds = (
+            settings.hung_after if suspended_processes else SLOW_AGENT_TIMEOUT_FACTOR * settings.hung_after
+        )
+        if record.unhealthy_since is None or now - record.unhealthy_since < hang_timeout_seconds:
             return HealthVerdict(Health.SUSPECT, reason)
         return HealthVerdict(Health.LOST, reason, RepairAction.FENCE)
     ray_state = ray_states.get(heartbeat["node_id"], "unknown") if ray_states is not None else "ALIVE"
@@ -191,15 +193,15 @@ def assess_health(  # noqa: PLR0911, PLR0912 - one return per cause, the most se
     return HealthVerdict(Health.RUNNING)
 
 
-def _assess_silent_node(
-    record: NodeRecord, ray_states: Mapping[str, str] | None, silent_seconds: float, settings: RecoveryConfig
+def _assess_node_without_heartbeat(
+    record: NodeRecord, ray_states: Mapping[str, str] | None, seconds_without_heartbeat: float, settings: RecoveryConfig
 ) -> HealthVerdict:
     node_id = record.heartbeat["node_id"] if record.heartbeat else ""
     if record.sshd_refuses and ray_states is not None and ray_states.get(node_id) == "ALIVE":
         return HealthVerdict(Health.SUSPECT, "its sshd does not listen, but Ray calls it ALIVE: nothing is repaired")
     error_suffix = f" ({record.contact_error.splitlines()[0]})" if record.contact_error else ""
-    if silent_seconds < settings.silent_after:
-        return HealthVerdict(Health.SUSPECT, f"no heartbeat for {silent_seconds:.1f} s{error_suffix}")
+    if seconds_without_heartbeat < settings.silent_after:
+        return HealthVerdict(Health.SUSPECT, f"no heartbeat for {seconds_without_heartbeat:.1f} s{error_suffix}")
     return HealthVerdict(Health.LOST, f"silent{error_suffix}")
 
 
@@ -224,21 +226,21 @@ class NodeEventQueue:
         if "ended" in event:
             self._process_ended.set()
 
-    def wait_and_apply_events(self, records: Mapping[str, NodeRecord], seconds: float) -> set[str]:
-        """Wait for ``seconds`` or until a Ray process exits, then apply the queued events to ``records``.
+    def wait_and_apply_events(self, records: Mapping[str, NodeRecord], timeout_seconds: float) -> set[str]:
+        """Wait for ``timeout_seconds`` or until a Ray process exits, then apply the queued events to ``records``.
 
         Returns the names of the nodes on which a process exited. An event is dropped if its node's record has been
         removed or replaced in the meantime.
         """
-        self._process_ended.wait(seconds)  # batch heartbeats: waking up for each costs more than applying it
+        self._process_ended.wait(timeout_seconds)  # batch heartbeats: waking up for each costs more than applying it
         self._process_ended.clear()
-        nodes_with_exits: set[str] = set()
+        nodes_with_process_exits: set[str] = set()
         for _ in range(self._queue.qsize()):
             record, event = self._queue.get()
             if records.get(record.name) is record:
                 record.apply_event(event, time.monotonic())
-                nodes_with_exits |= {record.name} if "ended" in event else set()
-        return nodes_with_exits
+                nodes_with_process_exits |= {record.name} if "ended" in event else set()
+        return nodes_with_process_exits
 
 
 def get_ray_node_states(head: NodeRecord | None, now: float, settings: RecoveryConfig) -> dict[str, str] | None:

@@ -52,19 +52,21 @@ class HealthCheckRunner:
         self._check_state_by_node: dict[str, _CheckState] = {}
         self._lock = threading.Lock()
 
-    def set_nodes(self, nodes: Iterable[RayNode], started_names: Collection[str]) -> None:
+    def set_nodes(self, nodes: Iterable[RayNode], manually_started_names: Collection[str]) -> None:
         """Set the nodes to check.
 
-        Earlier failures are cleared for the nodes in ``started_names``, which an operator has just started.
+        Earlier failures are cleared for the nodes in ``manually_started_names``, which an operator has just started.
         """
-        checks = {}
+        check_state_by_node = {}
         for node in nodes:
             if "health_check" in node.spec:
-                existing_check = None if node.name in started_names else self._check_state_by_node.get(node.name)
-                check = checks[node.name] = existing_check or _CheckState(node)
+                existing_check = (
+                    None if node.name in manually_started_names else self._check_state_by_node.get(node.name)
+                )
+                check = check_state_by_node[node.name] = existing_check or _CheckState(node)
                 if check.node != node:
                     check.node, check.next_run_deadline = node, Deadline(0)
-        self._check_state_by_node = checks
+        self._check_state_by_node = check_state_by_node
 
     def get_failure_message(self, name: str) -> str:
         return check.failure_message if (check := self._check_state_by_node.get(name)) else ""

@@ -15,7 +15,7 @@ UNHEALTHY_STATES = ("suspect", "lost")
 def find_last_incidents(events: Iterable[JournalEvent]) -> dict[str, Incident]:
     """Return the latest incident of each node. ``events`` are journal events in chronological order."""
     incidents: dict[str, Incident] = {}
-    start_time_by_node: dict[str, float] = {}
+    detection_time_by_node: dict[str, float] = {}
     for event in events:
         if event["event"] in ("supervisor started", "supervisor stopped"):
             incidents = {name: replace(entry, over=entry.over or event["time"]) for name, entry in incidents.items()}
@@ -24,9 +24,11 @@ def find_last_incidents(events: Iterable[JournalEvent]) -> dict[str, Incident]:
         is_unhealthy = event["event"] == "observed" and event.get("state") in UNHEALTHY_STATES
         if (is_unhealthy or event["event"] == "quarantined") and (incident is None or incident.over):
             incident = Incident(event.get("reason", ""), event["time"])
-            start_time_by_node[name] = event["monotonic"]
+            detection_time_by_node[name] = event["monotonic"]
         if incident and not incident.over:
-            incidents[name] = _update_incident(incident, event, round(event["monotonic"] - start_time_by_node[name], 3))
+            incidents[name] = _update_incident(
+                incident, event, round(event["monotonic"] - detection_time_by_node[name], 3)
+            )
     return incidents
 
 

@@ -47,8 +47,8 @@ class JobRetrier:
         Raises ClusterBusyError, NodeError or SshError.
         """
         run_ids_to_retry = [
-            run
-            for run, deadlines in self._retry_deadlines.items()
+            run_id
+            for run_id, deadlines in self._retry_deadlines.items()
             if deadlines.backoff_deadline.has_expired()
             and (has_all_workers or deadlines.worker_wait_deadline.has_expired())
         ]

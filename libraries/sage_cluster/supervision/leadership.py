@@ -28,7 +28,7 @@ from sage_cluster.waiting import Deadline
 
 FAST_RENEWAL_INTERVAL_SECONDS = 1.0
 """The lease renewal interval while repairs are blocked by another operator or by unreachable nodes."""
-MAX_PUBLISHED_NODES = 50
+MAX_PUBLISHED_NODE_STATES = 50
 MAX_REASON_LENGTH = 200
 log = logging.getLogger(__name__)
 
@@ -68,11 +68,14 @@ class Leadership:
 
     def publish_states(self, states: Mapping[str, SupervisorView]) -> None:
         """Share the states of unhealthy nodes with other operators. The states are sent with the next lease renewal."""
-        unhealthy_nodes = [(name, view) for name, view in states.items() if view["state"] != "running"][
-            :MAX_PUBLISHED_NODES
-        ]
+        unhealthy_nodes = [
+            (name, node_status) for name, node_status in states.items() if node_status["state"] != "running"
+        ][:MAX_PUBLISHED_NODE_STATES]
         self._unhealthy_states_json = json.dumps(
-            {name: [view["state"], view["reason"][:MAX_REASON_LENGTH]] for name, view in unhealthy_nodes}
+            {
+                name: [node_status["state"], node_status["reason"][:MAX_REASON_LENGTH]]
+                for name, node_status in unhealthy_nodes
+            }
         )
 
     def refresh_lease_soon(self) -> None:
@@ -116,20 +119,22 @@ class Leadership:
             self.is_leader = False
             lease.release()
         if not self.is_leader:
-            other_holder = lease.try_acquire()
-            self.is_leader = other_holder is None
-            self._journal_standby_change(f"{describe_holder(other_holder)} supervises" if other_holder else "")
+            other_leader = lease.try_acquire()
+            self.is_leader = other_leader is None
+            self._record_leadership_change(f"{describe_holder(other_leader)} supervises" if other_leader else "")
         if self.is_leader:
             self._coordinator.update_quorum_loss_timer(lease)
         operation_lease = find_latest_lease(lease.records_by_witness.values(), OPERATION_LEASE_NAME)
-        holder = operation_lease["holder"] if operation_lease and operation_lease["is_live"] else None
+        operation_lease_holder = operation_lease["holder"] if operation_lease and operation_lease["is_live"] else None
         self.other_operator_is_active = bool(
-            holder and holder["controller"] != lease.holder["controller"] and not has_holder_exited(holder)
+            operation_lease_holder
+            and operation_lease_holder["controller"] != lease.holder["controller"]
+            and not has_holder_exited(operation_lease_holder)
         )
         self.is_paused = bool(self._coordinator.intent.value(PAUSED_KEY))
         self.head_missed_stop_command = any(record["missed_stop"] for record in lease.records_by_witness.values())
 
-    def _journal_standby_change(self, standby_reason: str) -> None:
+    def _record_leadership_change(self, standby_reason: str) -> None:
         if standby_reason != self._standby_reason:
             self._standby_reason = standby_reason
             self._context.journal.record("standing by" if standby_reason else "taking over", reason=standby_reason)

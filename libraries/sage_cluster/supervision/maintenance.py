@@ -75,7 +75,7 @@ class MaintenanceTasks:
     def _run_task_loop(self, name: str, task: Callable[[], None], wake_event: threading.Event) -> None:
         delay_seconds, last_error = POLL_SECONDS, ""
         while not self._stop_event.is_set():
-            num_interruptions_before = self._repairer.interruption_count
+            initial_interruption_count = self._repairer.interruption_count
             try:
                 if self._may_repair():
                     task()
@@ -85,7 +85,7 @@ class MaintenanceTasks:
             except Exception as error:
                 delay_seconds = min(2 * delay_seconds, 60 * POLL_SECONDS)
                 was_interrupted = (
-                    self._stop_event.is_set() or self._repairer.interruption_count != num_interruptions_before
+                    self._stop_event.is_set() or self._repairer.interruption_count != initial_interruption_count
                 )
                 if str(error) != last_error and not was_interrupted:
                     last_error = str(error)
@@ -113,17 +113,17 @@ class MaintenanceTasks:
 
     def _drain_unhealthy_workers(self) -> None:
         try:
-            nodes = self._health_checks.run_due_checks()
+            unhealthy_workers = self._health_checks.run_due_checks()
         except ConfigError:
             return  # the supervisor has already reported the error
-        if not nodes:
+        if not unhealthy_workers:
             return
-        with self._repairer.hold_cluster_lock(", ".join(node.name for node in nodes)):
+        with self._repairer.hold_cluster_lock(", ".join(node.name for node in unhealthy_workers)):
             names_to_drain = self._health_checks.get_unhealthy_names() & self._context.membership.read_wanted_nodes()
             drain_worker = partial(WorkerSteps(self._context).remove, is_configured=True)
-            nodes = [node for node in nodes if node.name in names_to_drain]
+            unhealthy_workers = [node for node in unhealthy_workers if node.name in names_to_drain]
             for result in run_on_nodes(
-                self._context, nodes, drain_worker, running_phase="draining", success_phase="stopped"
+                self._context, unhealthy_workers, drain_worker, running_phase="draining", success_phase="stopped"
             ):
                 if result.success:
                     self._context.journal.record("drained", node=result.name)
@@ -135,11 +135,11 @@ class MaintenanceTasks:
             with self._repairer.hold_cluster_lock("stop"):
                 self._stop_head_if_requested()
             self._leadership.refresh_lease()
-        former_heads = FormerHeadTracker(self._context)
-        for head in former_heads.list_heads_to_stop():
-            if former_heads.is_reachable(head):
+        former_head_tracker = FormerHeadTracker(self._context)
+        for head in former_head_tracker.list_heads_to_stop():
+            if former_head_tracker.is_reachable(head):
                 with self._repairer.hold_cluster_lock(head.name):
-                    former_heads.stop_head(head)
+                    former_head_tracker.stop_head(head)
 
     def _stop_head_if_requested(self) -> None:
         config = self._context.config.load()

@@ -85,12 +85,12 @@ class MetricsExporter:
         yield GaugeMetricFamily("sage_cluster_supervisor_leader", "1 if this supervisor repairs, else 0.", is_leader)
         yield GaugeMetricFamily("sage_cluster_repairs_paused", "1 between pause and resume, else 0.", is_paused)
         gauge = GaugeMetricFamily("sage_cluster_node_state", "1 for the state of a node.", labels=["node", "state"])
-        for node, view in states.items():
+        for node, node_status in states.items():
             for state in Health:
-                gauge.add_metric([node, state.value], view["state"] == state.value)
+                gauge.add_metric([node, state.value], node_status["state"] == state.value)
         yield gauge
         with self._lock:
-            counts = self._alert_counts.copy()
+            alert_counts = self._alert_counts.copy()
         for label, counters, label_values in (
             ("node", NODE_COUNTERS, states),
             ("job_name", JOB_COUNTERS, self._get_job_names()),
@@ -98,8 +98,10 @@ class MetricsExporter:
             for event, (name, help_text) in counters.items():
                 counter = CounterMetricFamily(f"sage_cluster_{name}", help_text, labels=[label])
                 # Counters start at zero, so that rate() sees the first event.
-                for value in sorted({*label_values, *(value for kind, value in counts if kind == event)}):
-                    counter.add_metric([value], counts[event, value])
+                for label_value in sorted(
+                    {*label_values, *(label_value for kind, label_value in alert_counts if kind == event)}
+                ):
+                    counter.add_metric([label_value], alert_counts[event, label_value])
                 yield counter
 
     def _get_job_names(self) -> list[str]:

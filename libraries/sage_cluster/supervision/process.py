@@ -242,7 +242,10 @@ class SupervisorProcess:
 
 def _validate_node_states(states: Any) -> StatesByNode:  # noqa: ANN401 - arbitrary JSON from a file
     try:
-        is_valid = all(isinstance(view["state"], str) and isinstance(view["reason"], str) for view in states.values())
+        is_valid = all(
+            isinstance(node_status["state"], str) and isinstance(node_status["reason"], str)
+            for node_status in states.values()
+        )
     except (AttributeError, KeyError, TypeError):
         is_valid = False
     if not is_valid:

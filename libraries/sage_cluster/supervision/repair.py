@@ -53,21 +53,21 @@ class Repairer:
         their health check, which are not started. Several threads may repair different nodes at the same time, and they
         share the cluster's lock.
         """
-        num_interruptions_before = self.interruption_count
+        initial_interruption_count = self.interruption_count
         try:
             with self.hold_cluster_lock(", ".join(due_repairs)):
-                wanted_names = set(self._membership.read_wanted_nodes()).difference(unhealthy_names)
+                startable_node_names = set(self._membership.read_wanted_nodes()).difference(unhealthy_names)
                 message_by_node = self._start_failed_nodes(
-                    {name: action for name, action in due_repairs.items() if name in wanted_names},
-                    wanted_names,
-                    num_interruptions_before,
+                    {name: action for name, action in due_repairs.items() if name in startable_node_names},
+                    startable_node_names,
+                    initial_interruption_count,
                 )
                 message_by_node |= {name: "its health check fails" for name in due_repairs if name in unhealthy_names}
         except ClusterBusyError:
             return RepairOutcome(is_deferred=True)
         except SageError as error:
             message_by_node = {name: str(error) for name in due_repairs}
-        return RepairOutcome(message_by_node, is_deferred=self.interruption_count != num_interruptions_before)
+        return RepairOutcome(message_by_node, is_deferred=self.interruption_count != initial_interruption_count)
 
     @contextmanager
     def hold_cluster_lock(self, repair_label: str) -> Iterator[None]:
@@ -100,11 +100,11 @@ class Repairer:
         self.context.close()
 
     def _start_failed_nodes(
-        self, due_repairs: dict[str, RepairAction], wanted_names: set[str], num_interruptions_before: int
+        self, due_repairs: dict[str, RepairAction], startable_node_names: set[str], initial_interruption_count: int
     ) -> dict[str, str]:
         """Start the nodes in ``due_repairs``, record the results in the journal, and return a message for each node.
 
-        ``num_interruptions_before`` is the value of ``interruption_count`` when this repair began. If the count has
+        ``initial_interruption_count`` is the value of ``interruption_count`` when this repair began. If the count has
         grown, failures are recorded as "repair interrupted" instead of "repair failed".
         """
         head_name = get_head_node(self.context.config.load()).name
@@ -114,16 +114,20 @@ class Repairer:
         results: list[OperationResult] = []
         if head_name in due_repairs:
             request = StartRequest(fence=due_repairs[head_name] is RepairAction.FENCE, recover=True)
-            self._cluster_starter = HeadAndWorkersStarter(self.context, wanted_names, request)
+            self._cluster_starter = HeadAndWorkersStarter(self.context, startable_node_names, request)
             head_outcome, workers_result = self._cluster_starter.run()
             results = [head_outcome.result, *([workers_result] if workers_result else [])]
         else:
-            for fence in (False, True):
-                names = [name for name, repair in due_repairs.items() if (repair is RepairAction.FENCE) is fence]
+            for should_kill_first in (False, True):
+                names = [
+                    name for name, repair in due_repairs.items() if (repair is RepairAction.FENCE) is should_kill_first
+                ]
                 if names:
-                    results.append(self._worker_manager.start_workers(names=names, fence=fence))
+                    results.append(self._worker_manager.start_workers(names=names, fence=should_kill_first))
         # An interruption breaks the connections on purpose, which must not raise an alert.
-        failure_event = "repair failed" if self.interruption_count == num_interruptions_before else "repair interrupted"
+        failure_event = (
+            "repair failed" if self.interruption_count == initial_interruption_count else "repair interrupted"
+        )
         return self._record_results(due_repairs, results, time.monotonic() - start_time, failure_event)
 
     def _record_results(
@@ -139,19 +143,19 @@ class Repairer:
         """
         message_by_node = {name: result.error for result in results for name in due_repairs if result.error}
         for result in results:
-            for node in result.nodes:
-                message_by_node[node.name] = "started" if node.success else node.error
-                event = "repaired" if node.success else failure_event
-                if node.name not in due_repairs and node.details.get("already_running"):
+            for node_result in result.nodes:
+                message_by_node[node_result.name] = "started" if node_result.success else node_result.error
+                event = "repaired" if node_result.success else failure_event
+                if node_result.name not in due_repairs and node_result.details.get("already_running"):
                     event = "kept"
-                action = due_repairs[node.name].value if node.name in due_repairs else "rejoin"
-                details = {} if node.success else {"error": node.error}
+                action = due_repairs[node_result.name].value if node_result.name in due_repairs else "rejoin"
+                details = {} if node_result.success else {"error": node_result.error}
                 self.context.journal.record(
-                    event, node=node.name, action=action, seconds=round(elapsed_seconds, 3), **details
+                    event, node=node_result.name, action=action, seconds=round(elapsed_seconds, 3), **details
                 )
-        recorded_names = {node.name for result in results for node in result.nodes}
+        nodes_with_results = {node_result.name for result in results for node_result in result.nodes}
         for name, repair in due_repairs.items():
-            if name not in recorded_names:
+            if name not in nodes_with_results:
                 self.context.journal.record(
                     failure_event, node=name, action=repair.value, error=message_by_node.get(name, "")
                 )

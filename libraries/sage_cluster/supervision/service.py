@@ -69,11 +69,11 @@ class LocalService:
     def install(self) -> list[NodeResult]:
         """Install and start the service. Raises NodeError."""
         start_time, process = time.monotonic(), SupervisorProcess(self._config.path)
-        _call_translating_errors(systemd.ensure_services_start_at_boot)
-        environ = {name: value for name, value in os.environ.items() if name != "SSH_AUTH_SOCK"}
+        _call_converting_to_node_error(systemd.ensure_services_start_at_boot)
+        env_without_ssh_agent = {name: value for name, value in os.environ.items() if name != "SSH_AUTH_SOCK"}
         argv = [*self._base_command, "status", "--json"]
         result = subprocess.run(
-            argv, env=environ, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
+            argv, env=env_without_ssh_agent, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
         )
         _check_nodes_reachable(
             result.stdout,
@@ -82,7 +82,7 @@ class LocalService:
             "a service has no SSH agent: set ssh.key_path to a key without a passphrase, or use --on head",
             [self._config.load().head.host],
         )
-        view_logs_command = _call_translating_errors(
+        view_logs_command = _call_converting_to_node_error(
             lambda: systemd.install_unit(self._systemd_unit_name, [*self._base_command, "supervise", "--service"])
         )
         if not process.is_service():
@@ -107,7 +107,7 @@ class LocalService:
         """Remove the systemd service. Return an empty list if it was not installed. Raises NodeError."""
         return (
             [NodeResult(LOCAL_MACHINE_LABEL, True, "uninstalled")]
-            if _call_translating_errors(lambda: systemd.remove_unit(self._systemd_unit_name))
+            if _call_converting_to_node_error(lambda: systemd.remove_unit(self._systemd_unit_name))
             else []
         )
 
@@ -127,17 +127,23 @@ class HeadService:
     def install(self) -> list[NodeResult]:
         """Install or upgrade the service. If a new installation fails, the service's SSH key is revoked."""
         was_installed, start_time = bool(self._coordinator.intent.value(SUPERVISOR_CONFIG_DIGEST_KEY)), time.monotonic()
-        service = self._call_on_head(home.prepare_home)
+        service_info = self._call_on_head(home.prepare_home)
         try:
-            self._deploy_supervisor(service["directory"])
-            results = self._authorize_key_and_upload_config(service)
-            self._check_head_reaches_nodes(service["directory"], [result.name for result in results if result.success])
-            log_command = self._call_on_head(home.start_service)["done"]
+            self._deploy_supervisor(service_info["directory"])
+            results = self._authorize_key_and_upload_config(service_info)
+            self._check_head_reaches_nodes(
+                service_info["directory"], [result.name for result in results if result.success]
+            )
+            view_logs_command = self._call_on_head(home.start_service)["done"]
         except SageError:
             if not was_installed:
                 self.uninstall()
             raise
-        details = {"unit": _make_head_service_name(self._head), "log": log_command, "directory": service["directory"]}
+        details = {
+            "unit": _make_head_service_name(self._head),
+            "log": view_logs_command,
+            "directory": service_info["directory"],
+        }
         return [
             replace(results[0], phase="installed", elapsed=time.monotonic() - start_time, details=details),
             *results[1:],
@@ -198,10 +204,10 @@ class HeadService:
                 session, package, timeout=settings.timeout, report=lambda text: self._context.report(head.name, text)
             )
 
-    def _authorize_key_and_upload_config(self, service: ServiceResponse) -> tuple[NodeResult, ...]:
-        config, directory = self._context.config.load(), service["directory"]
+    def _authorize_key_and_upload_config(self, service_info: ServiceResponse) -> tuple[NodeResult, ...]:
+        config, directory = self._context.config.load(), service_info["directory"]
         nodes = [self._head, *get_worker_nodes(config)]
-        results = self._update_authorized_keys(nodes, service["key"], "authorising its key", "key authorised")
+        results = self._update_authorized_keys(nodes, service_info["key"], "authorising its key", "key authorised")
         if not results[0].success:
             raise NodeError(results[0].error)
         config_data = self._build_config_data()
@@ -216,10 +222,10 @@ class HeadService:
                 **config_data["cluster"],
                 "auth_token_path": f"{directory}/{home.TOKEN_FILE_NAME}",
             }
-        host_keys = "".join(result.details["known_host"] for result in results if result.success)
+        known_hosts_text = "".join(result.details["known_host"] for result in results if result.success)
         files = {
             home.CONFIG_FILE_NAME: yaml.safe_dump(config_data, sort_keys=False),
-            home.KNOWN_HOSTS_FILE_NAME: host_keys,
+            home.KNOWN_HOSTS_FILE_NAME: known_hosts_text,
             home.TOKEN_FILE_NAME: self._get_token(),
         }
         self._call_on_head(home.configure_home, files)
@@ -230,10 +236,10 @@ class HeadService:
         return results
 
     def _update_authorized_keys(
-        self, nodes: Sequence[RayNode], key: str, running_phase: str, success_phase: str
+        self, nodes: Sequence[RayNode], public_key: str, running_phase: str, success_phase: str
     ) -> tuple[NodeResult, ...]:
         config = self._context.config.load()
-        former_hosts = [
+        former_head_hosts = [
             name.removeprefix(FORMER_HEAD_PREFIX)
             for name in self._coordinator.intent.entries
             if name.startswith(FORMER_HEAD_PREFIX)
@@ -242,12 +248,12 @@ class HeadService:
             _make_head_service_name(head)
             for head in (
                 self._head,
-                *(get_head_node_at_address(config, host, config.head.ssh_port) for host in former_hosts),
+                *(get_head_node_at_address(config, host, config.head.ssh_port) for host in former_head_hosts),
             )
         ]
 
         def update_keys(node: RayNode) -> Mapping[str, object]:
-            spec: AuthorizedKeysSpec = {**node.spec, "env": {}, "key": key, "revoke": systemd_unit_names}
+            spec: AuthorizedKeysSpec = {**node.spec, "env": {}, "key": public_key, "revoke": systemd_unit_names}
             self._nodes.call(node, authorize, spec, node.spec["answer_timeout"])
             return {"known_host": f"{node.target} {self._context.pool.get_connection(node.target).host_key}\n"}
 
@@ -293,14 +299,14 @@ def _make_head_service_name(head: RayNode) -> str:
     return _make_systemd_unit_name(head.name, f"{head.name} {head.spec['temp_dir']}")
 
 
-def _make_systemd_unit_name(label: str, identity: str) -> str:
+def _make_systemd_unit_name(label: str, text_to_hash: str) -> str:
     safe_label = "".join(
         character if character.isascii() and character.isalnum() else "-" for character in to_path_safe_name(label)
     )
-    return f"sage-supervisor-{safe_label}-{zlib.crc32(os.fsencode(identity)):08x}.service"
+    return f"sage-supervisor-{safe_label}-{zlib.crc32(os.fsencode(text_to_hash)):08x}.service"
 
 
-def _call_translating_errors(work: Callable[[], ResultT]) -> ResultT:
+def _call_converting_to_node_error(work: Callable[[], ResultT]) -> ResultT:
     try:
         return work()
     except CannotError as error:

@@ -47,7 +47,7 @@ SUSPENSION_THRESHOLD_SECONDS = 1.0
 RESUME_GRACE_SECONDS = 5.0
 """How long missing heartbeats are ignored after the supervisor was suspended, so that it has time to reconnect."""
 MAX_PARALLEL_REPAIRS = 8
-SETTLED_STATES = (Health.RUNNING, Health.QUARANTINED)
+STATES_WITHOUT_PENDING_REPAIR = (Health.RUNNING, Health.QUARANTINED)
 ASSESSMENT_PAUSE_CPU_TIME_MULTIPLIER = 50
 """The idle time after assessing all nodes, as a multiple of the CPU time that the assessment took."""
 MAX_ASSESSMENT_PAUSE_SECONDS = 1.0  # journaling a mass failure takes long, and more failures may follow
@@ -56,7 +56,7 @@ THREAD_SWITCH_INTERVAL_SECONDS = 0.05
 
 log = logging.getLogger(__name__)
 StatesByNode = dict[str, SupervisorView]
-PublishCallback = Callable[[StatesByNode], None]
+PublishStatesCallback = Callable[[StatesByNode], None]
 """A callback that receives the states of all nodes, keyed by name, whenever one of them changes."""
 
 
@@ -69,7 +69,7 @@ class Supervisor:
     def __init__(
         self,
         context: ClusterContext,
-        publish: PublishCallback,
+        publish: PublishStatesCallback,
         still_holds_lock: Callable[[], bool] = lambda: True,
         *,
         is_service: bool = False,
@@ -176,9 +176,9 @@ class Supervisor:
             self._next_config_check = Deadline(CONFIG_POLL_SECONDS)
             self._run_step_catching_errors("looking at the configuration", self._sync_watchers)
         # Skip one cycle after an operation, so that a waiting operator gets the lock before a repair does.
-        may_assess = not is_operator_active and not was_operator_active
+        can_assess_health = not is_operator_active and not was_operator_active
         # Assess nodes with a process exit or a repair at once. Assessing all nodes each time would take quadratic time.
-        if may_assess and self._next_full_assessment.has_expired():
+        if can_assess_health and self._next_full_assessment.has_expired():
             cpu_seconds_before = time.thread_time()
             self._run_step_catching_errors(
                 "judging", lambda: self._assess_nodes(list(self._records_by_node.values()), self._settings)
@@ -189,11 +189,15 @@ class Supervisor:
                     max(TICK_SECONDS, ASSESSMENT_PAUSE_CPU_TIME_MULTIPLIER * (time.thread_time() - cpu_seconds_before)),
                 )
             )
-        elif may_assess and (urgent_node_names := nodes_with_process_exits | self._recovering_names):
-            names = {*urgent_node_names, head.name} if (head := self._get_head_record()) else urgent_node_names
-            records = [record for name in names if (record := self._records_by_node.get(name))]
+        elif can_assess_health and (crashed_or_recovering_names := nodes_with_process_exits | self._recovering_names):
+            names_to_assess = (
+                {*crashed_or_recovering_names, head.name}
+                if (head := self._get_head_record())
+                else crashed_or_recovering_names
+            )
+            records = [record for name in names_to_assess if (record := self._records_by_node.get(name))]
             self._run_step_catching_errors("judging", lambda: self._assess_nodes(records, self._settings))
-        self._components.set_head_id(self._get_head_id_if_healthy() if may_assess else "")
+        self._components.set_head_id(self._get_head_id_if_healthy() if can_assess_health else "")
         if self._has_unpublished_changes:
             self._run_step_catching_errors("publishing", self._publish_states)
 
@@ -257,8 +261,8 @@ class Supervisor:
         if config is not self._config:
             self._config, self._configured_nodes = config, (get_head_node(config), *get_worker_nodes(config))
         last_start_by_node = self._context.membership.read_last_starts()
-        nodes = {node.name: node for node in self._configured_nodes if node.name in last_start_by_node}
-        removed_names = set(self._watchers) - set(nodes)
+        supervised_nodes = {node.name: node for node in self._configured_nodes if node.name in last_start_by_node}
+        removed_names = set(self._watchers) - set(supervised_nodes)
         for name in removed_names:
             self._watchers.pop(name).stop()
             del self._records_by_node[name]
@@ -266,20 +270,22 @@ class Supervisor:
             self._journal.record("let go", node=name)
         if removed_names:
             self._has_unpublished_changes = True
-        started_names = {
+        manually_started_names = {
             name
-            for name, start in last_start_by_node.items()
-            if start != self._last_start_by_node.get(name) and start.pid != os.getpid()
+            for name, start_record in last_start_by_node.items()
+            if start_record != self._last_start_by_node.get(name) and start_record.pid != os.getpid()
         }
-        self._health_checks.set_nodes(nodes.values(), started_names)
-        for node in nodes.values():
-            self._run_step_catching_errors(f"watching {node.name}", partial(self._ensure_watched, node, started_names))
+        self._health_checks.set_nodes(supervised_nodes.values(), manually_started_names)
+        for node in supervised_nodes.values():
+            self._run_step_catching_errors(
+                f"watching {node.name}", partial(self._ensure_watcher_running, node, manually_started_names)
+            )
         self._last_start_by_node = last_start_by_node
 
-    def _ensure_watched(self, node: RayNode, started_names: Collection[str]) -> None:
+    def _ensure_watcher_running(self, node: RayNode, manually_started_names: Collection[str]) -> None:
         """Ensure that the node has a running watcher with the current settings.
 
-        ``started_names`` lists the nodes that an operator has just started. Their repair history is cleared.
+        ``manually_started_names`` lists the nodes that an operator has just started. Their repair history is cleared.
         """
         watcher = self._watchers.get(node.name)
         if watcher is None:
@@ -294,7 +300,8 @@ class Supervisor:
             record.watch_error = ""
         # A worker's repairs fail while its head is stopped, so forget them once the head is started again.
         if watcher and (
-            node.name in started_names or (record.attempts and self._configured_nodes[0].name in started_names)
+            node.name in manually_started_names
+            or (record.attempts and self._configured_nodes[0].name in manually_started_names)
         ):
             self._reset_repair_history(record)
 
@@ -346,7 +353,7 @@ class Supervisor:
             verdict = assess_health(record, ray_states, now, settings)
             if self._is_waiting_for_head(record, verdict, settings):
                 verdict = HealthVerdict(Health.RECOVERING, "it restarts with its head")
-            self._record_verdict(record, verdict, now, settings)
+            self._update_node_health(record, verdict, now, settings)
             if verdict.repair is RepairAction.DASHBOARD:
                 self._respawn_dashboard(record, now, settings)
             elif verdict.repair and record.state is not Health.QUARANTINED and now >= record.next_repair_time:
@@ -373,20 +380,20 @@ class Supervisor:
 
     def _update_health_check_quarantine(self, record: NodeRecord, now: float) -> None:
         """Quarantine a worker that fails its health check, and lift the quarantine once the worker is healthy."""
-        failure, is_unhealthy = (
+        failure_message, is_unhealthy = (
             self._health_checks.get_failure_message(record.name),
             self._health_checks.is_unhealthy(record.name),
         )
-        self._has_unpublished_changes |= failure != record.health_check_error
+        self._has_unpublished_changes |= failure_message != record.health_check_error
         was_unhealthy, record.is_quarantined_by_check, record.health_check_error = (
             record.is_quarantined_by_check,
             is_unhealthy,
-            failure,
+            failure_message,
         )
         if is_unhealthy:
             if not was_unhealthy:
-                self._journal.record("quarantined", node=record.name, reason=failure)
-            self._set_state(record, Health.QUARANTINED, failure)
+                self._journal.record("quarantined", node=record.name, reason=failure_message)
+            self._set_state(record, Health.QUARANTINED, failure_message)
         elif was_unhealthy:
             record.reset_repair_history(now)
             self._set_state(record, Health.RECOVERING, "its quarantine has ended")
@@ -424,7 +431,9 @@ class Supervisor:
         """
         return next((record for record in self._records_by_node.values() if record.role == "head"), None)
 
-    def _record_verdict(self, record: NodeRecord, verdict: HealthVerdict, now: float, settings: RecoveryConfig) -> None:
+    def _update_node_health(
+        self, record: NodeRecord, verdict: HealthVerdict, now: float, settings: RecoveryConfig
+    ) -> None:
         """Update a node's record with its assessed health, and write any change of state to the journal."""
         if verdict.state is Health.RUNNING:
             record.unhealthy_since = None
@@ -450,7 +459,10 @@ class Supervisor:
         assessed_records = [record for record in self._records_by_node.values() if record.state]
         states: StatesByNode = {record.name: record.operator_view for record in assessed_records}
         self._components.publish_states(
-            states, has_all_workers=all(record.state in SETTLED_STATES for record in self._records_by_node.values())
+            states,
+            has_all_workers=all(
+                record.state in STATES_WITHOUT_PENDING_REPAIR for record in self._records_by_node.values()
+            ),
         )
         self._publish(states)
         self._has_unpublished_changes = False  # cleared last, so that a failed write is retried
@@ -515,16 +527,16 @@ class Supervisor:
             )
 
     def _apply_repair_outcome(
-        self, actions: dict[str, RepairAction], outcome: RepairOutcome, settings: RecoveryConfig
+        self, repair_by_node: dict[str, RepairAction], outcome: RepairOutcome, settings: RecoveryConfig
     ) -> None:
         now = time.monotonic()
         if outcome.is_deferred:
             self._components.on_repair_deferred()
         for name in (
             outcome.message_by_node.keys() & self._records_by_node.keys()
-        ) - actions.keys():  # restarted with their head
+        ) - repair_by_node.keys():  # restarted with their head
             self._records_by_node[name].discard_heartbeat(now)
-        for name, action in actions.items():
+        for name, action in repair_by_node.items():
             record = self._records_by_node.get(name)
             if record is None:
                 continue
@@ -532,7 +544,7 @@ class Supervisor:
                 record.attempts = max(0, record.attempts - 1)  # an operator's start may have reset the count
                 record.next_repair_time = now + settings.backoff
             else:
-                result = outcome.message_by_node.get(name, "not wanted any more")
-                record.attempted_repairs.append(f"{action.value}: {result.splitlines()[0]}")
+                result_message = outcome.message_by_node.get(name, "not wanted any more")
+                record.attempted_repairs.append(f"{action.value}: {result_message.splitlines()[0]}")
                 record.next_repair_time = now + compute_backoff_seconds(record.attempts, settings)
             record.discard_heartbeat(now)

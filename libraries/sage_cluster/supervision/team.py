@@ -66,12 +66,12 @@ class SupervisorComponents:
         self._are_repairs_enabled = settings.enabled or not self.is_service
         if self.is_service or self._leadership.head_missed_stop_command or self._context.membership.read_wanted_nodes():
             return ""
-        intent = self._coordinator.intent
-        if new_head_host := intent.value(NEW_HEAD_KEY):
-            return f"{intent.author(NEW_HEAD_KEY)} moved the head to {new_head_host}"
+        desired_cluster_state = self._coordinator.intent
+        if new_head_host := desired_cluster_state.value(NEW_HEAD_KEY):
+            return f"{desired_cluster_state.author(NEW_HEAD_KEY)} moved the head to {new_head_host}"
         return (
-            f"{intent.author(ALL_NODES_KEY)} stopped the cluster"
-            if intent.entries.get(ALL_NODES_KEY) != self._initial_stop_entry
+            f"{desired_cluster_state.author(ALL_NODES_KEY)} stopped the cluster"
+            if desired_cluster_state.entries.get(ALL_NODES_KEY) != self._initial_stop_entry
             else ""
         )
 

@@ -81,9 +81,9 @@ class NodeWatcher:
     def matches_settings(self, node: RayNode, heartbeat_seconds: float) -> bool:
         return (self._node, self._heartbeat_seconds) == (node, heartbeat_seconds)
 
-    def queue_request(self, line: str) -> None:
+    def queue_request(self, request: str) -> None:
         """Queue a request, such as "respawn dashboard", to be sent to the node with the next ping."""
-        self._queued_requests.append(line)
+        self._queued_requests.append(request)
 
     def _start_watch(self) -> None:
         is_first_attempt, self._is_first_attempt = self._is_first_attempt, False
@@ -115,11 +115,11 @@ class NodeWatcher:
         try:
             if not self._stop_event.is_set():
                 return self._forward_messages(stream)
-            reason: ConnectionStatus = {}
+            connection_status: ConnectionStatus = {}
         except Exception as error:  # noqa: BLE001 - as above
-            reason = _error_to_connection_status(error)
+            connection_status = _error_to_connection_status(error)
         stream.close()
-        self._handle_watch_end(reason)
+        self._handle_watch_end(connection_status)
         return POLL_SECONDS
 
     def _forward_messages(self, stream: WatchStream) -> float:
@@ -131,29 +131,29 @@ class NodeWatcher:
         for message in stream.messages():
             self._on_event(message)
             self._last_message_at = now
-        overdue_threshold_seconds = HEARTBEAT_OVERDUE_FACTOR * self._heartbeat_seconds
+        max_heartbeat_gap_seconds = HEARTBEAT_OVERDUE_FACTOR * self._heartbeat_seconds
         if (
             self._queued_requests
             or now - self._last_ping_at >= PING_INTERVAL_SECONDS
-            or now - max(self._last_message_at, self._last_ping_at) >= overdue_threshold_seconds
+            or now - max(self._last_message_at, self._last_ping_at) >= max_heartbeat_gap_seconds
         ):
             requests, self._queued_requests = self._queued_requests, []
             stream.send("".join(f"{request}\n" for request in requests) or "ping\n")
             self._last_ping_at = now
         if now >= self._next_sshd_check_at:
-            was_refused, self._sshd_refused_last_check = (
+            was_previous_check_refused, self._sshd_refused_last_check = (
                 self._sshd_refused_last_check,
                 self._nodes.sshd_refuses_connections(self._node, SSHD_CHECK_TIMEOUT_SECONDS),
             )
-            self._on_event({"sshd_refuses": was_refused and self._sshd_refused_last_check})
+            self._on_event({"sshd_refuses": was_previous_check_refused and self._sshd_refused_last_check})
             self._next_sshd_check_at = now + (
                 SSHD_RECHECK_DELAY_SECONDS if self._sshd_refused_last_check else self._sshd_check_interval_seconds
             )
-        return min(POLL_SECONDS, overdue_threshold_seconds)
+        return min(POLL_SECONDS, max_heartbeat_gap_seconds)
 
-    def _handle_watch_end(self, reason: ConnectionStatus) -> None:
+    def _handle_watch_end(self, connection_status: ConnectionStatus) -> None:
         """Report why monitoring ended, and schedule a reconnect unless `stop` was called."""
-        self._on_event(reason)
+        self._on_event(connection_status)
         if not self._should_keep_connection:
             self._nodes.disconnect(self._node)
         if not self._stop_event.is_set():

@@ -79,8 +79,8 @@ def inject_command(
     duration_seconds = parse_duration(how_long)
     lab = Lab.attach(name)
     fault_options: dict[str, Any] = {**parse_options(options)}
-    if reserved_names := {"duration", "lease"} & set(fault_options):
-        raise click.UsageError(f"{reserved_names.pop()} is not an option of a fault: use --for")
+    if reserved_option_names := {"duration", "lease"} & set(fault_options):
+        raise click.UsageError(f"{reserved_option_names.pop()} is not an option of a fault: use --for")
     _interrupt_on_termination_signals()
     with inject(lab, kind, *nodes, duration=duration_seconds, **fault_options) as fault:
         targets = ", ".join(fault.targets)
@@ -174,10 +174,11 @@ def matrix_command(name: str | None) -> None:
     from sage_lab.provider_names import PROVIDER_CLASS_PATHS
     from sage_lab.providers.registry import load_provider_class
 
-    providers = {lab: load_provider_class(lab) for lab in PROVIDER_CLASS_PATHS}
+    provider_classes = {lab: load_provider_class(lab) for lab in PROVIDER_CLASS_PATHS}
     unsupported_reasons = {
         kind.name: {
-            lab: provider.reasons.get(kind.needs, "") if kind.needs else "" for lab, provider in providers.items()
+            lab: provider.reasons.get(kind.needs, "") if kind.needs else ""
+            for lab, provider in provider_classes.items()
         }
         for kind in catalogue()
     }
@@ -186,11 +187,11 @@ def matrix_command(name: str | None) -> None:
         for kind in catalogue():
             unsupported_reasons[kind.name][lab.provider] = kind.unsupported_reason(lab)
     if wants_json():
-        matrix = {
+        support_matrix = {
             fault: {lab: {"supported": not reason, "reason": reason} for lab, reason in reason_by_provider.items()}
             for fault, reason_by_provider in unsupported_reasons.items()
         }
-        print_json(matrix)
+        print_json(support_matrix)
         return
     rows = []
     for fault, reason_by_provider in unsupported_reasons.items():
@@ -198,13 +199,13 @@ def matrix_command(name: str | None) -> None:
             [
                 fault,
                 *("no" if reason else "yes" for reason in reason_by_provider.values()),
-                _format_reasons(reason_by_provider),
+                _format_unsupported_reasons(reason_by_provider),
             ]
         )
     print_table(("FAULT", *(lab.upper() for lab in PROVIDER_CLASS_PATHS), "WHY NOT"), rows, text=True)
 
 
-def _format_reasons(reason_by_provider: dict[str, str]) -> str:
+def _format_unsupported_reasons(reason_by_provider: dict[str, str]) -> str:
     return "\n".join(f"{provider}: {reason}" for provider, reason in reason_by_provider.items() if reason)
 
 

@@ -245,8 +245,8 @@ def doctor_command(workers: int | None, topology: str | None) -> None:
         )
     else:
         print_findings(findings, can_run_lab=can_run_lab)
-        for group, command in install_commands.items():
-            click.echo(f"to install what a {group} lacks:\n  {command}")
+        for lab_kind, command in install_commands.items():
+            click.echo(f"to install what a {lab_kind} lacks:\n  {command}")
     sys.exit(0 if can_run_lab else 1)
 
 
@@ -267,11 +267,13 @@ def _print_removed_resources(removed_by_lab: dict[str, list[str]]) -> None:
     if wants_json():
         print_json({"removed": removed_by_lab})
         return
-    for lab, resources in removed_by_lab.items():
-        leftovers = [resource for resource in resources if isinstance(resource, NotCleanedUpMessage)]
-        removed_count = len(resources) - len(leftovers)
-        click.echo(f"lab {lab}: {removed_count} resources removed" if resources else f"lab {lab}: nothing there")
-        for resource in leftovers:
+    for lab_name, resources in removed_by_lab.items():
+        unremoved_resources = [resource for resource in resources if isinstance(resource, NotCleanedUpMessage)]
+        removed_count = len(resources) - len(unremoved_resources)
+        click.echo(
+            f"lab {lab_name}: {removed_count} resources removed" if resources else f"lab {lab_name}: nothing there"
+        )
+        for resource in unremoved_resources:
             click.echo(f"  left as it is: {resource}")
     if not removed_by_lab:
         click.echo("no unfinished lab on this machine")

@@ -88,8 +88,8 @@ def _check_kernel_feature(check_name: str, try_feature: Callable[[], None], fix:
 
 
 def _try_mounting_overlayfs() -> None:
-    with tempfile.TemporaryDirectory(prefix="sage-lab-doctor-") as name:
-        directory = Path(name)
+    with tempfile.TemporaryDirectory(prefix="sage-lab-doctor-") as temp_dir:
+        directory = Path(temp_dir)
         kernel.mount("tmpfs", directory, "tmpfs", options="size=1m")
         try:
             for subdirectory in ("upper", "work", "merged"):
@@ -133,13 +133,13 @@ def _check_cgroup_controllers() -> Finding:
 def check_memory(
     topology: Topology,
     available_bytes: int,
-    head_bytes: int = HEAD_MEMORY_BYTES,
-    worker_bytes: int = WORKER_MEMORY_BYTES,
+    head_memory_bytes: int = HEAD_MEMORY_BYTES,
+    memory_bytes_per_worker: int = WORKER_MEMORY_BYTES,
 ) -> Finding:
     """Check that the available memory is enough for all nodes. All sizes are in bytes."""
     worker_count = topology.workers + len(topology.spares)  # a spare may become a worker
-    needed_bytes = head_bytes + worker_count * worker_bytes
-    max_workers = max(0, (available_bytes - head_bytes) // worker_bytes)
+    needed_bytes = head_memory_bytes + worker_count * memory_bytes_per_worker
+    max_workers = max(0, (available_bytes - head_memory_bytes) // memory_bytes_per_worker)
     return _make_finding(
         "memory",
         available_bytes >= needed_bytes,

@@ -21,36 +21,36 @@ _VAGRANT_PACKAGES = {
 _COMMON_PACKAGES = {"ping": "iputils-ping", "nsenter": "util-linux"}
 
 
-def build_install_commands(groups: Iterable[CheckGroup]) -> dict[CheckGroup, str]:
+def build_install_commands(lab_kinds: Iterable[CheckGroup]) -> dict[CheckGroup, str]:
     """Return a dict that maps each kind of lab to the apt command that installs its missing packages.
 
     A kind of lab is omitted if all of its packages are installed.
     """
     sudo_prefix = "" if user_namespace.is_real_root() else "sudo "
     return {
-        group: f"{sudo_prefix}apt-get update && "
+        lab_kind: f"{sudo_prefix}apt-get update && "
         f"{sudo_prefix}apt-get install --no-install-recommends {' '.join(packages)}"
-        for group in groups
-        if (packages := _find_missing_packages(group))
+        for lab_kind in lab_kinds
+        if (packages := _find_missing_packages(lab_kind))
     }
 
 
-def _find_missing_packages(group: CheckGroup) -> list[str]:
+def _find_missing_packages(lab_kind: CheckGroup) -> list[str]:
     package_by_program = {**commands.PACKAGE_BY_PROGRAM, **_COMMON_PACKAGES}
-    if group != "container lab":
+    if lab_kind != "container lab":
         package_by_program = {
             program: package
             for program, package in package_by_program.items()
             if program not in vm.CHECKS_SKIPPED_IF_ROOTLESS
         }
         package_by_program["mke2fs"] = "e2fsprogs"
-    if group == "VM lab":
+    if lab_kind == "VM lab":
         package_by_program |= vm.BOX_BUILD_PACKAGES | _VAGRANT_PACKAGES
-    elif group == "rootless lab" and not (get_image_cache_directory() / DISK_IMAGE_NAME).exists():
+    elif lab_kind == "rootless lab" and not (get_image_cache_directory() / DISK_IMAGE_NAME).exists():
         package_by_program |= vm.BOX_BUILD_PACKAGES
     missing_packages = {
         package
         for program, package in package_by_program.items()
         if not shutil.which(program, path=commands.SYSTEM_PATH)
     }
-    return sorted(missing_packages | (vm.find_missing_vagrant_packages() if group == "VM lab" else set()))
+    return sorted(missing_packages | (vm.find_missing_vagrant_packages() if lab_kind == "VM lab" else set()))

@@ -264,8 +264,8 @@ def check_libvirtd() -> Finding:
     except PermissionError:
         return _make_finding("libvirtd", False, f"this user may not use {LIBVIRT_SOCKET}", _LIBVIRT_GROUP_ADVICE)
     except OSError as error:
-        start_command = "apt-get install libvirt-daemon-system && systemctl enable --now libvirtd"
-        return _make_finding("libvirtd", False, f"{LIBVIRT_SOCKET}: {error.strerror or error}", start_command)
+        install_command = "apt-get install libvirt-daemon-system && systemctl enable --now libvirtd"
+        return _make_finding("libvirtd", False, f"{LIBVIRT_SOCKET}: {error.strerror or error}", install_command)
     # With polkit, everybody can connect to the socket, so test access with a real request.
     has_access, detail = search_command_output(["virsh", "--connect", "qemu:///system", "uri"], "qemu:///system")
     fix = (

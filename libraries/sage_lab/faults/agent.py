@@ -52,10 +52,10 @@ def call_on_node(
     result = lab.run(node, argv, stdin=build_node_program(function.__module__, extra_module))
     for line in result.stdout.splitlines():
         if line.startswith(RESULT_LINE_PREFIX):
-            answer: Response = json.loads(line[len(RESULT_LINE_PREFIX) :])
-            if "problem" in answer:
-                raise NodeRefusedError(str(answer["problem"]), where=node)
-            return answer
+            response: Response = json.loads(line[len(RESULT_LINE_PREFIX) :])
+            if "problem" in response:
+                raise NodeRefusedError(str(response["problem"]), where=node)
+            return response
     output = (result.stderr or result.stdout).strip()[-2000:]
     raise NodeRefusedError(
         f"'{function.__name__}' ended with status {result.returncode} and no answer: {output}",
@@ -73,10 +73,10 @@ def build_node_program(*modules: str) -> str:
     sources: dict[str, str] = {}
     for module in filter(None, (main.__name__, *modules)):
         _collect_module_sources(module, sources)
-    parts = _ON_NODE_PACKAGE.split(".")
-    packages = [".".join(parts[:end]) for end in range(1, len(parts) + 1)]
+    package_name_parts = _ON_NODE_PACKAGE.split(".")
+    parent_packages = [".".join(package_name_parts[:end]) for end in range(1, len(package_name_parts) + 1)]
     return _LOADER_TEMPLATE.format(
-        packages=packages, sources=list(sources.items()), answer=RESULT_LINE_PREFIX, main=main.__name__
+        packages=parent_packages, sources=list(sources.items()), answer=RESULT_LINE_PREFIX, main=main.__name__
     )
 
 
@@ -85,8 +85,8 @@ def _collect_module_sources(module: str, sources: dict[str, str]) -> None:
     if module in sources:
         return
     source = inspect.getsource(import_module(module))
-    for submodule, names in _IMPORT_PATTERN.findall(source):
-        for dependency in [submodule] if submodule else [f".{name.strip()}" for name in names.split(",")]:
+    for submodule, imported_names in _IMPORT_PATTERN.findall(source):
+        for dependency in [submodule] if submodule else [f".{name.strip()}" for name in imported_names.split(",")]:
             _collect_module_sources(_ON_NODE_PACKAGE + dependency, sources)
     sources[module] = source
 

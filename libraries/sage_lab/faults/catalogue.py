@@ -34,7 +34,7 @@ _FAULT_FAMILY_MODULES = (
     clock,
     environment,
 )
-_ALL_KINDS: tuple[Kind, ...] = tuple(kind for family in _FAULT_FAMILY_MODULES for kind in family.KINDS)
+_ALL_FAULT_DEFINITIONS: tuple[Kind, ...] = tuple(kind for family in _FAULT_FAMILY_MODULES for kind in family.KINDS)
 
 
 class _FaultKindMeta(EnumType):
@@ -48,14 +48,14 @@ class FaultKind(StrEnum, metaclass=_FaultKindMeta):
 
     _ignore_ = "member kind"
     member = vars()
-    for kind in _ALL_KINDS:
+    for kind in _ALL_FAULT_DEFINITIONS:
         member[kind.name.upper().replace(" ", "_").replace("-", "_")] = kind.name
     STALE_SESSION = "stale session directory"  # an alias: its name in the first release
 
 
 def catalogue() -> tuple[Kind, ...]:
     """Return the definitions of all kinds of fault, ordered by family."""
-    return _ALL_KINDS
+    return _ALL_FAULT_DEFINITIONS
 
 
 def kind_of(name: str) -> Kind:
@@ -65,10 +65,12 @@ def kind_of(name: str) -> Kind:
     error suggests similar names.
     """
     normalised_name = _normalise_name(name)
-    for kind in _ALL_KINDS:
+    for kind in _ALL_FAULT_DEFINITIONS:
         if _normalise_name(kind.name) == normalised_name:
             return kind
-    similar_names = [kind.name for kind in _ALL_KINDS if set(normalised_name.split()) & set(kind.name.split())]
+    similar_names = [
+        kind.name for kind in _ALL_FAULT_DEFINITIONS if set(normalised_name.split()) & set(kind.name.split())
+    ]
     raise UnknownFaultError(
         f"unknown fault {str(name)!r}",
         where="faults",

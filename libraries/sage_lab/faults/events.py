@@ -16,7 +16,7 @@ EVENT_LOG_FILE_NAME = "faults.jsonl"
 
 
 def append_fault_event(
-    directory: Path, event: Event, fault_id: str, kind: str, targets: tuple[str, ...], **extra_fields: object
+    lab_directory: Path, event: Event, fault_id: str, kind: str, targets: tuple[str, ...], **extra_fields: object
 ) -> float:
     """Append an event to the fault log, and return the event's ``time.monotonic()`` timestamp.
 
@@ -40,7 +40,9 @@ def append_fault_event(
         **FORMAT_VERSION_ENTRY,
     }
     # A single write in append mode keeps the lines of concurrent writers from interleaving.
-    descriptor = os.open(directory / EVENT_LOG_FILE_NAME, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    descriptor = os.open(
+        lab_directory / EVENT_LOG_FILE_NAME, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600
+    )
     try:
         os.write(descriptor, (json.dumps(log_entry) + "\n").encode())
     finally:
@@ -48,10 +50,10 @@ def append_fault_event(
     return now
 
 
-def read_fault_events(directory: Path) -> list[dict[str, Any]]:
+def read_fault_events(lab_directory: Path) -> list[dict[str, Any]]:
     """Return all events in the fault log, oldest first. The list is empty if no fault has been injected yet."""
     try:
-        text = (directory / EVENT_LOG_FILE_NAME).read_text(encoding="utf-8")
+        text = (lab_directory / EVENT_LOG_FILE_NAME).read_text(encoding="utf-8")
     except FileNotFoundError:
         return []
     return [json.loads(line) for line in text.splitlines()]

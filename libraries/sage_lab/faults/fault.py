@@ -159,11 +159,11 @@ class Fault(DeprecatedFaultMixin):
                 fix="inject another one",
             )
         started_at = self._log_event("inject")
-        injector, plans, lease_seconds = self._injector, self.record.plans, self.record.lease
+        injector, plans, auto_heal_seconds = self._injector, self.record.plans, self.record.lease
         self._state = FaultState.INJECTED
         try:
             injection_times = run_in_parallel(
-                self.targets, lambda node: injector.inject(self.lab, node, self.id, plans[node], lease_seconds)
+                self.targets, lambda node: injector.inject(self.lab, node, self.id, plans[node], auto_heal_seconds)
             )
             self.injected_at = dict(zip(self.targets, injection_times, strict=True))
             memory_fill_seconds = (
@@ -173,9 +173,9 @@ class Fault(DeprecatedFaultMixin):
             run_in_parallel(
                 self.targets,
                 lambda node: wait_until_probe_succeeds(
-                    lambda: self._probe_effect(node),
+                    lambda: self._why_not_effective(node),
                     deadline,
-                    lambda observation: self._make_not_effective_error(node, observation),
+                    lambda problem: self._make_not_effective_error(node, problem),
                 ),
             )
         except BaseException as error:
@@ -189,7 +189,7 @@ class Fault(DeprecatedFaultMixin):
             "effective", seconds=time.monotonic() - started_at, injected_at=self.injected_at, acted=self.injected_at
         )
 
-    def _probe_effect(self, node: str) -> str:
+    def _why_not_effective(self, node: str) -> str:
         """Return why the fault is not in effect on a node, or an empty string if it is."""
         # A probe may wait for a timeout to see the effect, so its start is the better estimate.
         started_at = time.monotonic()
@@ -240,9 +240,7 @@ class Fault(DeprecatedFaultMixin):
                     raise
                 return ""
 
-        wait_until_probe_succeeds(
-            try_healing, deadline, lambda observation: self._make_not_healed_error(node, observation)
-        )
+        wait_until_probe_succeeds(try_healing, deadline, lambda problem: self._make_not_healed_error(node, problem))
 
     def _undo_on_node(self, node: str) -> bool:
         """Undo the fault on one node. Return False if a power loss on the node has already cleared the fault."""
@@ -266,16 +264,16 @@ class Fault(DeprecatedFaultMixin):
             self.lab.directory, event, self.id, self.kind.value, self.targets, **extra_fields
         )
 
-    def _make_not_effective_error(self, node_names: str, observation: str) -> FaultNotEffectiveError:
+    def _make_not_effective_error(self, node_names: str, problem: str) -> FaultNotEffectiveError:
         return FaultNotEffectiveError(
-            f"'{self.kind}' did not take effect: {observation}",
+            f"'{self.kind}' did not take effect: {problem}",
             where=node_names,
             fix="the test is inconclusive; check that the target meets the fault's requirements",
         )
 
-    def _make_not_healed_error(self, node_names: str, observation: str) -> FaultNotHealedError:
+    def _make_not_healed_error(self, node_names: str, problem: str) -> FaultNotHealedError:
         return FaultNotHealedError(
-            f"'{self.kind}' ({self.id}) is not healed: {observation}",
+            f"'{self.kind}' ({self.id}) is not healed: {problem}",
             where=node_names,
             fix="try 'sage-lab faults heal' again, or take the lab down",
         )

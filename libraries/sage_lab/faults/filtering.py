@@ -50,8 +50,8 @@ class PacketFilterInjector(OnNodeInjector):
 def make_bridge_injector(injector: PacketFilterInjector, make_filter: FilterFactory) -> OffNodeInjector:
     """Return a variant of ``injector`` that filters packets on the lab's network bridge instead of on the node."""
 
-    def prepare_bridge_rules(lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:
-        table_name = f"{make_table_name(fault)}_{lab.node(node).number}"
+    def prepare_bridge_rules(lab: Lab, node: str, fault_id: str, targets: tuple[str, ...], options: Options) -> Plan:
+        table_name = f"{make_table_name(fault_id)}_{lab.node(node).number}"
         nft_script = make_filter(lab, targets, options).render_bridge_table(table_name, lab.node(node).filtered_at)
         return {"table": table_name, "rules": nft_script, **injector.make_probe_parameters(lab, targets, options)}
 

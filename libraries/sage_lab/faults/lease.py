@@ -42,8 +42,8 @@ def cancel_heal_timer(directory: Path, fault: str) -> None:
     Does nothing when called by the timer process itself.
     """
     for entry in Ledger(directory).read_entries():
-        watches_this_fault = entry.kind == LEDGER_KIND and entry.target.endswith(f" {fault}")
-        if watches_this_fault and int(entry.target.split()[0]) != os.getpid():
+        is_timer_of_this_fault = entry.kind == LEDGER_KIND and entry.target.endswith(f" {fault}")
+        if is_timer_of_this_fault and int(entry.target.split()[0]) != os.getpid():
             kill_heal_timer_process(entry.target)
 
 

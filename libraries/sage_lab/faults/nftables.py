@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from sage_lab.faults.on_node.network_faults import CLUSTER_INTERFACE
 
-_TOTAL_LOSS_BASIS_POINTS = 10_000
+_BASIS_POINTS_IN_100_PERCENT = 10_000
 
 
 def make_table_name(fault_id: str) -> str:
@@ -39,8 +39,10 @@ class PacketFilter(NamedTuple):
         return _render_table("bridge", table_name, chains, bridge_port)
 
 
-def _render_table(family: str, name: str, chains: Iterable[tuple[str, str, str, Sequence[str]]], interface: str) -> str:
-    lines = [f"table {family} {name} {{"]
+def _render_table(
+    family: str, table_name: str, chains: Iterable[tuple[str, str, str, Sequence[str]]], interface: str
+) -> str:
+    lines = [f"table {family} {table_name} {{"]
     for chain, hook, interface_match, rules in chains:
         lines.append(f"  chain {chain} {{")
         # This priority runs before all other tables, so that no earlier verdict hides the fault.
@@ -71,14 +73,14 @@ def make_reject_filter() -> PacketFilter:
     """Return a filter that rejects all packets, so that connections fail at once instead of timing out."""
     reject_rules = ["meta l4proto tcp reject with tcp reset", "reject"]
     # Let the rejections of incoming packets leave the node.
-    reply_rules = ["tcp flags & rst == rst accept", "icmp type destination-unreachable accept"]
-    return PacketFilter(reject_rules, [*reply_rules, *reject_rules])
+    allow_rejection_rules = ["tcp flags & rst == rst accept", "icmp type destination-unreachable accept"]
+    return PacketFilter(reject_rules, [*allow_rejection_rules, *reject_rules])
 
 
 def make_loss_filter(percent: float) -> PacketFilter:
     basis_points = round(percent * 100)
     # nftables refuses a comparison that is always true.
-    rule = f"numgen random mod 10000 < {basis_points} drop" if basis_points < _TOTAL_LOSS_BASIS_POINTS else "drop"
+    rule = f"numgen random mod 10000 < {basis_points} drop" if basis_points < _BASIS_POINTS_IN_100_PERCENT else "drop"
     return PacketFilter([rule], [rule])
 
 

@@ -53,10 +53,10 @@ def parse_duration(text: str) -> float:
         return _validate_duration(float(text), text)
     except ValueError:
         pass
-    parts = _DURATION_PART_PATTERN.findall(text)
-    if not parts or _DURATION_PART_PATTERN.sub("", text).strip():
+    number_unit_pairs = _DURATION_PART_PATTERN.findall(text)
+    if not number_unit_pairs or _DURATION_PART_PATTERN.sub("", text).strip():
         raise FaultOptionError(f"{text!r} is not a duration", where="time", fix="write for example 30s or 1m30s")
-    return _validate_duration(sum(float(number) * _SECONDS_PER_UNIT[unit] for number, unit in parts), text)
+    return _validate_duration(sum(float(number) * _SECONDS_PER_UNIT[unit] for number, unit in number_unit_pairs), text)
 
 
 def _validate_duration(seconds: float, text: str) -> float:

@@ -37,7 +37,7 @@ class Origin(StrEnum):
 
 @dataclass(frozen=True)
 class Leak:
-    """One difference between a node's current and earlier state."""
+    """A change that was left behind on a node, found by comparing two snapshots of it."""
 
     node: str
     text: str
@@ -54,7 +54,7 @@ _LEAK_LABEL_BY_FIELD: dict[Literal["tables", "legacy_tables", "queues", "mounts"
     "mounts": "mount",
     "stopped": "stopped process",
 }
-_FAULT_MARKER_PATTERN = re.compile(
+_CREATED_BY_FAULT_PATTERN = re.compile(
     r"sage[-_](lab-)?fault| -I -S - "
 )  # matches the names of objects that faults create, and the command line of a node's agent
 
@@ -157,8 +157,11 @@ def _find_node_leaks(
         changes.append(
             (f"the limit of processes is {new_state['process_limit']}, it was {old_state['process_limit']}", Origin.LAB)
         )
-    if abs(clock_shift := _compute_clock_shift(snapshot_before.clock, snapshot_after.clock)) > MAX_CLOCK_SHIFT_SECONDS:
-        changes.append((f"the clock moved by {clock_shift:+.1f} s or more", Origin.LAB))
+    if (
+        abs(clock_shift_seconds := _compute_clock_shift(snapshot_before.clock, snapshot_after.clock))
+        > MAX_CLOCK_SHIFT_SECONDS
+    ):
+        changes.append((f"the clock moved by {clock_shift_seconds:+.1f} s or more", Origin.LAB))
     if old_state["sshd"] and not new_state["sshd"]:
         changes.append(("the SSH server does not listen", Origin.LAB))
     return changes
@@ -170,7 +173,7 @@ def _determine_leak_origin(leak_description: str) -> Origin:
     Returns ``Origin.LAB`` if ``leak_description`` contains a name that faults use, and ``Origin.UNKNOWN`` otherwise.
     The result is never ``Origin.TEST``, because the cluster lacks the privileges to create such items.
     """
-    return Origin.LAB if _FAULT_MARKER_PATTERN.search(leak_description) else Origin.UNKNOWN
+    return Origin.LAB if _CREATED_BY_FAULT_PATTERN.search(leak_description) else Origin.UNKNOWN
 
 
 def _find_new_processes(processes_before: dict[str, str], processes_after: dict[str, str]) -> list[str]:
@@ -179,9 +182,11 @@ def _find_new_processes(processes_before: dict[str, str], processes_after: dict[
     A process is ignored if it replaced one with the same command line, as happens after a reboot.
     """
     exited_commands = Counter(
-        command for identity, command in processes_before.items() if identity not in processes_after
+        command for pid_and_start_time, command in processes_before.items() if pid_and_start_time not in processes_after
     )
-    new_commands = Counter(command for identity, command in processes_after.items() if identity not in processes_before)
+    new_commands = Counter(
+        command for pid_and_start_time, command in processes_after.items() if pid_and_start_time not in processes_before
+    )
     return list((new_commands - exited_commands).elements())
 
 
@@ -196,5 +201,5 @@ def _compute_clock_shift(offset_range_before: tuple[float, float], offset_range_
     )
 
 
-def _describe_link_state(node: NodeSnapshot) -> str:
-    return "plugged" if node.plugged else "unplugged"
+def _describe_link_state(node_snapshot: NodeSnapshot) -> str:
+    return "plugged" if node_snapshot.plugged else "unplugged"

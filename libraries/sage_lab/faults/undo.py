@@ -35,9 +35,9 @@ def discard_fault(target: str) -> bool | NotCleanedUpMessage:
     machines_outlive_lab = (read_lab_description(lab_directory) or {}).get("lifetime") == "own" and is_lab_complete(
         lab_directory.name
     )
-    leftover_message = _heal_fault_on_reachable_nodes(path) if machines_outlive_lab else None
+    unhealed_fault_message = _heal_fault_on_reachable_nodes(path) if machines_outlive_lab else None
     path.unlink(missing_ok=True)
-    return leftover_message or True
+    return unhealed_fault_message or True
 
 
 def _heal_fault_on_reachable_nodes(record_path: Path) -> NotCleanedUpMessage | None:

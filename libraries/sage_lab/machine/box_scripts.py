@@ -18,7 +18,7 @@ def run(script: Path, *arguments: str, directory: Path, report: ProgressCallback
     The script inherits this process's environment, including proxy and package index settings. If the script fails,
     raises HostCommandError with the last lines of output, and suggests ``failure_advice`` as the fix.
     """
-    lines: list[str] = []
+    output_lines: list[str] = []
     with subprocess.Popen(
         commands.wrap_to_die_with_parent([str(script), *arguments]),
         env={**os.environ, "SAGE_PYTHON": sys.executable, "SAGE_BOX_DIRECTORY": str(directory)},
@@ -29,9 +29,9 @@ def run(script: Path, *arguments: str, directory: Path, report: ProgressCallback
         errors="replace",
     ) as process:
         for line in process.stdout or ():
-            lines.append(line.rstrip())
-            report(lines[-1])
+            output_lines.append(line.rstrip())
+            report(output_lines[-1])
     if process.returncode:
         raise HostCommandError(
-            "the box was not built:\n  " + "\n  ".join(lines[-10:]), where=str(script), fix=failure_advice
+            "the box was not built:\n  " + "\n  ".join(output_lines[-10:]), where=str(script), fix=failure_advice
         )

@@ -36,11 +36,11 @@ def list_hierarchies(mountinfo_path: Path = Path("/proc/thread-self/mountinfo"))
     root_and_mount_by_device: dict[str, tuple[str, Path]] = {}
     for line in mountinfo_path.read_text(encoding="utf-8", errors="surrogateescape").splitlines():
         fields, _, filesystem_fields = line.partition(" - ")
-        _, _, device, root, mount_point, *_ = fields.split()
-        if filesystem_fields.split()[0] in {"cgroup", "cgroup2"} and len(root) < len(
-            root_and_mount_by_device.get(device, (f"{root}/", None))[0]
+        _, _, device, mounted_cgroup, mount_point, *_ = fields.split()
+        if filesystem_fields.split()[0] in {"cgroup", "cgroup2"} and len(mounted_cgroup) < len(
+            root_and_mount_by_device.get(device, (f"{mounted_cgroup}/", None))[0]
         ):
-            root_and_mount_by_device[device] = root, Path(mount_point)
+            root_and_mount_by_device[device] = mounted_cgroup, Path(mount_point)
     return [mount_point for _, mount_point in root_and_mount_by_device.values()]
 
 

@@ -136,9 +136,9 @@ def try_run(
                 process.wait()
                 if on_timeout is not None:
                     on_timeout()
-        outputs = [_read_text(stdout_file)] if output_path else [_read_text(stdout_file), _read_text(stderr_file)]
+        output_texts = [_read_text(stdout_file)] if output_path else [_read_text(stdout_file), _read_text(stderr_file)]
     log.debug("%s ended with %d after %.2f s", shlex.join(argv), returncode, time.monotonic() - started_at)
-    return Completed(tuple(argv), returncode, outputs[0], outputs[-1])
+    return Completed(tuple(argv), returncode, output_texts[0], output_texts[-1])
 
 
 def _read_text(file: IO[bytes]) -> str:

@@ -34,10 +34,10 @@ def list_python_mount_directories() -> list[Path]:
             where=sys.prefix,
             fix=f"chmod -R o+rX {sys.prefix}",
         )
-    candidates = [Path(sys.prefix), other_ray.RAY_CACHE_DIRECTORY, Path(sys.base_prefix)]
-    candidates += [link.parent.parent for link in _list_symlink_chain(Path(sys.executable))]
+    candidate_directories = [Path(sys.prefix), other_ray.RAY_CACHE_DIRECTORY, Path(sys.base_prefix)]
+    candidate_directories += [link.parent.parent for link in _list_symlink_chain(Path(sys.executable))]
     directories: list[Path] = []
-    for directory in sorted(dict.fromkeys(candidates), key=lambda path: len(path.parts)):
+    for directory in sorted(dict.fromkeys(candidate_directories), key=lambda path: len(path.parts)):
         is_already_included = any(directory.is_relative_to(parent) for parent in directories)
         if not is_already_included and directory != Path("/usr") and directory != Path("/"):
             directories.append(directory)

@@ -187,9 +187,9 @@ def _is_current_namespace(descriptor: int, namespace_type: str) -> bool:
     return os.path.samestat(os.fstat(descriptor), Path("/proc/thread-self/ns", namespace_type).stat())
 
 
-def _open_namespaces(proc_entry: str) -> NamespaceDescriptors:
+def _open_namespaces(pid_or_self: str) -> NamespaceDescriptors:
     flags = os.O_RDONLY | os.O_CLOEXEC
-    directory = f"/proc/{proc_entry}/ns"
+    directory = f"/proc/{pid_or_self}/ns"
     mount_fd = os.open(f"{directory}/mnt", flags)
     try:
         return NamespaceDescriptors(mount_fd, os.open(f"{directory}/net", flags))
@@ -203,9 +203,9 @@ def _get_host_namespaces() -> NamespaceDescriptors | None:
     if _SavedNamespaces.host is None and _is_in_lab_mount_namespace("thread-self"):
         # Once a user's last lab is gone, the next one is created in this process's current namespaces.
         try:
-            fallback_proc_entry = _find_ancestor_outside_lab() if user_namespace.is_real_root() else "thread-self"
+            fallback_pid_or_self = _find_ancestor_outside_lab() if user_namespace.is_real_root() else "thread-self"
             _SavedNamespaces.host = _open_namespaces(
-                str(detached.read_running_pid(user_namespace.NAMESPACE_HOLDER_PID_SYMLINK) or fallback_proc_entry)
+                str(detached.read_running_pid(user_namespace.NAMESPACE_HOLDER_PID_SYMLINK) or fallback_pid_or_self)
             )
         except OSError as error:
             raise LabError(
@@ -217,8 +217,8 @@ def _get_host_namespaces() -> NamespaceDescriptors | None:
     return _SavedNamespaces.host
 
 
-def _is_in_lab_mount_namespace(proc_entry: str) -> bool:
-    lines = Path(f"/proc/{proc_entry}/mountinfo").read_text(encoding="utf-8", errors="surrogateescape").splitlines()
+def _is_in_lab_mount_namespace(pid_or_self: str) -> bool:
+    lines = Path(f"/proc/{pid_or_self}/mountinfo").read_text(encoding="utf-8", errors="surrogateescape").splitlines()
     mount_entries = [line.split() for line in lines]
     return any(mount[4] == "/etc/hosts" and f"/{CONTROLLER_HOSTS_FILE_NAME}" in mount[3] for mount in mount_entries)
 

@@ -56,19 +56,21 @@ def become_root(labs_directory: Path, call_on_host: Callable[[Callable[[], None]
         return
     holder_pid_file = _get_namespace_holder_pid_file(labs_directory)
     with lock.hold_file_lock(_get_lock_path(labs_directory)):
-        holder_pid = detached.read_running_pid(holder_pid_file)
+        namespace_holder_pid = detached.read_running_pid(holder_pid_file)
         if os.geteuid() != 0:
             os.environ.setdefault("HOME", str(Path.home()))  # uid 0 would get root's home directory
             _switch_namespaces_once_single_threaded(
-                (lambda: _join_namespaces(holder_pid)) if holder_pid else (lambda: _create_namespaces(holder_pid_file))
+                (lambda: _join_namespaces(namespace_holder_pid))
+                if namespace_holder_pid
+                else (lambda: _create_namespaces(holder_pid_file))
             )
-        elif holder_pid and not os.access(f"/proc/{holder_pid}/ns/user", os.R_OK):
+        elif namespace_holder_pid and not os.access(f"/proc/{namespace_holder_pid}/ns/user", os.R_OK):
             raise LabError(
                 "this process is still in the namespaces of a removed lab, and cannot join the user's current labs",
                 where=f"process {os.getpid()}",
                 fix="run the command again, from a shell outside of the lab",
             )
-        if not holder_pid and _has_labs(labs_directory):  # the lab may have been removed in the meantime
+        if not namespace_holder_pid and _has_labs(labs_directory):  # the lab may have been removed in the meantime
             call_on_host(lambda: detached.start(["sleep", "infinity"], holder_pid_file))
 
 
@@ -77,8 +79,8 @@ def path_exists_in_namespace(labs_directory: Path, path: Path) -> bool:
 
     ``labs_directory`` is the directory that stores those labs. The caller does not need to be in that namespace.
     """
-    holder_pid = detached.read_running_pid(_get_namespace_holder_pid_file(labs_directory))
-    return holder_pid != 0 and Path(f"/proc/{holder_pid}/root{path}").exists()
+    namespace_holder_pid = detached.read_running_pid(_get_namespace_holder_pid_file(labs_directory))
+    return namespace_holder_pid != 0 and Path(f"/proc/{namespace_holder_pid}/root{path}").exists()
 
 
 def remove_labs_directory_if_unused(labs_directory: Path) -> None:
@@ -154,14 +156,14 @@ def _create_namespaces(holder_pid_file: Path) -> None:
         Path("/proc/self", file).write_text(content, encoding="utf-8")
     resolv_conf = Path("/etc/resolv.conf").resolve()  # often a file below /run
     dns_settings = resolv_conf.read_bytes() if resolv_conf.exists() else b""
-    libvirt_descriptor = os.open(LIBVIRT_SOCKET_DIRECTORY, os.O_PATH) if LIBVIRT_SOCKET_DIRECTORY.is_dir() else None
+    libvirt_directory_fd = os.open(LIBVIRT_SOCKET_DIRECTORY, os.O_PATH) if LIBVIRT_SOCKET_DIRECTORY.is_dir() else None
     kernel.mount("tmpfs", Path("/run"), "tmpfs", options="mode=755")
-    if libvirt_descriptor is not None:
+    if libvirt_directory_fd is not None:
         LIBVIRT_SOCKET_DIRECTORY.mkdir()
         kernel.mount(
-            f"/proc/self/fd/{libvirt_descriptor}", LIBVIRT_SOCKET_DIRECTORY, flags=kernel.MS_BIND | kernel.MS_REC
+            f"/proc/self/fd/{libvirt_directory_fd}", LIBVIRT_SOCKET_DIRECTORY, flags=kernel.MS_BIND | kernel.MS_REC
         )
-        os.close(libvirt_descriptor)
+        os.close(libvirt_directory_fd)
     if dns_settings and not resolv_conf.exists():
         resolv_conf.parent.mkdir(parents=True, exist_ok=True)
         resolv_conf.write_bytes(dns_settings)

@@ -84,7 +84,9 @@ def _read_lab_networks(labs_directory: Path) -> Iterable[ipaddress.IPv4Network]:
         # been removed.
         with contextlib.suppress(ValueError, KeyError):
             settings = load_saved_settings(path)
-            yield from (ipaddress.IPv4Network(f"{settings[link]}.0/24") for link in ("control", "cluster"))
+            yield from (
+                ipaddress.IPv4Network(f"{settings[network_name]}.0/24") for network_name in ("control", "cluster")
+            )
 
 
 def load_saved_settings(path: Path) -> dict[str, Any]:

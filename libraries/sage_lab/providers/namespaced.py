@@ -112,15 +112,15 @@ class BaseContainerProvider(Provider):
     def create_ssh_keys(self) -> tuple[str, list[str]]:
         """Create all SSH keys. Returns the public key of the cluster's user, and the nodes' public host keys."""
         keys_directory = self.directory / "keys"
-        host_key_arguments = [
+        host_key_paths_and_comments = [
             (keys_directory / node.name / files.HOST_KEY_FILE_NAME, node.name) for node in self.machines
         ]
         with ThreadPoolExecutor() as pool:
-            user_key, *host_keys = pool.map(
+            user_public_key, *host_keys = pool.map(
                 files.create_ssh_key,
-                *zip((keys_directory / files.CLUSTER_USER, self.lab), *host_key_arguments, strict=True),
+                *zip((keys_directory / files.CLUSTER_USER, self.lab), *host_key_paths_and_comments, strict=True),
             )
-        return user_key, host_keys
+        return user_public_key, host_keys
 
     def call_outside_lab_network(self, work: Callable[[], Result]) -> Result:
         return namespaces.call_on_host(work)
@@ -208,7 +208,10 @@ class BaseContainerMachine(Machine):
         # Normalise the path to match mountinfo: no trailing slash and no symlinks.
         directory = commands.run([*nsenter_prefix, "realpath", "--", directory]).stdout.rstrip("\n")
         mount_lines = Path(f"/proc/{pid}/mountinfo").read_text(encoding="utf-8").splitlines()
-        if protect == any(line[4] == directory and "ro" in line[5].split(",") for line in map(str.split, mount_lines)):
+        if protect == any(
+            mount_fields[4] == directory and "ro" in mount_fields[5].split(",")
+            for mount_fields in map(str.split, mount_lines)
+        ):
             return
         if protect:
             commands.run([*nsenter_prefix, "mount", "--bind", directory, directory])

@@ -124,14 +124,14 @@ class MachineSshClient:
 
     def _wrap_with_timeout_and_sudo(self, argv: Sequence[str], *, root: bool, user: str, timeout: float) -> list[str]:
         # The machine itself enforces the timeout, even when the connection is gone.
-        program = [*self.login_settings.root_command_prefix, *argv] if root else argv
+        program_argv = [*self.login_settings.root_command_prefix, *argv] if root else argv
         command = [
             "env",
             f"PATH={commands.SYSTEM_PATH}",
             "timeout",
             "--signal=KILL",
             f"{max(0.1, timeout):.3f}",
-            *program,
+            *program_argv,
         ]
         if root and user != "root":
             command = ["sudo", "-n", "-H", "--", *command]
@@ -153,7 +153,9 @@ class MachineSshClient:
                     stdout_future = pool.submit(channel.makefile("rb").read)
                     stderr_future = pool.submit(channel.makefile_stderr("rb").read)
                     self._send_stdin(channel, stdin, timeout + _TIMEOUT_MARGIN_SECONDS)
-                    outputs = [self._wait_for_output(future, deadline) for future in (stdout_future, stderr_future)]
+                    stdout_and_stderr = [
+                        self._wait_for_output(future, deadline) for future in (stdout_future, stderr_future)
+                    ]
                     exit_status = self._wait_for_exit_status(channel, deadline)
                 finally:
                     channel.close()  # unblocks the pool's threads
@@ -168,7 +170,7 @@ class MachineSshClient:
             raise self._make_unreachable_error(ConnectionError("the connection closed before the command finished"))
         if exit_status == _SIGKILL_EXIT_STATUS and time.monotonic() - started_at >= timeout:
             raise CommandTimeoutError.on(self.login_settings.node, argv, timeout)
-        return Completed(tuple(argv), exit_status, outputs[0], outputs[1])
+        return Completed(tuple(argv), exit_status, stdout_and_stderr[0], stdout_and_stderr[1])
 
     def read_memory_and_disk_usage(self, *, timeout: float = 10.0) -> dict[str, tuple[int, int]]:
         """Return the machine's memory and disk usage.

@@ -20,10 +20,10 @@ SSH_PORT = 22
 def read_banner(address: str, timeout: float, port: int = SSH_PORT) -> str:
     """Return an SSH server's banner. Raises OSError if none arrives within ``timeout`` seconds."""
     with socket.create_connection((address, port), timeout=timeout) as connection:
-        line = connection.recv(255).decode(errors="replace").strip()
-    if not line.startswith("SSH-"):
-        raise OSError(f"it sent {line!r}, which is not SSH")
-    return line
+        banner = connection.recv(255).decode(errors="replace").strip()
+    if not banner.startswith("SSH-"):
+        raise OSError(f"it sent {banner!r}, which is not SSH")
+    return banner
 
 
 def is_reachable(call_in_lab_network: LabNetworkRunner, node: LabNode, *, timeout: float = 2.0) -> bool:
@@ -41,7 +41,7 @@ def wait_until_reachable(
     shared_deadline = Deadline(deadline)
     cancel_event = threading.Event()
 
-    def probe_node(node: LabNode) -> OSError | None:
+    def get_connection_error(node: LabNode) -> OSError | None:
         if cancel_event.is_set():
             return None
         try:
@@ -51,7 +51,7 @@ def wait_until_reachable(
         return None
 
     def wait_for_node(node: LabNode) -> None:
-        if error := wait_while(lambda: probe_node(node), shared_deadline):
+        if error := wait_while(lambda: get_connection_error(node), shared_deadline):
             raise NodeNotReadyError(
                 f"no SSH over the control link after {deadline:g} s: {error}",
                 where=f"{node.name}, {node.control_address}:{node.port}",

@@ -57,15 +57,15 @@ def read_events(path: Path) -> ParsedEventFile:
 def parse_events(text: str) -> ParsedEventFile:
     """Parse the text of an event file."""
     events: list[Event] = []
-    unreadable_count = 0
+    unreadable_line_count = 0
     for line in text.splitlines():
         if not line.strip():
             continue
         try:
-            details = json.loads(line)
-            timestamp, name = float(details["monotonic"]), str(details["event"])
+            event_fields = json.loads(line)
+            timestamp, name = float(event_fields["monotonic"]), str(event_fields["event"])
         except (ValueError, KeyError, TypeError):
-            unreadable_count += 1
+            unreadable_line_count += 1
             continue
-        events.append(Event(timestamp, name, str(details.get("node", "")), details))
-    return ParsedEventFile(tuple(sorted(events, key=lambda event: event.at)), unreadable_count)
+        events.append(Event(timestamp, name, str(event_fields.get("node", "")), event_fields))
+    return ParsedEventFile(tuple(sorted(events, key=lambda event: event.at)), unreadable_line_count)

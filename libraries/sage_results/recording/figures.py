@@ -79,8 +79,8 @@ class FaultTimings:
             timings for timings in self.nodes.values() if self.fault.is_unsupervised or timings.noticed is not None
         ]
         repair_times = [node_timings.repaired for node_timings in affected_node_timings]
-        recorded_times = [repair_time for repair_time in repair_times if repair_time is not None]
-        return max(recorded_times) if recorded_times and len(recorded_times) == len(repair_times) else None
+        known_repair_times = [repair_time for repair_time in repair_times if repair_time is not None]
+        return max(known_repair_times) if known_repair_times and len(known_repair_times) == len(repair_times) else None
 
     @property
     def quarantined(self) -> float | None:
@@ -134,7 +134,7 @@ class FaultTimings:
         in ``injected_at``, ``effective`` and ``healed`` are in seconds after the injection began.
         """
         fault = self.fault
-        injected_at = {
+        injection_delay_by_node = {
             node: _seconds_since_injection(injection_time, fault) for node, injection_time in fault.injected_at.items()
         }
         return {
@@ -142,8 +142,8 @@ class FaultTimings:
             "kind": fault.kind,
             "targets": list(fault.targets),
             "took_effect": not fault.ineffective,
-            "injected_at": injected_at,
-            "struck": injected_at,  # the first release's name for "injected_at"
+            "injected_at": injection_delay_by_node,
+            "struck": injection_delay_by_node,  # the first release's name for "injected_at"
             "effective": _seconds_since_injection(fault.effective, fault),
             "healed": _seconds_since_injection(fault.healed, fault),
             "watched": round(self.watched, 3),
@@ -162,14 +162,16 @@ class FaultTimings:
     def _fault_duration_seconds(self) -> float:
         return 0.0 if self.fault.healed is None else self.fault.healed - self.fault.injected
 
-    def _compare_with_limit(self, seconds: float | None, limit: float | None, observed_seconds: float) -> BudgetVerdict:
-        if limit is None:
+    def _compare_with_limit(
+        self, measured_seconds: float | None, limit_seconds: float | None, observation_window_seconds: float
+    ) -> BudgetVerdict:
+        if limit_seconds is None:
             return BudgetVerdict.NO_BUDGET
         if not self.row_failed:
             return BudgetVerdict.WITHIN_BUDGET  # the test step passed, so it has already checked this limit
-        if seconds is None:
-            return BudgetVerdict.OVER_BUDGET if observed_seconds > limit else BudgetVerdict.UNDECIDED
-        return BudgetVerdict.WITHIN_BUDGET if seconds <= limit else BudgetVerdict.OVER_BUDGET
+        if measured_seconds is None:
+            return BudgetVerdict.OVER_BUDGET if observation_window_seconds > limit_seconds else BudgetVerdict.UNDECIDED
+        return BudgetVerdict.WITHIN_BUDGET if measured_seconds <= limit_seconds else BudgetVerdict.OVER_BUDGET
 
 
 def measure_fault_timings(recording: Recording) -> list[FaultTimings]:
@@ -180,20 +182,24 @@ def measure_fault_timings(recording: Recording) -> list[FaultTimings]:
         later_injection_times = (
             later_fault.injected for later_fault in faults[number:] if set(later_fault.targets) & set(fault.targets)
         )
-        end_time = min(later_injection_times, default=recording.end)
+        observation_end_time = min(later_injection_times, default=recording.end)
         if fault.is_unsupervised:
             timings_by_node = {
-                node: _measure_timings_without_supervisor(node, fault, recording.observations, end_time)
+                node: _measure_timings_without_supervisor(node, fault, recording.observations, observation_end_time)
                 for node in fault.targets
             }
         else:
             timings_by_node = {
                 node: _measure_timings_with_supervisor(
-                    node, _find_state_before_fault(node, fault, recording), fault, recording.journal, end_time
+                    node,
+                    _find_state_before_fault(node, fault, recording),
+                    fault,
+                    recording.journal,
+                    observation_end_time,
                 )
                 for node in fault.targets
             }
-        fault_timings.append(FaultTimings(number, fault, end_time - fault.injected, timings_by_node))
+        fault_timings.append(FaultTimings(number, fault, observation_end_time - fault.injected, timings_by_node))
     return fault_timings
 
 
@@ -282,32 +288,42 @@ def _measure_ray_detection_on_node(
     fault: Fault, node: str, other_faults: Iterable[Fault], observations: Sequence[RayObservation]
 ) -> float | None:
     injection_time = fault.get_injection_time(node)
-    node_reports = [report for report in observations if report.node == node]
-    earlier_reports = [report for report in node_reports if report.at <= injection_time]
-    dead_raylet_ids = {report.ident for report in earlier_reports if report.state == DEAD}
+    node_observations = [observation for observation in observations if observation.node == node]
+    observations_before_fault = [observation for observation in node_observations if observation.at <= injection_time]
+    dead_raylet_ids = {observation.ident for observation in observations_before_fault if observation.state == DEAD}
     alive_raylet_ids = [
-        report.ident for report in earlier_reports if report.state == ALIVE and report.ident not in dead_raylet_ids
+        observation.ident
+        for observation in observations_before_fault
+        if observation.state == ALIVE and observation.ident not in dead_raylet_ids
     ]
     if not alive_raylet_ids:
         return None
-    stop_times = [report.at for report in node_reports if report.state == STOPPED and report.at > injection_time]
+    stop_times = [
+        observation.at
+        for observation in node_observations
+        if observation.state == STOPPED and observation.at > injection_time
+    ]
     death_times = [
-        report.at for report in node_reports if report.ident == alive_raylet_ids[-1] and report.state == DEAD
+        observation.at
+        for observation in node_observations
+        if observation.ident == alive_raylet_ids[-1] and observation.state == DEAD
     ]
     if not death_times or any(stop_time <= death_times[0] for stop_time in stop_times):
         return None
-    intervening_faults = (
+    later_faults_before_death = (
         other_fault
         for other_fault in other_faults
         if node in other_fault.targets and injection_time < other_fault.get_injection_time(node) <= death_times[0]
     )
     # A raylet that was already replaced cannot die of a later fault.
-    replacement_times = [
-        report.at for report in node_reports if report.ident != alive_raylet_ids[-1] and report.at > injection_time
+    raylet_replacement_times = [
+        observation.at
+        for observation in node_observations
+        if observation.ident != alive_raylet_ids[-1] and observation.at > injection_time
     ]
     if any(
-        not replacement_times or other_fault.get_injection_time(node) < replacement_times[0]
-        for other_fault in intervening_faults
+        not raylet_replacement_times or other_fault.get_injection_time(node) < raylet_replacement_times[0]
+        for other_fault in later_faults_before_death
     ):
         return None
     return round(death_times[0] - injection_time, 3)

@@ -21,7 +21,7 @@ APPLICATION_METADATA_KEY = "Application"
 ADVICE_PREFIX, HIT_COMPONENTS_PREFIX, MISSED_COMPONENTS_PREFIX = "  -> ", "hit: ", "not hit: "
 SEARCH_SUMMARY_PREFIX = "search: "
 WORKER_RESOURCES_HINT = " with 'Set Worker Resources And Labels'"
-NO_FAULTS_FINDING_NAME = "Without Faults"
+SETUP_FAILURE_FINDING_NAME = "Without Faults"
 SETUP_FAILURE_PREFIX = "Parent suite setup failed:"
 MAX_DETAIL_LINES = 16
 _ERROR_PREFIX_PATTERN = re.compile(
@@ -58,41 +58,41 @@ class Finding:
     advice: tuple[str, ...] = ()
 
     @classmethod
-    def from_test_result(cls, number: int, name: str, outcome: Outcome, message: str) -> Self:
+    def from_test_result(cls, test_index: int, name: str, outcome: Outcome, message: str) -> Self:
         is_setup_failure = message.startswith(SETUP_FAILURE_PREFIX)
-        name = NO_FAULTS_FINDING_NAME if is_setup_failure else name
+        name = SETUP_FAILURE_FINDING_NAME if is_setup_failure else name
         if INTERRUPTED_MESSAGE in message or NOT_RUN_MESSAGE_PATTERN.match(message):
-            return cls(number, name, outcome, "The run was interrupted.")
+            return cls(test_index, name, outcome, "The run was interrupted.")
         first_failure = _ERROR_PREFIX_PATTERN.sub(
             "", split_failures(message.partition(EVIDENCE_HEADING)[0])[0], count=1
         )
-        effect, *lines = to_plain_text_lines(first_failure) if first_failure else ["no message"]
+        fault_effect, *remaining_lines = to_plain_text_lines(first_failure) if first_failure else ["no message"]
         if outcome is Outcome.PASSED:
-            effect = effect.split(": ", 1)[-1]  # keep only the text after the fault's name
+            fault_effect = fault_effect.split(": ", 1)[-1]  # keep only the text after the fault's name
         advice = [
             line.strip()[len(ADVICE_PREFIX.lstrip()) :]
-            for line in lines
+            for line in remaining_lines
             if line.lstrip().startswith(ADVICE_PREFIX.lstrip())
         ]
-        coverage_lines = [
+        fault_coverage_lines = [
             line.strip().removeprefix(SEARCH_SUMMARY_PREFIX)
-            for line in lines
+            for line in remaining_lines
             if line.lstrip().startswith((HIT_COMPONENTS_PREFIX, MISSED_COMPONENTS_PREFIX, SEARCH_SUMMARY_PREFIX))
         ]
         details = [
             line
-            for line in lines
+            for line in remaining_lines
             if not line.lstrip().startswith(
                 (HIT_COMPONENTS_PREFIX, MISSED_COMPONENTS_PREFIX, SEARCH_SUMMARY_PREFIX, ADVICE_PREFIX.lstrip())
             )
         ]
         return cls(
-            number,
+            test_index,
             name,
             outcome,
-            _capitalize_and_punctuate(effect),
-            tuple(details[-MAX_DETAIL_LINES:] if is_setup_failure else details[: effect.endswith(":")]),
-            tuple(map(_capitalize_and_punctuate, coverage_lines)),
+            _capitalize_and_punctuate(fault_effect),
+            tuple(details[-MAX_DETAIL_LINES:] if is_setup_failure else details[: fault_effect.endswith(":")]),
+            tuple(map(_capitalize_and_punctuate, fault_coverage_lines)),
             tuple(_capitalize_and_punctuate(rewrite_arguments_as_cli_options(hint)) for hint in advice),
         )
 
@@ -103,7 +103,7 @@ def build_findings(tests: Iterable[tuple[str, Outcome, str]]) -> list[Finding]:
     If the setup failed, or all tests are inconclusive for the same reason, a single finding is returned.
     """
     findings = [Finding.from_test_result(number, *test) for number, test in enumerate(tests)]
-    if findings and findings[0].name == NO_FAULTS_FINDING_NAME:
+    if findings and findings[0].name == SETUP_FAILURE_FINDING_NAME:
         return findings[:1]
     if len(findings) > 1 and all(
         (finding.outcome, finding.effect) == (Outcome.INCONCLUSIVE, findings[0].effect) for finding in findings
@@ -121,5 +121,7 @@ def rewrite_arguments_as_cli_options(text: str) -> str:
 
 
 def _capitalize_and_punctuate(text: str) -> str:
-    starts_with_word = bool(re.match(r"[a-z]+[ :]", text))
-    return (text[0].upper() + text[1:] if starts_with_word else text) + "." * (not text.endswith((".", ":", "?")))
+    starts_with_lowercase_word = bool(re.match(r"[a-z]+[ :]", text))
+    return (text[0].upper() + text[1:] if starts_with_lowercase_word else text) + "." * (
+        not text.endswith((".", ":", "?"))
+    )

@@ -31,8 +31,8 @@ def append_run_summary(path: Path, summary: dict[str, Any]) -> None:
         path.parent.mkdir(parents=True, exist_ok=True)
         with path.open("ab") as file:
             # A writer that was killed may have left half a line; this run gets a line of its own.
-            is_at_line_start = not file.tell() or path.read_bytes().endswith(b"\n")
-            file.write((b"" if is_at_line_start else b"\n") + json.dumps(summary).encode() + b"\n")
+            is_last_line_complete = not file.tell() or path.read_bytes().endswith(b"\n")
+            file.write((b"" if is_last_line_complete else b"\n") + json.dumps(summary).encode() + b"\n")
     except OSError as error:
         log.warning("%s: this run cannot be added: %s", path, error.strerror)
 
@@ -58,8 +58,8 @@ def is_count_or_duration(value: object) -> bool:
 def _is_valid_run_summary(run: dict[str, Any]) -> bool:
     if not run.keys() >= REQUIRED_RUN_SUMMARY_KEYS or describe_unsupported_format(run):
         return False
-    medians = [run[key] for key in ("noticed", "repaired") if run.get(key) is not None]
-    return all(map(is_count_or_duration, [run["tests"], run["passed"], run["skipped"], *medians]))
+    median_fault_timings = [run[key] for key in ("noticed", "repaired") if run.get(key) is not None]
+    return all(map(is_count_or_duration, [run["tests"], run["passed"], run["skipped"], *median_fault_timings]))
 
 
 def _read_run_summaries(path: Path) -> list[dict[str, Any]]:

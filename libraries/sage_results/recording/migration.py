@@ -31,10 +31,14 @@ def convert_legacy_test(test: JsonObject, start_time: float) -> tuple[Recording,
         convert_observations("states"),
         convert_observations("supervisor"),
         operations=tuple(
-            Operation(entry["operation"], start_time + entry["begin"], _offset_to_timestamp(start_time, entry["end"]))
-            for entry in test["operations"]
+            Operation(
+                operation["operation"],
+                start_time + operation["begin"],
+                _offset_to_timestamp(start_time, operation["end"]),
+            )
+            for operation in test["operations"]
         ),
-        faults=tuple(entry.fault for entry in fault_timings),
+        faults=tuple(operation.fault for operation in fault_timings),
         unreadable=test["unreadable_lines"],
     )
     return recording, fault_timings

@@ -26,17 +26,17 @@ class ApplicationOutput:
     failed: bool = False
 
     @classmethod
-    def from_text(cls, name: str, text: str, at: float) -> ApplicationOutput:
+    def from_text(cls, name: str, text: str, timestamp: float) -> ApplicationOutput:
         """Create an `ApplicationOutput` from the last lines of ``text``.
 
         Colour codes and control characters are removed.
         """
         text = text.rstrip()
         if not text:
-            return cls(to_single_line(name), at, ())
+            return cls(to_single_line(name), timestamp, ())
         last_lines = text[-MAX_OUTPUT_CHARACTERS:].rsplit("\n", MAX_OUTPUT_LINES)[-MAX_OUTPUT_LINES:]
         lines = tuple(map(_shorten_line, to_plain_text_lines("\n".join(last_lines))))
-        return cls(to_single_line(name), at, lines, text.count("\n") + 1 - len(lines))
+        return cls(to_single_line(name), timestamp, lines, text.count("\n") + 1 - len(lines))
 
 
 def _shorten_line(line: str) -> str:

@@ -138,49 +138,51 @@ class Recording:
 
 
 def build_recording(
-    begin: float,
-    end: float,
+    start_time: float,
+    end_time: float,
     observations: Iterable[Observation] = (),
-    marks: Iterable[TimelineMarker] = (),
-    journal: Path | None = None,
-    faults: Path | None = None,
-    limits: Mapping[str, FaultTimeLimits] = MappingProxyType({}),
-    ray: Iterable[RayObservation] = (),
-    work: Iterable[WorkloadStatistics] = (),
+    timeline_markers: Iterable[TimelineMarker] = (),
+    journal_path: Path | None = None,
+    fault_log_path: Path | None = None,
+    limits_by_fault_id: Mapping[str, FaultTimeLimits] = MappingProxyType({}),
+    ray_observations: Iterable[RayObservation] = (),
+    workload_statistics: Iterable[WorkloadStatistics] = (),
 ) -> Recording:
-    """Build a `Recording` of the period from ``begin`` to ``end``.
+    """Build a `Recording` of the period from ``start_time`` to ``end_time``.
 
-    ``journal`` is the cluster manager's event file, and ``faults`` is the lab's event file. ``limits`` maps each
-    fault's ID to the time limits that the test set for it.
+    ``journal_path`` is the cluster manager's event file, and ``fault_log_path`` is the lab's event file.
+    ``limits_by_fault_id`` maps each fault's ID to the time limits that the test set for it.
     """
-    journal_file = read_events(journal) if journal else None
-    fault_event_file = read_events(faults) if faults else None
-    events = journal_file.events if journal_file else ()
+    parsed_journal = read_events(journal_path) if journal_path else None
+    parsed_fault_log = read_events(fault_log_path) if fault_log_path else None
+    journal_events = parsed_journal.events if parsed_journal else ()
     active_faults = [
-        replace(fault, limits=limits.get(fault.id))
-        for fault in _extract_faults(fault_event_file.events if fault_event_file else ())
-        if fault.injected <= end
-        and (fault.healed is None or fault.healed >= begin)
-        and not _is_earlier_ineffective_fault(fault, begin)
+        replace(fault, limits=limits_by_fault_id.get(fault.id))
+        for fault in _extract_faults(parsed_fault_log.events if parsed_fault_log else ())
+        if fault.injected <= end_time
+        and (fault.healed is None or fault.healed >= start_time)
+        and not _is_earlier_ineffective_fault(fault, start_time)
     ]
-    journal_start_time = min([begin, *(fault.injected for fault in active_faults)])
+    journal_start_time = min([start_time, *(fault.injected for fault in active_faults)])
     return Recording(
-        begin,
-        end,
-        observations=_select_state_changes(observations, begin, end),
-        supervisor_view=_select_state_changes(_extract_supervisor_states(events), begin, end),
-        ray=_select_state_changes(_convert_ray_observations(ray), begin, end),
-        marks=tuple(mark for mark in marks if begin <= mark.at <= end),
+        start_time,
+        end_time,
+        observations=_select_state_changes(observations, start_time, end_time),
+        supervisor_view=_select_state_changes(_extract_supervisor_states(journal_events), start_time, end_time),
+        ray=_select_state_changes(_convert_ray_observations(ray_observations), start_time, end_time),
+        marks=tuple(mark for mark in timeline_markers if start_time <= mark.at <= end_time),
         operations=tuple(
             operation
-            for operation in _extract_operations(events)
-            if operation.begin <= end and (operation.end is None or operation.end >= begin)
+            for operation in _extract_operations(journal_events)
+            if operation.begin <= end_time and (operation.end is None or operation.end >= start_time)
         ),
         faults=tuple(active_faults),
-        journal=tuple(event for event in events if journal_start_time <= event.at <= end),
-        work=tuple(workload for workload in work if workload.begin <= end and workload.end >= begin),
-        unreadable=(journal_file.unreadable_line_count if journal_file else 0)
-        + (fault_event_file.unreadable_line_count if fault_event_file else 0),
+        journal=tuple(event for event in journal_events if journal_start_time <= event.at <= end_time),
+        work=tuple(
+            workload for workload in workload_statistics if workload.begin <= end_time and workload.end >= start_time
+        ),
+        unreadable=(parsed_journal.unreadable_line_count if parsed_journal else 0)
+        + (parsed_fault_log.unreadable_line_count if parsed_fault_log else 0),
     )
 
 
@@ -193,22 +195,23 @@ def _select_state_changes(
     progress messages that occurred during the period.
     """
     changes: list[Observation] = []
-    latest_states: dict[str, str] = {}
-    initial_states: dict[str, str] = {}
+    latest_state_by_node: dict[str, str] = {}
+    initial_state_by_node: dict[str, str] = {}
     for observation in sorted(observations, key=lambda entry: entry.at):
         if is_progress_message(observation.state):
             if start_time <= observation.at <= end_time:
-                latest_states[observation.node] = observation.state
+                latest_state_by_node[observation.node] = observation.state
                 changes.append(observation)
         elif observation.at <= start_time:
-            initial_states[observation.node] = observation.state
+            initial_state_by_node[observation.node] = observation.state
         elif (
             observation.at <= end_time
-            and latest_states.get(observation.node, initial_states.get(observation.node)) != observation.state
+            and latest_state_by_node.get(observation.node, initial_state_by_node.get(observation.node))
+            != observation.state
         ):
-            latest_states[observation.node] = observation.state
+            latest_state_by_node[observation.node] = observation.state
             changes.append(observation)
-    return (*(Observation(node, state, start_time) for node, state in initial_states.items()), *changes)
+    return (*(Observation(node, state, start_time) for node, state in initial_state_by_node.items()), *changes)
 
 
 def _extract_supervisor_states(journal: Iterable[Event]) -> list[Observation]:
@@ -232,16 +235,16 @@ def _convert_ray_observations(observations: Iterable[RayObservation]) -> list[Ob
     replaced.
     """
     newest_raylet_id_by_node: dict[str, str] = {}
-    states: list[Observation] = []
+    state_observations: list[Observation] = []
     for observation in observations:
         if observation.state == ALIVE:
             newest_raylet_id_by_node[observation.node] = observation.ident
-            states.append(Observation(observation.node, "running", observation.at))
+            state_observations.append(Observation(observation.node, "running", observation.at))
         elif observation.state == STOPPED:
             newest_raylet_id_by_node.pop(observation.node, None)
         elif newest_raylet_id_by_node.get(observation.node) == observation.ident:
-            states.append(Observation(observation.node, "dead", observation.at))
-    return states
+            state_observations.append(Observation(observation.node, "dead", observation.at))
+    return state_observations
 
 
 def _extract_operations(journal: Iterable[Event]) -> list[Operation]:

@@ -206,8 +206,8 @@ def _try_read_json(path: Path) -> object:
 
 
 def _reject_newer_format(path: Path, content: object) -> None:
-    if problem := describe_unsupported_format(content):
-        raise ValueError(f"{path}: {problem}\n  -> {UPGRADE_ADVICE}")
+    if format_problem := describe_unsupported_format(content):
+        raise ValueError(f"{path}: {format_problem}\n  -> {UPGRADE_ADVICE}")
 
 
 def _test_as_dict(test: RecordedTest) -> dict[str, Any]:
@@ -223,12 +223,12 @@ def _test_as_dict(test: RecordedTest) -> dict[str, Any]:
         "message": test.message,
         "seconds": round(test.seconds, 3),
         "states": [
-            {"node": change.node, "state": change.state, "at": to_relative_time(change.at)}
-            for change in recording.observations
+            {"node": observation.node, "state": observation.state, "at": to_relative_time(observation.at)}
+            for observation in recording.observations
         ],
         "supervisor": [
-            {"node": change.node, "state": change.state, "at": to_relative_time(change.at)}
-            for change in recording.supervisor_view
+            {"node": observation.node, "state": observation.state, "at": to_relative_time(observation.at)}
+            for observation in recording.supervisor_view
         ],
         "operations": [
             {

@@ -11,7 +11,7 @@ from sage_results.report.failures import NON_WORD_PATTERN
 from sage_results.report.moments import LogMessage
 
 BASELINES_DIRECTORY = "baselines"
-SUBRUN_DIRECTORY_PATTERN = re.compile(r"/(attempt-\d+|pabot_results/[^/]+)$")
+RUN_SUBDIRECTORY_PATTERN = re.compile(r"/(attempt-\d+|pabot_results/[^/]+)$")
 """Matches the output subdirectory of a rerun or a parallel suite. These use the baselines of the parent directory."""
 SPECIAL_CHARACTER_DIRECTORY_NAMES = ("a b", "A+b=c,d@e~f", "a-b_c.d")
 """The directory names that randomized configurations use for Ray's files.
@@ -19,7 +19,7 @@ SPECIAL_CHARACTER_DIRECTORY_NAMES = ("a b", "A+b=c,d@e~f", "a-b_c.d")
 They contain characters that are special in shells and regular expressions. Changing the names invalidates stored
 baselines.
 """
-VARYING_TEXT_PATTERN = re.compile(
+RUN_SPECIFIC_TEXT_PATTERN = re.compile(
     "|".join([*map(re.escape, SPECIAL_CHARACTER_DIRECTORY_NAMES), r"\b(?=[a-f]*\d)[0-9a-f]{8,}\b", r"\d+"])
 )
 """Matches the parts of a log message that vary between runs: directory names, hexadecimal IDs and numbers."""
@@ -53,7 +53,7 @@ def get_run_directory(results_directory: Path) -> Path:
     For example, both ``results`` and ``results/attempt-2`` give ``results``. So does the subdirectory of a suite that
     ran in parallel.
     """
-    return Path(SUBRUN_DIRECTORY_PATTERN.sub("", str(results_directory)))
+    return Path(RUN_SUBDIRECTORY_PATTERN.sub("", str(results_directory)))
 
 
 def _get_baseline_path(results_directory: Path, test_name: str) -> Path:
@@ -61,4 +61,4 @@ def _get_baseline_path(results_directory: Path, test_name: str) -> Path:
 
 
 def _compute_checksum(message: LogMessage) -> str:
-    return f"{zlib.crc32(VARYING_TEXT_PATTERN.sub('0', f'{message.source} {message.text}').encode()):08x}"
+    return f"{zlib.crc32(RUN_SPECIFIC_TEXT_PATTERN.sub('0', f'{message.source} {message.text}').encode()):08x}"

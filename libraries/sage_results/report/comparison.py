@@ -40,9 +40,11 @@ def compute_wilson_interval(passed_count: int, total_count: int) -> tuple[float,
     """Return the 95% Wilson score interval of a pass rate, or (0, 1) if no test ran."""
     if not total_count:
         return 0.0, 1.0
-    rate, z_squared = passed_count / total_count, Z_SCORE_95_PERCENT**2
-    centre = rate + z_squared / (2 * total_count)
-    half_width = Z_SCORE_95_PERCENT * math.sqrt(rate * (1 - rate) / total_count + z_squared / (4 * total_count**2))
+    pass_rate, z_squared = passed_count / total_count, Z_SCORE_95_PERCENT**2
+    centre = pass_rate + z_squared / (2 * total_count)
+    half_width = Z_SCORE_95_PERCENT * math.sqrt(
+        pass_rate * (1 - pass_rate) / total_count + z_squared / (4 * total_count**2)
+    )
     denominator = 1 + z_squared / total_count
     return max(0.0, (centre - half_width) / denominator), min(1.0, (centre + half_width) / denominator)
 

@@ -60,9 +60,9 @@ RERUN_ENVIRONMENT_VARIABLES = (
 """Environment variables that a rerun needs in order to use the same lab and managers."""
 
 
-def get_evidence_path(full_name: str) -> str:
+def get_evidence_path(full_test_name: str) -> str:
     """Return the path of a failed test's evidence directory, relative to the results directory."""
-    return f"{EVIDENCE_DIRECTORY}/{NON_WORD_PATTERN.sub('_', full_name)}"
+    return f"{EVIDENCE_DIRECTORY}/{NON_WORD_PATTERN.sub('_', full_test_name)}"
 
 
 def find_first_error_per_node(evidence_directory: Path) -> dict[str, str]:
@@ -166,8 +166,8 @@ def write_evidence_page(
         parts=files_by_node,
         has_polls=any(
             level is LogLevel.HEALTH_POLL
-            for texts in files_by_node.values()
-            for lines in texts.values()
+            for lines_by_file_name in files_by_node.values()
+            for lines in lines_by_file_name.values()
             for _, level in lines
         ),
     )
@@ -186,7 +186,7 @@ def _read_evidence_files(directory: Path) -> dict[str, dict[str, list[tuple[str,
             lines_by_log: dict[str, list[str]] = {}
             for log_name, line in read_logs_since_test_start(file):
                 lines_by_log.setdefault(log_name or "Ray's logs", []).append(line)
-            text_by_file_name = {log_name: "\n".join(content) for log_name, content in lines_by_log.items()}
+            text_by_file_name = {log_name: "\n".join(log_lines) for log_name, log_lines in lines_by_log.items()}
         else:
             text_by_file_name = {file.stem: file.read_text(encoding="utf-8", errors="replace").strip()}
         files_by_node.setdefault("Cluster" if file.parent == directory else file.parent.name, {}).update(
@@ -206,11 +206,13 @@ def build_rerun_command(test: RecordedTest) -> str:
     env_assignments = [
         f"{name}={shlex.quote(os.environ[name])}" for name in RERUN_ENVIRONMENT_VARIABLES if os.environ.get(name)
     ]
-    program = ["sage-test", "run"] if GENERATED_TEST_NAME_PATTERN.search(test.name) else ["robot"]
+    runner_command = ["sage-test", "run"] if GENERATED_TEST_NAME_PATTERN.search(test.name) else ["robot"]
     variable_assignments = [value for option, value in pairwise(sys.argv) if option in {"--variable", "-v"}]
     variable_options = [
         argument
         for value in variable_assignments
         for argument in ("--variable", CREDENTIAL_PATTERN.sub(r"\1...", value))
     ]
-    return " ".join([*env_assignments, shlex.join([*program, *variable_options, "--test", test.name, test.source])])
+    return " ".join(
+        [*env_assignments, shlex.join([*runner_command, *variable_options, "--test", test.name, test.source])]
+    )

@@ -32,11 +32,11 @@ def save_run_if_all_passed(run: Run, directory: Path) -> None:
     if compute_overall_verdict(test.outcome for test in run.tests) is not Outcome.PASSED:
         return
     stored_runs = _read_last_passing_runs(directory)
-    if problem := describe_unsupported_format(stored_runs):
+    if format_problem := describe_unsupported_format(stored_runs):
         log.warning(
             "%s: this run was not saved, because %s; %s",
             directory / LAST_PASSING_RUN_FILE_NAME,
-            problem,
+            format_problem,
             UPGRADE_ADVICE,
         )
         return
@@ -71,13 +71,15 @@ def describe_run_differences(run: Run, passing_run: PassingRun) -> list[str]:
     """Return sentences that describe how ``run`` differs from ``passing_run``, the last fully passing run."""
     old_durations: dict[str, float] = passing_run["seconds"]
     current_tests = {_make_test_key(test): test for test in run.tests}
-    changes = [
+    difference_descriptions = [
         f"{_shorten_test_key(key)}: passed then, {test.outcome.value} now"
         for key, test in current_tests.items()
         if key in old_durations and test.outcome in UNSUCCESSFUL_OUTCOMES
     ]
-    changes += _format_test_list("new", [key for key in current_tests if key not in old_durations])
-    changes += _format_test_list("not run now", [key for key in old_durations if key not in current_tests])
+    difference_descriptions += _format_test_list("new", [key for key in current_tests if key not in old_durations])
+    difference_descriptions += _format_test_list(
+        "not run now", [key for key in old_durations if key not in current_tests]
+    )
     for key, test in current_tests.items():
         old_seconds = old_durations.get(key, 0.0)
         if (
@@ -85,8 +87,10 @@ def describe_run_differences(run: Run, passing_run: PassingRun) -> list[str]:
             and test.seconds > MIN_SLOWDOWN_FACTOR * old_seconds
             and test.seconds - old_seconds > MIN_SLOWDOWN_SECONDS
         ):
-            changes.append(f"{_shorten_test_key(key)}: took {test.seconds:.0f} s, {old_seconds:.0f} s then")
-    return changes
+            difference_descriptions.append(
+                f"{_shorten_test_key(key)}: took {test.seconds:.0f} s, {old_seconds:.0f} s then"
+            )
+    return difference_descriptions
 
 
 def compute_speedup_seconds(run: Run, passing_run: PassingRun) -> float:
@@ -102,9 +106,13 @@ def compute_speedup_seconds(run: Run, passing_run: PassingRun) -> float:
     )
 
 
-def _format_test_list(label: str, keys: list[str]) -> list[str]:
-    overflow_note = f" and {len(keys) - MAX_LISTED_TESTS} more" if len(keys) > MAX_LISTED_TESTS else ""
-    return [f"{label}: {', '.join(map(_shorten_test_key, keys[:MAX_LISTED_TESTS]))}{overflow_note}"] if keys else []
+def _format_test_list(label: str, test_keys: list[str]) -> list[str]:
+    omitted_tests_note = f" and {len(test_keys) - MAX_LISTED_TESTS} more" if len(test_keys) > MAX_LISTED_TESTS else ""
+    return (
+        [f"{label}: {', '.join(map(_shorten_test_key, test_keys[:MAX_LISTED_TESTS]))}{omitted_tests_note}"]
+        if test_keys
+        else []
+    )
 
 
 def _make_test_key(test: RecordedTest) -> str:

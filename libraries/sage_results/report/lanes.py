@@ -156,17 +156,17 @@ def compute_timeline_layout(
 def _build_lane(node: str, recording: Recording, fault_timings: Sequence[FaultTimings], axis: TimeAxis) -> NodeLane:
     node_fault_timings = [timings for timings in fault_timings if node in timings.nodes]
     state_changes = _merge_node_observations(node, recording)
-    end_times = [*(observation.at for observation, _ in state_changes), recording.end][1:]
+    state_end_times = [*(observation.at for observation, _ in state_changes), recording.end][1:]
     state_bars = [
         _build_bar(
             axis,
             observation.at,
-            end,
+            end_time,
             wording.format_state(observation.state) or "not observed",
             f"{node}: {description}",
             _get_state_category(observation.state),
         )
-        for (observation, description), end in zip(state_changes, end_times, strict=True)
+        for (observation, description), end_time in zip(state_changes, state_end_times, strict=True)
     ]
     step_bars = _build_step_bars(node, recording, axis)
     if not node_fault_timings and all(observation.state == UNSUPERVISED_STATE for observation, _ in state_changes):
@@ -189,7 +189,7 @@ def _build_step_bars(node: str, recording: Recording, axis: TimeAxis) -> list[Ti
     """
     node_observations = [observation for observation in recording.observations if observation.node == node]
     bars = []
-    for step, next_time in zip(
+    for step, next_observation_time in zip(
         node_observations, [*(observation.at for observation in node_observations), recording.end][1:], strict=True
     ):
         if not is_progress_message(step.state):
@@ -197,22 +197,33 @@ def _build_step_bars(node: str, recording: Recording, axis: TimeAxis) -> list[Ti
         end_time = _find_operation_end_time(step.at, recording)
         if end_time is None:
             end_time = (
-                step.at if FINAL_STEP_PATTERN.fullmatch(step.state) or step is node_observations[-1] else next_time
+                step.at
+                if FINAL_STEP_PATTERN.fullmatch(step.state) or step is node_observations[-1]
+                else next_observation_time
             )
         colour_category = "bad" if step.state.endswith(" failed") else "step"
         bars.append(
-            _build_bar(axis, step.at, min(end_time, next_time), step.state, f"{node}: {step.state}", colour_category)
+            _build_bar(
+                axis,
+                step.at,
+                min(end_time, next_observation_time),
+                step.state,
+                f"{node}: {step.state}",
+                colour_category,
+            )
         )
     return bars
 
 
 def _find_operation_end_time(timestamp: float, recording: Recording) -> float | None:
     """Return the end time of the operation that was running at ``timestamp``, or None if none was running."""
-    spans = (
+    operation_time_spans = (
         (operation.begin, recording.end if operation.end is None else operation.end)
         for operation in recording.operations
     )
-    return next((end_time for start_time, end_time in spans if start_time <= timestamp <= end_time), None)
+    return next(
+        (end_time for start_time, end_time in operation_time_spans if start_time <= timestamp <= end_time), None
+    )
 
 
 def _build_throughput_charts(workloads: Sequence[WorkloadStatistics], axis: TimeAxis) -> list[ThroughputChart]:
@@ -277,15 +288,15 @@ def _merge_node_observations(node: str, recording: Recording) -> list[tuple[Obse
             for reported_observation in observations
             if reported_observation.state != UNSUPERVISED_STATE
         ]
-    changes = [(Observation(node, UNSUPERVISED_STATE, recording.begin), "not observed")]
+    labelled_state_changes = [(Observation(node, UNSUPERVISED_STATE, recording.begin), "not observed")]
     for observation, label in sorted(
         (pair for pair in labelled_observations if pair[0].node == node), key=lambda pair: pair[0].at
     ):
-        if changes[-1][0].at == observation.at:
-            changes.pop()
-        if not changes or changes[-1][0].state != observation.state:
-            changes.append((observation, label))
-    return changes
+        if labelled_state_changes[-1][0].at == observation.at:
+            labelled_state_changes.pop()
+        if not labelled_state_changes or labelled_state_changes[-1][0].state != observation.state:
+            labelled_state_changes.append((observation, label))
+    return labelled_state_changes
 
 
 def _get_state_category(state: str) -> str:
@@ -315,7 +326,7 @@ def _build_fault_bar(timings: FaultTimings, axis: TimeAxis) -> TimeSpanBar:
 
 def _build_event_markers(timings: FaultTimings, node: str, axis: TimeAxis) -> list[tuple[str, float, str]]:
     injection_time, node_timings = timings.fault.get_injection_time(node), timings.nodes[node]
-    event_delays = (
+    delays_since_injection = (
         ("detected", node_timings.noticed),
         ("decided", node_timings.decided),
         ("repaired", node_timings.repaired),
@@ -327,6 +338,6 @@ def _build_event_markers(timings: FaultTimings, node: str, axis: TimeAxis) -> li
             axis.get_position_percent(injection_time + delay_seconds),
             f"fault {timings.number} {kind} after {wording.format_seconds(delay_seconds)}",
         )
-        for kind, delay_seconds in event_delays
+        for kind, delay_seconds in delays_since_injection
         if delay_seconds is not None and injection_time + delay_seconds >= axis.start_time
     ]

@@ -39,9 +39,9 @@ def detect_log_level(message: str) -> LogLevel:
 
 def pair_lines_with_levels(lines: Iterable[str]) -> list[tuple[str, LogLevel]]:
     """Pair each log line with its level. All lines of a traceback, including the exception, are errors."""
-    classified_lines = []
+    lines_with_levels = []
     in_traceback = False
     for line in lines:
-        classified_lines.append((line, LogLevel.ERROR if in_traceback else detect_log_level(line)))
+        lines_with_levels.append((line, LogLevel.ERROR if in_traceback else detect_log_level(line)))
         in_traceback = line.startswith("Traceback ") or (in_traceback and line.startswith(" "))
-    return classified_lines
+    return lines_with_levels

@@ -38,25 +38,25 @@ def write_report_with_reruns(merged_output_path: Path, attempt_output_paths: Seq
 
     Each rerun has its recorded events next to its own output.xml. The first attempt has them next to the merged file.
     """
-    directories = [
+    recording_directories = [
         merged_output_path.parent,
         *(attempt_output_path.parent for attempt_output_path in attempt_output_paths[1:]),
     ]
-    runs = [
+    output_paths_and_runs = [
         (attempt_output_path, [_read_run(directory, merged_output_path.parent)])
-        for attempt_output_path, directory in zip(attempt_output_paths, directories, strict=True)
+        for attempt_output_path, directory in zip(attempt_output_paths, recording_directories, strict=True)
     ]
-    write_report_html(_merge_runs(merged_output_path, runs), merged_output_path.parent)
+    write_report_html(_merge_runs(merged_output_path, output_paths_and_runs), merged_output_path.parent)
 
 
 def _merge_runs(merged_output_path: Path, attempts: Iterable[tuple[Path, list[Run]]]) -> Run:
     attempts_by_test: dict[str, list[RecordedTest]] = {}
-    partial_runs: list[Run] = []
-    for attempt_output, runs in attempts:
-        partial_runs += runs
+    runs_to_merge: list[Run] = []
+    for attempt_output_path, runs in attempts:
+        runs_to_merge += runs
         recorded_tests = {test.full_name: test for run in runs for test in run.tests}
-        log_path = os.path.relpath(attempt_output.with_name(ROBOT_LOG_FILE_NAME), merged_output_path.parent)
-        for test in ExecutionResult(attempt_output).suite.all_tests:
+        log_path = os.path.relpath(attempt_output_path.with_name(ROBOT_LOG_FILE_NAME), merged_output_path.parent)
+        for test in ExecutionResult(attempt_output_path).suite.all_tests:
             attempt = recorded_tests.get(test.full_name) or _build_placeholder_test(
                 FinishedTest.from_robot_test(test), test.parent.full_name
             )
@@ -72,21 +72,22 @@ def _merge_runs(merged_output_path: Path, attempts: Iterable[tuple[Path, list[Ru
                 attempts=tuple(test_attempts) if len(test_attempts) > 1 else (),
             )
         )
-    metadata_values = {
-        key: dict.fromkeys(run.about[key] for run in partial_runs if key in run.about)
+    metadata_values_by_key = {
+        key: dict.fromkeys(run.about[key] for run in runs_to_merge if key in run.about)
         for key in ("Lab", APPLICATION_METADATA_KEY)
     }
     durations_by_label: dict[str, list[float]] = {}
-    for run in partial_runs:
+    for run in runs_to_merge:
         for name, durations in run.measures.items():
             durations_by_label.setdefault(name, []).extend(durations)
     return Run(
         suite.name,
-        min((run.time for run in partial_runs if run.time), default=""),
+        min((run.time for run in runs_to_merge if run.time), default=""),
         tests,
         measures=durations_by_label,
-        about=collect_run_metadata() | {key: "; ".join(values) for key, values in metadata_values.items() if values},
-        lasted=_compute_wall_clock_seconds(partial_runs),
+        about=collect_run_metadata()
+        | {key: "; ".join(values) for key, values in metadata_values_by_key.items() if values},
+        lasted=_compute_wall_clock_seconds(runs_to_merge),
     )
 
 

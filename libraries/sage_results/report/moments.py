@@ -17,7 +17,7 @@ from sage_results.report.failures import (
     read_logs_since_test_start,
 )
 
-CLOCK_TOLERANCE = timedelta(seconds=1.5)
+MAX_IGNORED_CLOCK_OFFSET = timedelta(seconds=1.5)
 """The largest clock offset to ignore. A test's start is logged in whole seconds, so small offsets mean nothing."""
 RAY_STATISTICS_DUMP_MARKER = "Event stats:"
 """The ending of a Ray log line that introduces a long statistics dump."""
@@ -47,16 +47,18 @@ def read_evidence_log_messages(
     messages = [*_read_event_messages(directory / "journal.jsonl"), *_read_event_messages(directory / "faults.jsonl")]
     for log_path in directory.glob(f"*/{RAY_LOGS_FILE_NAME}"):
         messages += _read_log_messages(log_path, start_time)
-    recent_messages = sorted((entry for entry in messages if entry.time >= start_time), key=lambda entry: entry.time)
+    messages_since_start = sorted(
+        (entry for entry in messages if entry.time >= start_time), key=lambda entry: entry.time
+    )
     if not names_by_address:
-        return recent_messages
-    alternatives = "|".join(map(re.escape, sorted(names_by_address, key=len, reverse=True)))
-    address_pattern = re.compile(rf"(?<!\d)(?:{alternatives})(?!\d)")
+        return messages_since_start
+    any_address_regex = "|".join(map(re.escape, sorted(names_by_address, key=len, reverse=True)))
+    address_pattern = re.compile(rf"(?<!\d)(?:{any_address_regex})(?!\d)")
     return [
         message._replace(
             text=address_pattern.sub(lambda address_match: names_by_address[address_match[0]], message.text)
         )
-        for message in recent_messages
+        for message in messages_since_start
     ]
 
 
@@ -98,7 +100,7 @@ def _read_log_messages(log_path: Path, start_time: datetime) -> Iterator[LogMess
         yield message
 
 
-def _compute_clock_offset(log_path: Path, start_time: datetime) -> timedelta:
+def _compute_clock_offset(log_path: Path, test_start_time: datetime) -> timedelta:
     """Return the offset to subtract from a node's log timestamps to get UTC times on this machine's clock.
 
     The offset covers both the node's time zone and any difference between the two clocks.
@@ -109,8 +111,8 @@ def _compute_clock_offset(log_path: Path, start_time: datetime) -> timedelta:
         re.MULTILINE,
     )
     offset = (
-        datetime.fromisoformat(test_start_match[1]).replace(tzinfo=UTC) - start_time
+        datetime.fromisoformat(test_start_match[1]).replace(tzinfo=UTC) - test_start_time
         if test_start_match
         else timedelta()
     )
-    return offset if abs(offset) > CLOCK_TOLERANCE else timedelta()
+    return offset if abs(offset) > MAX_IGNORED_CLOCK_OFFSET else timedelta()

@@ -10,7 +10,7 @@ from typing import Any
 
 from sage_results.recording import history
 from sage_results.recording.figures import BudgetVerdict
-from sage_results.recording.findings import APPLICATION_METADATA_KEY, NO_FAULTS_FINDING_NAME, build_findings
+from sage_results.recording.findings import APPLICATION_METADATA_KEY, SETUP_FAILURE_FINDING_NAME, build_findings
 from sage_results.recording.run import RECORDINGS_FILE_NAME as RECORDINGS
 from sage_results.recording.run import RecordedTest, Run
 from sage_results.recording.verdict import (
@@ -120,21 +120,21 @@ def render_report(
         )
         for number, test in enumerate(run.tests)
     ]
-    timings_with_entries = [(timings, entry) for entry in entries for timings in entry.test.figures]
+    fault_timings_with_tests = [(timings, entry) for entry in entries for timings in entry.test.figures]
     executed_entries = [entry for entry in entries if entry.test.outcome is not Outcome.SKIPPED]
     skipped_entries = [entry for entry in entries if entry.test.outcome is Outcome.SKIPPED]
-    application = run.about.get(APPLICATION_METADATA_KEY, "")
-    findings = build_findings((test.name, test.outcome, test.message) for test in run.tests) if application else []
-    has_failed_without_faults = bool(findings) and findings[0].name == NO_FAULTS_FINDING_NAME
+    application_name = run.about.get(APPLICATION_METADATA_KEY, "")
+    findings = build_findings((test.name, test.outcome, test.message) for test in run.tests) if application_name else []
+    has_application_setup_failed = bool(findings) and findings[0].name == SETUP_FAILURE_FINDING_NAME
     return render_template(
         "run",
         run=run,
         verdict=(verdict := compute_overall_verdict(test.outcome for test in run.tests)),
         meaning=explain_verdict(verdict, [test.message for test in run.tests if test.outcome is Outcome.FAILED]),
-        headline="no fault was injected" if has_failed_without_faults else format_headline(run, last_passing_run),
-        application=application,
+        headline="no fault was injected" if has_application_setup_failed else format_headline(run, last_passing_run),
+        application=application_name,
         findings=findings,
-        never_started=has_failed_without_faults,
+        never_started=has_application_setup_failed,
         entries=entries,
         anchors=_build_anchors(entries),
         wrong=_group_failed_and_flaky_tests(entries),
@@ -142,7 +142,10 @@ def render_report(
         skipped=_group_entries(skipped_entries, lambda entry: entry.attempts[-1].reason or "no reason was given"),
         tags=sorted({tag for test in run.tests for tag in test.tags}),
         speeds=summarise_fault_timings(run),
-        faults=sorted(timings_with_entries, key=lambda fault: wording.describe_fault_verdict(fault[0])[1]),
+        faults=sorted(
+            fault_timings_with_tests,
+            key=lambda timings_and_test: wording.describe_fault_verdict(timings_and_test[0])[1],
+        ),
         works=[(workload, entry) for entry in entries for workload in entry.test.recording.work],
         green=last_passing_run,
         differences=green.describe_run_differences(run, last_passing_run) if last_passing_run else [],
@@ -183,13 +186,13 @@ def summarise_fault_timings(run: Run) -> list[TimingSummary]:
 
 
 def _build_timing_summary(
-    label: str, timing_results: Sequence[tuple[float | None, float | None, BudgetVerdict]]
+    label: str, durations_limits_verdicts: Sequence[tuple[float | None, float | None, BudgetVerdict]]
 ) -> list[TimingSummary]:
-    durations = [seconds for seconds, _, _ in timing_results if seconds is not None]
-    limits = [limit for _, limit, _ in timing_results if limit is not None]
+    durations = [seconds for seconds, _, _ in durations_limits_verdicts if seconds is not None]
+    limits = [limit for _, limit, _ in durations_limits_verdicts if limit is not None]
     if not durations:
         return []
-    over_budget_count = sum(verdict is BudgetVerdict.OVER_BUDGET for _, _, verdict in timing_results)
+    over_budget_count = sum(verdict is BudgetVerdict.OVER_BUDGET for _, _, verdict in durations_limits_verdicts)
     return [TimingSummary(label, median(durations), max(durations), (min(limits), max(limits)), over_budget_count)]
 
 

@@ -18,21 +18,23 @@ def find_exception_line_indexes(lines: Sequence[str]) -> list[int]:
     output of workers.
     """
     indexes: list[int] = []
-    frame_prefix = None
+    frame_line_prefix = None
     is_new_traceback = True
-    is_chained = False
+    is_chained_exception = False
     for index, line in enumerate(lines):
-        if frame := STACK_FRAME_PATTERN.search(line):
-            if frame_prefix is None and indexes and (is_chained or not is_new_traceback):
+        if frame_match := STACK_FRAME_PATTERN.search(line):
+            if frame_line_prefix is None and indexes and (is_chained_exception or not is_new_traceback):
                 indexes.pop()
-            frame_prefix, is_new_traceback, is_chained = line[: frame.start()], False, False
+            frame_line_prefix, is_new_traceback, is_chained_exception = line[: frame_match.start()], False, False
         elif TRACEBACK_HEADER in line:
-            frame_prefix, is_new_traceback = None, True
+            frame_line_prefix, is_new_traceback = None, True
         elif any(phrase in line for phrase in CHAINED_EXCEPTION_PHRASES):
-            is_chained = True
-        elif frame_prefix is not None and len(line[: len(frame_prefix)].rstrip()) > len(frame_prefix.rstrip()):
+            is_chained_exception = True
+        elif frame_line_prefix is not None and len(line[: len(frame_line_prefix)].rstrip()) > len(
+            frame_line_prefix.rstrip()
+        ):
             indexes.append(index)  # the first line that is indented less than the frames
-            frame_prefix = None
+            frame_line_prefix = None
     return indexes
 
 

@@ -64,8 +64,8 @@ class _StatusPageHandler(BaseHTTPRequestHandler):
         elif self.path == "/":
             self._send_body("text/html; charset=utf-8", self.server.page_html)
         elif self.path == "/state.json":
-            state = {**self.server.take_snapshot(), "dashboard": self.server.dashboard}
-            self._send_body("application/json", json.dumps(state).encode())
+            lab_snapshot = {**self.server.take_snapshot(), "dashboard": self.server.dashboard}
+            self._send_body("application/json", json.dumps(lab_snapshot).encode())
         else:
             self.send_error(HTTPStatus.NOT_FOUND)
 

@@ -52,7 +52,7 @@ class LabStatusCollector:
         self._journal = Journal(lab.config_path)
         self._supervisor = SupervisorProcess(lab.config_path)
         self._node_statuses: list[dict[str, object]] = []
-        self._poll_problem = "the nodes have not been polled yet"
+        self._poll_error_message = "the nodes have not been polled yet"
         self._last_snapshot: dict[str, Any] = {}
         self._stop_requested = threading.Event()
         self._poll_thread = threading.Thread(target=self._poll_nodes_until_stopped, name="watch", daemon=True)
@@ -83,7 +83,7 @@ class LabStatusCollector:
         self._last_snapshot = {
             "lab": self._lab.name,
             "nodes": self._node_statuses,
-            "problem": self._poll_problem,
+            "problem": self._poll_error_message,
             "supervisor": self._supervisor.states(),
             "faults": self._describe_faults(),
             "run": _read_run_progress(directory) or self._last_snapshot.get("run", {}),
@@ -105,7 +105,10 @@ class LabStatusCollector:
             return []
         now = time.monotonic()
         recording = build_recording(
-            now, now, journal=self._journal.path, faults=self._lab.directory / fault_events.EVENT_LOG_FILE_NAME
+            now,
+            now,
+            journal_path=self._journal.path,
+            fault_log_path=self._lab.directory / fault_events.EVENT_LOG_FILE_NAME,
         )
         timings_by_fault_id = {timing.fault.id: timing for timing in measure_fault_timings(recording)}
         return [
@@ -143,9 +146,9 @@ class LabStatusCollector:
     def _poll_nodes_until_stopped(self) -> None:
         while True:
             try:
-                self._node_statuses, self._poll_problem = [asdict(node) for node in self._lab.status()], ""
+                self._node_statuses, self._poll_error_message = [asdict(node) for node in self._lab.status()], ""
             except (LabError, OSError) as error:
-                self._poll_problem = str(error)
+                self._poll_error_message = str(error)
             if self._stop_requested.wait(POLL_SECONDS):
                 return
 

@@ -19,8 +19,8 @@ _TEMPLATES_BY_PATH = {
 
 def render_project_files() -> dict[str, str]:
     """Return the text of each file in a new project, keyed by the file's relative path."""
-    copied_paths = ("robot/lifecycle.robot", "resources/topologies/default.yaml")
-    source_file_by_path = {path: get_bundled_path(path) for path in copied_paths} | {
+    bundled_paths_to_copy = ("robot/lifecycle.robot", "resources/topologies/default.yaml")
+    source_file_by_path = {path: get_bundled_path(path) for path in bundled_paths_to_copy} | {
         path: TEMPLATE_DIRECTORY / template_name for path, template_name in _TEMPLATES_BY_PATH.items()
     }
     text_by_path = {path: source.read_text(encoding="utf-8") for path, source in source_file_by_path.items()}

@@ -16,8 +16,8 @@ class FaultInjector:
 
     def inject(self, kind: str, *nodes: str, duration: float | None = None, **options: object) -> Fault:
         """Inject a fault with `sage_lab.faults.inject`. Skips the test if the lab does not support the fault."""
-        if reason := kind_of(kind).unsupported_reason(self._lab):
-            pytest.skip(f"this lab cannot do '{kind}': {reason}")
+        if unsupported_reason := kind_of(kind).unsupported_reason(self._lab):
+            pytest.skip(f"this lab cannot do '{kind}': {unsupported_reason}")
         return inject(self._lab, kind, *nodes, duration=duration, **options)  # type: ignore[arg-type]  # as lease
 
     def heal_all(self) -> list[Fault]:

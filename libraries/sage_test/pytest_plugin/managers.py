@@ -40,7 +40,7 @@ def preserve_configuration(lab: Lab) -> Iterator[ConfigManager]:
     If the ``with`` block ends without an exception, any workers that it added are stopped before the file is restored.
     """
     config = ConfigManager(lab.config_path)
-    original_content, original_workers = lab.config_path.read_bytes(), config.get_workers_ssh_hosts()
+    original_config_bytes, original_workers = lab.config_path.read_bytes(), config.get_workers_ssh_hosts()
     try:
         yield config
         node_names = {node.name for node in lab.nodes}
@@ -55,7 +55,7 @@ def preserve_configuration(lab: Lab) -> Iterator[ConfigManager]:
                     cluster.workers.stop_workers(names=added_workers, wait=REPAIR_TIMEOUT_SECONDS * lab.slowdown)
                 )
     finally:
-        lab.config_path.write_bytes(original_content)
+        lab.config_path.write_bytes(original_config_bytes)
 
 
 def assert_success(result: OperationResult) -> None:

@@ -18,7 +18,10 @@ if TYPE_CHECKING:
 
 PIPED_OUTPUT_WIDTH = 240
 FUZZY_MATCH_CUTOFF = 0.75
-NAME_MATCH_WEIGHT, TEXT_MATCH_WEIGHT = 1.0, 0.4  # a match in the name counts more than a match in the description
+NAME_MATCH_WEIGHT, DESCRIPTION_MATCH_WEIGHT = (
+    1.0,
+    0.4,
+)  # a match in the name counts more than a match in the description
 
 
 @click.command("vocabulary")
@@ -84,11 +87,11 @@ def search_entries(query: str, entries: Iterable[ReferenceEntry]) -> list[Refere
     return [entry for score, _, entry in scored_entries if score > 0]
 
 
-def _score_entry_match(search_terms: list[str], name: str, text: str) -> float:
+def _score_entry_match(search_terms: list[str], name: str, description: str) -> float:
     scores = [
         max(
             NAME_MATCH_WEIGHT * _score_search_term_match(term, name.lower()),
-            TEXT_MATCH_WEIGHT * _score_search_term_match(term, text.lower()),
+            DESCRIPTION_MATCH_WEIGHT * _score_search_term_match(term, description.lower()),
         )
         for term in search_terms
     ]

@@ -15,8 +15,8 @@ from sage_cli.data import get_bundled_path
 from SageLibrary.chinese.words import load_resource_translations, load_translations
 from SageLibrary.library import SageLibrary
 
-DATA_DIRECTORY = get_bundled_path()
-RESOURCE_DIRECTORY = DATA_DIRECTORY / "resources"
+BUNDLED_DATA_DIRECTORY = get_bundled_path()
+RESOURCE_DIRECTORY = BUNDLED_DATA_DIRECTORY / "resources"
 BASIC_KEYWORDS = (
     "Bring The Lab Up With A Running Cluster",
     "Bring The Lab Up Without A Supervisor",
@@ -87,7 +87,7 @@ def load_keywords() -> list[Keyword]:
     group_order = list(dict.fromkeys(group_by_keyword.values()))
     all_keywords.sort(key=lambda keyword: (group_order.index(keyword.group), keyword.name))
     for path in list_resource_files():
-        group, chinese_names = str(path.relative_to(DATA_DIRECTORY)), load_resource_translations(path.name)
+        group, chinese_names = str(path.relative_to(BUNDLED_DATA_DIRECTORY)), load_resource_translations(path.name)
         resource_keywords = [_make_keyword(doc, group, chinese_names) for doc in _load_keyword_docs(path)]
         all_keywords += sorted(resource_keywords, key=lambda keyword: keyword.name)
     return sorted(all_keywords, key=lambda keyword: keyword.group in SELF_TEST_GROUPS)
@@ -113,7 +113,8 @@ def load_keyword_group_introductions() -> dict[str, str]:
     An introduction is written in Robot's markup, and may be empty.
     """
     resource_docs = {
-        str(path.relative_to(DATA_DIRECTORY)): LibraryDocumentation(str(path)).doc for path in list_resource_files()
+        str(path.relative_to(BUNDLED_DATA_DIRECTORY)): LibraryDocumentation(str(path)).doc
+        for path in list_resource_files()
     }
     return dict(_read_keyword_group_docs().values()) | resource_docs
 
@@ -153,9 +154,9 @@ def write_html_reference(path: Path) -> None:
     library_doc.save(str(path), "HTML")
 
 
-def _load_keyword_docs(source: str | Path) -> list[Any]:
+def _load_keyword_docs(library_or_resource: str | Path) -> list[Any]:
     """Load the keywords of a library or resource file with libdoc, and return those that are not deprecated."""
-    return [keyword for keyword in LibraryDocumentation(str(source)).keywords if not keyword.deprecated]
+    return [keyword for keyword in LibraryDocumentation(str(library_or_resource)).keywords if not keyword.deprecated]
 
 
 def _make_keyword(doc: Any, group: str, chinese_names: dict[str, str]) -> Keyword:  # noqa: ANN401 - libdoc has no type hints

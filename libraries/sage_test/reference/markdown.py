@@ -71,20 +71,20 @@ def render_markdown_page() -> str:
         ]
         for name in BASIC_KEYWORDS
     ]
-    parts = [
+    page_parts = [
         PAGE_HEADER,
         "## Start with these",
         _render_table(["keyword", "what it does"], basic_keyword_rows),
         CONVENTIONS_SECTION,
         "## Contents",
     ]
-    general_groups = [group for group in keywords_by_group if group not in SELF_TEST_GROUPS]
+    general_keyword_groups = [group for group in keywords_by_group if group not in SELF_TEST_GROUPS]
     for label, titles in (
-        ("Keywords", general_groups),
+        ("Keywords", general_keyword_groups),
         ("Values", value_entries_by_section),
         ("Testing sage-cluster itself", SELF_TEST_GROUPS),
     ):
-        parts.append(f"{label}: {' · '.join(_render_link_if_known(title, titles) for title in titles)}")
+        page_parts.append(f"{label}: {' · '.join(_render_link_if_known(title, titles) for title in titles)}")
     introductions_by_group = load_keyword_group_introductions()
 
     def render_section(group: str) -> list[str]:
@@ -94,17 +94,17 @@ def render_markdown_page() -> str:
             *(_render_keyword(entry, keywords_by_name) for entry in keywords_by_group[group]),
         ]
 
-    parts += [part for group in general_groups for part in render_section(group)]
-    parts += [_render_value_section(title, entries) for title, entries in value_entries_by_section.items()]
-    parts += [SELF_TESTS_INTRODUCTION, *(part for group in SELF_TEST_GROUPS for part in render_section(group))]
-    return "\n\n".join(part.strip("\n") for part in parts if part) + "\n"
+    page_parts += [part for group in general_keyword_groups for part in render_section(group)]
+    page_parts += [_render_value_section(title, entries) for title, entries in value_entries_by_section.items()]
+    page_parts += [SELF_TESTS_INTRODUCTION, *(part for group in SELF_TEST_GROUPS for part in render_section(group))]
+    return "\n\n".join(part.strip("\n") for part in page_parts if part) + "\n"
 
 
 def _render_keyword(keyword: Keyword, keyword_names: Collection[str]) -> str:
     signature_parts = [", ".join(f"`{argument}`" for argument in keyword.arguments), keyword.chinese]
-    prose = "\n".join(line for line in keyword.doc.splitlines() if not line.startswith("| "))
+    doc_without_examples = "\n".join(line for line in keyword.doc.splitlines() if not line.startswith("| "))
     text = _convert_doc_to_markdown(
-        prose.strip().replace("\n\n", " ", 1), keyword_names
+        doc_without_examples.strip().replace("\n\n", " ", 1), keyword_names
     )  # the summary opens the first paragraph
     example_lines = ["```robotframework", *("    ".join(cells) for cells in keyword.examples), "```"]
     return "\n".join(

@@ -124,19 +124,21 @@ def list_argument_value_entries() -> list[ReferenceEntry]:
         entries.append(
             ReferenceEntry(f"{fault_kind.family.value} fault", fault_kind.name, fault_kind.does + options_text, term)
         )
-    restart_description = "Drains and restarts the target workers one at a time. Only for workloads, jobs and services."
+    rolling_restart_description = (
+        "Drains and restarts the target workers one at a time. Only for workloads, jobs and services."
+    )
     entries.append(
         ReferenceEntry(
             "operation as a fault",
             ROLLING_RESTART,
-            restart_description,
+            rolling_restart_description,
             chinese_translations.operations[ROLLING_RESTART],
         )
     )
-    baseline_description = "Injects nothing, for a baseline or an upgrade. Only for workloads, jobs and services."
+    no_fault_description = "Injects nothing, for a baseline or an upgrade. Only for workloads, jobs and services."
     entries.append(
         ReferenceEntry(
-            "operation as a fault", NO_FAULT, baseline_description, chinese_translations.operations[NO_FAULT]
+            "operation as a fault", NO_FAULT, no_fault_description, chinese_translations.operations[NO_FAULT]
         )
     )
     entries += [
@@ -144,9 +146,9 @@ def list_argument_value_entries() -> list[ReferenceEntry]:
         for term, explanation in TARGET_DESCRIPTIONS.items()
     ]
     entries += [ReferenceEntry("node", term, explanation) for term, explanation in NODE_DESCRIPTIONS.items()]
-    for path in Workload.parse(", ".join(list_workload_names())).programs:
-        docstring = ast.get_docstring(ast.parse(path.read_text(encoding="utf-8"))) or ""
-        term = path.stem.replace("_", " ")
+    for workload_path in Workload.parse(", ".join(list_workload_names())).programs:
+        docstring = ast.get_docstring(ast.parse(workload_path.read_text(encoding="utf-8"))) or ""
+        term = workload_path.stem.replace("_", " ")
         entries.append(
             ReferenceEntry("workload", term, docstring.partition("\n")[0], chinese_translations.workloads.get(term, ""))
         )

@@ -52,8 +52,8 @@ class Attempt:
     log: str
 
     def __str__(self) -> str:
-        verb_prefix = "" if self.outcome in {Outcome.PASSED, Outcome.FAILED} else "was "
-        return f"attempt {self.number} {verb_prefix}{self.outcome.value}"
+        outcome_prefix = "" if self.outcome in {Outcome.PASSED, Outcome.FAILED} else "was "
+        return f"attempt {self.number} {outcome_prefix}{self.outcome.value}"
 
     @property
     def detailed_description(self) -> str:
@@ -76,13 +76,13 @@ def set_aside_old_results(directory: Path) -> Iterator[Callable[[], None]]:
     """
     backup_directory = directory / BACKUP_DIRECTORY_NAME
     _remove_path(backup_directory)
-    old_paths = _find_result_paths(directory)
-    for path in old_paths:
+    old_result_paths = _find_result_paths(directory)
+    for path in old_result_paths:
         backup_directory.mkdir(exist_ok=True)
         path.replace(backup_directory / path.name)
 
     def restore_results() -> None:
-        for path in old_paths:
+        for path in old_result_paths:
             _remove_path(path)
             (backup_directory / path.name).replace(path)
 
@@ -164,12 +164,16 @@ def merge_output_files(output_paths: Sequence[Path], directory: Path) -> None:
 
 def _find_attempt_outputs(directory: Path) -> list[Path]:
     """Return each attempt's output.xml, oldest first. The list is empty until the first rerun."""
-    directories = {
+    directory_by_attempt_number = {
         int(match[1]): path
         for path in directory.glob("*/")
         if (match := ATTEMPT_DIRECTORY_PATTERN.fullmatch(path.name))
     }
-    return [path / OUTPUT_FILE_NAME for _, path in sorted(directories.items()) if (path / OUTPUT_FILE_NAME).exists()]
+    return [
+        path / OUTPUT_FILE_NAME
+        for _, path in sorted(directory_by_attempt_number.items())
+        if (path / OUTPUT_FILE_NAME).exists()
+    ]
 
 
 def _archive_first_attempt(directory: Path) -> None:
@@ -216,8 +220,10 @@ class _AttemptSummarizer(ResultVisitor):  # type: ignore[misc]  # it has no type
         test.status = test.FAIL  # a final skip does not prove that the failure is gone
         outcome = compute_overall_verdict(attempt.outcome for attempt in attempts)
         worst_attempt = next(attempt for attempt in reversed(attempts) if attempt.outcome is outcome)
-        other_attempt_reports = [attempt.detailed_description for attempt in attempts if attempt is not worst_attempt]
+        other_attempt_descriptions = [
+            attempt.detailed_description for attempt in attempts if attempt is not worst_attempt
+        ]
         test.tags.remove([f"verdict-{item.value}" for item in Outcome])
         if outcome is not Outcome.FAILED:
             test.tags.add(f"verdict-{outcome.value}")
-        test.message = "\n\n".join([worst_attempt.message, summary, *other_attempt_reports])
+        test.message = "\n\n".join([worst_attempt.message, summary, *other_attempt_descriptions])

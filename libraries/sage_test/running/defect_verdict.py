@@ -54,10 +54,12 @@ def determine_defect_verdict(output_path: Path) -> tuple[DefectVerdict, str]:
         error.message for error in result.errors.messages if error.message.startswith(IMPORT_ERROR_PREFIX)
     ]:
         return DefectVerdict.NOT_RUN, import_errors[0]
-    verdicts = [(_classify_test(test), test.message) for test in result.suite.all_tests]
-    verdict_order = list(DefectVerdict)
+    verdicts_with_messages = [(_classify_test(test), test.message) for test in result.suite.all_tests]
+    verdicts_by_precedence = list(DefectVerdict)
     return min(
-        verdicts, key=lambda pair: verdict_order.index(pair[0]), default=(DefectVerdict.NOT_RUN, "no test was selected")
+        verdicts_with_messages,
+        key=lambda pair: verdicts_by_precedence.index(pair[0]),
+        default=(DefectVerdict.NOT_RUN, "no test was selected"),
     )
 
 

@@ -165,39 +165,39 @@ def run_mutation_tests(defects: dict[int, Defect], max_parallel_runs: int, direc
     an interrupt.
     """
     results_by_number: dict[int, DefectResult] = {}
-    control_results: dict[str, DefectResult] = {}
+    results_without_defect: dict[str, DefectResult] = {}
 
-    def run_mutation_test(number: int, whole_suite: bool) -> None:
-        results_directory = directory.absolute() / f"{number:03}{'-whole-suite' if whole_suite else ''}"
+    def run_mutation_test(number: int, run_whole_suite: bool) -> None:
+        results_directory = directory.absolute() / f"{number:03}{'-whole-suite' if run_whole_suite else ''}"
         defect, lab_name = defects[number], f"defect-{os.getpid()}-{number}"
-        defect_result = run_test_with_defect(defect, lab_name, results_directory, run_whole_suite=whole_suite)
+        defect_result = run_test_with_defect(defect, lab_name, results_directory, run_whole_suite=run_whole_suite)
         if defect_result.verdict is DefectVerdict.CAUGHT:
-            suite_or_test_name = defect.caught_by.partition(" / ")[0] if whole_suite else defect.caught_by
-            if suite_or_test_name not in control_results:
+            suite_or_test_name = defect.caught_by.partition(" / ")[0] if run_whole_suite else defect.caught_by
+            if suite_or_test_name not in results_without_defect:
                 no_op_defect = replace(defect, put=defect.find)
-                control_results[suite_or_test_name] = run_test_with_defect(
-                    no_op_defect, lab_name, Path(f"{results_directory}-control"), run_whole_suite=whole_suite
+                results_without_defect[suite_or_test_name] = run_test_with_defect(
+                    no_op_defect, lab_name, Path(f"{results_directory}-control"), run_whole_suite=run_whole_suite
                 )
-            if control_results[suite_or_test_name].verdict is not DefectVerdict.SURVIVED:
+            if results_without_defect[suite_or_test_name].verdict is not DefectVerdict.SURVIVED:
                 defect_result = replace(
                     defect_result,
                     verdict=DefectVerdict.CONTROL_RUN_FAILED,
-                    message=control_results[suite_or_test_name].message,
+                    message=results_without_defect[suite_or_test_name].message,
                 )
         results_by_number[number] = defect_result
         click.echo(f"{number:4}  {defect_result.verdict:17}  {defect_result.seconds:6.1f} s  {defect_result.defect}")
 
     try:
-        for whole_suite in (False, True):
+        for run_whole_suite in (False, True):
             pending_defect_numbers = [
                 defect_number
                 for defect_number in defects
-                if not whole_suite or results_by_number[defect_number].verdict is DefectVerdict.SURVIVED
+                if not run_whole_suite or results_by_number[defect_number].verdict is DefectVerdict.SURVIVED
             ]
             with ThreadPoolExecutor(max_workers=max_parallel_runs) as pool:
-                list(pool.map(run_mutation_test, pending_defect_numbers, repeat(whole_suite)))
+                list(pool.map(run_mutation_test, pending_defect_numbers, repeat(run_whole_suite)))
     finally:
         ordered_results = [results_by_number[number] for number in defects if number in results_by_number]
-        text = json.dumps([asdict(result) for result in ordered_results], indent=2, ensure_ascii=False)
-        (directory / "trials.json").write_text(text, encoding="utf-8")
+        results_json = json.dumps([asdict(result) for result in ordered_results], indent=2, ensure_ascii=False)
+        (directory / "trials.json").write_text(results_json, encoding="utf-8")
     return ordered_results

@@ -98,10 +98,10 @@ def discover_application(
     else:
         name, is_service, working_dir = _build_shell_command(argv), False, working_dir or "."
         project_root = locate_working_directory(working_dir)
-        modules = argv[2:3] if argv[1:2] == ["-m"] else []
+        entry_module_names = argv[2:3] if argv[1:2] == ["-m"] else []
         entry_points = [
             resolve_module_path(project_root, f"{module}{suffix}:_")
-            for module in modules
+            for module in entry_module_names
             for suffix in ("", ".__main__")
         ]
     imported_modules = {
@@ -110,9 +110,11 @@ def discover_application(
         for name in script.imports
     }
     ray_extras = ",".join(extra_name for extra_name in RAY_EXTRAS if f"ray.{extra_name}" in imported_modules)
-    packages = sorted({PACKAGE_BY_IMPORT_NAME.get(name.partition(".")[0], "") for name in imported_modules} - {""})
+    inferred_packages = sorted(
+        {PACKAGE_BY_IMPORT_NAME.get(name.partition(".")[0], "") for name in imported_modules} - {""}
+    )
     dependencies = [
-        *(requirements or _find_dependency_file(project_root, entry_points) or packages),
+        *(requirements or _find_dependency_file(project_root, entry_points) or inferred_packages),
         *([f"ray[{ray_extras}]"] if ray_extras else []),
     ]
     return Application(name, is_service, working_dir, tuple(dict.fromkeys(dependencies)))
@@ -134,15 +136,15 @@ def _choose_working_directory(script: Path, arguments: Sequence[str]) -> Path:
     """
     cwd = Path.cwd().resolve()
     parents_within_cwd = [folder for folder in script.parents if folder.is_relative_to(cwd)]
-    project_folders = [
+    folders_with_dependency_file = [
         folder
         for folder in parents_within_cwd
         if any(_is_app_dependency_file(folder / name) for name in DEPENDENCY_FILES)
     ]
     if parents_within_cwd and _contains_script_input_files(cwd, script, arguments):
         return cwd
-    imports_from_cwd = parents_within_cwd and len(_collect_scripts(cwd, [script])) > 1
-    return next(iter(project_folders), cwd if imports_from_cwd else script.parent)
+    has_local_imports = parents_within_cwd and len(_collect_scripts(cwd, [script])) > 1
+    return next(iter(folders_with_dependency_file), cwd if has_local_imports else script.parent)
 
 
 def _script_needs_local_files(root: Path, script: Path, arguments: Sequence[str]) -> bool:
@@ -154,13 +156,15 @@ def _contains_script_input_files(directory: Path, script: Path, arguments: Seque
     possible_paths = {*Script(script).possible_input_paths, *(argument.rpartition("=")[2] for argument in arguments)}
     file_names = {entry.name for entry in directory.iterdir()} - {"results"}
     # A path may be put together from pieces: dirname(__file__) + "/data/", "*.csv", f"{day}.csv".
-    path_fragments = {re.sub(r"^[./]*/", "", text).partition("/")[0] for text in possible_paths}
-    patterns = {
+    first_path_components = {re.sub(r"^[./]*/", "", text).partition("/")[0] for text in possible_paths}
+    file_name_globs = {
         f"*{fragment}" if fragment.startswith(".") else fragment
-        for fragment in path_fragments
+        for fragment in first_path_components
         if re.fullmatch(r"[\w*-]*\.\w+", fragment)
     }
-    return bool(path_fragments & file_names) or any(fnmatch.filter(file_names, pattern) for pattern in patterns)
+    return bool(first_path_components & file_names) or any(
+        fnmatch.filter(file_names, pattern) for pattern in file_name_globs
+    )
 
 
 def _collect_scripts(root: Path, entry_points: Sequence[Path]) -> list[Script]:
@@ -172,12 +176,12 @@ def _collect_scripts(root: Path, entry_points: Sequence[Path]) -> list[Script]:
             continue
         scripts[path] = Script(path)
         for name in scripts[path].imports:
-            parts = name.strip(".").split(".")
+            module_name_parts = name.strip(".").split(".")
             search_directories = (root, path.parent.parent if name.startswith("..") else path.parent)
             pending_paths += [
-                resolve_module_path(folder, f"{'.'.join(parts[: last_part_index + 1])}:_")
+                resolve_module_path(folder, f"{'.'.join(module_name_parts[: last_part_index + 1])}:_")
                 for folder in search_directories
-                for last_part_index in range(len(parts))
+                for last_part_index in range(len(module_name_parts))
             ]
     return list(scripts.values())
 

@@ -27,9 +27,9 @@ class MessagePrinter:
 
     def message(self, message: result.Message) -> None:
         self.has_errors |= message.level == "ERROR"
-        is_new = message.message not in self._printed_messages and not (
+        is_not_yet_printed = message.message not in self._printed_messages and not (
             message.timestamp and message.timestamp < self._suites_parsed_at
         )
-        if message.level in {"ERROR", "WARN"} and is_new:
+        if message.level in {"ERROR", "WARN"} and is_not_yet_printed:
             self._printed_messages.add(message.message)
             click.echo(f"[ {message.level} ] {message.message}", err=True)

@@ -51,23 +51,25 @@ def read_recorded_durations(files: Iterable[Path]) -> DurationsByTest:
     If a test has ever passed, only its passing runs count. Malformed files are skipped.
     """
     passed_test_durations: DurationsByTest = {}
-    fallback_durations: DurationsByTest = {}
+    non_passing_test_durations: DurationsByTest = {}
     for path in sorted(set(files), key=lambda path: path.stat().st_mtime):
         try:
             for test in json.loads(path.read_text(encoding="utf-8"))["results"]:
-                durations = passed_test_durations if test["outcome"] == Outcome.PASSED.value else fallback_durations
+                durations = (
+                    passed_test_durations if test["outcome"] == Outcome.PASSED.value else non_passing_test_durations
+                )
                 durations[test["suite"].rpartition(".")[2], test["name"]] = float(test["seconds"])
         except (ValueError, KeyError, TypeError, AttributeError):
             continue
-    return fallback_durations | passed_test_durations
+    return non_passing_test_durations | passed_test_durations
 
 
 def estimate_duration(durations: DurationsByTest, test: TestCase) -> DurationEstimate:
-    key = (test.parent.full_name.rpartition(".")[2] if test.parent else "", test.name)
-    if key in durations:
-        return DurationEstimate(durations[key], known=True)
-    if key in (bundled_durations := read_bundled_durations()):
-        return DurationEstimate(bundled_durations[key], known=False)
+    suite_and_test_name = (test.parent.full_name.rpartition(".")[2] if test.parent else "", test.name)
+    if suite_and_test_name in durations:
+        return DurationEstimate(durations[suite_and_test_name], known=True)
+    if suite_and_test_name in (bundled_durations := read_bundled_durations()):
+        return DurationEstimate(bundled_durations[suite_and_test_name], known=False)
     return DurationEstimate(
         next(
             (ESTIMATED_SECONDS_BY_TAG[tag] for tag in ESTIMATED_SECONDS_BY_TAG if tag in test.tags),

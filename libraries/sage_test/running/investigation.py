@@ -134,5 +134,7 @@ def _run_variant(test: FinishedTest, variant: RerunVariant, repetitions: int, re
         raise KeyboardInterrupt
     if exit_status >= USAGE_ERROR_EXIT_CODE:
         return FailureRate(0, 0)
-    runs = [run for run in read_finished_tests(results_directory) if run.outcome in {Outcome.PASSED, Outcome.FAILED}]
-    return FailureRate(sum(run.outcome is Outcome.FAILED for run in runs), len(runs))
+    conclusive_results = [
+        run for run in read_finished_tests(results_directory) if run.outcome in {Outcome.PASSED, Outcome.FAILED}
+    ]
+    return FailureRate(sum(run.outcome is Outcome.FAILED for run in conclusive_results), len(conclusive_results))

@@ -26,7 +26,9 @@ def run_with_cluster_operations_disabled(suites: Sequence[str], directory: Path)
 
     Robot's output files are written to ``directory``.
     """
-    listener = f"{NoOpWhenStepListener.__module__}.{NoOpWhenStepListener.__name__}"
+    listener_import_path = f"{NoOpWhenStepListener.__module__}.{NoOpWhenStepListener.__name__}"
     with environment_with_defect(DISABLED_OPERATIONS_DEFECT) as environ:
-        run_robot([*CONSOLE_OPTIONS, "--listener", listener, "--outputdir", str(directory), *suites], environ)
+        run_robot(
+            [*CONSOLE_OPTIONS, "--listener", listener_import_path, "--outputdir", str(directory), *suites], environ
+        )
     return read_finished_tests(directory)

@@ -15,9 +15,9 @@ from sage_test.running.attempts import OUTPUT_FILE_NAME, PABOT_RESULTS_DIRECTORY
 from sage_test.running.robot_process import run_robot
 from SageLibrary import keep_lab
 
-LAB_PREFIX_ENV_VAR = "SAGE_PARALLEL_LABS"
+LAB_NAME_PREFIX_ENV_VAR = "SAGE_PARALLEL_LABS"
 PABOT_CACHE_FILE = Path(".pabotsuitenames")
-POOL_ID_PATTERN = re.compile(r"PABOTEXECUTIONPOOLID:(\d+)")
+PABOT_WORKER_ID_PATTERN = re.compile(r"PABOTEXECUTIONPOOLID:(\d+)")
 
 
 def run_suites_in_parallel(directory: Path, options: Sequence[str], suites: Sequence[str], process_count: int) -> int:
@@ -33,28 +33,30 @@ def run_suites_in_parallel(directory: Path, options: Sequence[str], suites: Sequ
         *("--outputdir", str(directory), *options, *suites),
     ]
     try:
-        exit_status = run_robot(argv, {**os.environ, LAB_PREFIX_ENV_VAR: lab_name_prefix}, runner_module="pabot.pabot")
+        exit_status = run_robot(
+            argv, {**os.environ, LAB_NAME_PREFIX_ENV_VAR: lab_name_prefix}, runner_module="pabot.pabot"
+        )
         if (directory / OUTPUT_FILE_NAME).exists():
             write_parallel_run_report(directory / OUTPUT_FILE_NAME, (directory / PABOT_RESULTS_DIRECTORY).glob("*/"))
         return exit_status
     finally:
         PABOT_CACHE_FILE.unlink(missing_ok=True)  # pabot's cache of suite names, which goes stale when suites change
         if not keep_lab_mode:
-            for number in range(process_count):
-                sweep(f"{lab_name_prefix}-{number}")
+            for process_number in range(process_count):
+                sweep(f"{lab_name_prefix}-{process_number}")
 
 
 def main() -> NoReturn:
     """Run robot as one of pabot's worker processes. The worker's number determines which lab is used."""
     argument_file = Path(sys.argv[-1]) if len(sys.argv) > 1 else None  # pabot passes arguments in a file
     match = (
-        POOL_ID_PATTERN.search(argument_file.read_text(encoding="utf-8"))
+        PABOT_WORKER_ID_PATTERN.search(argument_file.read_text(encoding="utf-8"))
         if argument_file and argument_file.is_file()
         else None
     )
     if match is None:
         sys.exit(f"{__name__} is what pabot runs: it needs its file of arguments, with PABOTEXECUTIONPOOLID")
-    os.environ["SAGE_LAB"] = f"{os.environ[LAB_PREFIX_ENV_VAR]}-{match[1]}"
+    os.environ["SAGE_LAB"] = f"{os.environ[LAB_NAME_PREFIX_ENV_VAR]}-{match[1]}"
     os.execv(sys.executable, [sys.executable, "-m", "robot", *sys.argv[1:]])  # noqa: S606 - deliberately no shell
 
 

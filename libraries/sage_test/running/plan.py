@@ -200,8 +200,10 @@ def format_plan_as_text(planned_tests: Sequence[PlannedTest]) -> str:
         if test.problem:
             lines += textwrap.indent(f"CANNOT RUN: {test.problem}", " " * 11).splitlines()
     total_seconds = sum(test.expected.seconds for test in planned_tests)
-    unmeasured_count = sum(1 for test in planned_tests if not test.expected.known)
-    unmeasured_note = f"; {unmeasured_count} never ran here, their times (~) are a guess" if unmeasured_count else ""
+    unmeasured_test_count = sum(1 for test in planned_tests if not test.expected.known)
+    unmeasured_tests_note = (
+        f"; {unmeasured_test_count} never ran here, their times (~) are a guess" if unmeasured_test_count else ""
+    )
     lines += _format_coverage_table(planned_tests)
     return "\n".join(
         [
@@ -209,8 +211,8 @@ def format_plan_as_text(planned_tests: Sequence[PlannedTest]) -> str:
             "",
             (
                 f"{format_test_count(len(planned_tests))}, "
-                f"{_format_duration_estimate(total_seconds, is_measured_locally=not unmeasured_count)} "
-                f"minutes{unmeasured_note}"
+                f"{_format_duration_estimate(total_seconds, is_measured_locally=not unmeasured_test_count)} "
+                f"minutes{unmeasured_tests_note}"
             ),
         ]
     )

@@ -35,8 +35,8 @@ if TYPE_CHECKING:
 
 REFRESHES_PER_SECOND = 2
 MAX_MESSAGE_LINES = 12
-LARGE_RUN_TEST_THRESHOLD, MAX_SLOW_TESTS_SHOWN = 10, 5
-"""If a run has more than LARGE_RUN_TEST_THRESHOLD tests, its slowest tests are listed at the end."""
+SLOWEST_TESTS_LIST_THRESHOLD, MAX_SLOW_TESTS_SHOWN = 10, 5
+"""If a run has more than SLOWEST_TESTS_LIST_THRESHOLD tests, its slowest tests are listed at the end."""
 STYLES_BY_STATUS = {"PASS": "green", "FAIL": "bold red", "SKIP": "yellow"}
 
 
@@ -54,9 +54,9 @@ class ProgressTracker:
         estimates = {test.full_name: estimate_duration(durations, test) for test in tests}
         self._pending_test_durations = {name: estimate.seconds for name, estimate in estimates.items()}
         """The estimated duration of each test that has not started yet."""
-        unmeasured_count = sum(not estimate.known for estimate in estimates.values())
+        unmeasured_test_count = sum(not estimate.known for estimate in estimates.values())
         self._unmeasured_tests_note = (
-            f" ({unmeasured_count} of them never ran here, a guess)" if unmeasured_count else ""
+            f" ({unmeasured_test_count} of them never ran here, a guess)" if unmeasured_test_count else ""
         )
         self._has_measurements = any(estimate.measured for estimate in estimates.values())
         self._test_count = len(self._pending_test_durations)
@@ -154,10 +154,10 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
         """Print the status, duration and name, followed by the reason for a failure or skip."""
         self._current_test = self._live_step_text = ""
         self._tracker.record_test_end(has_failed=result.failed)
-        seconds = time.monotonic() - self._test_start_time
-        self._test_durations.append((seconds, data.name))
+        duration_seconds = time.monotonic() - self._test_start_time
+        self._test_durations.append((duration_seconds, data.name))
         line = Text.assemble(
-            (f"{result.status:4}", STYLES_BY_STATUS.get(result.status, "")), f" {seconds:6.1f} s  {data.name}"
+            (f"{result.status:4}", STYLES_BY_STATUS.get(result.status, "")), f" {duration_seconds:6.1f} s  {data.name}"
         )
         self._print(line)
         if result.status != "PASS":
@@ -196,7 +196,7 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
             counts = result.statistics
             totals_text = f"{counts.passed} passed, {counts.failed} failed, {counts.skipped} skipped"
             self._print(Text(f"\n{totals_text}, in {self._tracker.elapsed_time_text}"))
-            if len(self._test_durations) > LARGE_RUN_TEST_THRESHOLD:
+            if len(self._test_durations) > SLOWEST_TESTS_LIST_THRESHOLD:
                 slowest_tests = (
                     f"{seconds:.0f} s {name}"
                     for seconds, name in sorted(self._test_durations, reverse=True)[:MAX_SLOW_TESTS_SHOWN]
@@ -218,12 +218,12 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
     def _render_status(self) -> RenderableType:
         lines = [Text(self._tracker.format_status_line(), no_wrap=True, overflow="ellipsis")]
         if self._live_step_text:
-            prefix = (
+            current_test_prefix = (
                 f"{self._current_test}  {int(time.monotonic() - self._test_start_time)} s  "
                 if self._current_test
                 else ""
             )
-            lines.append(Text(prefix + self._live_step_text, no_wrap=True, overflow="ellipsis"))
+            lines.append(Text(current_test_prefix + self._live_step_text, no_wrap=True, overflow="ellipsis"))
         node_state_parts: list[str | tuple[str, str]] = []
         for node, state in (self._timeline.get_latest_states() if self._timeline else {}).items():
             node_state_parts += [f"{node} ", (state, get_state_colour(state)), "  "]

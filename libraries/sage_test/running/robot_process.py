@@ -51,19 +51,19 @@ def run_robot(
     ) as process:
         if process.stdin:
             threading.Thread(target=_forward_input, args=(process.stdin,), daemon=True).start()
-        signal_times: list[float] = []
+        forwarded_signal_times: list[float] = []
 
         def forward_signal(signal_number: int, _: FrameType | None) -> None:
-            if not signal_times or time.monotonic() - signal_times[-1] > SIGNAL_DEBOUNCE_SECONDS:
-                signal_times.append(time.monotonic())
+            if not forwarded_signal_times or time.monotonic() - forwarded_signal_times[-1] > SIGNAL_DEBOUNCE_SECONDS:
+                forwarded_signal_times.append(time.monotonic())
                 process.send_signal(signal_number)
 
         old_handlers = {
             signal_number: signal.signal(signal_number, forward_signal) for signal_number in FORWARDED_SIGNALS
         }
         try:
-            status = process.wait()
-            return INTERRUPTED_EXIT_CODE if signal_times else status
+            exit_status = process.wait()
+            return INTERRUPTED_EXIT_CODE if forwarded_signal_times else exit_status
         finally:
             for signal_number, handler in old_handlers.items():
                 signal.signal(signal_number, handler)

@@ -27,7 +27,11 @@ class TemplateRowSelector(SuiteVisitor):  # type: ignore[misc]  # it has no type
         self._row_selectors = row_selectors
 
     def start_suite(self, suite: TestSuite) -> None:
-        suite.tests = [variant for test in suite.tests for variant in (test, *self._generate_row_tests(test))]
+        suite.tests = [
+            original_or_row_test
+            for test in suite.tests
+            for original_or_row_test in (test, *self._generate_row_tests(test))
+        ]
 
     def _generate_row_tests(self, templated_test: TestCase) -> Iterator[TestCase]:
         for row_selector in self._row_selectors:

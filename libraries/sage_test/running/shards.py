@@ -16,7 +16,7 @@ from sage_test.running.attempts import OUTPUT_FILE_NAME, merge_output_files, set
 from sage_test.running.durations import estimate_duration
 from sage_test.running.run import find_output_file
 
-SUITE_FILTER_BY_ROBOT_OPTION = {"include": "include_tags", "exclude": "exclude_tags", "test": "include_tests"}
+FILTER_ARGUMENT_BY_OPTION = {"include": "include_tags", "exclude": "exclude_tags", "test": "include_tests"}
 """Maps robot's test selection options to the arguments of `TestSuite.configure`."""
 
 
@@ -36,7 +36,7 @@ class ShardSelector(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
         self._filters: dict[str, list[str]] = {}
         for test_filter in filters:
             option, _, value = test_filter.partition("=")
-            self._filters.setdefault(SUITE_FILTER_BY_ROBOT_OPTION[option], []).append(value)
+            self._filters.setdefault(FILTER_ARGUMENT_BY_OPTION[option], []).append(value)
 
     def visit_suite(self, suite: TestSuite) -> None:
         suite.configure(**self._filters)

@@ -32,7 +32,7 @@ class TrialProgress(Progress):
     def start_suite(self, data: running.TestSuite, result: result.TestSuite) -> None:
         super().start_suite(data, result)
         if not self._live_display:
-            threading.Thread(target=self._print_heartbeats, name="heartbeat", daemon=True).start()
+            threading.Thread(target=self._print_progress_periodically, name="heartbeat", daemon=True).start()
 
     def start_test(self, data: running.TestCase, result: result.TestCase) -> None:
         super().start_test(data, result)
@@ -60,7 +60,7 @@ class TrialProgress(Progress):
             self._print(Text(f"cleaning up failed: {result.teardown.message}", style="bold red"))
         self._print(Text(f"\nfinished in {self._tracker.elapsed_time_text}"))
 
-    def _print_heartbeats(self) -> None:
+    def _print_progress_periodically(self) -> None:
         while not self._suite_ended.wait(HEARTBEAT_INTERVAL_SECONDS):
             self._print(
                 Text(

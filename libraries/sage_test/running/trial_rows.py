@@ -51,7 +51,12 @@ def format_named_arguments(arguments: Mapping[str, str]) -> list[str]:
 
 
 def make_fault_rows(
-    faults: Sequence[str], dependencies: Sequence[str], *, target: str = "", duration: str = "", upgrade: str = ""
+    faults: Sequence[str],
+    dependencies: Sequence[str],
+    *,
+    target: str = "",
+    duration: str = "",
+    upgraded_application: str = "",
 ) -> list[FaultTestRow]:
     """Return the test table rows for the given faults, or the default rows if no faults are given.
 
@@ -73,7 +78,7 @@ def make_fault_rows(
             else _make_row(fault, row_target)
             for row_target in targets
         )
-        rows += [replace(row, upgraded_application=upgrade) for row in fault_rows]
+        rows += [replace(row, upgraded_application=upgraded_application) for row in fault_rows]
     if not faults:
         if target:
             raise ValueError("--target applies to the faults of --fault; name at least one")
@@ -85,7 +90,9 @@ def make_fault_rows(
                 for fault in DEFAULT_DEPENDENCY_FAULTS
             ),
         ]
-        rows += [FaultTestRow("The Service Is Upgraded", NO_FAULT, "every node", "0 s", upgrade)] * bool(upgrade)
+        rows += [FaultTestRow("The Service Is Upgraded", NO_FAULT, "every node", "0 s", upgraded_application)] * bool(
+            upgraded_application
+        )
     return [replace(row, duration=duration or row.duration) for row in rows]
 
 

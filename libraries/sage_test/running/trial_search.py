@@ -35,12 +35,12 @@ class RandomFaultSearch:
     template_keyword = "Application Should Survive Random Faults"
 
     def build_robot_test_cases(
-        self, faults: Sequence[str], guarantees: Sequence[str], arguments: Mapping[str, str]
+        self, faults: Sequence[str], guarantees: Sequence[str], extra_keyword_arguments: Mapping[str, str]
     ) -> dict[str, list[str]]:
         named_arguments = {
             "seed": "" if self.seed is None else str(self.seed),
             "faults": AND.join(faults),
-            **arguments,
+            **extra_keyword_arguments,
         }
         return {
             "Random Faults": [

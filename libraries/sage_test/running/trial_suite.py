@@ -35,7 +35,7 @@ def make_cluster_settings(
 
 def render_trial_suite(
     application: str,
-    arguments: Mapping[str, str],
+    start_keyword_arguments: Mapping[str, str],
     cells_by_test_name: Mapping[str, Sequence[str]],
     *,
     is_service: bool,
@@ -46,8 +46,8 @@ def render_trial_suite(
 ) -> str:
     """Return the text of a Robot suite that starts an application and tests it under faults.
 
-    ``arguments`` are passed by name to the keyword that starts the application. ``cells_by_test_name`` maps the name of
-    each test to the cells of its table row.
+    ``start_keyword_arguments`` are passed by name to the keyword that starts the application. ``cells_by_test_name``
+    maps the name of each test to the cells of its table row.
     """
     start_keyword, template_keyword = (
         ("Serve Application", "Service Should Survive") if is_service else ("Submit Job", "Job Should Survive")
@@ -58,7 +58,7 @@ def render_trial_suite(
         ("Save The Configuration",),
         *(("Start Dependency", *map(escape_robot_cell, cells)) for cells in dependencies),
         (start_keyword, escape_robot_cell(application).replace("=", "\\=")),
-        *(("...", f"{name}={escape_robot_cell(value)}") for name, value in arguments.items() if value),
+        *(("...", f"{name}={escape_robot_cell(value)}") for name, value in start_keyword_arguments.items() if value),
     ]
     lines = [
         "*** Settings ***",

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from sage_cluster.operations.operations import OperationRunner
-from SageLibrary.stress.callers import LABEL_AND_ARGS_BY_ACTION, ConcurrentCallResult, ConcurrentRound
+from SageLibrary.stress.callers import JOURNAL_NAME_AND_ARGV_BY_ACTION, ConcurrentCallResult, ConcurrentRound
 from SageLibrary.stress.model import Action, ClusterModel, Operation
 
 WORKERS = ("worker-1", "worker-2")
@@ -80,4 +80,4 @@ def test_threads_differ_in_kind_so_that_the_journal_tells_them_apart() -> None:
     for seed in range(50):
         this = ConcurrentRound.choose_random(8, running(), random.Random(seed), 0.0)
         assert (len(this.thread_operations), len(this.process_operations)) == (4, 4)
-        assert len({LABEL_AND_ARGS_BY_ACTION[operation.action] for operation in this.thread_operations}) == 4
+        assert len({JOURNAL_NAME_AND_ARGV_BY_ACTION[operation.action] for operation in this.thread_operations}) == 4

@@ -10,7 +10,7 @@ import pytest
 from sage_cluster import NodeState
 from SageLibrary.stress.machine import ModelMismatchError, run_random_operations
 from SageLibrary.stress.model import MONITOR_REFRESH_INTERVAL_CHOICES, Action, ClusterModel, Operation
-from SageLibrary.stress.observed import HEAD, ClusterSnapshot, find_differences
+from SageLibrary.stress.observed import HEAD_NODE_NAME, ClusterSnapshot, find_differences
 from SageLibrary.stress.performer import OperationOutcome
 
 POOL = ("worker-1", "worker-2", "worker-3")
@@ -24,19 +24,19 @@ class InMemory:
         self.defect = defect
         self.file = list(WORKERS)
         self.interval = 5
-        self.programs: dict[str, Counter[str]] = {node: Counter() for node in (HEAD, *POOL)}
+        self.programs: dict[str, Counter[str]] = {node: Counter() for node in (HEAD_NODE_NAME, *POOL)}
 
     def perform(self, operation: Operation) -> OperationOutcome:  # noqa: PLR0912 - a branch for each action
         worker = operation.worker
-        head_runs = bool(self.programs[HEAD])
+        head_runs = bool(self.programs[HEAD_NODE_NAME])
         match operation.action:
             case Action.START_ALL:
-                self._start(HEAD, *self.file)
+                self._start(HEAD_NODE_NAME, *self.file)
             case Action.STOP_ALL:
-                self._stop(*self.file, HEAD)
+                self._stop(*self.file, HEAD_NODE_NAME)
             case Action.RESTART_ALL:
-                self._stop(*self.file, HEAD)
-                self._start(HEAD, *self.file)
+                self._stop(*self.file, HEAD_NODE_NAME)
+                self._start(HEAD_NODE_NAME, *self.file)
             case Action.CONFIGURE if self.defect != "forgets settings":
                 self.interval = operation.refresh_interval
             case Action.ADD_TO_CONFIG:
@@ -69,7 +69,9 @@ class InMemory:
 
     def find_differences_after_settling(self, model: ClusterModel) -> list[str]:
         runs = {node for node, programs in self.programs.items() if programs["raylet"]}
-        states = {node: NodeState.RUNNING if node in runs else NodeState.STOPPED for node in (HEAD, *self.file)}
+        states = {
+            node: NodeState.RUNNING if node in runs else NodeState.STOPPED for node in (HEAD_NODE_NAME, *self.file)
+        }
         for node in self.file:
             if node not in runs and self.programs[node]:
                 states[node] = NodeState.INCOMPLETE
@@ -82,7 +84,7 @@ class InMemory:
         for node in nodes:
             twice = self.defect == "starts twice" and self.programs[node]["raylet"]
             self.programs[node] = Counter(raylet=2 if twice else 1, log_monitor=1)
-            if node == HEAD:
+            if node == HEAD_NODE_NAME:
                 self.programs[node]["gcs_server"] = 1
 
     def _stop(self, *nodes: str) -> None:
@@ -137,9 +139,13 @@ def test_a_killed_raylet_may_be_alive_for_ray_for_a_while_and_no_longer() -> Non
     seen = ClusterSnapshot(
         WORKERS,
         MONITOR_REFRESH_INTERVAL_CHOICES[0],
-        {HEAD: NodeState.RUNNING, "worker-1": NodeState.INCOMPLETE, "worker-2": NodeState.RUNNING},
-        alive_nodes=frozenset({HEAD, *WORKERS}),
-        process_counts_by_node={HEAD: servers + Counter(gcs_server=1), "worker-1": Counter(), "worker-2": servers},
+        {HEAD_NODE_NAME: NodeState.RUNNING, "worker-1": NodeState.INCOMPLETE, "worker-2": NodeState.RUNNING},
+        alive_nodes=frozenset({HEAD_NODE_NAME, *WORKERS}),
+        process_counts_by_node={
+            HEAD_NODE_NAME: servers + Counter(gcs_server=1),
+            "worker-1": Counter(),
+            "worker-2": servers,
+        },
     )
     assert find_differences(model, seen, 110.0) == []
     assert find_differences(model, seen, 170.0) == ["Ray called ['worker-1'] ALIVE, should not do so"]

@@ -13,7 +13,7 @@ from sage_cluster.on_node.gcs_storage import (
     STORAGE_DIR_NAME,
     StorageNotSupportedError,
     build_gcs_storage_environ,
-    remove_storage,
+    remove_gcs_storage,
 )
 from sage_cluster.on_node.sessions import find_session_processes
 from sage_cluster.on_node.start import start
@@ -84,4 +84,4 @@ def test_a_ray_without_such_tables_is_refused_before_anything_is_touched(
 def test_a_stop_forgets_the_tables(temp_dir: Path) -> None:
     stop({"name": "head", "temp_dir": str(temp_dir), "grace": 1.0, "log_dir": "", "keep_logs": 5})
     assert not (temp_dir / STORAGE_DIR_NAME).exists()
-    assert remove_storage(str(temp_dir)) is False
+    assert remove_gcs_storage(str(temp_dir)) is False

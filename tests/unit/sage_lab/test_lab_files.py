@@ -8,7 +8,7 @@ import yaml
 from sage_lab import Lab, LabNameError, LabNotUpError, Topology, UnknownNodeError, default_name, files
 from sage_lab.model import list_topology_nodes
 from sage_lab.providers.registry import Choice
-from sage_lab.state import DESCRIPTION_FILE_NAME, list_abandoned_labs, sweep, write_json_atomically
+from sage_lab.state import LAB_DESCRIPTION_FILE_NAME, list_abandoned_labs, sweep, write_json_atomically
 
 NODES = list_topology_nodes(Topology.of(workers=1, spares=["extra"]))
 
@@ -82,7 +82,7 @@ def test_a_lab_that_ended_with_a_restart_of_this_machine_is_not_up(
     monkeypatch.setenv("SAGE_LAB_HOME", str(tmp_path))
     (tmp_path / "t-boot").mkdir()
     write_json_atomically(
-        tmp_path / "t-boot" / DESCRIPTION_FILE_NAME, {**Choice(Topology.of()).as_dict(), "lifetime": "boot"}
+        tmp_path / "t-boot" / LAB_DESCRIPTION_FILE_NAME, {**Choice(Topology.of()).as_dict(), "lifetime": "boot"}
     )
     with pytest.raises(LabNotUpError, match="sage-lab up --name t-boot"):
         Lab.attach("t-boot")
@@ -92,7 +92,7 @@ def test_a_leftover_that_was_built_anew_meanwhile_is_not_swept(tmp_path: Path, m
     monkeypatch.setenv("SAGE_LAB_HOME", str(tmp_path))
     (tmp_path / "t-half").mkdir()
     found = list_abandoned_labs()
-    write_json_atomically(tmp_path / "t-half" / DESCRIPTION_FILE_NAME, {"topology": {}, "lifetime": "lab"})
+    write_json_atomically(tmp_path / "t-half" / LAB_DESCRIPTION_FILE_NAME, {"topology": {}, "lifetime": "lab"})
     assert [sweep(lab, unfinished=True) for lab in found] == [[]]
     assert (tmp_path / "t-half").exists()
 

@@ -44,9 +44,9 @@ def recorded(
     return build_recording(
         90,
         200,
-        journal=write(tmp_path / "config.journal.jsonl", *journal),
-        faults=write(tmp_path / "faults.jsonl", *faults),
-        limits={"f": limits} if limits else {},
+        journal_path=write(tmp_path / "config.journal.jsonl", *journal),
+        fault_log_path=write(tmp_path / "faults.jsonl", *faults),
+        limits_by_fault_id={"f": limits} if limits else {},
     )
 
 
@@ -259,11 +259,11 @@ def test_torn_lines_are_counted_and_the_rotated_file_is_read_first(tmp_path: Pat
     read = read_events(path)
     assert [(e.at, e.name) for e in read.events] == [(1, "begin"), (2, "end")]
     assert read.unreadable_line_count == 3
-    assert build_recording(0, 9, journal=path).unreadable == 3
+    assert build_recording(0, 9, journal_path=path).unreadable == 3
 
 
 def test_missing_files_are_no_events(tmp_path: Path) -> None:
-    recording = build_recording(0, 9, journal=tmp_path / "none.jsonl", faults=tmp_path / "none too.jsonl")
+    recording = build_recording(0, 9, journal_path=tmp_path / "none.jsonl", fault_log_path=tmp_path / "none too.jsonl")
     assert (recording.faults, recording.operations, recording.nodes) == ((), (), [])
 
 

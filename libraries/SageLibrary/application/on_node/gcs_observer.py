@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Any
 
 POLL_SECONDS = 0.2 * float(os.environ.get("SAGE_SLOWDOWN", "1"))
-DEMAND_POLL_SECONDS = 1.5
+RESOURCE_DEMAND_POLL_SECONDS = 1.5
 MAX_LIFETIME_SECONDS = 6 * 3600
 RAY_LIBRARY_PATTERN = re.compile(r"ray\.(air|data|rllib|serve|train|tune)\b")
 """Matches the Ray libraries that replace their failed actors and report lost work themselves."""
@@ -34,14 +34,14 @@ class GcsReader:
     """Reads the tables of Ray's GCS. Jobs that started before ``min_job_start_ms`` are ignored."""
 
     def __init__(self, ignore_pattern: str, min_job_start_ms: float) -> None:
-        raylet = importlib.import_module("ray._raylet")
+        raylet_module = importlib.import_module("ray._raylet")
         self._gcs_pb2 = importlib.import_module("ray.core.generated.gcs_pb2")
         self._common_pb2 = importlib.import_module("ray.core.generated.common_pb2")
         self._ignore_pattern, self._min_start_ms = re.compile(ignore_pattern), min_job_start_ms
-        options = raylet.GcsClientOptions.create(
+        options = raylet_module.GcsClientOptions.create(
             os.environ["RAY_ADDRESS"], None, allow_cluster_id_nil=True, fetch_cluster_id_if_nil=False
         )
-        self._tables = raylet.GlobalStateAccessor(options)
+        self._tables = raylet_module.GlobalStateAccessor(options)
         self._tables.connect()
         self._job_ids: set[bytes] = set()
 
@@ -53,13 +53,13 @@ class GcsReader:
 
     def read_placement(self) -> dict[str, Any]:
         """Return the live actors and placement groups, with the addresses of the nodes that they run on."""
-        addresses = {node["NodeID"]: node["NodeManagerAddress"] for node in self._tables.get_node_table()}
+        addresses_by_node_id = {node["NodeID"]: node["NodeManagerAddress"] for node in self._tables.get_node_table()}
         return {
             "actors": sorted(
                 (actor.class_name, actor.address.ip_address, actor.pid) for actor in self._list_actors("ALIVE")
             ),
             "groups": [
-                (group.name, dict(bundle.unit_resources), addresses.get(bundle.node_id.hex(), ""))
+                (group.name, dict(bundle.unit_resources), addresses_by_node_id.get(bundle.node_id.hex(), ""))
                 for group in self._list_placement_groups("CREATED")
                 for bundle in group.bundles
             ],
@@ -101,22 +101,29 @@ class GcsReader:
             if not RAY_LIBRARY_PATTERN.match(actor_data.function_descriptor.python_function_descriptor.module_name)
         ]
         actor_ids = {b"", *(actor_data.actor_id for actor_data in actors)}
-        counts: dict[str, Counter[str]] = {key: Counter() for key in ("finished", "failed", "dead", "restarted")}
+        counts_by_outcome: dict[str, Counter[str]] = {
+            key: Counter() for key in ("finished", "failed", "dead", "restarted")
+        }
         for task in self._list_tasks():
             name, state = task.task_info.func_or_class_name, self._get_task_state(task).lower()
             is_cancelled = task.state_updates.error_info.error_type == self._common_pb2.TASK_CANCELLED
             if (
                 task.task_info.actor_id in actor_ids
-                and state in counts
+                and state in counts_by_outcome
                 and not (is_cancelled or INTERNAL_METHOD_PATTERN.match(name))
             ):
-                counts[state][name] += 1
+                counts_by_outcome[state][name] += 1
         for actor in actors:
-            cause = actor.death_cause.actor_died_error_context
-            has_crashed = cause.Reason.Name(cause.reason) in CRASH_REASONS and "INTENDED_" not in cause.error_message
-            counts["dead"][actor.class_name] += has_crashed and actor.state == actor.DEAD and not actor.max_restarts
-            counts["restarted"][actor.class_name] += bool(actor.num_restarts)
-        return {key: dict(+count) for key, count in counts.items()}
+            death_cause = actor.death_cause.actor_died_error_context
+            has_crashed = (
+                death_cause.Reason.Name(death_cause.reason) in CRASH_REASONS
+                and "INTENDED_" not in death_cause.error_message
+            )
+            counts_by_outcome["dead"][actor.class_name] += (
+                has_crashed and actor.state == actor.DEAD and not actor.max_restarts
+            )
+            counts_by_outcome["restarted"][actor.class_name] += bool(actor.num_restarts)
+        return {key: dict(+count) for key, count in counts_by_outcome.items()}
 
     def _list_actors(self, state: str | None) -> list[Any]:
         actors = self._parse_rows("ActorTableData", self._tables.get_actor_table(None, state))
@@ -167,7 +174,7 @@ def main(ignore_pattern: str, job_scope: str) -> None:
         if poll_start_time > next_demand_poll_time:
             current_state["demand"] = gcs.read_resource_demand()
             next_demand_poll_time = poll_start_time + max(
-                DEMAND_POLL_SECONDS, 20 * (time.monotonic() - poll_start_time)
+                RESOURCE_DEMAND_POLL_SECONDS, 20 * (time.monotonic() - poll_start_time)
             )  # the task table can be large
         for event, details in current_state.items():
             if last_written_state.get(event) != details or (event == "demand" and details):

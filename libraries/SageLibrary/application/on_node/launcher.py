@@ -30,12 +30,13 @@ def read_raylet_environment(ray_directory: str) -> dict[str, str]:
 
     Ray's workers use these variables to find deployed packages, and a submitted job inherits them too.
     """
-    for process in Path("/proc").glob("[0-9]*"):
+    for process_directory in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):
-            is_raylet = (process / "comm").read_text().strip() == "raylet"
-            if is_raylet and os.fsencode(ray_directory) in (process / "cmdline").read_bytes():
+            is_raylet = (process_directory / "comm").read_text().strip() == "raylet"
+            if is_raylet and os.fsencode(ray_directory) in (process_directory / "cmdline").read_bytes():
                 entries = (
-                    entry.partition("=") for entry in os.fsdecode((process / "environ").read_bytes()).split("\0")
+                    entry.partition("=")
+                    for entry in os.fsdecode((process_directory / "environ").read_bytes()).split("\0")
                 )
                 return {name: value for name, _, value in entries if name in INHERITED_VARIABLES}
     return {}
@@ -48,9 +49,9 @@ def extract_archive(archive: str) -> Path:
     """
     directory = Path(archive).with_name("work")
     shutil.rmtree(directory, ignore_errors=True)
-    with zipfile.ZipFile(archive) as files:
-        for member in files.infolist():
-            Path(files.extract(member, directory)).chmod(member.external_attr >> 16 & 0o777 | 0o600)
+    with zipfile.ZipFile(archive) as zip_file:
+        for member in zip_file.infolist():
+            Path(zip_file.extract(member, directory)).chmod(member.external_attr >> 16 & 0o777 | 0o600)
     return directory
 
 

@@ -67,8 +67,8 @@ class ServeRunner:
         self._is_started = False
         self._upgrade_status: dict[str, Any] = {}
 
-    def deploy_from_config(self, text: str) -> None:
-        (SCRIPT_DIRECTORY / "serve.json").write_text(text, encoding="utf-8")
+    def deploy_from_config(self, config_text: str) -> None:
+        (SCRIPT_DIRECTORY / "serve.json").write_text(config_text, encoding="utf-8")
         del os.environ["RAY_JOB_CONFIG_JSON_ENV_VAR"]  # each application has its own runtime environment
         serve_scripts = importlib.import_module("ray.serve.scripts")
         serve_scripts.cli(["run", "--non-blocking", str(SCRIPT_DIRECTORY / "serve.json")], standalone_mode=False)
@@ -118,12 +118,14 @@ class ServeRunner:
 
         This has the same effect as ``serve deploy``, but does not need the dashboard.
         """
-        file = SCRIPT_DIRECTORY / "upgrade.json"
-        if self._upgrade_status or not file.exists():
+        upgrade_config_path = SCRIPT_DIRECTORY / "upgrade.json"
+        if self._upgrade_status or not upgrade_config_path.exists():
             return
         self._upgrade_status = {"upgraded": True}
         try:
-            config = importlib.import_module("ray.serve.schema").ServeDeploySchema(**json.loads(file.read_bytes()))
+            config = importlib.import_module("ray.serve.schema").ServeDeploySchema(
+                **json.loads(upgrade_config_path.read_bytes())
+            )
             self._serve.context._get_global_client().deploy_apps(config)
         except Exception as error:  # noqa: BLE001 - the test reports the error, and the old version keeps running
             self._upgrade_status["refusal"] = str(error)
@@ -174,8 +176,8 @@ def main(argv: list[str]) -> None:
     event_stream = os.fdopen(os.dup(1), "w", buffering=1)
     os.dup2(2, 1)  # Ray prints the output of replicas here
     runner = ServeRunner()
-    reporter = threading.Thread(target=runner.report_status_changes, args=(event_stream,), daemon=True)
-    reporter.start()
+    status_thread = threading.Thread(target=runner.report_status_changes, args=(event_stream,), daemon=True)
+    status_thread.start()
     try:
         if not argv:
             runner.deploy_from_config(config)
@@ -184,7 +186,7 @@ def main(argv: list[str]) -> None:
         else:
             runner.run_module(argv[0])
         runner.ready_at = 0.0
-        reporter.join()
+        status_thread.join()
     finally:
         runner.shut_down_and_exit()
 

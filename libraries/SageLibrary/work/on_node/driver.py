@@ -98,29 +98,29 @@ class RunningWorkload:
         await self._call_hook("begin")
         print_event("begun", work=self.name)
         start_time = stable_period_start = time.monotonic()
-        interval = self.program.EVERY_SECONDS * self._slowdown
+        request_interval_seconds = self.program.EVERY_SECONDS * self._slowdown
         max_latency_seconds = getattr(self.program, "SLOW_SECONDS", SLOW_SECONDS) * self._slowdown
         stable_period_seconds = STABLE_PERIOD_SECONDS * self._slowdown
         drain_timeout = MAX_DRAIN_SECONDS * self._slowdown
-        stop_time = 0.0
-        requests: list[asyncio.Future[None]] = []
-        while not stop_time or (
-            time.monotonic() < min(stable_period_start + stable_period_seconds, stop_time + drain_timeout)
+        stop_requested_at = 0.0
+        request_tasks: list[asyncio.Future[None]] = []
+        while not stop_requested_at or (
+            time.monotonic() < min(stable_period_start + stable_period_seconds, stop_requested_at + drain_timeout)
         ):
-            requests.append(asyncio.ensure_future(Request(self, len(requests)).perform()))
-            await asyncio.sleep(max(0.0, start_time + len(requests) * interval - time.monotonic()))
+            request_tasks.append(asyncio.ensure_future(Request(self, len(request_tasks)).perform()))
+            await asyncio.sleep(max(0.0, start_time + len(request_tasks) * request_interval_seconds - time.monotonic()))
             now = time.monotonic()
             if (
                 now - min([now, *self.pending_start_times.values(), *self.failure_start_times.values()])
                 > max_latency_seconds
             ):
                 stable_period_start = now
-            if not stop_time and (SCRIPT_DIRECTORY / "enough").exists():
-                stop_time = stable_period_start = now  # a very recent fault may not have delayed any answer yet
-        _, pending_requests = await asyncio.wait(requests, timeout=stable_period_seconds + max_latency_seconds)
+            if not stop_requested_at and (SCRIPT_DIRECTORY / "enough").exists():
+                stop_requested_at = stable_period_start = now  # a very recent fault may not have delayed any answer yet
+        _, pending_requests = await asyncio.wait(request_tasks, timeout=stable_period_seconds + max_latency_seconds)
         for request in pending_requests:
             request.cancel()
-        await asyncio.gather(*requests)
+        await asyncio.gather(*request_tasks)
         await self._call_hook("end")
         print_event("over", work=self.name)
 

@@ -88,15 +88,15 @@ def start_heartbeat_thread(run: str, key: str) -> str:
 
     Return a unique ID for this process.
     """
-    incarnation_id = uuid.uuid4().hex
+    actor_instance_id = uuid.uuid4().hex
 
     def log_heartbeats() -> None:
         while True:
-            write(run, "alive", key=key, incarnation=incarnation_id)
+            write(run, "alive", key=key, incarnation=actor_instance_id)
             time.sleep(HEARTBEAT_SECONDS)
 
     threading.Thread(target=log_heartbeats, name="heartbeat", daemon=True).start()
-    return incarnation_id
+    return actor_instance_id
 
 
 # Users' workloads that were copied from an earlier release import these names.

@@ -14,7 +14,7 @@ from sage_cluster.config.importers.limits import MAX_VALUE_LENGTH, check_limit
 from sage_cluster.config.workers import SSH_PORT, make_worker
 from sage_cluster.errors import ConfigError
 
-_VARIABLES_BY_SETTING = {
+_ANSIBLE_VARIABLES_BY_SETTING = {
     "host": ("ansible_ssh_host", "ansible_host"),
     "port": ("ansible_ssh_port", "ansible_port"),
     "user": ("ansible_ssh_user", "ansible_user"),
@@ -24,7 +24,7 @@ _VARIABLES_BY_SETTING = {
 _IMPORTED_VARIABLES = {
     "ansible_connection",
     "ansible_group_priority",
-    *(name for names in _VARIABLES_BY_SETTING.values() for name in names),
+    *(name for names in _ANSIBLE_VARIABLES_BY_SETTING.values() for name in names),
 }
 _OMISSION_REASON_BY_PATTERN = {
     r"ansible_(ssh_)?pass(word)?": USE_SSH_KEY_ADVICE,
@@ -52,38 +52,41 @@ def import_ansible_inventory(file_name: str, data: Mapping[Any, Any], group: str
             f"has no group {group}", where=file_name, fix=f"its groups are: {', '.join(inventory.groups)}"
         )
     selected_hosts = inventory.hosts(group or "all")
-    if other_hosts := sorted(set(inventory.hosts()) - set(selected_hosts)):
-        draft.record_omission(", ".join(other_hosts), f"not in the group {group}")
+    if unselected_hosts := sorted(set(inventory.hosts()) - set(selected_hosts)):
+        draft.record_omission(", ".join(unselected_hosts), f"not in the group {group}")
     defaults = read_ssh_defaults(Path(file_name), draft)
     variables_by_host = {host: defaults | inventory.resolve_host_variables(host) for host in selected_hosts}
-    nodes = {
+    node_entry_by_host = {
         host: node
         for host in selected_hosts
         if (node := _build_node_entry(file_name, host, variables_by_host[host], draft))
     }
     for name in dict.fromkeys(
-        name for host in nodes for name in variables_by_host[host] if name not in _IMPORTED_VARIABLES
+        name for host in node_entry_by_host for name in variables_by_host[host] if name not in _IMPORTED_VARIABLES
     ):
         draft.record_omission(
             name,
             next(reason for pattern, reason in _OMISSION_REASON_BY_PATTERN.items() if re.match(pattern, name)),
         )
-    if inventory.groups == ["all", "ungrouped"] and {node.get("port", SSH_PORT) for node in nodes.values()} - {
-        SSH_PORT
-    }:
+    if inventory.groups == ["all", "ungrouped"] and {
+        node.get("port", SSH_PORT) for node in node_entry_by_host.values()
+    } - {SSH_PORT}:
         draft.notes.append("N in HOST:N is read as an SSH port. If it is an MPI process count, remove the ports.")
-    if not nodes:
+    if not node_entry_by_host:
         raise ConfigError("is an Ansible inventory without SSH hosts", where=file_name, fix="add the machines there")
     for file in inventory.unreadable_files:
         draft.record_omission(str(file), "it is encrypted or not plain YAML; check the addresses, users and keys below")
     for key in ("user", "key_path"):
-        if len(values := {node.get(key) for node in nodes.values()}) == 1 and None not in values:
-            draft.sections["ssh"][key] = values.pop()
-            for node in nodes.values():
+        if (
+            len(distinct_values := {node.get(key) for node in node_entry_by_host.values()}) == 1
+            and None not in distinct_values
+        ):
+            draft.sections["ssh"][key] = distinct_values.pop()
+            for node in node_entry_by_host.values():
                 del node[key]
-    head = nodes.pop(_choose_head(inventory, list(nodes), draft))
+    head = node_entry_by_host.pop(_choose_head(inventory, list(node_entry_by_host), draft))
     draft.sections["head"] = {"ssh_port" if key == "port" else key: head[key] for key in head if key != "name"}
-    draft.workers = list(nodes.values())
+    draft.workers = list(node_entry_by_host.values())
     return draft
 
 
@@ -94,7 +97,7 @@ def _choose_head(inventory: Inventory, hosts: list[str], draft: DraftConfig) -> 
     head_hosts = find_hosts_in_groups(_HEAD_NAME_PATTERN)
     control_plane_hosts = find_hosts_in_groups(_CONTROL_PLANE_GROUP_PATTERN)
     worker_hosts = find_hosts_in_groups(_WORKER_GROUP_PATTERN)
-    candidates_by_reason = {
+    head_candidates_by_reason = {
         "the first host in a group named for the head": [host for host in hosts if host in head_hosts],
         "the first host named for the head": [host for host in hosts if _HEAD_NAME_PATTERN.search(host)],
         "the first host in the control plane": [host for host in hosts if host in control_plane_hosts],
@@ -104,7 +107,7 @@ def _choose_head(inventory: Inventory, hosts: list[str], draft: DraftConfig) -> 
         "the first host": hosts,
     }
     reason, head = next(
-        (reason, matching_hosts[0]) for reason, matching_hosts in candidates_by_reason.items() if matching_hosts
+        (reason, matching_hosts[0]) for reason, matching_hosts in head_candidates_by_reason.items() if matching_hosts
     )
     draft.notes.append(f"The head is {head}, {reason} of the Ansible inventory. A group [head] chooses another.")
     return head
@@ -113,15 +116,15 @@ def _choose_head(inventory: Inventory, hosts: list[str], draft: DraftConfig) -> 
 def _build_node_entry(file_name: str, name: str, variables: Mapping[str, Any], draft: DraftConfig) -> ConfigData:
     """Build the configuration entry for a host. The entry is empty if Ansible does not reach the host over SSH."""
     if (
-        connection := _stringify_and_check_length(file_name, variables.get("ansible_connection", "ssh")).rpartition(
-            "."
-        )[2]
+        connection_type := _stringify_and_check_length(
+            file_name, variables.get("ansible_connection", "ssh")
+        ).rpartition(".")[2]
     ) not in _SUPPORTED_CONNECTIONS:
-        draft.record_omission(name, f"its connection is {connection}, not SSH")
+        draft.record_omission(name, f"its connection is {connection_type}, not SSH")
         return {}
     template_values = {**variables, "inventory_hostname": name, "inventory_dir": str(Path(file_name).absolute().parent)}
     node: ConfigData = {"host": name}
-    for key, variable_names in _VARIABLES_BY_SETTING.items():
+    for key, variable_names in _ANSIBLE_VARIABLES_BY_SETTING.items():
         if not (
             variable := next(
                 (candidate for candidate in variable_names if variables.get(candidate) not in (None, "")), None

@@ -10,7 +10,7 @@ from sage_cluster.config.document import read_text
 from sage_cluster.config.importers.draft import DraftConfig
 from sage_cluster.errors import ConfigError
 
-_VARIABLE_BY_OPTION = {
+_ANSIBLE_VARIABLE_BY_CFG_OPTION = {
     "remote_user": "ansible_user",
     "remote_port": "ansible_port",
     "private_key_file": "ansible_private_key_file",
@@ -30,17 +30,19 @@ def read_ssh_defaults(inventory_path: Path, draft: DraftConfig) -> dict[str, str
     except (ConfigError, configparser.Error):
         draft.record_omission(str(file), "it cannot be read; check the users, ports and keys below")
         return {}
-    values = {
-        key: value for key in _VARIABLE_BY_OPTION if (value := parser.get("defaults", key, fallback="").strip("'\""))
+    value_by_option = {
+        key: value
+        for key in _ANSIBLE_VARIABLE_BY_CFG_OPTION
+        if (value := parser.get("defaults", key, fallback="").strip("'\""))
     }
-    if (key_file := values.get("private_key_file")) and not key_file.startswith("~"):
-        values["private_key_file"] = str(file.absolute().parent / key_file)
-    if values:
-        draft.notes.append(f"Defaults from {file}: {', '.join(values)}.")
+    if (key_file := value_by_option.get("private_key_file")) and not key_file.startswith("~"):
+        value_by_option["private_key_file"] = str(file.absolute().parent / key_file)
+    if value_by_option:
+        draft.notes.append(f"Defaults from {file}: {', '.join(value_by_option)}.")
     for key in ("ssh_args", "ssh_common_args", "ssh_extra_args"):
         if parser.has_option("ssh_connection", key):
             draft.record_omission(f"{key} of {file}", "write these options into ~/.ssh/config")
-    return {_VARIABLE_BY_OPTION[key]: value for key, value in values.items()}
+    return {_ANSIBLE_VARIABLE_BY_CFG_OPTION[key]: value for key, value in value_by_option.items()}
 
 
 def _find_ansible_cfg(inventory_path: Path) -> Path | None:

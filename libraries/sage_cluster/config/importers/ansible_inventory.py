@@ -130,17 +130,17 @@ class Inventory:
 
     def _resolve_group_hierarchy(self) -> None:
         try:
-            groups_bottom_up = list(TopologicalSorter(self._children_by_group).static_order())
+            groups_children_first = list(TopologicalSorter(self._children_by_group).static_order())
         except CycleError as error:
             name = error.args[1][0]
             raise ConfigError(
                 f"the group {name} is its own child", where=self._file_name, fix="correct its children"
             ) from error
-        for name in groups_bottom_up:
+        for name in groups_children_first:
             for child in self._children_by_group[name]:
                 self._count_values_against_limit(len(self._hosts_by_group[child]))
                 self._hosts_by_group[name] |= self._hosts_by_group[child]
-        for name in reversed(groups_bottom_up):
+        for name in reversed(groups_children_first):
             for child in self._children_by_group[name]:
                 self._depth_by_group[child] = max(self._depth_by_group[child], self._depth_by_group[name] + 1)
         for name, hosts in self._hosts_by_group.items():
@@ -153,7 +153,7 @@ class Inventory:
             self._file_name, self._value_count, MAX_VALUE_COUNT, "group memberships and variables over all hosts"
         )
 
-    def _index_entries_by_name(self, value: object, label: str) -> dict[str, Any]:
+    def _index_entries_by_name(self, value: object, key_path_for_errors: str) -> dict[str, Any]:
         """Normalise a group's ``hosts`` or ``children`` value to a mapping keyed by name.
 
         The value may be a mapping, a list of names or a single name.
@@ -162,12 +162,14 @@ class Inventory:
         names = [_unwrap_ansible_unsafe(name) for name in names] if isinstance(names, list) else names
         if isinstance(names, list) and all(isinstance(name, str) for name in names):
             return dict.fromkeys(names)
-        return self._require_mapping(value, label)
+        return self._require_mapping(value, key_path_for_errors)
 
-    def _require_mapping(self, value: object, label: str) -> dict[str, Any]:
+    def _require_mapping(self, value: object, key_path_for_errors: str) -> dict[str, Any]:
         if value is not None and not isinstance(value, dict):
             raise ConfigError(
-                f"{label} is not a mapping", where=self._file_name, fix="write 'key: value' lines below it"
+                f"{key_path_for_errors} is not a mapping",
+                where=self._file_name,
+                fix="write 'key: value' lines below it",
             )
         return {str(key): _unwrap_ansible_unsafe(item) for key, item in (value or {}).items()}
 
@@ -206,20 +208,24 @@ def _unwrap_ansible_unsafe(value: object) -> object:
 
 def _expand_ranges(pattern: str) -> Iterator[str]:
     """Expand a pattern such as ``node[01:12]`` or ``rack-[a:f:2]`` into host names."""
-    parts: list[list[str]] = []
-    end = 0
+    choices_per_segment: list[list[str]] = []
+    previous_range_end = 0
     for match in _HOST_RANGE_PATTERN.finditer(pattern):
-        parts += [[pattern[end : match.start()]], list(islice(_iter_range_values(match), MAX_HOSTS + 1))]
-        end = match.end()
-    return map("".join, product(*parts, [pattern[end:]]))
+        choices_per_segment += [
+            [pattern[previous_range_end : match.start()]],
+            list(islice(_iter_range_values(match), MAX_HOSTS + 1)),
+        ]
+        previous_range_end = match.end()
+    return map("".join, product(*choices_per_segment, [pattern[previous_range_end:]]))
 
 
 def _iter_range_values(match: re.Match[str]) -> Iterator[str]:
     first_number, last_number, first_letter, last_letter, step = match.groups()
     if last_number:
-        width = len(first_number) if first_number.startswith("0") else 0
+        zero_padded_width = len(first_number) if first_number.startswith("0") else 0
         return (
-            str(number).zfill(width) for number in range(int(first_number or 0), int(last_number) + 1, int(step or 1))
+            str(number).zfill(zero_padded_width)
+            for number in range(int(first_number or 0), int(last_number) + 1, int(step or 1))
         )
     letters = string.ascii_letters
     return iter(letters[letters.index(first_letter) : letters.index(last_letter) + 1 : int(step or 1)])

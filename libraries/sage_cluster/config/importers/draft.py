@@ -51,23 +51,25 @@ class DraftConfig:
     notes: list[str] = field(default_factory=list)
     omissions: list[str] = field(default_factory=list)
 
-    def set(self, section: str, key: str, value: object, *, source: str) -> None:
+    def set(self, section: str, key: str, value: object, *, original_setting_name: str) -> None:
         """Set a configuration key, or record it as not imported if the value is invalid.
 
-        ``source`` is the name of the setting in the imported file.
+        ``original_setting_name`` is the name of the setting in the imported file.
         """
         model = _MODEL_BY_SECTION[section]
         if value is None or value == "":
             return
         if key not in model.model_fields:
-            self.record_omission(source, f"there is no {section}.{key}")
+            self.record_omission(original_setting_name, f"there is no {section}.{key}")
             return
         try:
             # Validate with the dashboard disabled. Otherwise, a port could be rejected for clashing with a default
             # port, even though a later option may change that default.
             model.model_validate({"dashboard": False, key: value})
         except ValidationError:
-            self.record_omission(source, f"{section}.{key} has to be {model.model_fields[key].description}")
+            self.record_omission(
+                original_setting_name, f"{section}.{key} has to be {model.model_fields[key].description}"
+            )
         else:
             self.sections[section][key] = value
 

@@ -28,7 +28,7 @@ def import_ray_launcher_config(file_name: str, data: Mapping[Any, Any]) -> Draft
     _import_node_addresses(file_name, data["provider"], draft)
     auth_section = get_section(file_name, data, "auth")
     for auth_key, ssh_setting in _SSH_SETTING_BY_AUTH_KEY.items():
-        draft.set("ssh", ssh_setting, auth_section.get(auth_key), source=f"auth.{auth_key}")
+        draft.set("ssh", ssh_setting, auth_section.get(auth_key), original_setting_name=f"auth.{auth_key}")
     for key, role in _ROLE_BY_START_COMMANDS_KEY.items():
         importer, commands = StartCommandImporter(draft, role), data.get(key) or []
         check_limit(file_name, len(str(commands)), MAX_SCRIPT_LENGTH, f"characters in {key}")

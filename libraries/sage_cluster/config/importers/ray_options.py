@@ -15,7 +15,7 @@ from sage_cluster.on_node.ray_arguments import (
     WORKER_PORT_RANGE_DEFAULTS,
 )
 
-_KEY_BY_OPTION = {
+_CONFIG_KEY_BY_RAY_OPTION = {
     "--port": "head_port",
     "--include-dashboard": "dashboard",
     "--dashboard-port": "dashboard_port",
@@ -78,7 +78,7 @@ def import_ray_start_options(
         if option in _OMISSION_REASON_BY_OPTION:
             draft.record_omission(original_text, _OMISSION_REASON_BY_OPTION[option])
         elif len(expanded_words) < len(option_words):
-            key = _KEY_BY_OPTION.get(option, "ray_args")
+            key = _CONFIG_KEY_BY_RAY_OPTION.get(option, "ray_args")
             draft.record_omission(
                 original_text, f"only the node's shell knows its value; set {role}.{key} if it is needed"
             )
@@ -88,11 +88,11 @@ def import_ray_start_options(
 
 def _import_option(draft: DraftConfig, role: str, argument: str, original_text: str) -> None:
     option, _, value = argument.partition("=")
-    key = _KEY_BY_OPTION.get(option)
+    key = _CONFIG_KEY_BY_RAY_OPTION.get(option)
     if key == "bind_host" and role == "worker" and len(draft.workers) > 1:
         draft.record_omission(original_text, "several workers cannot have one address; set bind_host for each")
     elif key and value:
-        draft.set(role, key, _parse_value(key, value), source=original_text)
+        draft.set(role, key, _parse_value(key, value), original_setting_name=original_text)
     elif argument in _PASSTHROUGH_FLAGS or (option in _PASSTHROUGH_OPTIONS and value):
         draft.sections[role].setdefault("ray_args", []).append(argument)
     else:

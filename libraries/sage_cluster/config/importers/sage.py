@@ -35,15 +35,17 @@ def import_sage_config(file_name: str, data: Mapping[Any, Any]) -> DraftConfig:
     draft = import_ray_launcher_config(
         file_name, {key: value for key, value in data.items() if key not in SECTIONS_UNIQUE_TO_SAGE}
     )
-    for section_name, targets_by_sage_key in _CONFIG_KEYS_BY_SAGE_KEY.items():
+    for section_name, config_keys_by_sage_key in _CONFIG_KEYS_BY_SAGE_KEY.items():
         section = get_section(file_name, data, section_name)
-        for sage_key, targets in targets_by_sage_key.items():
+        for sage_key, config_keys in config_keys_by_sage_key.items():
             if sage_key == "worker_bind_host" and section.get(sage_key) in _PLACEHOLDER_ADDRESSES:
                 draft.record_omission(
                     f"{section_name}.{sage_key}", "each worker uses the address that leads to the head"
                 )
                 continue
-            for target_section, key in targets:
-                draft.set(target_section, key, section.get(sage_key), source=f"{section_name}.{sage_key}")
-        draft.record_omitted_keys(section, targets_by_sage_key, f"{section_name}.")
+            for target_section, key in config_keys:
+                draft.set(
+                    target_section, key, section.get(sage_key), original_setting_name=f"{section_name}.{sage_key}"
+                )
+        draft.record_omitted_keys(section, config_keys_by_sage_key, f"{section_name}.")
     return draft

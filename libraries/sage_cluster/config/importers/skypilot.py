@@ -30,8 +30,8 @@ def import_skypilot_pool(file_name: str, data: Mapping[Any, Any], pool_name: str
     if not all("host" in host for host in hosts):
         raise ConfigError("has a host without 'ip'", where=file_name, fix="add its address there")
     draft.sections["head"], draft.workers = hosts[0], hosts[1:]
-    draft.set("ssh", "user", pool.get("user"), source="user")
-    draft.set("ssh", "key_path", pool.get("identity_file"), source="identity_file")
+    draft.set("ssh", "user", pool.get("user"), original_setting_name="user")
+    draft.set("ssh", "key_path", pool.get("identity_file"), original_setting_name="identity_file")
     draft.record_omitted_keys(pool, {"hosts", "user", "identity_file"})
     return draft
 

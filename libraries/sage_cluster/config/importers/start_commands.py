@@ -105,7 +105,7 @@ class StartCommandImporter:
             r"^\$(HOME|\{HOME\})/", "~/", call.program.unquoted_text
         )
         if re.fullmatch(r"~?/[^$`]*", program):
-            self._draft.set(self._role, "ray_command", program, source=call.program.text)
+            self._draft.set(self._role, "ray_command", program, original_setting_name=call.program.text)
         elif re.search("[/$`]", program):
             self._draft.record_omission(call.program.text, f"set {self._role}.ray_command to its absolute path")
         import_ray_start_options(self._draft, self._role, call.options, self._shell_variables)
@@ -119,26 +119,28 @@ class StartCommandImporter:
                 self._import_variable(word)
             else:
                 command_words.append(word)
-        text = " ".join(word.text for word in command_words)
+        wrapper_text = " ".join(word.text for word in command_words)
         if match := _CONDA_RUN_PATTERN.search(
             " ".join(word.expand(self._shell_variables) or word.unquoted_text for word in command_words)
         ):
             self._settings["conda_env"] = match[1]
-            reason = f"replaced by {self._role}.conda_env"
+            omission_reason = f"replaced by {self._role}.conda_env"
         elif _PYTHON_PROJECT_TOOLS & {_get_basename(word) for word in command_words}:
-            reason = f"set {self._role}.ray_command to the `ray` of that environment, such as PROJECT/.venv/bin/ray"
+            omission_reason = (
+                f"set {self._role}.ray_command to the `ray` of that environment, such as PROJECT/.venv/bin/ray"
+            )
         else:
-            reason = "Ray is started directly, as the SSH user"
-        if text and text != "env":
-            self._draft.record_omission(text, reason)
+            omission_reason = "Ray is started directly, as the SSH user"
+        if wrapper_text and wrapper_text != "env":
+            self._draft.record_omission(wrapper_text, omission_reason)
 
-    def _import_variable(self, word: ShellWord) -> None:
-        name, _, value = (word.expand(self._shell_variables) or "").partition("=")
+    def _import_variable(self, assignment: ShellWord) -> None:
+        name, _, value = (assignment.expand(self._shell_variables) or "").partition("=")
         if name.isidentifier() and name.isascii():
             self._settings.setdefault("env", {})[name] = value
         else:
             self._visit_statement(
-                parse_script(f"export {word.text}")
+                parse_script(f"export {assignment.text}")
             )  # the `env` setting cannot express shell expansions
 
     def _import_setup_command(self, statement: Statement, conditions: tuple[str, ...]) -> None:
@@ -176,12 +178,14 @@ class StartCommandImporter:
     def _omit_statement(self, statement: Statement, conditions: tuple[str, ...] = ()) -> None:
         self._track_shell_variables(statement, is_unconditional=False)
         if (hazard := find_hazard(statement)) == RAY_CONTROL_HAZARD:
-            reason = "sage-cluster starts and stops Ray itself"
+            omission_reason = "sage-cluster starts and stops Ray itself"
         elif hazard:
-            reason = f"it {hazard}"
+            omission_reason = f"it {hazard}"
         else:
-            reason = f"not known to prepare an environment; if it only does that, add it to {self._role}.setup_commands"
-        self._draft.record_omission(" && ".join([*conditions, statement.text]), reason)
+            omission_reason = (
+                f"not known to prepare an environment; if it only does that, add it to {self._role}.setup_commands"
+            )
+        self._draft.record_omission(" && ".join([*conditions, statement.text]), omission_reason)
 
 
 def _count_ray_starts(statement: Statement) -> int:

@@ -85,21 +85,21 @@ class ShellWord:
         ``variables`` holds the known variable values. Return None if the word needs anything else, such as an unknown
         variable or `$(...)`, or if the result is too long.
         """
-        result = ""
+        expanded_text = ""
         for part, quote_char in self._split_by_quoting():
-            is_tilde_expansion = part == "~" and not quote_char and result[-1:] in {"", "=", ":"}
+            is_tilde_expansion = part == "~" and not quote_char and expanded_text[-1:] in {"", "=", ":"}
             if quote_char == "'" or not (is_tilde_expansion or part[:1] in {"$", "`"}):
-                result += part
+                expanded_text += part
                 continue
             variable_value = (variables or {}).get(part.strip("${}"))
             if (
                 variable_value is None
-                or len(result) + len(variable_value) > MAX_SCRIPT_LENGTH
+                or len(expanded_text) + len(variable_value) > MAX_SCRIPT_LENGTH
                 or (not quote_char and len(variable_value.split()) != 1)
             ):
                 return None
-            result += variable_value
-        return result
+            expanded_text += variable_value
+        return expanded_text
 
     def _split_by_quoting(self) -> Iterator[tuple[str, str]]:
         """Split this shell word into (text, quote character) pairs. The quote character is "" for unquoted text.
@@ -239,7 +239,9 @@ class _SyntaxTreeConverter:
         redirections = [child for child in node.children if child.type.endswith("_redirect")]
         return self._attach_redirections(self.convert_node(body) if body else Command("", ()), redirections, text)
 
-    def _attach_redirections(self, statement: Statement, nodes: list[Node], text: str) -> Statement:
+    def _attach_redirections(
+        self, statement: Statement, redirection_nodes: list[Node], statement_text: str
+    ) -> Statement:
         """Attach redirections to the last command of a statement, as bash does.
 
         This corrects tree-sitter, which applies the redirection in `a && b >file` to both commands.
@@ -248,18 +250,21 @@ class _SyntaxTreeConverter:
             statement = Command(statement.text, ())
         if isinstance(statement, CompoundStatement):
             last_statement = statement.parts[-1]
-            redirected_text = f"{last_statement.text} {self._get_source_text(nodes[0].start_byte, nodes[-1].end_byte)}"
-            return CompoundStatement(
-                text,
-                statement.kind,
-                (*statement.parts[:-1], self._attach_redirections(last_statement, nodes, redirected_text)),
+            redirected_text = (
+                f"{last_statement.text} "
+                f"{self._get_source_text(redirection_nodes[0].start_byte, redirection_nodes[-1].end_byte)}"
             )
-        nested_statements = self._find_outermost_statements(nodes, _STATEMENT_NODE_TYPES)
-        command = replace(statement, text=text, substitutions=(*statement.substitutions, *nested_statements))
-        return self._with_redirections(command, nodes)
+            return CompoundStatement(
+                statement_text,
+                statement.kind,
+                (*statement.parts[:-1], self._attach_redirections(last_statement, redirection_nodes, redirected_text)),
+            )
+        nested_statements = self._find_outermost_statements(redirection_nodes, _STATEMENT_NODE_TYPES)
+        command = replace(statement, text=statement_text, substitutions=(*statement.substitutions, *nested_statements))
+        return self._with_redirections(command, redirection_nodes)
 
-    def _with_redirections(self, command: Command, nodes: list[Node]) -> Command:
-        for node in nodes:
+    def _with_redirections(self, command: Command, redirection_nodes: list[Node]) -> Command:
+        for node in redirection_nodes:
             # tree-sitter mistakes the arguments after a redirection for additional redirection targets.
             target, *arguments = self._join_into_words(node.children_by_field_name("destination")) or [None]
             text = self._get_source_text(node.start_byte, node.end_byte)
@@ -280,14 +285,14 @@ class _SyntaxTreeConverter:
                 word_byte_ranges.append([node.start_byte, node.end_byte])
         return tuple(ShellWord(self._get_source_text(*span)) for span in word_byte_ranges)
 
-    def _find_outermost_statements(self, nodes: Iterable[Node], types: set[str]) -> tuple[Statement, ...]:
+    def _find_outermost_statements(self, nodes: Iterable[Node], node_types: set[str]) -> tuple[Statement, ...]:
         """Find the outermost syntax nodes that have one of the given types, and convert them to statements."""
         statements: list[Statement] = []
         for node in nodes:
             statements += (
                 [self.convert_node(node)]
-                if node.type in types
-                else self._find_outermost_statements(node.children, types)
+                if node.type in node_types
+                else self._find_outermost_statements(node.children, node_types)
             )
         return tuple(statements)
 

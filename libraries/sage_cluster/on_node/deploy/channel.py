@@ -107,7 +107,7 @@ def _read_stdin(max_bytes: int, timeout_seconds: float | None) -> bytes:
     return chunk
 
 
-def with_channel(command: Callable[[Spec, Channel], Answer]) -> Callable[[Spec], Answer]:
+def pass_channel(command: Callable[[Spec, Channel], Answer]) -> Callable[[Spec], Answer]:
     """Decorate a command so that it receives a Channel to the controller as its second argument.
 
     An OSError from the command is converted to a DeployError.

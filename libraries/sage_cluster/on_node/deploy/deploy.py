@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.deploy import install
-from sage_cluster.on_node.deploy.channel import CHUNK_BYTES, Channel, with_channel
+from sage_cluster.on_node.deploy.channel import CHUNK_BYTES, Channel, pass_channel
 from sage_cluster.on_node.deploy.environ import CURRENT_LINK_NAME
 from sage_cluster.on_node.deploy.facts import query_python_info
 from sage_cluster.on_node.deploy.signatures import StatSignatures, get_stat_signature
@@ -34,7 +34,7 @@ LOCK_TIMEOUT_SECONDS = 30.0
 RAW_DEFLATE_WBITS = -15
 
 
-@with_channel
+@pass_channel
 def deploy(spec: DeploySpec, channel: Channel) -> DeployResponse:
     """Receive a project from the controller, install it as a new release, and make that release current.
 
@@ -49,19 +49,21 @@ def deploy(spec: DeploySpec, channel: Channel) -> DeployResponse:
     store = ReleaseStore(spec["sage_home"])
     environment = _get_import_check_environment(spec, store)
     channel.send({"facts": query_python_info(environment)})
-    digest = channel.receive(None)["manifest_digest"]  # The controller may need minutes to build the package.
-    release_cache_key = f"{digest} {environment.python} {store.root}"  # The generated scripts contain both paths.
+    manifest_digest = channel.receive(None)["manifest_digest"]  # The controller may need minutes to build the package.
+    release_cache_key = (
+        f"{manifest_digest} {environment.python} {store.root}"  # The generated scripts contain both paths.
+    )
     if spec["dry_run"]:
-        _, missing_blobs = _find_intact_and_missing_blobs(
+        _, missing_blob_sizes = _find_intact_and_missing_blobs(
             store, _request_manifest(channel), StatSignatures.read(store.root / CURRENT_LINK_NAME)
         )
-        channel.send({"lacking": list(missing_blobs)})
+        channel.send({"lacking": list(missing_blob_sizes)})
         return {"release": store.get_current_release(), "previous": store.get_current_release()}
     with store.hold_lock(LOCK_TIMEOUT_SECONDS):
         return _deploy_while_locked(spec, environment, store, channel, release_cache_key)
 
 
-@with_channel
+@pass_channel
 def rollback(spec: RollbackSpec, channel: Channel) -> DeployResponse:
     """Switch back to the previous release, after checking that it can still be imported.
 
@@ -74,29 +76,29 @@ def rollback(spec: RollbackSpec, channel: Channel) -> DeployResponse:
     environment = _get_import_check_environment(spec, store)
     with store.hold_lock(LOCK_TIMEOUT_SECONDS):
         current_release = store.get_release_to_roll_back(spec["operation_id"])
-        predecessor = store.get_previous_release(current_release)
-        if not predecessor:
+        previous_release = store.get_previous_release(current_release)
+        if not previous_release:
             release_names = ", ".join(store.list_installed_releases()) or "none"
             raise DeployError(
                 f"there is no release before {current_release or 'the first'}; releases here: {release_names}"
             )
-        is_same_project = current_release.partition("-")[2] == predecessor.partition("-")[2]
-        if is_same_project and len(nodes := store.get_deployed_node_names(current_release, predecessor)) > 1:
+        is_same_project = current_release.partition("-")[2] == previous_release.partition("-")[2]
+        if is_same_project and len(node_names := store.get_deployed_node_names(current_release, previous_release)) > 1:
             # Both nodes deployed this project here. With different projects, one node may just have been renamed.
             raise DeployError(
-                f"{store.root} is shared by {' and '.join(sorted(nodes))}, which cannot roll back separately; "
+                f"{store.root} is shared by {' and '.join(sorted(node_names))}, which cannot roll back separately; "
                 "deploy the former project again, and give each node its own directory (sage_home: ~/.sage/{name})"
             )
         install.check_imports(
-            store.releases_dir / predecessor, store.read_manifest(predecessor), environment, spec["timeout"]
+            store.releases_dir / previous_release, store.read_manifest(previous_release), environment, spec["timeout"]
         )
         channel.send({"ready": True})
         channel.receive()
-        store.set_current_release(predecessor)
+        store.set_current_release(previous_release)
         return {
-            "release": predecessor,
+            "release": previous_release,
             "previous": current_release,
-            **_link_config_and_report_restart_needed(spec, store, predecessor),
+            **_link_config_and_build_result(spec, store, previous_release),
         }
 
 
@@ -186,7 +188,7 @@ def _deploy_while_locked(
             "receive": round(received_at - start_time, 3),
             "install and try": round(imports_checked_at - received_at, 3),
         },
-        **_link_config_and_report_restart_needed(spec, store, release_dir.name),
+        **_link_config_and_build_result(spec, store, release_dir.name),
     }
 
 
@@ -217,11 +219,11 @@ def _report_release_unchanged(spec: NodeSpec, store: ReleaseStore, channel: Chan
         "release": release,
         "previous": release,
         "unchanged": True,
-        **_link_config_and_report_restart_needed(spec, store, release),
+        **_link_config_and_build_result(spec, store, release),
     }
 
 
-def _link_config_and_report_restart_needed(spec: NodeSpec, store: ReleaseStore, release: str) -> OptionalDeployFields:
+def _link_config_and_build_result(spec: NodeSpec, store: ReleaseStore, release: str) -> OptionalDeployFields:
     return {
         "restart_needed": store.needs_ray_restart(release, spec["temp_dir"]),
         "configuration": install.symlink_current_release_config(store),

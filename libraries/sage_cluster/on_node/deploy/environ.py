@@ -15,10 +15,10 @@ def build_release_environ(sage_home: str, environ: Mapping[str, str]) -> dict[st
     Returns an empty dict if nothing is deployed. The paths use the release's real directory instead of the ``current``
     symlink, so that a later deployment does not affect a running Ray.
     """
-    release = (Path(sage_home).expanduser() / DEPLOY_DIR_NAME / CURRENT_LINK_NAME).resolve()
-    if not sage_home or not (release / "site").is_dir():
+    release_dir = (Path(sage_home).expanduser() / DEPLOY_DIR_NAME / CURRENT_LINK_NAME).resolve()
+    if not sage_home or not (release_dir / "site").is_dir():
         return {}
     return {
-        name: ":".join(filter(None, (str(release / directory), environ.get(name))))
+        name: ":".join(filter(None, (str(release_dir / directory), environ.get(name))))
         for name, directory in (("PYTHONPATH", "site"), ("PATH", "bin"))
     }

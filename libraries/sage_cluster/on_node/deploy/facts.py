@@ -53,10 +53,10 @@ def list_installed_packages(directories: list[str]) -> list[tuple[str, str]]:
     `*.egg-info` entries, because importlib.metadata takes ten times as long. Leftovers of an interrupted uninstall,
     such as a directory without METADATA or one that starts with a tilde, are ignored.
     """
-    versions: dict[str, str] = {}
+    version_by_package: dict[str, str] = {}
     for directory in filter(None, directories):
         for metadata_path in Path(directory).glob("[0-9A-Za-z]*.*-info"):
             if metadata_path.suffix == ".egg-info" or (metadata_path / "METADATA").exists():
                 name, version, *_ = f"{metadata_path.stem}-".split("-")
-                versions.setdefault(name, version)
-    return sorted(versions.items())
+                version_by_package.setdefault(name, version)
+    return sorted(version_by_package.items())

@@ -77,17 +77,17 @@ def create_release_files(
     The scripts use the interpreter ``python``. Returns the signature (inode, size, mtime) of each created file, keyed
     by path. Hard-linked files reuse the signatures in ``blob_signatures``, which is keyed by digest.
     """
-    scripts = _generate_scripts(store, release_dir, manifest, python)
-    paths = [*(file[0] for file in manifest["files"]), *scripts]
+    script_content_by_path = _generate_scripts(store, release_dir, manifest, python)
+    paths = [*(file[0] for file in manifest["files"]), *script_content_by_path]
     for parent in sorted({"site", *(validate_release_path(path).rpartition("/")[0] for path in paths)}):
         os.makedirs(f"{release_dir}/{parent}", exist_ok=True)
     signatures = {}
     for path, digest, _, is_executable in manifest["files"]:
-        if path not in scripts:
+        if path not in script_content_by_path:
             target = f"{release_dir}/{path}"
             is_linked = _link_or_copy(f"{store.blobs_dir}/{digest}", target, 0o555 if is_executable else 0o444)
             signatures[path] = blob_signatures[digest] if is_linked else get_stat_signature(target)
-    for path, data in scripts.items():
+    for path, data in script_content_by_path.items():
         (release_dir / path).write_bytes(data)
         (release_dir / path).chmod(0o755)
         signatures[path] = get_stat_signature(f"{release_dir}/{path}")
@@ -176,9 +176,9 @@ def check_imports(release_dir: Path, manifest: Manifest, environment: RayEnviron
     if result_line is None:
         stderr_tail = result.stderr.strip()[-2000:]
         raise DeployError(f"importing {manifest['name']} ended with status {result.returncode}: {stderr_tail}")
-    problems = json.loads(result_line.removeprefix(IMPORT_CHECK_MARKER))
-    if problems:
-        raise DeployError(f"{manifest['name']} does not work on this node: {'; '.join(problems)}")
+    import_errors = json.loads(result_line.removeprefix(IMPORT_CHECK_MARKER))
+    if import_errors:
+        raise DeployError(f"{manifest['name']} does not work on this node: {'; '.join(import_errors)}")
 
 
 def write_manifest(release_dir: Path, manifest: Manifest) -> None:

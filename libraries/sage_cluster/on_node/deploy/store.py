@@ -75,9 +75,10 @@ class ReleaseStore:
         lock_fd = os.open(self.root / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
             if not wait_until(lambda: _try_lock(lock_fd), time.monotonic() + timeout_seconds):
-                holder = os.pread(lock_fd, 200, 0).decode() or "it is just beginning"
+                holder_description = os.pread(lock_fd, 200, 0).decode() or "it is just beginning"
                 raise DeployError(
-                    f"another deployment is running on this node: {holder}; deploy again when it has finished"
+                    f"another deployment is running on this node: {holder_description}; "
+                    "deploy again when it has finished"
                 )
             os.ftruncate(lock_fd, 0)
             start_timestamp = time.strftime("%Y-%m-%dT%H:%M:%S+00:00", time.gmtime())
@@ -132,10 +133,10 @@ class ReleaseStore:
         # The name is saved in a symlink, which needs no more disk space than the rollback itself.
         marker_link, current_release = self.root / ".rollback", self.get_current_release()
         with suppress(OSError):
-            recorded_id, _, original_release = os.readlink(marker_link).partition(" ")
+            recorded_operation_id, _, original_release = os.readlink(marker_link).partition(" ")
             if (
                 operation_id
-                and recorded_id == operation_id
+                and recorded_operation_id == operation_id
                 and current_release == self.get_previous_release(original_release)
             ):
                 return original_release
@@ -146,8 +147,8 @@ class ReleaseStore:
 
     def get_deployed_node_names(self, *releases: str) -> set[str]:
         """Return the names of the nodes that these releases were deployed to."""
-        files = [self.releases_dir / release / NODE_NAME_FILE for release in releases if release]
-        return {file.read_text("utf-8") for file in files if file.is_file()}
+        node_name_files = [self.releases_dir / release / NODE_NAME_FILE for release in releases if release]
+        return {file.read_text("utf-8") for file in node_name_files if file.is_file()}
 
     def read_manifest(self, release: str) -> Manifest:
         """Read a release's manifest.
@@ -203,10 +204,10 @@ class ReleaseStore:
     def set_current_release(self, release: str) -> None:
         """Atomically point the ``current`` symlink at ``release``, and flush the change to disk."""
         sync_file_system(self.root)
-        link = self.root / f".{CURRENT_LINK_NAME}.new"
-        link.unlink(missing_ok=True)
-        link.symlink_to(Path("releases") / release)
-        link.replace(self.root / CURRENT_LINK_NAME)
+        temp_link = self.root / f".{CURRENT_LINK_NAME}.new"
+        temp_link.unlink(missing_ok=True)
+        temp_link.symlink_to(Path("releases") / release)
+        temp_link.replace(self.root / CURRENT_LINK_NAME)
         sync_file_system(self.root)
 
     def remove_incomplete_files(self) -> None:

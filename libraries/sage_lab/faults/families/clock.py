@@ -13,7 +13,7 @@ from sage_lab.providers import Capability
 _MIN_FRACTION_OF_REQUESTED_OFFSET = 0.5
 
 
-def _check_clock_jumped(lab: Lab, node: str, plan: Plan) -> str:
+def _why_clock_not_shifted(lab: Lab, node: str, plan: Plan) -> str:
     """Return an error message unless the node's clock is off by at least half of the requested offset."""
     started_at = time.time()
     result = lab.run(node, ["date", "+%s.%N"])
@@ -27,7 +27,7 @@ KINDS = (
         "clock jumped",
         Family.CLOCK,
         "Sets the node's clock forward or back.",
-        OnNodeInjector(ClockJump, effective_probe=_check_clock_jumped),
+        OnNodeInjector(ClockJump, effective_probe=_why_clock_not_shifted),
         (Option("seconds", 600.0, "the offset; negative sets it back", least=-1e6, most=1e6, allows_zero=False),),
         needs=Capability.CLOCK,
     ),

@@ -14,7 +14,7 @@ from sage_lab.model import Completed
 from sage_lab.providers import Capability
 
 
-def _check_directory_read_only(lab: Lab, node: str, plan: Plan) -> str:
+def _why_directory_not_read_only(lab: Lab, node: str, plan: Plan) -> str:
     result = _touch_probe_file(lab, node, plan)
     return (
         ""
@@ -23,7 +23,7 @@ def _check_directory_read_only(lab: Lab, node: str, plan: Plan) -> str:
     )
 
 
-def _check_directory_writable(lab: Lab, node: str, plan: Plan) -> str:
+def _why_directory_not_writable(lab: Lab, node: str, plan: Plan) -> str:
     error = _touch_probe_file(lab, node, plan).stderr
     return error.strip() if "Read-only file system" in error else ""
 
@@ -36,7 +36,7 @@ def _touch_probe_file(lab: Lab, node: str, plan: Plan) -> Completed:
     return result
 
 
-def _check_disk_throttled(lab: Lab, node: str, plan: Plan) -> str:
+def _why_disk_not_throttled(lab: Lab, node: str, plan: Plan) -> str:
     """Measure the speed of uncached disk writes. Return an error message if it is over twice the requested limit."""
     path = f"{plan['directory']}/.sage-fault-probe"
     max_bytes_per_second = int(plan["kilobytes"]) * 1024
@@ -61,8 +61,8 @@ def _check_disk_throttled(lab: Lab, node: str, plan: Plan) -> str:
     )
 
 
-def _check_disk_not_throttled(lab: Lab, node: str, plan: Plan) -> str:
-    return "the disk is still slow" if not _check_disk_throttled(lab, node, plan) else ""
+def _why_disk_still_throttled(lab: Lab, node: str, plan: Plan) -> str:
+    return "the disk is still slow" if not _why_disk_not_throttled(lab, node, plan) else ""
 
 
 def _define_broken_disk_fault(name: str, failure_mode: str, description: str) -> Kind:
@@ -85,8 +85,8 @@ KINDS = (
         OffNodeInjector(
             inject_hook=lambda lab, node, plan: lab.node(node).slow_disk(int(plan["kilobytes"]) * 1024),
             heal_hook=lambda lab, node, _: lab.node(node).slow_disk(None),
-            effective_probe=_check_disk_throttled,
-            recovered_probe=_check_disk_not_throttled,
+            effective_probe=_why_disk_not_throttled,
+            recovered_probe=_why_disk_still_throttled,
             prepare_hook=lambda *_: {"directory": RAY_TEMP_DIRECTORY},
         ),
         (Option("kilobytes", 256, "the limit per second", least=64, most=4096),),
@@ -116,8 +116,8 @@ KINDS = (
         OffNodeInjector(
             inject_hook=lambda lab, node, plan: lab.node(node).write_protect(plan["directory"], protect=True),
             heal_hook=lambda lab, node, plan: lab.node(node).write_protect(plan["directory"], protect=False),
-            effective_probe=_check_directory_read_only,
-            recovered_probe=_check_directory_writable,
+            effective_probe=_why_directory_not_read_only,
+            recovered_probe=_why_directory_not_writable,
             lasts=False,
         ),
         (Option("directory", "/tmp", "the directory, with everything in it"),),  # noqa: S108 - on the node

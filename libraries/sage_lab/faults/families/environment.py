@@ -21,7 +21,7 @@ CONDA_DIRECTORY = "/opt/conda"
 RAY_EXECUTABLE = f"{CONDA_DIRECTORY}/envs/sage/bin/ray"
 
 
-def _check_port_open(lab: Lab, node: str, plan: Plan) -> str:
+def _why_port_not_open(lab: Lab, node: str, plan: Plan) -> str:
     address = (lab.node(node).control_address, int(plan["port"]))
     try:
         lab.inside(lambda: socket.create_connection(address, timeout=1).close())
@@ -37,7 +37,7 @@ KINDS = (
         "port taken",
         Family.ENVIRONMENT,
         "Starts another process that listens on a port that Ray needs.",
-        OnNodeInjector(OccupiedPort, effective_probe=_check_port_open),
+        OnNodeInjector(OccupiedPort, effective_probe=_why_port_not_open),
         (Option("port", 6379, "the TCP port", least=1, most=65535, of_cluster="gcs port"),),
     ),
     Kind(

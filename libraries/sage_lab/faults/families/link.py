@@ -28,14 +28,14 @@ from sage_lab.providers import Capability
 
 _TRAFFIC_MEASUREMENT_SECONDS = 1.0
 _PACKET_BYTES = 1000
-_TRAFFIC_TO_LIMIT_RATIO = 5
+_BANDWIDTH_OVERLOAD_FACTOR = 5
 _BURST_KILOBYTES = 16
 _EFFECT_THRESHOLD_FRACTION = 0.5
 _ROUND_TRIP_SAMPLES = 3
 _CONNECT_TIMEOUT_SECONDS = 2.0
 
 
-def _measure_link(lab: Lab, node: str, *, packets_per_burst: int = 4) -> TrafficCounts:
+def _measure_packet_delivery(lab: Lab, node: str, *, packets_per_burst: int = 4) -> TrafficCounts:
     return measure_traffic(
         lab,
         node,
@@ -46,16 +46,16 @@ def _measure_link(lab: Lab, node: str, *, packets_per_burst: int = 4) -> Traffic
     )
 
 
-def _check_loss_both_ways(lab: Lab, node: str, plan: Plan) -> str:
-    traffic = _measure_link(lab, node)
-    return _check_enough_packets_lost(traffic.incoming, plan) or _check_enough_packets_lost(traffic.outgoing, plan)
+def _why_not_lossy_both_ways(lab: Lab, node: str, plan: Plan) -> str:
+    traffic = _measure_packet_delivery(lab, node)
+    return _why_packet_loss_too_low(traffic.incoming, plan) or _why_packet_loss_too_low(traffic.outgoing, plan)
 
 
-def _check_outgoing_loss(lab: Lab, node: str, plan: Plan) -> str:
-    return _check_enough_packets_lost(_measure_link(lab, node).outgoing, plan)
+def _why_no_outgoing_loss(lab: Lab, node: str, plan: Plan) -> str:
+    return _why_packet_loss_too_low(_measure_packet_delivery(lab, node).outgoing, plan)
 
 
-def _check_enough_packets_lost(packet_counts: dict[str, int], plan: Plan) -> str:
+def _why_packet_loss_too_low(packet_counts: dict[str, int], plan: Plan) -> str:
     """Return an error message if the measured packet loss is less than half of the requested percentage."""
     packet_count = packet_counts["missing"] + packet_counts["received"]
     if not packet_count:
@@ -65,8 +65,8 @@ def _check_enough_packets_lost(packet_counts: dict[str, int], plan: Plan) -> str
     return "" if is_lossy else f"{packet_counts['missing']} of {packet_count} packets are missing"
 
 
-def _check_link_healthy(lab: Lab, node: str, _: Plan) -> str:
-    traffic = _measure_link(lab, node)
+def _why_link_not_healthy(lab: Lab, node: str, _: Plan) -> str:
+    traffic = _measure_packet_delivery(lab, node)
     error_counts = {
         key: traffic.incoming[key] + traffic.outgoing[key] for key in ("missing", "duplicates", "disordered")
     }
@@ -74,22 +74,22 @@ def _check_link_healthy(lab: Lab, node: str, _: Plan) -> str:
     return "" if is_healthy else f"{traffic}; {', '.join(f'{count} {key}' for key, count in error_counts.items())}"
 
 
-def _check_packets_duplicated(lab: Lab, node: str, _: Plan) -> str:
-    traffic = _measure_link(lab, node)
+def _why_packets_not_duplicated(lab: Lab, node: str, _: Plan) -> str:
+    traffic = _measure_packet_delivery(lab, node)
     return "" if traffic.outgoing["duplicates"] else f"{traffic}, none is duplicated"
 
 
-def _check_packets_reordered(lab: Lab, node: str, _: Plan) -> str:
-    traffic = _measure_link(lab, node)
+def _why_packets_not_reordered(lab: Lab, node: str, _: Plan) -> str:
+    traffic = _measure_packet_delivery(lab, node)
     return "" if traffic.outgoing["disordered"] else f"{traffic}, all in order"
 
 
-def _check_rate_limited(lab: Lab, node: str, plan: Plan) -> str:
+def _why_not_rate_limited(lab: Lab, node: str, plan: Plan) -> str:
     """Test the bandwidth limit by sending far more traffic than it allows.
 
     Return an error message if at least half of the packets arrive in either direction.
     """
-    traffic = _measure_link(lab, node, packets_per_burst=_compute_packets_per_burst(plan))
+    traffic = _measure_packet_delivery(lab, node, packets_per_burst=_compute_packets_per_burst(plan))
     delivered_fraction = max(
         packet_counts["received"] / max(1, packet_counts["sent"])
         for packet_counts in (traffic.incoming, traffic.outgoing)
@@ -99,7 +99,7 @@ def _check_rate_limited(lab: Lab, node: str, plan: Plan) -> str:
 
 def _compute_packets_per_burst(plan: Plan) -> int:
     """Return how many packets must be sent every 10 ms to reach several times the bandwidth limit."""
-    return max(4, _TRAFFIC_TO_LIMIT_RATIO * int(plan["kilobytes"]) // (100 * _PACKET_BYTES // 1000))
+    return max(4, _BANDWIDTH_OVERLOAD_FACTOR * int(plan["kilobytes"]) // (100 * _PACKET_BYTES // 1000))
 
 
 def _measure_round_trip_seconds(lab: Lab, node: str) -> float:
@@ -117,31 +117,31 @@ def _measure_round_trip_seconds(lab: Lab, node: str) -> float:
     return lab.inside(lambda: min(measure_connect_seconds() for _ in range(_ROUND_TRIP_SAMPLES)))
 
 
-def _check_packets_delayed(lab: Lab, node: str, plan: Plan) -> str:
+def _why_packets_not_delayed(lab: Lab, node: str, plan: Plan) -> str:
     round_trip_seconds = _measure_round_trip_seconds(lab, node)
     min_delay_ms = max(1.0, float(plan["milliseconds"]) - float(plan["jitter"]))
     return "" if round_trip_seconds * 1000 >= min_delay_ms else f"a round trip took {round_trip_seconds * 1000:.1f} ms"
 
 
-def _check_packets_not_delayed(lab: Lab, node: str, plan: Plan) -> str:
-    return "round trips are still delayed" if not _check_packets_delayed(lab, node, plan) else ""
+def _why_packets_still_delayed(lab: Lab, node: str, plan: Plan) -> str:
+    return "round trips are still delayed" if not _why_packets_not_delayed(lab, node, plan) else ""
 
 
 def _make_percent_option(default: float) -> Option:
     return Option("percent", default, "the share of packets affected", least=0.1, most=100)
 
 
-def _check_link_down(lab: Lab, node: str, _: Plan) -> str:
+def _why_link_not_down(lab: Lab, node: str, _: Plan) -> str:
     traffic = measure_traffic(lab, node, CONTROLLER_NAME)
     return str(traffic) if any(traffic.any_received_per_direction) else ""
 
 
-def _check_link_up(lab: Lab, node: str, _: Plan) -> str:
+def _why_link_not_up(lab: Lab, node: str, _: Plan) -> str:
     traffic = measure_traffic(lab, node, CONTROLLER_NAME)
     return "" if all(traffic.any_received_per_direction) else str(traffic)
 
 
-def _check_node_reachable(lab: Lab, node: str, _: Plan) -> str:
+def _why_node_not_reachable(lab: Lab, node: str, _: Plan) -> str:
     """Open a TCP connection to the node over the cluster network. Return an error message if that fails.
 
     The opposite direction is not tested, because a node whose interface is down may have no IP address.
@@ -155,18 +155,18 @@ def _check_node_reachable(lab: Lab, node: str, _: Plan) -> str:
     return ""
 
 
-def _check_node_unreachable(lab: Lab, node: str, plan: Plan) -> str:
-    return "" if _check_node_reachable(lab, node, plan) else "a connection over the cluster link succeeds"
+def _why_node_still_reachable(lab: Lab, node: str, plan: Plan) -> str:
+    return "" if _why_node_not_reachable(lab, node, plan) else "a connection over the cluster link succeeds"
 
 
 _PACKET_LOSS_INJECTOR = PacketFilterInjector(
-    effective_probe=_check_loss_both_ways,
-    recovered_probe=_check_link_healthy,
+    effective_probe=_why_not_lossy_both_ways,
+    recovered_probe=_why_link_not_healthy,
     make_filter=lambda _lab, _targets, options: nftables.make_loss_filter(float(options["percent"])),
 )
 _RATE_LIMIT_INJECTOR = PacketFilterInjector(
-    effective_probe=_check_rate_limited,
-    recovered_probe=_check_link_healthy,
+    effective_probe=_why_not_rate_limited,
+    recovered_probe=_why_link_not_healthy,
     make_qdisc=lambda options: f"tbf rate {int(options['kilobytes']) * 8}kbit burst {_BURST_KILOBYTES}kb latency 50ms",
     make_filter=lambda _lab, _targets, options: nftables.PacketFilter(
         input_rules=nftables.make_rate_limit_rules(int(options["kilobytes"]))
@@ -183,13 +183,13 @@ def _define_netem_fault(
     name: str,
     description: str,
     make_qdisc: QdiscFactory,
-    probe: Probe,
+    effect_probe: Probe,
     *options: Option,
-    recovered_probe: Probe = _check_link_healthy,
-    at_random: RandomInjectionSettings | None = None,
+    recovery_probe: Probe = _why_link_not_healthy,
+    random_injection: RandomInjectionSettings | None = None,
 ) -> Kind:
     """Define a fault that passes a node's outgoing packets through netem, the kernel's network emulator."""
-    injector = PacketFilterInjector(effective_probe=probe, recovered_probe=recovered_probe, make_qdisc=make_qdisc)
+    injector = PacketFilterInjector(effective_probe=effect_probe, recovered_probe=recovery_probe, make_qdisc=make_qdisc)
     return Kind(
         name,
         Family.LINK,
@@ -198,7 +198,7 @@ def _define_netem_fault(
         options,
         Capability.CLUSTER_LINK,
         check_netem_support,
-        at_random=at_random,
+        at_random=random_injection,
     )
 
 
@@ -207,11 +207,11 @@ KINDS = (
         "delayed",
         "Delays the targets' outgoing packets.",
         lambda options: f"netem delay {options['milliseconds']:g}ms {options['jitter']:g}ms",
-        _check_packets_delayed,
+        _why_packets_not_delayed,
         Option("milliseconds", 100.0, "the delay", least=5, most=10_000),
         Option("jitter", 0.0, "the random variation in milliseconds", least=0, most=10_000),
-        recovered_probe=_check_packets_not_delayed,
-        at_random=SHORT_FAULT_RANDOM_SETTINGS,
+        recovery_probe=_why_packets_still_delayed,
+        random_injection=SHORT_FAULT_RANDOM_SETTINGS,
     ),
     Kind(
         "lossy",
@@ -228,21 +228,21 @@ KINDS = (
         "corrupting",
         "Flips bits in the targets' outgoing packets.",
         lambda options: f"netem corrupt {options['percent']:g}%",
-        _check_outgoing_loss,
+        _why_no_outgoing_loss,
         _make_percent_option(10.0),
     ),
     _define_netem_fault(
         "duplicating",
         "Duplicates the targets' outgoing packets.",
         lambda options: f"netem duplicate {options['percent']:g}%",
-        _check_packets_duplicated,
+        _why_packets_not_duplicated,
         _make_percent_option(10.0),
     ),
     _define_netem_fault(
         "reordering",
         "Reorders the targets' outgoing packets.",
         lambda options: f"netem delay 20ms reorder {options['percent']:g}%",
-        _check_packets_reordered,
+        _why_packets_not_reordered,
         _make_percent_option(25.0),
     ),
     Kind(
@@ -262,8 +262,8 @@ KINDS = (
         OffNodeInjector(
             inject_hook=lambda lab, node, _: lab.node(node).unplug(),
             heal_hook=lambda lab, node, _: lab.node(node).plug(),
-            effective_probe=_check_link_down,
-            recovered_probe=_check_link_up,
+            effective_probe=_why_link_not_down,
+            recovered_probe=_why_link_not_up,
         ),
         needs=Capability.UNPLUG,
         at_random=SHORT_FAULT_RANDOM_SETTINGS,
@@ -272,7 +272,7 @@ KINDS = (
         "interface down",
         Family.LINK,
         "Takes the cluster network interface down on the targets.",
-        OnNodeInjector(LinkDown, effective_probe=_check_node_unreachable, recovered_probe=_check_node_reachable),
+        OnNodeInjector(LinkDown, effective_probe=_why_node_still_reachable, recovered_probe=_why_node_not_reachable),
         needs=Capability.CLUSTER_LINK,
     ),
 )

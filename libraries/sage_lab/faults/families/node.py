@@ -24,7 +24,7 @@ def _require_ssh_banner(lab: Lab, node: str) -> None:
     lab.inside(lambda: read_banner(target.control_address, _SSH_BANNER_TIMEOUT_SECONDS * lab.slowdown, target.port))
 
 
-def _check_node_running(lab: Lab, node: str, _: Plan) -> str:
+def _why_node_not_running(lab: Lab, node: str, _: Plan) -> str:
     """Return an error message unless the node runs commands and answers SSH over the control network."""
     try:
         lab.run(node, ["true"])
@@ -34,7 +34,7 @@ def _check_node_running(lab: Lab, node: str, _: Plan) -> str:
     return ""
 
 
-def _check_node_down(lab: Lab, node: str, _: Plan) -> str:
+def _why_node_not_down(lab: Lab, node: str, _: Plan) -> str:
     """Return an error message if the node still runs commands or answers SSH over the control network."""
     try:
         lab.run(node, ["true"])
@@ -70,7 +70,7 @@ def _trigger_kernel_panic(lab: Lab, node: str, _: Plan) -> None:
     lab.run(node, ["sh", "-c", _PANIC_SCRIPT])
 
 
-def _check_kernel_panicked(lab: Lab, node: str, plan: Plan) -> str:
+def _why_kernel_not_panicked(lab: Lab, node: str, plan: Plan) -> str:
     """Return an error message if the console shows no kernel panic, or if the SSH server still answers."""
     if _PANIC_MESSAGE not in lab.node(node).console()[plan["console"] :]:
         return "the console has no panic message"
@@ -94,7 +94,7 @@ def _reboot_if_unresponsive(lab: Lab, node: str, plan: Plan) -> None:
         _reboot(lab, node, plan)
 
 
-def _check_node_rebooted(lab: Lab, node: str, plan: Plan) -> str:
+def _why_node_not_rebooted(lab: Lab, node: str, plan: Plan) -> str:
     return "the node has not booted again" if _read_boot_identity(lab, node) == plan["boot"] else ""
 
 
@@ -106,8 +106,8 @@ KINDS = (
         OffNodeInjector(
             inject_hook=lambda lab, node, _: lab.node(node).power_off(),
             heal_hook=lambda lab, node, _: lab.node(node).power_on(),
-            effective_probe=_check_node_down,
-            recovered_probe=_check_node_running,
+            effective_probe=_why_node_not_down,
+            recovered_probe=_why_node_not_running,
         ),
         needs=Capability.POWER,
         at_random=SHORT_FAULT_RANDOM_SETTINGS,
@@ -119,8 +119,8 @@ KINDS = (
         OffNodeInjector(
             inject_hook=_reboot,
             heal_hook=lambda lab, node, _: lab.node(node).power_on(),
-            effective_probe=_check_node_rebooted,
-            recovered_probe=_check_node_running,
+            effective_probe=_why_node_not_rebooted,
+            recovered_probe=_why_node_not_running,
             prepare_hook=_record_boot_identity,
         ),
         needs=Capability.POWER,
@@ -133,8 +133,8 @@ KINDS = (
         OffNodeInjector(
             inject_hook=lambda lab, node, _: lab.node(node).reset(),
             heal_hook=_reboot_if_unresponsive,
-            effective_probe=_check_node_rebooted,
-            recovered_probe=_check_node_running,
+            effective_probe=_why_node_not_rebooted,
+            recovered_probe=_why_node_not_running,
             prepare_hook=_record_boot_identity,
         ),
         needs=Capability.RESET,
@@ -146,8 +146,8 @@ KINDS = (
         OffNodeInjector(
             inject_hook=_trigger_kernel_panic,
             heal_hook=_reboot_if_unresponsive,
-            effective_probe=_check_kernel_panicked,
-            recovered_probe=_check_node_running,
+            effective_probe=_why_kernel_not_panicked,
+            recovered_probe=_why_node_not_running,
             prepare_hook=_record_console_length,
         ),
         needs=Capability.OWN_KERNEL,
@@ -159,8 +159,8 @@ KINDS = (
         OffNodeInjector(
             inject_hook=lambda lab, node, _: lab.node(node).freeze(),
             heal_hook=lambda lab, node, _: lab.node(node).thaw(),
-            effective_probe=_check_node_down,
-            recovered_probe=_check_node_running,
+            effective_probe=_why_node_not_down,
+            recovered_probe=_why_node_not_running,
         ),
         needs=Capability.FREEZE,
         at_random=SHORT_FAULT_RANDOM_SETTINGS,

@@ -24,16 +24,16 @@ from sage_lab.lab import Lab
 from sage_lab.providers import Capability
 
 
-def _check_partitioned(lab: Lab, node: str, plan: Plan) -> str:
+def _why_not_partitioned(lab: Lab, node: str, plan: Plan) -> str:
     traffic = measure_traffic(lab, node, plan["witness"], port=int(plan.get("port", 0)))
     return (
         "" if list(traffic.any_received_per_direction) == plan["passes"] else f"{traffic}, seen with {plan['witness']}"
     )
 
 
-def _check_connections_refused(lab: Lab, node: str, plan: Plan) -> str:
+def _why_connections_not_refused(lab: Lab, node: str, plan: Plan) -> str:
     """Return an error message unless all packets are blocked and connections are refused at once in both directions."""
-    if problem := _check_partitioned(lab, node, plan):
+    if problem := _why_not_partitioned(lab, node, plan):
         return problem
     outcomes = probe_tcp_in_both_directions(lab, node).items()
     return next(
@@ -41,36 +41,38 @@ def _check_connections_refused(lab: Lab, node: str, plan: Plan) -> str:
     )
 
 
-def _check_traffic_passes_both_ways(lab: Lab, node: str, plan: Plan) -> str:
+def _why_traffic_still_blocked(lab: Lab, node: str, plan: Plan) -> str:
     traffic = measure_traffic(lab, node, plan["witness"], port=int(plan.get("port", 0)))
     return "" if all(traffic.any_received_per_direction) else f"{traffic}, seen with {plan['witness']}"
 
 
 def _make_injector(
-    make_filter: FilterFactory, open_directions: tuple[bool, bool] = (False, False), probe: Probe = _check_partitioned
+    make_filter: FilterFactory,
+    allowed_directions: tuple[bool, bool] = (False, False),
+    effect_probe: Probe = _why_not_partitioned,
 ) -> PacketFilterInjector:
     """Return an injector that partitions the network with the given firewall rules.
 
-    ``open_directions`` says which traffic should still pass, as (incoming, outgoing). For example, (True, False) means
-    that the node can receive but not send.
+    ``allowed_directions`` says which traffic should still pass, as (incoming, outgoing). For example, (True, False)
+    means that the node can receive but not send.
     """
 
     def make_probe_parameters(lab: Lab, targets: tuple[str, ...], options: Options) -> Plan:
-        return {"passes": list(open_directions), "witness": _choose_probe_peer(lab, targets, options)}
+        return {"passes": list(allowed_directions), "witness": _choose_probe_peer(lab, targets, options)}
 
     return PacketFilterInjector(
-        effective_probe=probe,
-        recovered_probe=_check_traffic_passes_both_ways,
+        effective_probe=effect_probe,
+        recovered_probe=_why_traffic_still_blocked,
         make_filter=make_filter,
         make_probe_parameters=make_probe_parameters,
     )
 
 
-def _wrap_filter_in_factory(packet_filter: nftables.PacketFilter) -> FilterFactory:
+def _make_constant_filter_factory(packet_filter: nftables.PacketFilter) -> FilterFactory:
     return lambda _lab, _targets, _options: packet_filter
 
 
-def _list_other_nodes(lab: Lab, targets: tuple[str, ...]) -> list[str]:
+def _list_non_target_nodes(lab: Lab, targets: tuple[str, ...]) -> list[str]:
     return [node.name for node in lab.nodes if node.name not in targets]
 
 
@@ -80,11 +82,11 @@ def _choose_probe_peer(lab: Lab, targets: tuple[str, ...], options: Options) -> 
     The machine must be cut off from the targets, and is normally the local machine. The option ``controller=both``
     keeps the local machine connected to both sides, so the first node outside ``targets`` is used instead.
     """
-    return _list_other_nodes(lab, targets)[0] if options.get("controller") == "both" else CONTROLLER_NAME
+    return _list_non_target_nodes(lab, targets)[0] if options.get("controller") == "both" else CONTROLLER_NAME
 
 
 def _make_partition_filter(lab: Lab, targets: tuple[str, ...], options: Options) -> nftables.PacketFilter:
-    other_nodes = _list_other_nodes(lab, targets)
+    other_nodes = _list_non_target_nodes(lab, targets)
     if not other_nodes:
         raise FaultOptionError("all nodes are on one side", where="halves", fix="name some of the nodes as targets")
     addresses = [lab.node(name).cluster_address for name in other_nodes]
@@ -106,7 +108,7 @@ def _define_partition_fault(
     description: str,
     injector: PacketFilterInjector,
     *options: Option,
-    at_random: RandomInjectionSettings | None = None,
+    random_injection: RandomInjectionSettings | None = None,
 ) -> Kind:
     # Only some kernels support reject rules on a bridge.
     bridge_injector = None if name == "rejecting" else make_bridge_injector(injector, injector.make_filter)
@@ -119,7 +121,7 @@ def _define_partition_fault(
         needs=Capability.CLUSTER_LINK,
         besides=check_nftables_support,
         at_port=bridge_injector,
-        at_random=at_random,
+        at_random=random_injection,
     )
 
 
@@ -127,20 +129,20 @@ KINDS = (
     _define_partition_fault(
         "isolated",
         "Silently drops all cluster network traffic to and from each target.",
-        _make_injector(_wrap_filter_in_factory(nftables.DROP_ALL_FILTER)),
-        at_random=SHORT_FAULT_RANDOM_SETTINGS,
+        _make_injector(_make_constant_filter_factory(nftables.DROP_ALL_FILTER)),
+        random_injection=SHORT_FAULT_RANDOM_SETTINGS,
     ),
     _define_partition_fault(
         "one way in",
         "Drops the targets' incoming packets; outgoing ones still arrive.",
-        _make_injector(_wrap_filter_in_factory(nftables.DROP_INCOMING_FILTER), (False, True)),
-        at_random=SHORT_FAULT_RANDOM_SETTINGS,
+        _make_injector(_make_constant_filter_factory(nftables.DROP_INCOMING_FILTER), (False, True)),
+        random_injection=SHORT_FAULT_RANDOM_SETTINGS,
     ),
     _define_partition_fault(
         "one way out",
         "Drops the targets' outgoing packets; incoming ones still arrive.",
-        _make_injector(_wrap_filter_in_factory(nftables.DROP_OUTGOING_FILTER), (True, False)),
-        at_random=SHORT_FAULT_RANDOM_SETTINGS,
+        _make_injector(_make_constant_filter_factory(nftables.DROP_OUTGOING_FILTER), (True, False)),
+        random_injection=SHORT_FAULT_RANDOM_SETTINGS,
     ),
     _define_partition_fault(
         "halves",
@@ -157,6 +159,8 @@ KINDS = (
     _define_partition_fault(
         "rejecting",
         "Cuts the targets off so that connections are refused at once instead of timing out.",
-        _make_injector(_wrap_filter_in_factory(nftables.make_reject_filter()), probe=_check_connections_refused),
+        _make_injector(
+            _make_constant_filter_factory(nftables.make_reject_filter()), effect_probe=_why_connections_not_refused
+        ),
     ),
 )

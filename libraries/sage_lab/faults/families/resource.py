@@ -31,7 +31,7 @@ class MemoryHogInjector(OnNodeInjector):
         return {"whole": not lab.unsupported_reason(Capability.OWN_KERNEL)}
 
 
-def _check_cannot_fork(lab: Lab, node: str, _: Plan) -> str:
+def _why_fork_still_works(lab: Lab, node: str, _: Plan) -> str:
     """Return an error message if a shell or the SSH server can still fork on the node.
 
     The test shell itself can always start, because ``Lab.run`` forks it outside the node.
@@ -45,7 +45,7 @@ def _check_cannot_fork(lab: Lab, node: str, _: Plan) -> str:
     return f"the SSH server sends its banner: {banner}"
 
 
-def _check_can_fork(lab: Lab, node: str, _: Plan) -> str:
+def _why_fork_fails(lab: Lab, node: str, _: Plan) -> str:
     result = lab.run(node, ["sh", "-c", "true & wait"])
     return "" if result.returncode == 0 else f"the node cannot start processes: {result.stderr.strip()}"
 
@@ -73,8 +73,8 @@ KINDS = (
         OffNodeInjector(
             inject_hook=lambda lab, node, _: lab.node(node).limit_processes(1),
             heal_hook=lambda lab, node, _: lab.node(node).limit_processes(None),
-            effective_probe=_check_cannot_fork,
-            recovered_probe=_check_can_fork,
+            effective_probe=_why_fork_still_works,
+            recovered_probe=_why_fork_fails,
             lasts=False,
         ),
         needs=Capability.PROCESS_LIMIT,

@@ -10,7 +10,7 @@ from sage_lab.files import RAY_TEMP_DIRECTORY, SHARED_DIRECTORY
 from sage_lab.lab import Lab
 
 
-def _check_lab_owns_directory(lab: Lab) -> str:
+def _why_directory_not_lab_owned(lab: Lab) -> str:
     """Return an error message unless the lab itself created the nodes' shared directory.
 
     Faults must not break a directory that the user has mounted, because it may hold other people's data.
@@ -24,13 +24,13 @@ KINDS = (
         Family.DISK,
         "Fills the shared directory, for all nodes.",
         OnNodeInjector(FullDisk, {"directory": SHARED_DIRECTORY, "ray": RAY_TEMP_DIRECTORY, "leave": 0}, lasts=True),
-        besides=_check_lab_owns_directory,
+        besides=_why_directory_not_lab_owned,
     ),
     Kind(
         "shared directory gone",
         Family.DISK,
         "Hides the shared directory's files from all nodes and refuses new ones; files already open stay usable.",
         OnNodeInjector(VanishedDirectory, {"directory": SHARED_DIRECTORY}, lasts=True),
-        besides=_check_lab_owns_directory,
+        besides=_why_directory_not_lab_owned,
     ),
 )

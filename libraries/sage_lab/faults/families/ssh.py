@@ -69,12 +69,12 @@ def _make_probe_expecting_login_error(expected_message: str) -> Probe:
     return probe
 
 
-def _check_login_succeeds(lab: Lab, node: str, _: Plan) -> str:
+def _why_login_fails(lab: Lab, node: str, _: Plan) -> str:
     exit_status, output = _try_ssh_login(lab, node)
     return "" if exit_status == 0 else f"a login ended with {exit_status}: {output}"
 
 
-def _check_slow_login(lab: Lab, node: str, plan: Plan) -> str:
+def _why_login_not_slow(lab: Lab, node: str, plan: Plan) -> str:
     """Log in over SSH. Return an error message if the login fails or takes less than the requested delay."""
     started_at = time.monotonic()
     exit_status, output = _try_ssh_login(lab, node, float(plan["seconds"]) + _LOGIN_TIMEOUT_SECONDS)
@@ -84,7 +84,7 @@ def _check_slow_login(lab: Lab, node: str, plan: Plan) -> str:
     return "" if login_seconds >= float(plan["seconds"]) else f"a login took {login_seconds:.1f} s"
 
 
-def _check_connection_limit_reached(lab: Lab, node: str, _: Plan) -> str:
+def _why_sshd_not_saturated(lab: Lab, node: str, _: Plan) -> str:
     """Return an error message unless the SSH server accepts each connection and closes it before authentication."""
     for _attempt in range(_LOGIN_ATTEMPTS):
         exit_status, output = _try_ssh_login(lab, node)
@@ -98,9 +98,9 @@ def _define_ssh_fault(
     description: str,
     injector: OnNodeInjector,
     *options: Option,
-    at_random: RandomInjectionSettings | None = None,
+    random_injection: RandomInjectionSettings | None = None,
 ) -> Kind:
-    return Kind(name, Family.SSH, description, injector, options, Capability.SSH_SERVER, at_random=at_random)
+    return Kind(name, Family.SSH, description, injector, options, Capability.SSH_SERVER, at_random=random_injection)
 
 
 KINDS = (
@@ -110,9 +110,9 @@ KINDS = (
         OnNodeInjector(
             StoppedSshd,
             effective_probe=_make_probe_expecting_banner_error(ConnectionRefusedError),
-            recovered_probe=_check_login_succeeds,
+            recovered_probe=_why_login_fails,
         ),
-        at_random=SHORT_FAULT_RANDOM_SETTINGS,
+        random_injection=SHORT_FAULT_RANDOM_SETTINGS,
     ),
     _define_ssh_fault(
         "key refused",
@@ -121,7 +121,7 @@ KINDS = (
             MissingPath,
             {"path": NODE_AUTHORIZED_KEYS_PATH},
             effective_probe=_make_probe_expecting_login_error("Permission denied"),
-            recovered_probe=_check_login_succeeds,
+            recovered_probe=_why_login_fails,
             lasts=True,
         ),
     ),
@@ -131,7 +131,7 @@ KINDS = (
         OnNodeInjector(
             ChangedHostKey,
             effective_probe=_make_probe_expecting_login_error("Host key verification failed"),
-            recovered_probe=_check_login_succeeds,
+            recovered_probe=_why_login_fails,
             lasts=True,
         ),
     ),
@@ -142,7 +142,7 @@ KINDS = (
             MisbehavingSshd,
             {"manner": "silent"},
             effective_probe=_make_probe_expecting_banner_error(TimeoutError),
-            recovered_probe=_check_login_succeeds,
+            recovered_probe=_why_login_fails,
         ),
     ),
     _define_ssh_fault(
@@ -152,9 +152,9 @@ KINDS = (
             MisbehavingSshd,
             {"manner": "reset"},
             effective_probe=_make_probe_expecting_banner_error(ConnectionResetError),
-            recovered_probe=_check_login_succeeds,
+            recovered_probe=_why_login_fails,
         ),
-        at_random=SHORT_FAULT_RANDOM_SETTINGS,
+        random_injection=SHORT_FAULT_RANDOM_SETTINGS,
     ),
     _define_ssh_fault(
         "slow login",
@@ -162,8 +162,8 @@ KINDS = (
         OnNodeInjector(
             MisbehavingSshd,
             {"manner": "slow"},
-            effective_probe=_check_slow_login,
-            recovered_probe=_check_login_succeeds,
+            effective_probe=_why_login_not_slow,
+            recovered_probe=_why_login_fails,
         ),
         Option("seconds", 5.0, "the delay", least=0.1, most=600),
     ),
@@ -172,8 +172,8 @@ KINDS = (
         "Occupies all login slots, so that the SSH server refuses new connections.",
         OnNodeInjector(
             SaturatedSshd,
-            effective_probe=_check_connection_limit_reached,
-            recovered_probe=_check_login_succeeds,
+            effective_probe=_why_sshd_not_saturated,
+            recovered_probe=_why_login_fails,
             lasts=True,
         ),
     ),

@@ -35,7 +35,7 @@ class ClockJump(Effect):
             _set_wall_clock_from_monotonic(self.plan["right"])
 
     def why_not_effective(self) -> str:
-        offset_seconds = self._measure_offset_from_true_time()
+        offset_seconds = self._measure_clock_error_seconds()
         return (
             ""
             if abs(offset_seconds - self.plan["seconds"]) <= _CLOCK_OFFSET_TOLERANCE_SECONDS
@@ -43,14 +43,14 @@ class ClockJump(Effect):
         )
 
     def why_not_recovered(self) -> str:
-        offset_seconds = self._measure_offset_from_true_time() if self.plan["boot"] == _read_boot_id() else 0.0
+        offset_seconds = self._measure_clock_error_seconds() if self.plan["boot"] == _read_boot_id() else 0.0
         return (
             ""
             if abs(offset_seconds) <= _CLOCK_OFFSET_TOLERANCE_SECONDS
             else f"the clock is {offset_seconds:+.1f} s from where it should be"
         )
 
-    def _measure_offset_from_true_time(self) -> float:
+    def _measure_clock_error_seconds(self) -> float:
         return float(time.time() - _read_raw_monotonic_clock() - self.plan["right"])
 
 

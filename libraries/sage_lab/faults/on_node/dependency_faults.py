@@ -22,7 +22,7 @@ class DependencySignalEffect(SignalEffect):
 
     def prepare(self) -> dict[str, Any]:
         """Find the dependency's processes. Raises CannotApplyFaultError if there are none."""
-        matching_processes = _find_processes(self.plan["name"])
+        matching_processes = _find_dependency_processes(self.plan["name"])
         if not matching_processes:
             raise CannotApplyFaultError(
                 "no such dependency runs here; use 'Start Dependency', and target 'dependency NAME'"
@@ -36,14 +36,14 @@ def kill_dependency(request: dict[str, str]) -> dict[str, str]:
     def kill_and_check_exited() -> bool:
         return not sum(
             processes.send_signal(pid, start_time, signal.SIGKILL)
-            for pid, start_time in _find_processes(request["name"])
+            for pid, start_time in _find_dependency_processes(request["name"])
         )
 
     wait_until(kill_and_check_exited, f"the dependency {request['name']} still runs")
     return {}
 
 
-def _find_processes(dependency_name: str) -> list[list[int]]:
+def _find_dependency_processes(dependency_name: str) -> list[list[int]]:
     """Return the pid and start time of each process of the named server, such as a database.
 
     A process matches if it or an ancestor runs in the server's directory. Matching by process title or process group

@@ -45,7 +45,7 @@ class ExhaustedDescriptors(Effect):
         """
         for pid, start_time, _, hard_limit, _ in self.plan["processes"]:
             if processes.read_state(pid, start_time):
-                _set_open_file_limits(pid, _find_free_descriptor(pid), hard_limit)
+                _set_open_file_limits(pid, _find_lowest_free_descriptor(pid), hard_limit)
 
     def heal(self) -> None:
         for pid, start_time, soft_limit, hard_limit, _ in self.plan["processes"]:
@@ -62,14 +62,14 @@ class ExhaustedDescriptors(Effect):
         pids_with_free_descriptors = [
             pid
             for pid, *_ in self._list_live_target_processes()
-            if _read_open_file_limits(pid)[0] > _find_free_descriptor(pid)
+            if _read_open_file_limits(pid)[0] > _find_lowest_free_descriptor(pid)
         ]
         if pids_with_free_descriptors:
             return f"processes {pids_with_free_descriptors} can still open files"
         responsive_ports = [
             port
-            for *_, known_ports in self._list_live_target_processes()
-            for port in known_ports
+            for *_, originally_responsive_ports in self._list_live_target_processes()
+            for port in originally_responsive_ports
             if _port_responds(port)
         ]
         return f"connections to ports {responsive_ports} are accepted" if responsive_ports else ""
@@ -82,7 +82,10 @@ class ExhaustedDescriptors(Effect):
         if pids_with_wrong_limit:
             return f"processes {pids_with_wrong_limit} do not have their original limit"
         unresponsive_ports = [
-            port for *_, known_ports in target_processes for port in known_ports if not _port_responds(port)
+            port
+            for *_, originally_responsive_ports in target_processes
+            for port in originally_responsive_ports
+            if not _port_responds(port)
         ]
         return f"no answer at ports {unresponsive_ports}" if unresponsive_ports else ""
 
@@ -123,6 +126,6 @@ def _set_open_file_limits(pid: int, soft_limit: int, hard_limit: int) -> None:
         raise CannotApplyFaultError(f"the limit of process {pid} cannot be changed")
 
 
-def _find_free_descriptor(pid: int) -> int:
+def _find_lowest_free_descriptor(pid: int) -> int:
     open_descriptors = {int(entry.name) for entry in Path(f"/proc/{pid}/fd").iterdir()}
     return next(number for number in range(len(open_descriptors) + 1) if number not in open_descriptors)

@@ -51,8 +51,8 @@ class BrokenDisk(Effect):
                 os.close(descriptor)
             return
         _run_command("mount", "-o", "remount,errors=remount-ro", self.plan["directory"])
-        trigger_file = Path("/sys/fs/ext4") / Path(self.plan["device"]).name / "trigger_fs_error"
-        trigger_file.write_text(f"sage-fault-{self.fault_id}", encoding="utf-8")
+        error_trigger_file = Path("/sys/fs/ext4") / Path(self.plan["device"]).name / "trigger_fs_error"
+        error_trigger_file.write_text(f"sage-fault-{self.fault_id}", encoding="utf-8")
 
     def heal(self) -> None:
         """If the disk is still broken, kill the processes that use it, run e2fsck and remount it.
@@ -75,7 +75,7 @@ class BrokenDisk(Effect):
         _run_command("mount", self.plan["device"], self.plan["directory"], "-o", self.plan["options"])
 
     def why_not_effective(self) -> str:
-        error_number = self._probe_write_errno()
+        error_number = self._try_write_and_get_errno()
         return (
             ""
             if error_number == _ERRNO_BY_FAILURE_MODE[self.plan["how"]]
@@ -86,10 +86,10 @@ class BrokenDisk(Effect):
         mount = _find_mount(self.plan["directory"])
         if mount is None:
             return f"nothing is mounted at {self.plan['directory']}"
-        error_number = self._probe_write_errno()
+        error_number = self._try_write_and_get_errno()
         return f"a new file {describe_errno(error_number)}" if error_number else ""
 
-    def _probe_write_errno(self) -> int:
+    def _try_write_and_get_errno(self) -> int:
         probe_file = Path(self.plan["directory"]) / f".sage-fault-{self.fault_id}"
         try:
             probe_file.touch()

@@ -34,12 +34,12 @@ class FullDisk(Effect):
 
         Healing reuses this list instead of choosing again, because directories and mounts may change in the meantime.
         """
-        directory, ray_directory = Path(self.plan["directory"]), Path(self.plan["ray"])
+        directory, ray_temp_dir = Path(self.plan["directory"]), Path(self.plan["ray"])
         if not directory.is_dir():
             raise CannotApplyFaultError(f"{directory} is not a directory")
         # Fill no other file system: if /tmp is a tmpfs, filling it takes half of the machine's memory.
-        should_fill_ray_disk = ray_directory.is_mount() and _get_device_id(directory) == _get_device_id(Path("/"))
-        return {"places": [str(directory), str(ray_directory)] if should_fill_ray_disk else [str(directory)]}
+        should_fill_ray_disk = ray_temp_dir.is_mount() and _get_device_id(directory) == _get_device_id(Path("/"))
+        return {"places": [str(directory), str(ray_temp_dir)] if should_fill_ray_disk else [str(directory)]}
 
     def apply(self) -> None:
         bytes_to_keep_free = int(self.plan["leave"])
@@ -67,12 +67,16 @@ class FullDisk(Effect):
     def why_not_recovered(self) -> str:
         return next((f"{path} is still there" for path in self._filler_files if path.exists()), "")
 
-    def _why_disk_not_full(self, file: Path) -> str:
-        """Return why the disk that contains ``file`` is not full, or an empty string if it is."""
-        free_bytes = _get_free_bytes(file.parent)
+    def _why_disk_not_full(self, filler_file: Path) -> str:
+        """Return why the disk that contains ``filler_file`` is not full, or an empty string if it is."""
+        free_bytes = _get_free_bytes(filler_file.parent)
         if free_bytes > int(self.plan["leave"]) + _FREE_SPACE_TOLERANCE_BYTES:
-            return f"{free_bytes} bytes are free in {file.parent}"
-        error_number = errno.ENOSPC if self.plan["leave"] else _probe_write_errno(file.with_name(f"{file.name}-probe"))
+            return f"{free_bytes} bytes are free in {filler_file.parent}"
+        error_number = (
+            errno.ENOSPC
+            if self.plan["leave"]
+            else _try_write_and_get_errno(filler_file.with_name(f"{filler_file.name}-probe"))
+        )
         # If the user has no write permission there, rely on the free space alone.
         return (
             ""
@@ -144,7 +148,7 @@ def _get_free_bytes(directory: Path) -> int:
     return disk_stats.f_bavail * disk_stats.f_frsize
 
 
-def _probe_write_errno(probe_file: Path) -> int:
+def _try_write_and_get_errno(probe_file: Path) -> int:
     """Test whether the cluster's user can still write to a disk, by writing a temporary file.
 
     The file is large enough for the write to fail on a nearly full disk. Returns 0 on success, or the error number.

@@ -59,10 +59,13 @@ class StaleSession(Effect):
         return Path(self.plan["directory"])
 
     def prepare(self) -> dict[str, Any]:
-        link = self._temp_dir / LATEST_SESSION_LINK_NAME
+        latest_session_link = self._temp_dir / LATEST_SESSION_LINK_NAME
         if (self._temp_dir / STALE_SESSION_NAME).exists():
             raise CannotApplyFaultError(f"{self._temp_dir / STALE_SESSION_NAME} is there already")
-        return {"made": not self._temp_dir.exists(), "latest": str(link.readlink()) if link.is_symlink() else ""}
+        return {
+            "made": not self._temp_dir.exists(),
+            "latest": str(latest_session_link.readlink()) if latest_session_link.is_symlink() else "",
+        }
 
     def apply(self) -> None:
         session_directory = self._temp_dir / STALE_SESSION_NAME
@@ -85,19 +88,22 @@ class StaleSession(Effect):
 
         If Ray has started a real session in the meantime, the ``session_latest`` link is left unchanged.
         """
-        session_directory, link = self._temp_dir / STALE_SESSION_NAME, self._temp_dir / LATEST_SESSION_LINK_NAME
+        session_directory, latest_session_link = (
+            self._temp_dir / STALE_SESSION_NAME,
+            self._temp_dir / LATEST_SESSION_LINK_NAME,
+        )
         if session_directory.exists():
             shutil.rmtree(session_directory)
-        if link.is_symlink() and str(link.readlink()) == str(session_directory):
-            link.unlink()
+        if latest_session_link.is_symlink() and str(latest_session_link.readlink()) == str(session_directory):
+            latest_session_link.unlink()
             if self.plan["latest"]:
                 self._set_latest_session_link(self.plan["latest"])
         if self.plan["made"] and self._temp_dir.is_dir() and not any(self._temp_dir.iterdir()):
             self._temp_dir.rmdir()
 
     def why_not_effective(self) -> str:
-        link = self._temp_dir / LATEST_SESSION_LINK_NAME
-        latest_session = str(link.readlink()) if link.is_symlink() else "nothing"
+        latest_session_link = self._temp_dir / LATEST_SESSION_LINK_NAME
+        latest_session = str(latest_session_link.readlink()) if latest_session_link.is_symlink() else "nothing"
         return (
             ""
             if latest_session == str(self._temp_dir / STALE_SESSION_NAME)
@@ -132,12 +138,12 @@ class EmptiedTempDir(Effect):
 
     def prepare(self) -> dict[str, Any]:
         temp_dir = Path(self.plan["directory"])
-        entries = [path.name for path in temp_dir.iterdir()] if temp_dir.is_dir() else []
+        entry_names = [path.name for path in temp_dir.iterdir()] if temp_dir.is_dir() else []
         if not processes.find_by_role("raylet"):
             raise CannotApplyFaultError(f"no raylet of user {processes.CLUSTER_USER} runs here")
-        if entries and LATEST_SESSION_LINK_NAME not in entries:
+        if entry_names and LATEST_SESSION_LINK_NAME not in entry_names:
             raise CannotApplyFaultError(f"{temp_dir} is not Ray's temp dir: it has no {LATEST_SESSION_LINK_NAME}")
-        return {"made": not temp_dir.exists(), "entries": entries}
+        return {"made": not temp_dir.exists(), "entries": entry_names}
 
     def apply(self) -> None:
         if self.plan["made"]:
@@ -155,12 +161,18 @@ class EmptiedTempDir(Effect):
             self._marker_file.parent.rmdir()
 
     def why_not_effective(self) -> str:
-        sessions = (
+        session_directories = (
             self._marker_file.parent / name for name in self.plan["entries"] if name != LATEST_SESSION_LINK_NAME
         )
-        sockets = [str(socket) for session in sessions for socket in session.glob("sockets/raylet")]
+        raylet_socket_paths = [
+            str(socket) for session in session_directories for socket in session.glob("sockets/raylet")
+        ]
         return (
-            f"{sockets[0]} is still there" if sockets else "" if self._marker_file.exists() else "nothing was deleted"
+            f"{raylet_socket_paths[0]} is still there"
+            if raylet_socket_paths
+            else ""
+            if self._marker_file.exists()
+            else "nothing was deleted"
         )
 
     def why_not_recovered(self) -> str:
@@ -211,7 +223,7 @@ class WrongRayVersion(MissingPath):
     def apply(self) -> None:
         super().apply()
         path = Path(self.plan["path"])
-        python = path.with_name("python")
+        python_path = path.with_name("python")
         version_literal = repr(self.plan["version"])
         wrapper_code = (
             "import importlib.metadata as m, sys, ray; true = m.version; "
@@ -219,7 +231,7 @@ class WrongRayVersion(MissingPath):
             f"ray.__version__ = {version_literal}; "
             "from ray.scripts.scripts import main; sys.argv[0] = 'ray'; sys.exit(main())"
         )
-        path.write_text(f'#!/bin/sh\nexec {python} -c "{wrapper_code}" "$@"\n', encoding="utf-8")
+        path.write_text(f'#!/bin/sh\nexec {python_path} -c "{wrapper_code}" "$@"\n', encoding="utf-8")
         path.chmod(0o755)
 
     def why_not_effective(self) -> str:

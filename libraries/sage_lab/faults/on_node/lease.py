@@ -50,12 +50,12 @@ def cancel_heal_timer(fault_id: str) -> None:
     path = LEASE_DIRECTORY / f"{fault_id}.json"
     if not path.exists():
         return
-    lease_processes = json.loads(path.read_text(encoding="utf-8"))
-    pid, start_time = lease_processes["timer"]
+    process_by_role = json.loads(path.read_text(encoding="utf-8"))
+    pid, start_time = process_by_role["timer"]
     if pid != os.getpid():
         processes.send_signal(pid, start_time, signal.SIGKILL)
-    if lease_processes["holder"]:
-        _kill_background_process(*lease_processes["holder"])
+    if process_by_role["holder"]:
+        _kill_background_process(*process_by_role["holder"])
     path.unlink()
 
 
@@ -121,8 +121,10 @@ def _write_lease_pid_file(fault_id: str, background_process: list[int] | None) -
     LEASE_DIRECTORY.mkdir(mode=0o700, exist_ok=True)
     path = LEASE_DIRECTORY / f"{fault_id}.json"
     temporary_path = path.with_suffix(".new")
-    timer_identity = [os.getpid(), processes.read_start_time(os.getpid())]
-    temporary_path.write_text(json.dumps({"timer": timer_identity, "holder": background_process}), encoding="utf-8")
+    timer_pid_and_start_time = [os.getpid(), processes.read_start_time(os.getpid())]
+    temporary_path.write_text(
+        json.dumps({"timer": timer_pid_and_start_time, "holder": background_process}), encoding="utf-8"
+    )
     temporary_path.replace(path)
 
 

@@ -46,7 +46,7 @@ DISK_USAGE_IGNORED_DIRECTORIES = ("/tmp/ray", "/home/sage/.sage/logs", "/var/log
 
 They hold Ray's sessions, the logs that the cluster managers save, and the system logs (about 16 MB per boot).
 """
-_FAULT_FILE_MARKER = "sage-fault-"
+_FAULT_FILE_NAME_MARKER = "sage-fault-"
 _CRON_PROGRAM_NAMES = {"cron", "crond", "atd"}
 _SERVICE_CGROUP_PATTERN = re.compile(r":/(?:init\.scope|system\.slice/(?:[^/]+\.slice/)?(?!sshd?[.@])[^/]+\.service)")
 
@@ -60,8 +60,8 @@ def collect_node_state(_: object) -> NodeObservation:
     """
     disk_path = "/var/tmp"  # noqa: S108 - on the node, where / may be read-only
     disk_stats = os.statvfs(disk_path)
-    uid = pwd.getpwnam(processes.CLUSTER_USER).pw_uid
-    user_pids = [pid for pid in processes.iter_pids() if processes.read_owner_uid(pid) == uid]
+    cluster_user_uid = pwd.getpwnam(processes.CLUSTER_USER).pw_uid
+    user_pids = [pid for pid in processes.iter_pids() if processes.read_owner_uid(pid) == cluster_user_uid]
     ignored_bytes = sum(
         measure_directory_bytes(directory, disk_path) for directory in DISK_USAGE_IGNORED_DIRECTORIES
     ) + measure_deleted_file_bytes(user_pids, disk_path)
@@ -70,7 +70,7 @@ def collect_node_state(_: object) -> NodeObservation:
         "legacy_tables": _list_iptables_tables(),
         "queues": network_faults.list_all_qdiscs(),
         "mounts": sorted(line.split()[4] for line in _read_lines("/proc/self/mountinfo")),
-        "stopped": _list_stopped_processes(),
+        "stopped": _list_suspended_processes(),
         "foreign": _find_unexpected_processes(),
         "free": disk_stats.f_bavail * disk_stats.f_frsize + ignored_bytes,
         "clock": time.time(),
@@ -85,7 +85,7 @@ def _list_iptables_tables() -> list[str]:
     return sorted(line for name in ("ip_tables_names", "ip6_tables_names") for line in _read_lines(f"/proc/net/{name}"))
 
 
-def _list_stopped_processes() -> list[str]:
+def _list_suspended_processes() -> list[str]:
     descriptions = []
     for pid in processes.iter_pids():
         if processes.read_state(pid, processes.read_start_time(pid)) == "T":
@@ -98,13 +98,13 @@ def cluster_processes(_: object) -> dict[str, list[tuple[int, str]]]:
 
     The SSH server's processes, this process and its ancestors are left out.
     """
-    uid = pwd.getpwnam(processes.CLUSTER_USER).pw_uid
+    cluster_user_uid = pwd.getpwnam(processes.CLUSTER_USER).pw_uid
     excluded_pids = sshd.find_server_pids() | set(processes.iter_pid_and_ancestors(os.getpid()))
     user_processes = [
         (pid, _read_first_line(f"/proc/{pid}/comm"))
         for pid in processes.iter_pids()
         if pid not in excluded_pids
-        and processes.read_owner_uid(pid) == uid
+        and processes.read_owner_uid(pid) == cluster_user_uid
         and processes.read_state(pid, processes.read_start_time(pid))
     ]
     return {"processes": sorted(user_processes)}
@@ -115,7 +115,7 @@ def _find_unexpected_processes() -> dict[str, str]:
 
     The expected processes are those of the cluster's user, the operating system, the SSH server and this program.
     """
-    uid = pwd.getpwnam(processes.CLUSTER_USER).pw_uid
+    cluster_user_uid = pwd.getpwnam(processes.CLUSTER_USER).pw_uid
     excluded_pids = sshd.find_server_pids() | set(processes.iter_pid_and_ancestors(os.getpid()))
     command_by_process = {}
     for pid in processes.iter_pids():
@@ -124,7 +124,7 @@ def _find_unexpected_processes() -> dict[str, str]:
         if (
             pid in excluded_pids
             or is_kernel_thread
-            or processes.read_owner_uid(pid) == uid
+            or processes.read_owner_uid(pid) == cluster_user_uid
             or not processes.read_state(pid, start_time)
         ):
             continue
@@ -161,11 +161,11 @@ def measure_deleted_file_bytes(pids: Iterable[int], disk_path: str) -> int:
     bytes_by_inode = {}
     for pid in pids:
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # the process may exit meanwhile
-            for descriptor in Path(f"/proc/{pid}/fd").iterdir():
+            for descriptor_path in Path(f"/proc/{pid}/fd").iterdir():
                 with contextlib.suppress(FileNotFoundError):
-                    file_stats = descriptor.stat()
+                    file_stats = descriptor_path.stat()
                     is_deleted = file_stats.st_nlink == 0 and file_stats.st_blocks > 0
-                    if is_deleted and os.statvfs(descriptor).f_fsid == file_system_id:
+                    if is_deleted and os.statvfs(descriptor_path).f_fsid == file_system_id:
                         bytes_by_inode[file_stats.st_ino] = file_stats.st_blocks * 512
     return sum(bytes_by_inode.values())
 
@@ -190,7 +190,7 @@ def _find_leftover_files() -> list[str]:
             paths += [
                 entry
                 for entry in directory.iterdir()
-                if _FAULT_FILE_MARKER in entry.name or entry.name == STALE_SESSION_NAME
+                if _FAULT_FILE_NAME_MARKER in entry.name or entry.name == STALE_SESSION_NAME
             ]
     return sorted(str(path) for path in paths)
 

@@ -42,9 +42,11 @@ class SignalEffect(Effect):
             processes.send_signal(pid, start_time, signal_number)
 
     def _describe_unexpected_states(self, is_expected: Callable[[str], bool]) -> str:
-        states = {pid: processes.read_state(pid, start_time) for pid, start_time in self.plan["processes"]}
+        state_by_pid = {pid: processes.read_state(pid, start_time) for pid, start_time in self.plan["processes"]}
         return ", ".join(
-            f"process {pid} is in state {state or 'ended'}" for pid, state in states.items() if not is_expected(state)
+            f"process {pid} is in state {state or 'ended'}"
+            for pid, state in state_by_pid.items()
+            if not is_expected(state)
         )
 
 

@@ -25,10 +25,10 @@ def read_command_line(pid: int) -> list[str]:
         return []
 
 
-def read_state(pid: int, start_ticks: int) -> str:
+def read_state(pid: int, start_time_ticks: int) -> str:
     """Return the one-letter state of a process as ``ps`` shows it, or an empty string if the process has exited."""
     fields = _read_stat_fields(pid)
-    if not fields or int(fields[19]) != start_ticks or fields[0] in {"Z", "X"}:
+    if not fields or int(fields[19]) != start_time_ticks or fields[0] in {"Z", "X"}:
         return ""
     return fields[0]
 
@@ -87,12 +87,16 @@ def find_by_role(role: str) -> list[list[int]]:
     The role is ``raylet``, ``gcs``, ``dashboard``, ``agent`` or ``worker``.
     """
     uid = pwd.getpwnam(CLUSTER_USER).pw_uid
-    matches = []
+    matching_processes = []
     for pid in iter_pids():
-        start_ticks = read_start_time(pid)
-        if read_owner_uid(pid) == uid and has_ray_role(role, read_command_line(pid)) and read_state(pid, start_ticks):
-            matches.append([pid, start_ticks])
-    return sorted(matches)
+        start_time_ticks = read_start_time(pid)
+        if (
+            read_owner_uid(pid) == uid
+            and has_ray_role(role, read_command_line(pid))
+            and read_state(pid, start_time_ticks)
+        ):
+            matching_processes.append([pid, start_time_ticks])
+    return sorted(matching_processes)
 
 
 def has_ray_role(role: str, argv: list[str]) -> bool:
@@ -113,13 +117,13 @@ def has_ray_role(role: str, argv: list[str]) -> bool:
     return role == "worker" and title.startswith("ray::") and title not in RAY_AGENT_PROCESS_TITLES
 
 
-def send_signal(pid: int, start_ticks: int, signal_number: signal.Signals) -> bool:
+def send_signal(pid: int, start_time_ticks: int, signal_number: signal.Signals) -> bool:
     """Send a signal to the process with the given pid and start time.
 
     Returns False if the process has exited. Another process that has reused the pid is not signalled.
     """
     if (
-        read_start_time(pid) != start_ticks or Path(f"/proc/{pid}") not in Path("/proc").iterdir()
+        read_start_time(pid) != start_time_ticks or Path(f"/proc/{pid}") not in Path("/proc").iterdir()
     ):  # excludes thread ids
         return False
     try:
@@ -129,9 +133,9 @@ def send_signal(pid: int, start_ticks: int, signal_number: signal.Signals) -> bo
     return True
 
 
-def kill_process_group(leader_pid: int, start_ticks: int) -> bool:
+def kill_process_group(leader_pid: int, start_time_ticks: int) -> bool:
     """Kill a process group, even if its leader has already exited. Return False if the group has no processes."""
-    if read_start_time(leader_pid) not in {0, start_ticks}:
+    if read_start_time(leader_pid) not in {0, start_time_ticks}:
         return False
     live_pids = [pid for pid in list_process_group_pids(leader_pid) if read_state(pid, read_start_time(pid))]
     if live_pids:

@@ -32,8 +32,8 @@ class CpuHog(Effect):
 
     def why_not_effective(self) -> str:
         background_process = lease.find_background_process(self.fault_id)
-        member_pids = processes.list_process_group_pids(background_process[0]) if background_process else []
-        busy_pids = [pid for pid in member_pids if processes.read_cpu_seconds(pid) > 0]
+        hog_pids = processes.list_process_group_pids(background_process[0]) if background_process else []
+        busy_pids = [pid for pid in hog_pids if processes.read_cpu_seconds(pid) > 0]
         num_requested_processes = int(self.plan["processes"])
         return (
             ""

@@ -15,10 +15,10 @@ _TCP_TABLE_FILES = (Path("/proc/net/tcp"), Path("/proc/net/tcp6"))
 def find_listeners(port: int) -> list[list[int]]:
     """Return ``[pid, start time]`` for each process that listens on the given TCP port."""
     socket_names = {name for name, socket_port in _iter_listening_sockets() if socket_port == port}
-    matches = [
+    listening_processes = [
         [pid, processes.read_start_time(pid)] for pid in processes.iter_pids() if socket_names & _list_open_files(pid)
     ]
-    return sorted(matches)
+    return sorted(listening_processes)
 
 
 def list_listening_ports(pid: int) -> list[int]:
@@ -28,9 +28,9 @@ def list_listening_ports(pid: int) -> list[int]:
 
 def _iter_listening_sockets() -> Iterator[tuple[str, int]]:
     """Yield the name (``socket:[inode]``) and the port of each listening TCP socket."""
-    for table in _TCP_TABLE_FILES:
+    for tcp_table_file in _TCP_TABLE_FILES:
         with contextlib.suppress(FileNotFoundError):  # no IPv6 here
-            for line in table.read_text(encoding="utf-8").splitlines()[1:]:
+            for line in tcp_table_file.read_text(encoding="utf-8").splitlines()[1:]:
                 fields = line.split()
                 if fields[3] == _TCP_LISTEN_STATE:
                     yield f"socket:[{fields[9]}]", int(fields[1].rpartition(":")[2], 16)

@@ -63,6 +63,8 @@ def find_server_pids() -> set[int]:
     return {pid for pid in processes.iter_pids() if is_sshd_executable(processes.read_executable_path(pid))}
 
 
-def is_sshd_executable(program: str) -> bool:
-    """Return whether ``program`` is the path of the OpenSSH server or of one of its helper programs."""
-    return program == os.path.realpath(SSHD_PATH) or (bool(program) and (Path(program).parent / "sftp-server").exists())
+def is_sshd_executable(executable_path: str) -> bool:
+    """Return whether ``executable_path`` is the path of the OpenSSH server or of one of its helper programs."""
+    return executable_path == os.path.realpath(SSHD_PATH) or (
+        bool(executable_path) and (Path(executable_path).parent / "sftp-server").exists()
+    )

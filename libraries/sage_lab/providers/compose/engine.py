@@ -51,22 +51,22 @@ class DockerEngine:
 
     def check_usable(self) -> None:
         """Raise LabError unless the Docker engine responds, runs on this machine and has the Compose plugin."""
-        result = _try_docker(
+        result = _run_docker_unchecked(
             ["--host", self.address, "info", "--format", "{{json .}}"], timeout=_DOCKER_INFO_TIMEOUT_SECONDS
         )
-        info = json.loads(result.stdout) if result.returncode == 0 else {}
-        if problem := " ".join(info.get("ServerErrors") or [result.stderr.strip() if result.returncode else ""]):
+        docker_info = json.loads(result.stdout) if result.returncode == 0 else {}
+        if problem := " ".join(docker_info.get("ServerErrors") or [result.stderr.strip() if result.returncode else ""]):
             raise LabError(
                 f"no container engine answers: {problem}", where=self.address, fix="start it, then try again"
             )
-        kernel_version = info.get("KernelVersion", "")
+        kernel_version = docker_info.get("KernelVersion", "")
         if not self.address.startswith(_UNIX_SOCKET_SCHEME) or kernel_version != os.uname().release:
             raise LabError(
                 f"the container engine runs on another host or in a virtual machine (its kernel is {kernel_version})",
                 where=self.address,
                 fix="use an engine that runs directly on this machine: the nodes share its programs",
             )
-        if _try_docker(["compose", "version"]).returncode != 0:
+        if _run_docker_unchecked(["compose", "version"]).returncode != 0:
             raise MissingProgramError(
                 "the Docker Compose plug-in is not installed", where="this machine", fix=_INSTALL_ADVICE
             )
@@ -82,7 +82,7 @@ class DockerEngine:
         # Enforce the timeout inside the container: killing the docker client would leave the command running.
         command += ["timeout", "--signal=KILL", f"{max(0.1, timeout):.3f}", *argv]
         started_at = time.monotonic()
-        result = self._try_run(*command, timeout=timeout + _TIMEOUT_MARGIN_SECONDS, stdin=stdin)
+        result = self._run_unchecked(*command, timeout=timeout + _TIMEOUT_MARGIN_SECONDS, stdin=stdin)
         if result.returncode == _SIGKILL_EXIT_STATUS and time.monotonic() - started_at >= timeout:
             raise CommandTimeoutError.on(node, argv, timeout)
         return result
@@ -127,9 +127,10 @@ class DockerEngine:
 
         This check protects the existing project from being deleted when the lab is removed.
         """
-        if existing_kinds := [kind for kind, object_ids in self._list_docker_objects().items() if object_ids]:
+        if existing_object_types := [kind for kind, object_ids in self._list_docker_objects().items() if object_ids]:
             raise LabNameError(
-                f"the engine already has objects ({', '.join(existing_kinds)}) of a Compose project {self.project!r}",
+                f"the engine already has objects ({', '.join(existing_object_types)}) of a Compose project "
+                f"{self.project!r}",
                 where=self.address,
                 fix="choose another --name, or use the SAGE_LAB_HOME of that lab",
             )
@@ -183,7 +184,7 @@ class DockerEngine:
             argument for source, target in mounts.items() for argument in ("--volume", f"{source}:{target}:ro")
         ]
         label_options = ["--label", f"{_PROJECT_LABEL}={self.project}", "--label", f"{_SERVICE_LABEL}=provision"]
-        result = self._try_run(
+        result = self._run_unchecked(
             "run",
             "--name",
             provision_container_name,
@@ -200,8 +201,8 @@ class DockerEngine:
         self.run("container", "rm", "--force", provision_container_name)
         return result
 
-    def _try_run(self, *argv: str, timeout: float, stdin: str | None = None) -> Completed:
-        return _try_docker(["--host", self.address, *argv], timeout=timeout, stdin=stdin, inherit_locks=False)
+    def _run_unchecked(self, *argv: str, timeout: float, stdin: str | None = None) -> Completed:
+        return _run_docker_unchecked(["--host", self.address, *argv], timeout=timeout, stdin=stdin, inherit_locks=False)
 
 
 @register_undo_handler("compose", is_owned_by_lab=lambda lab, target: target.split()[1:] == [lab.name])
@@ -222,7 +223,7 @@ def _get_docker_environment() -> dict[str, str]:
     return {name: os.environ[name] for name in inherited_variables if name in os.environ}
 
 
-def _try_docker(
+def _run_docker_unchecked(
     argv: Sequence[str], *, timeout: float = 60.0, stdin: str | None = None, inherit_locks: bool = True
 ) -> Completed:
     return commands.try_run(
@@ -235,7 +236,7 @@ def _try_docker(
 
 
 def _run_docker(argv: Sequence[str], *, timeout: float = 60.0) -> Completed:
-    result = _try_docker(argv, timeout=timeout)
+    result = _run_docker_unchecked(argv, timeout=timeout)
     if result.returncode != 0:
         raise HostCommandError(
             f"docker {' '.join(argv)} ended with {result.returncode}: {result.stderr.strip()[-2000:]}",

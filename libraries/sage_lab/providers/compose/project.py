@@ -44,7 +44,7 @@ def render_services_file(
 
     The host's ``shared_directories`` are mounted on every node.
     """
-    content = {
+    compose_config = {
         "services": {
             node.name: _make_service_definition(node, lab_directory, project, shared_directories) for node in nodes
         },
@@ -54,7 +54,7 @@ def render_services_file(
             for subdirectory in WRITABLE_DIRECTORIES
         },
     }
-    return yaml.safe_dump(content, sort_keys=False)
+    return yaml.safe_dump(compose_config, sort_keys=False)
 
 
 def get_disk_path(lab_directory: Path, node: LabNode) -> Path:

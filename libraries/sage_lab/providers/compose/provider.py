@@ -25,7 +25,7 @@ from sage_lab.topology import Topology
 
 _ENV_FILE_NAME = "compose.env"
 _SERVICES_FILE_NAME = "compose.yaml"
-_START_TIMEOUT, _START_TIMEOUT_PER_NODE = 60.0, 10.0
+_BASE_START_TIMEOUT_SECONDS, _START_SECONDS_PER_NODE = 60.0, 10.0
 """The timeout of ``compose up`` in seconds: a base, plus an amount per node."""
 
 
@@ -40,9 +40,7 @@ class ComposeProvider(BaseContainerProvider):
             *base_layer.list_program_directories(),
             *environment.list_python_mount_directories(),
         ]
-        self._set_up_engine_and_machines(
-            free_networks.load_saved_settings(directory / free_networks.SAVED_SETTINGS_FILE_NAME)
-        )
+        self._apply_settings(free_networks.load_saved_settings(directory / free_networks.SAVED_SETTINGS_FILE_NAME))
 
     def get_build_settings(self) -> Mapping[str, Any]:
         """Return the paths of the nodes' Python environment and a digest of compose.yaml."""
@@ -55,7 +53,7 @@ class ComposeProvider(BaseContainerProvider):
         """Build the image, start all nodes and wait until each is reachable over SSH. Raises LabError on failure."""
         self.install_topology_ray_release(report)
         self._choose_engine_and_networks()
-        user_key, host_keys = self.create_ssh_keys()
+        user_public_key, host_keys = self.create_ssh_keys()
         controller_addresses = files.make_controller_addresses(
             self._saved_settings["control"], self._saved_settings["cluster"]
         )
@@ -76,7 +74,7 @@ class ComposeProvider(BaseContainerProvider):
                 self.runtime,
                 self.directory / "image",
                 self.machines,
-                user_key,
+                user_public_key,
                 self._shared_directories,
                 self.ray_environment_path,
             )
@@ -85,7 +83,7 @@ class ComposeProvider(BaseContainerProvider):
             self.runtime.start_project(
                 [project.BASE_COMPOSE_FILE, services_file],
                 env_file,
-                timeout=_START_TIMEOUT + _START_TIMEOUT_PER_NODE * len(self.machines),
+                timeout=_BASE_START_TIMEOUT_SECONDS + _START_SECONDS_PER_NODE * len(self.machines),
             )
         with report_step(report, "all nodes answer over SSH"):
             sshd.wait_until_reachable(self.call_in_lab_network, self.machines)
@@ -111,9 +109,9 @@ class ComposeProvider(BaseContainerProvider):
             (self.directory / free_networks.SAVED_SETTINGS_FILE_NAME).write_text(
                 json.dumps(settings) + "\n", encoding="utf-8"
             )
-        self._set_up_engine_and_machines(settings)
+        self._apply_settings(settings)
 
-    def _set_up_engine_and_machines(self, settings: Mapping[str, str]) -> None:
+    def _apply_settings(self, settings: Mapping[str, str]) -> None:
         self._saved_settings = settings
         self.runtime: DockerEngine = DockerEngine(settings.get("engine", ""), self.lab)
         self.machines = tuple(
@@ -143,7 +141,7 @@ class ComposeProvider(BaseContainerProvider):
         if not self._saved_settings:
             return node
         control_address, cluster_address = (
-            f"{self._saved_settings[link]}.{node.number}" for link in ("control", "cluster")
+            f"{self._saved_settings[network_name]}.{node.number}" for network_name in ("control", "cluster")
         )
         return replace(node, control_address=control_address, cluster_address=cluster_address)
 

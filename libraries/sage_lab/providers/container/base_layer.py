@@ -108,8 +108,8 @@ def list_program_directories() -> list[Path]:
 
 def build_provision_command() -> tuple[str, ...]:
     """Return a shell command that runs all provisioning scripts. If a script fails, the command prints its name."""
-    step_command = '/bin/sh "$step" || { echo "${step##*/} failed" >&2; exit 1; }'
-    return ("/bin/sh", "-c", f"for step in {PROVISION_MOUNT_POINT}/*.sh; do {step_command}; done")
+    run_script_command = '/bin/sh "$step" || { echo "${step##*/} failed" >&2; exit 1; }'
+    return ("/bin/sh", "-c", f"for step in {PROVISION_MOUNT_POINT}/*.sh; do {run_script_command}; done")
 
 
 def build_provision_environment(authorized_key: str, python_prefix: str) -> list[str]:
@@ -135,10 +135,10 @@ def check_provision_result(result: Completed) -> None:
 def write_name_resolution_files(etc_directory: Path, hosts_file_text: str) -> None:
     """Write a node's hosts file, and configure the node to use only that file for name resolution."""
     (etc_directory / "hosts").write_text(hosts_file_text, encoding="utf-8")
-    nsswitch = etc_directory / "nsswitch.conf"
-    lines = nsswitch.read_text(encoding="utf-8").splitlines() if nsswitch.exists() else []
-    other_lines = [line for line in lines if not line.startswith("hosts:")]
-    nsswitch.write_text("\n".join([*other_lines, "hosts: files", ""]), encoding="utf-8")
+    nsswitch_path = etc_directory / "nsswitch.conf"
+    lines = nsswitch_path.read_text(encoding="utf-8").splitlines() if nsswitch_path.exists() else []
+    non_hosts_lines = [line for line in lines if not line.startswith("hosts:")]
+    nsswitch_path.write_text("\n".join([*non_hosts_lines, "hosts: files", ""]), encoding="utf-8")
 
 
 def _make_opaque_overlay_directory(directory: Path, mode: int) -> None:
@@ -177,8 +177,8 @@ def _populate_var_directory(var_directory: Path) -> None:
 
 
 def _populate_etc_directory(etc_directory: Path) -> None:
-    public_paths = sorted(entry.path for entry in os.scandir("/etc") if entry.name in ETC_ENTRIES_COPIED_TO_NODES)
-    commands.run(["cp", "--archive", "--", *public_paths, str(etc_directory)])
+    paths_to_copy = sorted(entry.path for entry in os.scandir("/etc") if entry.name in ETC_ENTRIES_COPIED_TO_NODES)
+    commands.run(["cp", "--archive", "--", *paths_to_copy, str(etc_directory)])
     _remove_private_files(etc_directory)
     for name in EMPTY_ETC_FILES:
         (etc_directory / name).touch()

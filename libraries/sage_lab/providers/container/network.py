@@ -70,7 +70,11 @@ class Network:
         run_ip_batch(
             [
                 *_ENABLE_LOOPBACK_COMMANDS,
-                *(line for link in NETWORK_PREFIX_BY_LINK for line in self._build_bridge_commands(link)),
+                *(
+                    line
+                    for network_name in NETWORK_PREFIX_BY_LINK
+                    for line in self._build_bridge_commands(network_name)
+                ),
             ],
             namespace=self.lab_name,
         )
@@ -84,7 +88,9 @@ class Network:
         was_unplugged = f"cluster-{node.number}" in self.read_interfaces() and not self.is_cluster_link_connected(node)
         remove_network_namespace(self.get_namespace_name(node))
         # The kernel removes the old links shortly after their namespace. Delete any that still exist.
-        delete_commands = "".join(f"link delete dev {link}-{node.number}\n" for link in NETWORK_PREFIX_BY_LINK)
+        delete_commands = "".join(
+            f"link delete dev {network_name}-{node.number}\n" for network_name in NETWORK_PREFIX_BY_LINK
+        )
         commands.try_run(["ip", "-n", self.lab_name, "-force", "-batch", "-"], stdin=delete_commands)
         run_ip_batch([f"netns add {self.get_namespace_name(node)}"])
         self.attach_to_bridges(node)
@@ -109,25 +115,25 @@ class Network:
 
         Raises LabError if the link stays down.
         """
-        port = f"cluster-{node.number}"
-        commands.run(["ip", "-n", self.lab_name, "link", "set", "dev", port, "up"])
+        bridge_port = f"cluster-{node.number}"
+        commands.run(["ip", "-n", self.lab_name, "link", "set", "dev", bridge_port, "up"])
 
         def get_unexpected_link_state() -> str:
-            links = self.read_interfaces()
-            state: str = links[port]["operstate"]
-            is_node_off = links[f"control-{node.number}"]["operstate"] != "UP"
+            interfaces_by_name = self.read_interfaces()
+            state: str = interfaces_by_name[bridge_port]["operstate"]
+            is_node_off = interfaces_by_name[f"control-{node.number}"]["operstate"] != "UP"
             return "" if is_node_off or state == "UP" else state
 
         if state := wait_while(get_unexpected_link_state, Deadline(_LINK_UP_TIMEOUT)):
             raise LabError(
                 f"the link is {state} {_LINK_UP_TIMEOUT:g} s after it was plugged",
-                where=f"{node.name}, port {port}",
+                where=f"{node.name}, port {bridge_port}",
                 fix="check the node's end: ip link show cluster0",
             )
 
     def is_cluster_link_connected(self, node: LabNode) -> bool:
-        port = self.read_interfaces().get(f"cluster-{node.number}", {"flags": []})
-        return "UP" in port["flags"]
+        bridge_port = self.read_interfaces().get(f"cluster-{node.number}", {"flags": []})
+        return "UP" in bridge_port["flags"]
 
     def read_interfaces(self) -> dict[str, dict[str, Any]]:
         """Return the ``ip link`` details of each interface in the lab's network namespace, keyed by name."""
@@ -152,23 +158,23 @@ class Network:
     def attach_to_bridges(self, node: LabNode) -> None:
         """Connect a node to the control and cluster bridges. Its MAC addresses stay the same across power cycles."""
         node_namespace = self.get_namespace_name(node)
-        lab_commands: list[str] = []
-        node_commands = list(_ENABLE_LOOPBACK_COMMANDS)
-        for link, network_prefix in NETWORK_PREFIX_BY_LINK.items():
-            port, interface = f"{link}-{node.number}", f"{link}0"
-            lab_commands += [
-                f"link add name {port} type veth peer name {interface} "
-                f"address {make_mac_address(link, node.number)} netns {node_namespace}",
-                f"link set dev {port} addrgenmode none master {link}",
-                f"link set dev {port} up",
+        bridge_side_commands: list[str] = []
+        node_side_commands = list(_ENABLE_LOOPBACK_COMMANDS)
+        for network_name, network_prefix in NETWORK_PREFIX_BY_LINK.items():
+            bridge_port, interface = f"{network_name}-{node.number}", f"{network_name}0"
+            bridge_side_commands += [
+                f"link add name {bridge_port} type veth peer name {interface} "
+                f"address {make_mac_address(network_name, node.number)} netns {node_namespace}",
+                f"link set dev {bridge_port} addrgenmode none master {network_name}",
+                f"link set dev {bridge_port} up",
             ]
-            node_commands += [
+            node_side_commands += [
                 f"link set dev {interface} addrgenmode none",
                 f"address add {network_prefix}.{node.number}/24 dev {interface}",
                 f"link set dev {interface} up",
             ]
-        run_ip_batch(lab_commands, namespace=self.lab_name)
-        run_ip_batch(node_commands, namespace=node_namespace)
+        run_ip_batch(bridge_side_commands, namespace=self.lab_name)
+        run_ip_batch(node_side_commands, namespace=node_namespace)
         _disable_forwarding_and_ipv6(self.get_namespace_path(node))
 
 
@@ -188,7 +194,7 @@ def run_ip_batch(lines: list[str], *, namespace: str | None = None) -> None:
     commands.run([*command_prefix, "-batch", "-"], stdin="".join(f"{line}\n" for line in lines))
 
 
-def _disable_forwarding_and_ipv6(namespace: Path) -> None:
+def _disable_forwarding_and_ipv6(netns_path: Path) -> None:
     """Disable IP forwarding and IPv6 in a network namespace.
 
     A new namespace would otherwise inherit the host's forwarding setting.
@@ -200,7 +206,7 @@ def _disable_forwarding_and_ipv6(namespace: Path) -> None:
             if sysctl_path.exists():
                 sysctl_path.write_text(value, encoding="utf-8")
 
-    call_in_network_namespace(namespace, write_sysctls)
+    call_in_network_namespace(netns_path, write_sysctls)
 
 
 @register_undo_handler(

@@ -44,10 +44,14 @@ class ContainerProvider(BaseContainerProvider):
 
     def collect_log_files(self) -> list[Path]:
         """Return the paths of the lab's log files, including each node's console logs from all boots."""
-        bundles = (self.layers.get_bundle_directory(machine.name) for machine in self.machines)
+        bundle_directories = (self.layers.get_bundle_directory(machine.name) for machine in self.machines)
         return [
             *super().collect_log_files(),
-            *(bundle / name for bundle in bundles for name in ("console.log", "console.before")),
+            *(
+                bundle_directory / name
+                for bundle_directory in bundle_directories
+                for name in ("console.log", "console.before")
+            ),
         ]
 
     def build(self, report: ProgressCallback) -> None:
@@ -56,10 +60,10 @@ class ContainerProvider(BaseContainerProvider):
         self.install_topology_ray_release(report)
         cgroups.create_lab_cgroup(self._cgroup_name, self.ledger)
         with report_step(report, "keys made"):
-            user_key, host_keys = self.create_ssh_keys()
+            user_public_key, host_keys = self.create_ssh_keys()
         files.write_lab_config_files(self.directory, self.machines, host_keys, python_prefix=self.ray_environment_path)
         with report_step(report, "base layer provisioned"):
-            self._provision_base_layer(user_key)
+            self._provision_base_layer(user_public_key)
         with report_step(report, "network created"):
             self.network.build(self.machines)
         with report_step(report, f"{len(self.machines)} nodes started"):
@@ -98,14 +102,17 @@ class ContainerProvider(BaseContainerProvider):
 
     def _provision_base_layer(self, authorized_key: str) -> None:
         """Create the nodes' base file system layer, and provision it in a container without network access."""
-        layer, bundle = self.layers.get_layer_directory("base"), self.layers.get_bundle_directory("base")
+        layer_directory, bundle_directory = (
+            self.layers.get_layer_directory("base"),
+            self.layers.get_bundle_directory("base"),
+        )
         # Use a separate file system, because an overlay's lower layers must not be nested.
-        self.layers.mount("tmpfs", layer, "tmpfs", f"mode=700,size={GIB}")
-        (layer / "upper").mkdir()
-        base_layer.populate_upper_directory(layer / "upper", self._shared_directories)
-        self.layers.mount_overlay("/", layer, bundle / "rootfs")
+        self.layers.mount("tmpfs", layer_directory, "tmpfs", f"mode=700,size={GIB}")
+        (layer_directory / "upper").mkdir()
+        base_layer.populate_upper_directory(layer_directory / "upper", self._shared_directories)
+        self.layers.mount_overlay("/", layer_directory, bundle_directory / "rootfs")
         self.ledger.record("cgroup", self._cgroup_name)
-        self._spec_template = self.runtime.get_spec_template(bundle)
+        self._spec_template = self.runtime.get_spec_template(bundle_directory)
         self._write_oci_spec(
             "base",
             netns_path=None,
@@ -118,17 +125,24 @@ class ContainerProvider(BaseContainerProvider):
             ),
         )
         base_layer.check_provision_result(
-            self.runtime.run_to_completion("base", bundle, timeout=_PROVISION_TIMEOUT_SECONDS)
+            self.runtime.run_to_completion("base", bundle_directory, timeout=_PROVISION_TIMEOUT_SECONDS)
         )
-        base_layer.write_name_resolution_files(bundle / "rootfs" / "etc", files.render_hosts_file(self.machines))
-        kernel.umount(bundle / "rootfs")
+        base_layer.write_name_resolution_files(
+            bundle_directory / "rootfs" / "etc", files.render_hosts_file(self.machines)
+        )
+        kernel.umount(bundle_directory / "rootfs")
 
     def _make_disk(self, node: LabNode) -> None:
         """Create a node's size-limited disk, and write the node's host name and SSH host key to it."""
-        layer, bundle = self.layers.get_layer_directory(node.name), self.layers.get_bundle_directory(node.name)
-        self.layers.mount("tmpfs", layer, "tmpfs", f"mode=700,size={self.topology.disk}")
-        self.layers.mount_overlay(f"{self.layers.get_layer_directory('base')}/upper:/", layer, bundle / "rootfs")
-        etc_directory = bundle / "rootfs" / "etc"
+        layer_directory, bundle_directory = (
+            self.layers.get_layer_directory(node.name),
+            self.layers.get_bundle_directory(node.name),
+        )
+        self.layers.mount("tmpfs", layer_directory, "tmpfs", f"mode=700,size={self.topology.disk}")
+        self.layers.mount_overlay(
+            f"{self.layers.get_layer_directory('base')}/upper:/", layer_directory, bundle_directory / "rootfs"
+        )
+        etc_directory = bundle_directory / "rootfs" / "etc"
         (etc_directory / "hostname").write_text(f"{node.name}\n", encoding="utf-8")
         host_key_path = self.directory / "keys" / node.name / files.HOST_KEY_FILE_NAME
         for source, mode in ((host_key_path, 0o600), (host_key_path.with_name(f"{host_key_path.name}.pub"), 0o644)):
@@ -139,7 +153,7 @@ class ContainerProvider(BaseContainerProvider):
         self._write_oci_spec(node.name, netns_path=self.network.get_namespace_path(node), mounts=(shared_mount,))
 
     def _write_oci_spec(self, name: str, *, netns_path: Path | None, **spec_options: Sequence[Any]) -> None:
-        bundle = self.layers.get_bundle_directory(name)
+        bundle_directory = self.layers.get_bundle_directory(name)
         spec = runc.build_oci_spec(
             self._spec_template,
             hostname=name,
@@ -149,7 +163,7 @@ class ContainerProvider(BaseContainerProvider):
             shared_directories=self._shared_directories,
             **spec_options,
         )
-        (bundle / "config.json").write_text(json.dumps(spec, indent=1), encoding="utf-8")
+        (bundle_directory / "config.json").write_text(json.dumps(spec, indent=1), encoding="utf-8")
 
 
 @dataclass(frozen=True, kw_only=True)

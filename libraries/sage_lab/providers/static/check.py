@@ -30,13 +30,14 @@ def check_machines(inventory: Inventory, connections: Mapping[str, MachineSshCli
     Returns each machine's Python and Ray versions, ``ray`` path and network interfaces, keyed by machine name.
     """
     with ThreadPoolExecutor(max_workers=len(inventory.machines)) as pool:
-        results = list(
+        facts_and_problems = list(
             pool.map(lambda machine: _inspect_machine(machine, connections[machine.name]), inventory.machines)
         )
     facts_by_machine = {
-        machine.name: machine_facts for machine, (machine_facts, _) in zip(inventory.machines, results, strict=True)
+        machine.name: machine_facts
+        for machine, (machine_facts, _) in zip(inventory.machines, facts_and_problems, strict=True)
     }
-    problems = [problem for _, machine_problems in results for problem in machine_problems]
+    problems = [problem for _, machine_problems in facts_and_problems for problem in machine_problems]
     for program in ("python", "ray"):
         versions = {
             machine_facts[program].rsplit(".", 1)[0] if program == "python" else machine_facts[program]

@@ -17,7 +17,7 @@ from sage_lab.providers.ssh_access import MachineSshClient
 from sage_lab.yaml_file import read_yaml
 
 DASHBOARD_PORT = 8265
-_DASHBOARD_CONNECT_TIMEOUT = 1.0
+_CONNECT_TIMEOUT_SECONDS = 1.0
 _DASHBOARD_RISK_TEXT = "anyone who reaches it can run code as the cluster's user"
 
 
@@ -27,11 +27,11 @@ def collect_config_warnings(config_path: Path) -> list[str]:
     Configuration files that sage-lab 0.2 generated have this problem.
     """
     try:
-        _, content = read_yaml(config_path)
+        _, config = read_yaml(config_path)
     except (OSError, YamlFileError):
         return []  # the managers report a broken file and refuse to start
     head_section, cluster_section = (
-        section if isinstance(section := content.get(key), dict) else {} for key in ("head", "cluster")
+        section if isinstance(section := config.get(key), dict) else {} for key in ("head", "cluster")
     )
     dashboard_host = str(head_section.get("dashboard_host") or LOOPBACK_ADDRESS)
     if _is_loopback(dashboard_host) or head_section.get("dashboard") is False or cluster_section.get("auth_token_path"):
@@ -60,7 +60,7 @@ def collect_head_warnings(head: LabNode, connection: MachineSshClient, config_pa
     if not _is_loopback(head.cluster_address):
         with (
             suppress(OSError),
-            socket.create_connection((head.cluster_address, DASHBOARD_PORT), _DASHBOARD_CONNECT_TIMEOUT),
+            socket.create_connection((head.cluster_address, DASHBOARD_PORT), _CONNECT_TIMEOUT_SECONDS),
         ):
             warnings.append(
                 f"port {DASHBOARD_PORT} of {head.name} is open to the network. If it is the dashboard of an earlier "

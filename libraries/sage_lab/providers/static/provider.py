@@ -37,7 +37,7 @@ UNSUPPORTED_REASONS: Mapping[Capability, str] = {
 }
 _MACHINE_FACTS_FILE_NAME = "machines.json"
 _CLUSTER_INTERFACE = "cluster0"
-_RESOURCE_USAGE_TIMEOUT = 10.0
+_USAGE_QUERY_TIMEOUT_SECONDS = 10.0
 
 log = logging.getLogger(__name__)
 
@@ -114,10 +114,10 @@ class StaticProvider(Provider):
         This requires a separate control address and an interface named ``cluster0`` on every machine.
         """
         facts_by_machine = free_networks.load_saved_settings(self.directory / _MACHINE_FACTS_FILE_NAME)
-        has_two_addresses = all(node.control_address != node.cluster_address for node in self.machines)
+        has_separate_control_address = all(node.control_address != node.cluster_address for node in self.machines)
         return (
             bool(facts_by_machine)
-            and has_two_addresses
+            and has_separate_control_address
             and all(_CLUSTER_INTERFACE in facts_by_machine[node.name]["links"] for node in self.machines)
         )
 
@@ -162,7 +162,7 @@ class ExistingMachine(Machine):
         )
         try:
             usage = self.connection.read_memory_and_disk_usage(
-                timeout=self.provider.scale_timeout(_RESOURCE_USAGE_TIMEOUT)
+                timeout=self.provider.scale_timeout(_USAGE_QUERY_TIMEOUT_SECONDS)
             )
         except (NodeStateError, MachineError):
             return NodeHealth.of(self, state="unknown", ssh=is_reachable, plugged=is_reachable)

@@ -18,12 +18,12 @@ class TapNetwork(Network):
         The devices belong to the user that runs the node's kernel.
         """
         ip_commands: list[str] = []
-        for link in NETWORK_PREFIX_BY_LINK:
-            port = f"{link}-{node.number}"
+        for network_name in NETWORK_PREFIX_BY_LINK:
+            tap_device = f"{network_name}-{node.number}"
             ip_commands += [
-                f"tuntap add dev {port} mode tap user {get_file_owner_uid()}",
-                f"link set dev {port} addrgenmode none master {link}",
-                f"link set dev {port} up",
+                f"tuntap add dev {tap_device} mode tap user {get_file_owner_uid()}",
+                f"link set dev {tap_device} addrgenmode none master {network_name}",
+                f"link set dev {tap_device} up",
             ]
         run_ip_batch(ip_commands, namespace=self.lab_name)
 

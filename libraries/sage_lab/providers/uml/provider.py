@@ -59,7 +59,7 @@ _MEMORY_OVERHEAD_BYTES = 512 * MIB
 """The memory overhead of the kernel process and its open files, on top of the guest's memory."""
 _MAX_CONSOLE_TAIL_CHARS = 2000
 """The number of trailing console characters to show when a machine does not boot."""
-_BOOT_TIMEOUT_PER_MACHINE = 15.0
+_BOOT_SECONDS_PER_MACHINE = 15.0
 """The boot timeout per machine, in seconds. It allows for many machines that share two CPUs."""
 
 
@@ -88,8 +88,10 @@ class UmlProvider(ContainerProvider):
         )
         if not user_namespace.is_real_root():
             self.runtime = RootlessRuntime(lab, directory, self.ledger)
-        login = {"user": "root", "key": str(directory / "keys" / files.CLUSTER_USER)}
-        self.connection_pool = VmConnectionPool(directory, login, MANAGEMENT_SSH_PORT, _JOIN_CGROUP_COMMAND_PREFIX)
+        ssh_login_settings = {"user": "root", "key": str(directory / "keys" / files.CLUSTER_USER)}
+        self.connection_pool = VmConnectionPool(
+            directory, ssh_login_settings, MANAGEMENT_SSH_PORT, _JOIN_CGROUP_COMMAND_PREFIX
+        )
 
     def get_build_settings(self) -> Mapping[str, Any]:
         kernel_and_disk_paths = (get_kernel_path(), self.base_disk_path)
@@ -97,7 +99,7 @@ class UmlProvider(ContainerProvider):
 
     def describe_missing_files(self) -> str:
         """Return an error message if the kernel or the base disk image is missing, or an empty string otherwise."""
-        missing_files = [path for path, mtime in self.get_build_settings().items() if not mtime]
+        missing_files = [file_name for file_name, mtime in self.get_build_settings().items() if not mtime]
         return f"there is no {' and no '.join(missing_files)}" if missing_files else ""
 
     def prepare(self, report: ProgressCallback) -> None:
@@ -117,15 +119,15 @@ class UmlProvider(ContainerProvider):
             can_boot, boot_message = try_booting_kernel()
             if not can_boot:
                 raise LabError(boot_message, where=KERNEL_ENV_VAR, fix=get_kernel_setup_advice())
-        if fix := get_tun_access_advice():
+        if tun_access_advice := get_tun_access_advice():
             raise LabError(
                 "this user cannot create tap devices, which the machines need for their network",
                 where=str(TUN_DEVICE),
-                fix=fix,
+                fix=tun_access_advice,
             )
         cgroups.create_lab_cgroup(self._cgroup_name, self.ledger)
         with report_step(report, "keys made"):
-            user_key, host_keys = self.create_ssh_keys()
+            user_public_key, host_keys = self.create_ssh_keys()
         files.write_lab_config_files(self.directory, self.machines, host_keys, python_prefix=_GUEST_PYTHON_PREFIX)
         self.connection_pool.add_known_hosts(self.machines, host_keys)
         with report_step(report, "network created"):
@@ -133,7 +135,7 @@ class UmlProvider(ContainerProvider):
         with report_step(report, f"{len(self.machines)} machines powered on"):
             spec_template = self.runtime.get_spec_template(self.layers.get_bundle_directory("template"))
             for node in self.machines:
-                self._write_machine_files(node, user_key, spec_template)
+                self._write_machine_files(node, user_public_key, spec_template)
             self.start_all_containers()
         with report_step(report, "all machines answer over SSH"):
             self._wait_for_all_machines()
@@ -141,7 +143,7 @@ class UmlProvider(ContainerProvider):
     @property
     def lab_boot_timeout(self) -> float:
         """The timeout, in seconds, for all machines to boot in parallel and answer over SSH."""
-        return max(self.boot_timeout, _BOOT_TIMEOUT_PER_MACHINE * len(self.machines))
+        return max(self.boot_timeout, _BOOT_SECONDS_PER_MACHINE * len(self.machines))
 
     def acquire_privileges(self) -> None:
         """Become root, in a user namespace if necessary. Raises LabError if that is not possible."""
@@ -188,9 +190,9 @@ class UmlProvider(ContainerProvider):
         commands.run(["mke2fs", "-q", "-t", "ext4", "-L", "sage-ray", "-m", "0", str(ray_disk_path)])
         for path in [directory, *directory.rglob("*")]:
             os.chown(path, get_file_owner_uid(), get_file_owner_uid())
-        bundle = self.layers.get_bundle_directory(node.name)
-        bundle.mkdir(parents=True)
-        (bundle / "config.json").write_text(
+        bundle_directory = self.layers.get_bundle_directory(node.name)
+        bundle_directory.mkdir(parents=True)
+        (bundle_directory / "config.json").write_text(
             json.dumps(self.build_oci_spec(node, spec_template), indent=1), encoding="utf-8"
         )
 
@@ -258,9 +260,9 @@ class UmlProvider(ContainerProvider):
 
     def _build_kernel_command(self, node: LabNode) -> list[str]:
         network_arguments = [
-            f"vec{index}:transport=tap,ifname={link}-{node.number},depth=128,gro=1,"
-            f"mac={make_mac_address(link, node.number)}"
-            for index, link in enumerate(("control", "cluster"))
+            f"vec{index}:transport=tap,ifname={network_name}-{node.number},depth=128,gro=1,"
+            f"mac={make_mac_address(network_name, node.number)}"
+            for index, network_name in enumerate(("control", "cluster"))
         ]
         return [
             "/usr/bin/tini",
@@ -335,8 +337,12 @@ class UmlMachine(ContainerMachine):
         ``most`` is the limit in bytes per second. Pass None to remove the limit. The limit applies to the guest's
         system.slice, and therefore to all commands started over SSH. Raises LabError on failure.
         """
-        limit = f"{_RAY_DISK_DEVICE} {most}" if most else ""
-        self._set_unit_limits("system.slice", f"IOReadBandwidthMax={limit}", f"IOWriteBandwidthMax={limit}")
+        device_bandwidth_limit = f"{_RAY_DISK_DEVICE} {most}" if most else ""
+        self._set_unit_limits(
+            "system.slice",
+            f"IOReadBandwidthMax={device_bandwidth_limit}",
+            f"IOWriteBandwidthMax={device_bandwidth_limit}",
+        )
 
     def _set_unit_limits(self, systemd_unit: str, *limits: str) -> None:
         """Set resource limits on a systemd unit in the guest until the next boot. Raises LabError on failure."""
@@ -369,5 +375,5 @@ class UmlMachine(ContainerMachine):
     @property
     def _console_log_paths(self) -> tuple[Path, Path]:
         """The console logs of earlier boots and of the current boot."""
-        bundle = self.provider.layers.get_bundle_directory(self.name)
-        return bundle / "console.before", bundle / "console.log"
+        bundle_directory = self.provider.layers.get_bundle_directory(self.name)
+        return bundle_directory / "console.before", bundle_directory / "console.log"

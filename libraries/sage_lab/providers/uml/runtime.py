@@ -92,16 +92,18 @@ def build_container_command(spec: dict[str, Any]) -> list[str]:
     Only the OCI features that `UmlProvider.build_oci_spec` uses are supported. The container's program runs in its own
     user namespace, where it is not root and cannot mount file systems.
     """
-    root, process_spec = spec["root"]["path"], spec["process"]
-    setup_commands = [["mount", "-o", "bind,ro,nosuid,nodev", root, root]]
+    rootfs_path, process_spec = spec["root"]["path"], spec["process"]
+    setup_commands = [["mount", "-o", "bind,ro,nosuid,nodev", rootfs_path, rootfs_path]]
     for mount in spec["mounts"]:
         type_options = [] if mount["type"] == "bind" else ["-t", mount["type"]]
         options = ",".join(mount.get("options", ["nosuid"]))
-        setup_commands.append(["mount", *type_options, "-o", options, mount["source"], f"{root}{mount['destination']}"])
+        setup_commands.append(
+            ["mount", *type_options, "-o", options, mount["source"], f"{rootfs_path}{mount['destination']}"]
+        )
     for device in (*_REQUIRED_DEVICE_FILES, *(device["path"] for device in spec["linux"]["devices"])):
         setup_commands += [
-            ["install", "-D", "/dev/null", f"{root}{device}"],
-            ["mount", "-o", "bind", device, f"{root}{device}"],
+            ["install", "-D", "/dev/null", f"{rootfs_path}{device}"],
+            ["mount", "-o", "bind", device, f"{rootfs_path}{device}"],
         ]
     user_options = [f"--map-user={process_spec['user']['uid']}", f"--map-group={process_spec['user']['gid']}"]
     program_argv = [
@@ -111,16 +113,14 @@ def build_container_command(spec: dict[str, Any]) -> list[str]:
         "unshare",
         "--user",
         *user_options,
-        f"--root={root}",
+        f"--root={rootfs_path}",
         "--",
         *process_spec["args"],
     ]
-    network_path = next(
-        namespace["path"] for namespace in spec["linux"]["namespaces"] if namespace["type"] == "network"
-    )
+    netns_path = next(namespace["path"] for namespace in spec["linux"]["namespaces"] if namespace["type"] == "network")
     unshare_command = ["unshare", "--mount", "--pid", "--uts", "--ipc", "--fork", "--kill-child"]
     script = " && ".join([*map(shlex.join, setup_commands), f"exec {shlex.join(program_argv)}"])
-    return ["nsenter", f"--net={network_path}", *unshare_command, "sh", "-c", script]
+    return ["nsenter", f"--net={netns_path}", *unshare_command, "sh", "-c", script]
 
 
 def _list_process_tree(pid: int) -> list[psutil.Process]:

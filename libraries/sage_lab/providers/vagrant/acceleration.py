@@ -174,13 +174,15 @@ def try_boot_with_libvirt(driver: str) -> tuple[bool, str]:
     with tempfile.TemporaryDirectory(prefix="sage-lab-", dir="/var/tmp") as directory:
         temp_directory = Path(directory)
         temp_directory.chmod(0o755)
-        disk = temp_directory / "disk.img"
+        disk_image_path = temp_directory / "disk.img"
         console_log = temp_directory / "console"
         domain_xml_path = temp_directory / "guest.xml"
-        boot_sector.write_boot_disk_image(disk)
+        boot_sector.write_boot_disk_image(disk_image_path)
         console_log.touch()
         domain_xml_path.write_text(
-            _TEST_VM_XML_TEMPLATE.format(driver=driver, name=temp_directory.name, disk=disk, console=console_log)
+            _TEST_VM_XML_TEMPLATE.format(
+                driver=driver, name=temp_directory.name, disk=disk_image_path, console=console_log
+            )
         )
         with libvirt.transient_domain(temp_directory.name, domain_xml_path) as is_running:
             timed_out = wait_while(

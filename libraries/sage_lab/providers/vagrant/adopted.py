@@ -59,10 +59,12 @@ class ExistingVagrantProvider(VagrantProvider):
 
         Raises LabNotUpError if a machine is not running, and NodeNotReadyError if one is not provisioned yet.
         """
-        states = {machine.name: machine.domain.read_state() for machine in self.machines}
-        if state_problems := [f"{name} is {state}" for name, state in states.items() if state != "running"]:
+        state_by_machine = {machine.name: machine.domain.read_state() for machine in self.machines}
+        if not_running_messages := [
+            f"{name} is {state}" for name, state in state_by_machine.items() if state != "running"
+        ]:
             raise _make_lab_not_up_error(
-                self.project, f"Vagrant's machines are not all running: {', '.join(state_problems)}"
+                self.project, f"Vagrant's machines are not all running: {', '.join(not_running_messages)}"
             )
         self._connect_to_machines(report)
         self._for_each_machine(self.sync_clock_with_host)  # clocks stop while machines are suspended

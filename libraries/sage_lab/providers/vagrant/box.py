@@ -13,7 +13,7 @@ from sage_lab.progress import ProgressCallback
 from sage_lab.providers.uml.kernel import get_image_cache_directory
 
 BOX_BUILD_SCRIPT = get_bundled_path("provision/box/build.sh")
-_BUILD_LOCK_TIMEOUT = 3600.0
+_BUILD_LOCK_TIMEOUT_SECONDS = 3600.0
 """Seconds to wait for another process that builds the box."""
 
 
@@ -52,7 +52,7 @@ def get_or_build_box(report: ProgressCallback) -> Box:
     boxes_directory = Path(os.environ.get("VAGRANT_HOME") or "~/.vagrant.d").expanduser() / "boxes"
     if any((boxes_directory / name).rglob("box.img")):
         return Box(name)
-    with lock.hold_file_lock(get_image_cache_directory() / "box.lock", timeout_seconds=_BUILD_LOCK_TIMEOUT):
+    with lock.hold_file_lock(get_image_cache_directory() / "box.lock", timeout_seconds=_BUILD_LOCK_TIMEOUT_SECONDS):
         box_name_file = box_file.with_name(f"{box_file.name}.name")
         if not (
             box_file.exists() and box_name_file.exists() and box_name_file.read_text(encoding="utf-8").strip() == name
@@ -62,6 +62,8 @@ def get_or_build_box(report: ProgressCallback) -> Box:
     return Box(name, str(box_file))
 
 
-def _run_build_script(target: str, report: ProgressCallback) -> None:
+def _run_build_script(build_target: str, report: ProgressCallback) -> None:
     fix = "fix the errors above, or set SAGE_BOX to another box"
-    box_scripts.run(BOX_BUILD_SCRIPT, target, directory=get_image_cache_directory(), report=report, failure_advice=fix)
+    box_scripts.run(
+        BOX_BUILD_SCRIPT, build_target, directory=get_image_cache_directory(), report=report, failure_advice=fix
+    )

@@ -51,7 +51,7 @@ class Domain:
 
         Raises HostCommandError if libvirt does not respond.
         """
-        result = _try_virsh("domstate", self.name)
+        result = _run_virsh_unchecked("domstate", self.name)
         if result.returncode != 0:
             if any(text in result.stderr for text in _DOMAIN_GONE_MESSAGES):
                 return "stopped"
@@ -96,7 +96,7 @@ class Domain:
 
     def is_cluster_link_connected(self) -> bool:
         """Return whether the machine is connected to the cluster network. This also works while it is off."""
-        result = _try_virsh("domif-getlink", self.name, self._cluster_mac_address)
+        result = _run_virsh_unchecked("domif-getlink", self.name, self._cluster_mac_address)
         return result.returncode != 0 or result.stdout.split()[-1:] != ["down"]
 
     def reset(self) -> None:
@@ -150,10 +150,12 @@ def start_storage_pool() -> None:
         return
     if _STORAGE_POOL_NAME not in (pools := _read_virsh_lines("pool-list", "--all", "--name")):
         # libvirt refuses two pools in one directory, and virt-install puts its "images" pool in the default directory.
-        paths = re.findall(r"<path>(.*?)/?</path>", "".join(_run_virsh("pool-dumpxml", pool).stdout for pool in pools))
+        pool_directories = re.findall(
+            r"<path>(.*?)/?</path>", "".join(_run_virsh("pool-dumpxml", pool).stdout for pool in pools)
+        )
         directory = (
             f"{_STORAGE_POOL_DIRECTORY}/{_STORAGE_POOL_NAME}"
-            if _STORAGE_POOL_DIRECTORY in paths
+            if _STORAGE_POOL_DIRECTORY in pool_directories
             else _STORAGE_POOL_DIRECTORY
         )
         _run_virsh("pool-define-as", _STORAGE_POOL_NAME, "dir", "--target", directory)
@@ -169,9 +171,9 @@ def transient_domain(name: str, definition: Path) -> Iterator[Callable[[], bool]
     """
     try:
         _run_virsh("create", str(definition))
-        yield lambda: _try_virsh("domstate", name).stdout.strip() == "running"
+        yield lambda: _run_virsh_unchecked("domstate", name).stdout.strip() == "running"
     finally:
-        _try_virsh("destroy", name)
+        _run_virsh_unchecked("destroy", name)
 
 
 def require_unused_names(domains: Sequence[str], networks: Sequence[str]) -> None:
@@ -259,7 +261,9 @@ def remove_lab(lab: str) -> bool:
     except MissingProgramError:
         return False
     removal_results = [remove_domain(domain) for domain in domains]
-    removal_results += [remove_network(make_domain_or_network_name(lab, link)) for link in ("control", "cluster")]
+    removal_results += [
+        remove_network(make_domain_or_network_name(lab, network_name)) for network_name in ("control", "cluster")
+    ]
     return any(removal_results)
 
 
@@ -268,7 +272,7 @@ def _list_volumes(domain: str) -> list[tuple[str, str]]:
 
     vagrant-libvirt gives the volumes names such as NAME.img and NAME-vdb.qcow2.
     """
-    pattern = re.compile(rf"{re.escape(domain)}(\.img|-vd\w\.\w+)")
+    volume_name_pattern = re.compile(rf"{re.escape(domain)}(\.img|-vd\w\.\w+)")
     if _STORAGE_POOL_NAME in _read_virsh_lines(
         "pool-list", "--inactive", "--name"
     ):  # the pool can be inactive after a reboot, which hides its volumes
@@ -277,13 +281,13 @@ def _list_volumes(domain: str) -> list[tuple[str, str]]:
         pool: _read_virsh_lines("vol-list", pool)[2:] for pool in _read_virsh_lines("pool-list", "--name")
     }
     volumes = ((pool, line.split()[0]) for pool, lines in volume_lines_by_pool.items() for line in lines)
-    return [(pool, volume) for pool, volume in volumes if pattern.fullmatch(volume)]
+    return [(pool, volume) for pool, volume in volumes if volume_name_pattern.fullmatch(volume)]
 
 
 def _run_removal_commands(removal_commands: Iterator[list[str]]) -> bool:
     """Run the given virsh commands, and return whether there were any. Raises SweepError if a command fails."""
     try:
-        results = [(command, _try_virsh(*command)) for command in removal_commands]
+        results = [(command, _run_virsh_unchecked(*command)) for command in removal_commands]
     except MissingProgramError:
         return False  # without virsh, nothing can have been created
     except HostCommandError as error:
@@ -301,13 +305,13 @@ def _read_virsh_lines(*arguments: str) -> list[str]:
 
 
 def _run_virsh(*arguments: str, timeout: float = _VIRSH_TIMEOUT_SECONDS) -> Completed:
-    result = _try_virsh(*arguments, timeout=timeout)
+    result = _run_virsh_unchecked(*arguments, timeout=timeout)
     if result.returncode != 0:
         raise _make_virsh_error(result)
     return result
 
 
-def _try_virsh(*arguments: str, timeout: float = _VIRSH_TIMEOUT_SECONDS) -> Completed:
+def _run_virsh_unchecked(*arguments: str, timeout: float = _VIRSH_TIMEOUT_SECONDS) -> Completed:
     return commands.try_run(["virsh", "--connect", "qemu:///system", *arguments], timeout=timeout)
 
 

@@ -75,9 +75,15 @@ class VagrantProvider(Provider):
 
     def get_build_settings(self) -> Mapping[str, Any]:
         """Return $SAGE_BOX, $SAGE_ACCELERATION and a digest of the Vagrantfile and the provisioning scripts."""
-        variables = {key: os.environ.get(key, "") for key in ("SAGE_BOX", "SAGE_ACCELERATION")}
-        sources = [get_bundled_path("Vagrantfile"), *sorted(get_bundled_path("provision/box/machine").glob("*.sh"))]
-        return {**variables, "sources": hashlib.sha256(b"".join(file.read_bytes() for file in sources)).hexdigest()}
+        environment_settings = {key: os.environ.get(key, "") for key in ("SAGE_BOX", "SAGE_ACCELERATION")}
+        source_files = [
+            get_bundled_path("Vagrantfile"),
+            *sorted(get_bundled_path("provision/box/machine").glob("*.sh")),
+        ]
+        return {
+            **environment_settings,
+            "sources": hashlib.sha256(b"".join(file.read_bytes() for file in source_files)).hexdigest(),
+        }
 
     def prepare(self, report: ProgressCallback) -> None:
         """Start libvirt's storage pool, and build the Vagrant box if needed.
@@ -123,10 +129,11 @@ class VagrantProvider(Provider):
         vagrant = self._make_vagrant_client()
         vagrant.on_output_line = lambda line: _report_vagrant_progress(line, report)
         for batch_start in range(0, len(self.machines), BOOT_BATCH_SIZE):
-            names = [node.name for node in self.machines[batch_start : batch_start + BOOT_BATCH_SIZE]]
-            with report_step(report, f"{', '.join(names)} up"):
+            batch_node_names = [node.name for node in self.machines[batch_start : batch_start + BOOT_BATCH_SIZE]]
+            with report_step(report, f"{', '.join(batch_node_names)} up"):
                 vagrant.start_machines(
-                    names, timeout=_BOOT_TIMEOUT_BY_DRIVER[self._saved_settings["driver"]] * len(names)
+                    batch_node_names,
+                    timeout=_BOOT_TIMEOUT_BY_DRIVER[self._saved_settings["driver"]] * len(batch_node_names),
                 )
         self._connect_to_machines(report)
 
@@ -197,7 +204,9 @@ class VagrantProvider(Provider):
         Cleanup runs in reverse order. The networks are recorded first so that they are removed after the machines.
         """
         domains = [libvirt.make_domain_or_network_name(self.lab, node.name) for node in self.machines]
-        networks = [libvirt.make_domain_or_network_name(self.lab, link) for link in ("control", "cluster")]
+        networks = [
+            libvirt.make_domain_or_network_name(self.lab, network_name) for network_name in ("control", "cluster")
+        ]
         libvirt.require_unused_names(domains, networks)
         for kind, names in (("libvirt-network", networks), ("libvirt-domain", domains)):
             for name in names:

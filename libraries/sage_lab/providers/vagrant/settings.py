@@ -41,11 +41,11 @@ def load_requested_topology(project: VagrantProject) -> Topology:
     TopologyError if the topology is invalid.
     """
     # The former variable, SAGE_TOPOLOGY, wins: scripts for earlier releases may set the two to different files.
-    path = os.environ.get("SAGE_TOPOLOGY") or os.environ.get("SAGE_LAB_TOPOLOGY")
+    topology_path = os.environ.get("SAGE_TOPOLOGY") or os.environ.get("SAGE_LAB_TOPOLOGY")
     saved_settings = project.read_settings() if project.read_machine_ids() else {}
-    if saved_settings and not path:
+    if saved_settings and not topology_path:
         return Topology.from_mapping(saved_settings["topology"], where=str(project.settings_path))
-    return Topology.load(path or find_data_path("resources/topologies", "default", ".yaml"))
+    return Topology.load(topology_path or find_data_path("resources/topologies", "default", ".yaml"))
 
 
 def prepare_vagrant_up(project: VagrantProject, topology: Topology, report_progress: ProgressCallback) -> None:
@@ -66,7 +66,7 @@ def prepare_vagrant_up(project: VagrantProject, topology: Topology, report_progr
             if node.name not in existing_machines
         ]
     )
-    driver = _choose_libvirt_driver(saved_settings, report_progress)
+    libvirt_driver = _choose_libvirt_driver(saved_settings, report_progress)
     # All machines of a lab need the same Ray, so a new machine uses the same box as the others.
     selected_box = (
         box.Box(saved_settings["box"], saved_settings["box_url"])
@@ -76,7 +76,7 @@ def prepare_vagrant_up(project: VagrantProject, topology: Topology, report_progr
     if not project.key_path.exists():
         files.create_ssh_key(project.key_path, lab_name)
     console_directory = Path(os.environ.get("SAGE_CONSOLE") or project.settings_path.with_name("console")).absolute()
-    machines = [
+    machine_settings = [
         {
             "name": node.name,
             "number": node.number,
@@ -98,13 +98,13 @@ def prepare_vagrant_up(project: VagrantProject, topology: Topology, report_progr
         **FORMAT_VERSION_ENTRY,
         "saved_at": time.time(),
         "name": lab_name,
-        "driver": driver,
+        "driver": libvirt_driver,
         "box": selected_box.name,
         "box_url": selected_box.url,
         "wheels": str(wheel_directory) if wheel_directory else saved_settings.get("wheels"),
         "topology": topology.as_dict(),
-        "machines": machines,
-        "cpus": _choose_cpu_count(driver),
+        "machines": machine_settings,
+        "cpus": _choose_cpu_count(libvirt_driver),
         "memory_mib": topology.memory // MIB,
         "disk_mib": topology.disk // MIB,
         "lab_port": MANAGEMENT_SSH_PORT,
@@ -141,23 +141,23 @@ def _choose_libvirt_driver(saved_settings: dict[str, Any], report_progress: Prog
     return str(saved_settings["driver"])
 
 
-def _choose_cpu_count(driver: str) -> int:
+def _choose_cpu_count(libvirt_driver: str) -> int:
     """Return the number of virtual CPUs for each machine.
 
     The number never exceeds the host's CPU count, because virtual CPUs would then spin while waiting for each other.
     """
     # Under emulation, synchronizing two CPUs costs more time than the second CPU saves.
-    return min(2, os.cpu_count() or 1) if driver == "kvm" else 1
+    return min(2, os.cpu_count() or 1) if libvirt_driver == "kvm" else 1
 
 
 def _choose_network_prefixes(*, is_new_lab: bool) -> list[str]:
-    prefixes = os.environ.get("SAGE_NETWORKS") or ("" if is_new_lab else _LEGACY_NETWORK_PREFIXES)
-    if not prefixes:
+    prefixes_text = os.environ.get("SAGE_NETWORKS") or ("" if is_new_lab else _LEGACY_NETWORK_PREFIXES)
+    if not prefixes_text:
         with lock.hold_host_lock():
             return free_networks.choose_subnets(2, libvirt.dump_networks_xml(), labs_directory=get_state_directory())
-    if not (match := _NETWORK_PREFIXES_PATTERN.fullmatch(prefixes.strip())):
+    if not (match := _NETWORK_PREFIXES_PATTERN.fullmatch(prefixes_text.strip())):
         raise LabError(
-            f"SAGE_NETWORKS is {prefixes!r}",
+            f"SAGE_NETWORKS is {prefixes_text!r}",
             where="environment",
             fix=f"give the first three octets of two networks, as in '{_LEGACY_NETWORK_PREFIXES}'",
         )
@@ -168,16 +168,18 @@ def _require_unchanged_node_numbers(
     saved_settings: dict[str, Any], existing_machines: dict[str, str], nodes: tuple[LabNode, ...]
 ) -> None:
     number_by_name = {node.name: node.number for node in nodes}
-    created_machines = [
+    existing_machine_settings = [
         machine for machine in saved_settings.get("machines", ()) if machine["name"] in existing_machines
     ]
-    if renumbered_names := [
-        machine["name"] for machine in created_machines if number_by_name.get(machine["name"]) != machine["number"]
+    if renumbered_or_removed_names := [
+        machine["name"]
+        for machine in existing_machine_settings
+        if number_by_name.get(machine["name"]) != machine["number"]
     ]:
         raise LabError(
-            f"the topology would remove or renumber existing machines: {', '.join(renumbered_names)}",
+            f"the topology would remove or renumber existing machines: {', '.join(renumbered_or_removed_names)}",
             where="vagrant up",
-            fix=f"vagrant destroy -f {' '.join(renumbered_names)}",
+            fix=f"vagrant destroy -f {' '.join(renumbered_or_removed_names)}",
         )
 
 

@@ -42,16 +42,16 @@ def check(suites: tuple[str, ...], **robot_options: tuple[str, ...]) -> None:
         if len(history_files) < len(suites):
             raise click.UsageError("suites and histories cannot be checked in one command")
         sys.exit(_check_workload_histories(history_files))
-    tests, has_file_errors = _plan_tests_and_print_errors(suites, {}, **robot_options)
+    tests, has_robot_errors = _plan_tests_and_print_errors(suites, {}, **robot_options)
     invalid_tests = [test for test in tests if test.problem]
     for problem in dict.fromkeys(line for test in invalid_tests for line in test.problem.splitlines()):
         click.echo(problem)
     if invalid_tests:
         summary = f"{len(invalid_tests)} of them cannot run"
     else:
-        summary = "but the files have errors" if has_file_errors else "nothing is misspelt"
+        summary = "but the files have errors" if has_robot_errors else "nothing is misspelt"
     click.echo(f"{format_test_count(len(tests))}, {summary}")
-    sys.exit(1 if invalid_tests or has_file_errors else 0)
+    sys.exit(1 if invalid_tests or has_robot_errors else 0)
 
 
 @click.command("plan")

@@ -22,7 +22,7 @@ from sage_test.running.cli.options import (
 )
 from sage_test.running.cli.try_application import try_job
 
-BUILT_IN_SUITE_DIRECTORY = get_bundled_path("resources")
+RESOURCES_DIRECTORY = get_bundled_path("resources")
 """The directory of the suites that commands run internally."""
 
 
@@ -189,7 +189,7 @@ def explore(
 def _run_built_in_suite(name: str, directory: Path, *variables: str) -> None:
     from sage_test.running.run import make_robot_options, run_suites
 
-    run_suites(directory, make_robot_options(variable=variables), [str(BUILT_IN_SUITE_DIRECTORY / f"{name}.robot")])
+    run_suites(directory, make_robot_options(variable=variables), [str(RESOURCES_DIRECTORY / f"{name}.robot")])
 
 
 def _print_verdict(directory: Path) -> None:

@@ -30,8 +30,8 @@ SERVICE_ONLY_OPTIONS = (
 
 def _reject_repeated_option(_: click.Context, option: click.Parameter, values: tuple[str, ...]) -> str:
     if len(values) > 1:
-        fix = "list several requests in a file for --requests" if option.name == "ask" else "remove one"
-        raise click.UsageError(f"{option.opts[0]} is given twice; {fix}")
+        suggested_fix = "list several requests in a file for --requests" if option.name == "ask" else "remove one"
+        raise click.UsageError(f"{option.opts[0]} is given twice; {suggested_fix}")
     return "".join(values)
 
 
@@ -145,49 +145,51 @@ def try_job(
 
     if save and save.exists():
         raise click.UsageError(f"{save} exists already; name a new file for --save")
-    arguments = {name: "" if value is None else str(value) for name, value in options.items()}
-    arguments["headers"] = "; ".join(header)
-    options_imply_service = True if any(map(arguments.get, SERVICE_ONLY_OPTIONS)) else False if results else None
+    keyword_arguments = {name: "" if value is None else str(value) for name, value in options.items()}
+    keyword_arguments["headers"] = "; ".join(header)
+    is_service_hint = True if any(map(keyword_arguments.get, SERVICE_ONLY_OPTIONS)) else False if results else None
     try:
-        dependency_arguments = [shlex.split(server) for server in dependency if server.strip()]
+        dependency_arguments = [
+            shlex.split(dependency_spec) for dependency_spec in dependency if dependency_spec.strip()
+        ]
         fault_rows = make_fault_rows(
             faults,
             [cells[0] for cells in dependency_arguments],
-            target=arguments.pop("target"),
-            duration=arguments.pop("lasting"),
-            upgrade=arguments["upgrade"],
+            target=keyword_arguments.pop("target"),
+            duration=keyword_arguments.pop("lasting"),
+            upgraded_application=keyword_arguments["upgrade"],
         )
-        app = discover_application(job, working_dir, requirements, is_service=options_imply_service)
-        arguments |= {"working_dir": app.working_dir, "requirements": ", ".join(app.requirements)}
-        arguments |= {"environment": shlex.join(env), "results": ", ".join(results)}
+        app = discover_application(job, working_dir, requirements, is_service=is_service_hint)
+        keyword_arguments |= {"working_dir": app.working_dir, "requirements": ", ".join(app.requirements)}
+        keyword_arguments |= {"environment": shlex.join(env), "results": ", ".join(results)}
         resource_settings = {"head.num_cpus": head_cpus, "worker.num_cpus": cpus or (2 if app.is_service else None)}
         resource_settings |= {"worker.num_gpus": gpus, "worker.memory": parse_size(memory) if memory else None}
-        all_requirements = _collect_requirements(app, arguments)
-        guarantees = _choose_guarantees(app, arguments, should)
+        all_requirements = _collect_requirements(app, keyword_arguments)
+        guarantees = _choose_guarantees(app, keyword_arguments, should)
         _select_compatible_ray_release(all_requirements)
     except ValueError as error:
         raise _make_usage_error(str(error)) from error
     application_kind = "service" if app.is_service else "job"
     if inapplicable_options := [
-        name for name in (JOB_ONLY_OPTIONS if app.is_service else SERVICE_ONLY_OPTIONS) if arguments[name]
+        name for name in (JOB_ONLY_OPTIONS if app.is_service else SERVICE_ONLY_OPTIONS) if keyword_arguments[name]
     ]:
         option = "header" if inapplicable_options[0] == "headers" else inapplicable_options[0].replace("_", "-")
         raise click.UsageError(f"--{option} does not apply to a {application_kind}")
     keepalive_ms = dict(entry.partition("=")[::2] for entry in env).get(KEEPALIVE_ENV_VAR, FAST_KEEPALIVE_MS)
     uses_default_lab = _uses_default_lab()
     workers = workers or (3 if uses_default_lab and not app.is_service else 2)
-    settings = make_cluster_settings(resource_settings, keepalive_ms, uses_default_node_size=uses_default_lab)
-    check_commands, upgrade = (
-        {name: arguments.pop(name) for name in ("check", "check_during")},
-        arguments.pop("upgrade"),
+    cluster_settings = make_cluster_settings(resource_settings, keepalive_ms, uses_default_node_size=uses_default_lab)
+    check_commands, upgraded_application = (
+        {name: keyword_arguments.pop(name) for name in ("check", "check_during")},
+        keyword_arguments.pop("upgrade"),
     )
     render_suite = partial(
         render_trial_suite,
         app.name,
-        arguments,
+        keyword_arguments,
         is_service=app.is_service,
         workers=workers,
-        settings=settings,
+        settings=cluster_settings,
         dependencies=dependency_arguments,
     )
     availability_guarantees = DEFAULT_SERVICE_GUARANTEES if app.is_service and not should else ()
@@ -197,7 +199,7 @@ def try_job(
     _validate_suite(suite_text)
     if search:
         suite_text = render_suite(
-            search.build_robot_test_cases(faults, guarantees, {**check_commands, "upgrade": upgrade}),
+            search.build_robot_test_cases(faults, guarantees, {**check_commands, "upgrade": upgraded_application}),
             template=search.template_keyword,
         )
         search.delete_old_results()
@@ -220,10 +222,15 @@ def _write_suite(suite_text: str, *files: Path | None) -> None:
         file.write_text(suite_text, encoding="utf-8")
 
 
-def _print_application_summary(kind: str, app: Application, all_requirements: tuple[str, ...]) -> None:
-    click.echo(f"{kind}: {app.name}" + (f", with the directory {app.working_dir}" if app.working_dir else ""))
+def _print_application_summary(application_kind: str, app: Application, all_requirements: tuple[str, ...]) -> None:
+    click.echo(
+        f"{application_kind}: {app.name}" + (f", with the directory {app.working_dir}" if app.working_dir else "")
+    )
     requirements_text = ", ".join(
-        dict.fromkeys(os.path.relpath(item) if item.startswith("/") else item for item in all_requirements)
+        dict.fromkeys(
+            os.path.relpath(requirement) if requirement.startswith("/") else requirement
+            for requirement in all_requirements
+        )
     )
     click.echo(f"dependencies: {re.sub(r'://[^/]*@', '://', requirements_text) or 'none'}")
 
@@ -241,7 +248,7 @@ def _uses_default_lab() -> bool:
     return not has_custom_lab and (os.environ.get("SAGE_LAB_PROVIDER") or DEFAULT_PROVIDER) == DEFAULT_PROVIDER
 
 
-def _collect_requirements(app: Application, arguments: Mapping[str, str]) -> tuple[str, ...]:
+def _collect_requirements(app: Application, keyword_arguments: Mapping[str, str]) -> tuple[str, ...]:
     """Return the application's package requirements, including those in its Ray runtime environment.
 
     Raises ValueError if the application's arguments are invalid.
@@ -249,17 +256,17 @@ def _collect_requirements(app: Application, arguments: Mapping[str, str]) -> tup
     from SageLibrary.application.job import Job
     from SageLibrary.application.service import Service
 
-    application = (Service if app.is_service else Job).from_arguments(
+    job_or_service = (Service if app.is_service else Job).from_arguments(
         app.name,
         working_dir=app.working_dir,
-        requirements=arguments["requirements"],
-        environment=arguments["environment"],
+        requirements=keyword_arguments["requirements"],
+        environment=keyword_arguments["environment"],
     )
-    return application.sources.requirements
+    return job_or_service.sources.requirements
 
 
 def _choose_guarantees(
-    app: Application, arguments: Mapping[str, str], requested_guarantees: tuple[str, ...]
+    app: Application, keyword_arguments: Mapping[str, str], requested_guarantees: tuple[str, ...]
 ) -> tuple[str, ...]:
     """Return the guarantees to check for the application: the requested ones, followed by any defaults.
 
@@ -278,10 +285,10 @@ def _choose_guarantees(
     service = Service.from_arguments(
         app.name,
         working_dir=app.working_dir,
-        requirements=arguments["requirements"],
-        environment=arguments["environment"],
+        requirements=keyword_arguments["requirements"],
+        environment=keyword_arguments["environment"],
     )
-    request_mix = RequestMix(arguments, service.sources.path)
+    request_mix = RequestMix(keyword_arguments, service.sources.path)
     request_mix.load_secrets()  # report a missing secret before a lab is built
     if not request_mix.templates_with_read_back or any(
         normalise_name(guarantee) in WRITE_PROMISE_PHRASES for guarantee in requested_guarantees
@@ -344,7 +351,7 @@ def _validate_suite(suite_text: str) -> None:
         )
 
 
-def _print_findings_and_exit(application: str, directory: Path) -> None:
+def _print_findings_and_exit(application_name: str, directory: Path) -> None:
     from sage_results.recording.findings import build_findings
     from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, compute_overall_verdict
     from sage_results.report.page import REPORT_FILE_NAME as PAGE
@@ -352,7 +359,7 @@ def _print_findings_and_exit(application: str, directory: Path) -> None:
     from sage_test.running.trial_console import format_findings
 
     tests = read_finished_tests(directory)
-    click.echo(f"\n{application}, fault by fault:")
+    click.echo(f"\n{application_name}, fault by fault:")
     findings = build_findings((test.short_name, test.outcome, test.message) for test in tests)
     click.echo("\n".join(format_findings(findings)))
     if (directory / "jobs").is_dir():
