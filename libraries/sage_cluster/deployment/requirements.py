@@ -39,7 +39,7 @@ class Requirements:
 
     @property
     def names(self) -> list[str]:
-        return [Requirement(specifier).name for specifier in self.specifiers]
+        return list(dict.fromkeys(Requirement(specifier).name for specifier in self.specifiers))
 
 
 def get_ray_serve_constraints(ray_version: str) -> tuple[str, ...]:

@@ -52,3 +52,7 @@ def test_extras_of_an_installed_package_are_fetched_and_the_package_is_not(tmp_p
     needed = cache.fetch_dependencies(None, platform, read_requirements(["base[more]"]))
     package = make_package(None, [read_wheel(path) for path in needed])
     assert {file.path for file in package.files if file.path.endswith(".py")} == {"site/deeper.py", "site/extra1.py"}
+
+
+def test_a_package_that_is_required_twice_is_named_once():
+    assert read_requirements(["ray", "six", "ray[serve]"]).names == ["ray", "six"]
