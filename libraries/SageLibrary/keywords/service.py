@@ -78,8 +78,9 @@ class ServiceKeywords(Component):
         request. The response must have the HTTP status ``status`` and contain ``expect``, either in its body or in the
         JSON field named by ``field``. `Service Should Survive` sends this request ``rate`` times a second.
 
-        ``ray[serve]`` and the config's ``pip`` packages are installed automatically. The service is deleted when the
-        test ends. If a suite setup deployed it, it stays until the suite ends.
+        ``ray[serve]`` and the config's ``pip`` packages are installed automatically. This needs pip's package index,
+        even if the nodes have them. The service is deleted when the test ends. If a suite setup deployed it, it stays
+        until the suite ends.
 
         ``requests`` is a CSV file of several weighted requests. In a request, ``{{column}}`` becomes a value from the
         CSV file ``data``, and ``{{unique}}`` becomes a new number each time. In ``headers``, ``{{env.NAME}}`` becomes a
