@@ -146,7 +146,7 @@ OPERATIONS: dict[Capability, dict[str, dict[str, Any]]] = {
     Capability.FREEZE: {"freeze": {}, "thaw": {}},
     Capability.UNPLUG: {"unplug": {}, "plug": {}},
     Capability.PROCESS_LIMIT: {"limit_processes": {"most": None}},
-    Capability.WRITE_PROTECTION: {"write_protect": {"directory": "/mnt", "protect": False}},
+    Capability.WRITE_PROTECTION: {"write_protect": {"directory": "/srv", "protect": False}},
     Capability.RESET: {"reset": {}},
     Capability.OWN_KERNEL: {"console": {}},
     Capability.OWN_DISK: {"slow_disk": {"most": None}},
@@ -214,8 +214,8 @@ def test_an_unplugged_machine_stays_so_over_a_power_cut(subject: Subject) -> Non
 TAKEN = {
     Capability.PROCESS_LIMIT: (methodcaller("limit_processes", 1), methodcaller("limit_processes", None)),
     Capability.WRITE_PROTECTION: (
-        methodcaller("write_protect", "/mnt", protect=True),
-        methodcaller("write_protect", "/mnt", protect=False),
+        methodcaller("write_protect", "/srv", protect=True),
+        methodcaller("write_protect", "/srv", protect=False),
     ),
 }
 
@@ -229,7 +229,7 @@ def test_what_is_taken_from_a_machine_is_given_back(subject: Subject, capability
     take, give = TAKEN[capability]
 
     def works() -> bool:
-        done = subject.do(methodcaller("run", ["sh", "-c", "true & wait && touch /mnt/probe && rm /mnt/probe"]))
+        done = subject.do(methodcaller("run", ["sh", "-c", "true & wait && touch /srv/probe && rm /srv/probe"]))
         assert isinstance(done, Completed)
         return done.returncode == 0
 
