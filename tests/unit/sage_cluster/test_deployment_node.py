@@ -334,8 +334,12 @@ def test_a_damaged_manifest_prevents_only_a_rollback_to_it(node: Node, package: 
     assert node.greeting() == "two"
 
 
-def test_a_damaged_manifest_of_the_current_release_counts_as_a_change(node: Node, package: Make) -> None:
-    release = node.deploy(package("one"))["release"]
-    (node.store.releases_dir / release / "manifest.json").write_text("")
-    (node.store.releases_dir / release / SIGNATURES_FILE_NAME).unlink()
+@pytest.mark.parametrize("signatures", ["original", "missing", "rebuilt"])
+def test_a_damaged_manifest_of_the_current_release_counts_as_a_change(node: Node, package: Make, signatures) -> None:
+    release_dir = node.store.releases_dir / node.deploy(package("one"))["release"]
+    if signatures != "original":
+        (release_dir / SIGNATURES_FILE_NAME).unlink()
+    if signatures == "rebuilt":
+        assert node.deploy(package("one"))["unchanged"]
+    (release_dir / "manifest.json").write_text("")
     assert not node.deploy(package("one"))["unchanged"]

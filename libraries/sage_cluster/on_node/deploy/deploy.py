@@ -17,7 +17,13 @@ from sage_cluster.on_node.deploy.channel import CHUNK_BYTES, Channel, pass_chann
 from sage_cluster.on_node.deploy.environ import CURRENT_LINK_NAME
 from sage_cluster.on_node.deploy.facts import query_python_info
 from sage_cluster.on_node.deploy.signatures import StatSignatures, get_stat_signature
-from sage_cluster.on_node.deploy.store import NODE_NAME_FILE, PREVIOUS_RELEASE_FILE_NAME, DeployError, ReleaseStore
+from sage_cluster.on_node.deploy.store import (
+    MANIFEST_FILE_NAME,
+    NODE_NAME_FILE,
+    PREVIOUS_RELEASE_FILE_NAME,
+    DeployError,
+    ReleaseStore,
+)
 from sage_cluster.on_node.environment import RayEnvironment, environment_of
 
 if TYPE_CHECKING:
@@ -155,7 +161,6 @@ def _deploy_while_locked(
         file_signatures = install.create_release_files(
             store, release_dir, manifest, environment.python, blob_signatures
         )
-        StatSignatures(release_cache_key, file_signatures, blob_signatures).write(release_dir)
         # A package may be resent to update its configuration or to repair it. A rollback then skips the earlier copy.
         is_redeployment = previous_release.partition("-")[2] == manifest["name"] and store.get_deployed_node_names(
             previous_release
@@ -166,6 +171,8 @@ def _deploy_while_locked(
         (release_dir / NODE_NAME_FILE).write_text(spec["name"], encoding="utf-8")
         install.check_imports(release_dir, manifest, environment, spec["timeout"])
         install.write_manifest(release_dir, manifest)
+        file_signatures[MANIFEST_FILE_NAME] = get_stat_signature(f"{release_dir}/{MANIFEST_FILE_NAME}")
+        StatSignatures(release_cache_key, file_signatures, blob_signatures).write(release_dir)
         imports_checked_at = time.monotonic()
         channel.send({"ready": True})
         channel.receive()

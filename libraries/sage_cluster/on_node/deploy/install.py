@@ -128,7 +128,7 @@ def get_signatures_if_release_intact(
     digest_by_path = {path: digest for path, digest, _, _ in manifest["files"]}
     for path, data in _generate_scripts(store, directory, manifest, python).items():
         digest_by_path[path] = hashlib.sha256(data).hexdigest()
-    signatures = {}
+    signatures = {MANIFEST_FILE_NAME: get_stat_signature(f"{directory}/{MANIFEST_FILE_NAME}")}
     for path, digest in digest_by_path.items():
         file = f"{directory}/{validate_release_path(path)}"
         signatures[path] = get_stat_signature(file)
