@@ -19,30 +19,30 @@ Set Up A Large Lab
     Configure    ssh.connect_timeout    30
     Save The Configuration
 
-The Cluster Has Ten Workers And Is Stopped
+Ensure The Ten-Worker Cluster Is Stopped
     [Documentation]    Stops all nodes, restores the configuration, and keeps only its first ten workers.
     ...
     ...    Fails if the stop fails.
-    ...    | Given The Cluster Has Ten Workers And Is Stopped |
+    ...    | Ensure The Ten-Worker Cluster Is Stopped |
     Stop The Cluster
     Restore The Configuration
     The Cluster Is Stopped
     Limit The Number Of Configured Workers To    10
 
-The Cluster Has Ten Workers And Is Running
-    [Documentation]    Runs `The Cluster Has Ten Workers And Is Stopped`, then starts the cluster.
+Ensure The Ten-Worker Cluster Is Running
+    [Documentation]    Runs `Ensure The Ten-Worker Cluster Is Stopped`, then starts the cluster.
     ...
     ...    Fails if the stop or the start fails.
-    ...    | Given The Cluster Has Ten Workers And Is Running |
-    The Cluster Has Ten Workers And Is Stopped
+    ...    | Ensure The Ten-Worker Cluster Is Running |
+    Ensure The Ten-Worker Cluster Is Stopped
     The Cluster Is Running
 
-The Cluster Has Ten Workers And Is Supervised
-    [Documentation]    Like `The Cluster Has Ten Workers And Is Running`, with the supervisor on.
+Ensure The Ten-Worker Cluster Is Supervised
+    [Documentation]    Like `Ensure The Ten-Worker Cluster Is Running`, with the supervisor on.
     ...
     ...    A node counts as stable after two seconds. Fails unless all nodes run.
-    ...    | Given The Cluster Has Ten Workers And Is Supervised |
-    The Cluster Has Ten Workers And Is Stopped
+    ...    | Ensure The Ten-Worker Cluster Is Supervised |
+    Ensure The Ten-Worker Cluster Is Stopped
     Configure    recovery.enabled    true
     Configure    recovery.stable_after    2
     The Cluster Is Running
@@ -51,10 +51,18 @@ The Cluster Has Ten Workers And Is Supervised
 # Former names, kept for existing suites.
 
 The Cluster Has Ten Workers And Runs
-    [Documentation]    *DEPRECATED* Use `The Cluster Has Ten Workers And Is Running`.
-    The Cluster Has Ten Workers And Is Running
+    [Documentation]    *DEPRECATED* Use `Ensure The Ten-Worker Cluster Is Running`.
+    Ensure The Ten-Worker Cluster Is Running
 
 Bring A Large Lab Up
     [Documentation]    *DEPRECATED* Use `Set Up A Large Lab`.
     [Arguments]    ${workers}
     Set Up A Large Lab    ${workers}
+
+The Cluster Has Ten Workers And Is Stopped
+    [Documentation]    *DEPRECATED* Use `Ensure The Ten-Worker Cluster Is Stopped`.
+    Ensure The Ten-Worker Cluster Is Stopped
+
+The Cluster Has Ten Workers And Is Supervised
+    [Documentation]    *DEPRECATED* Use `Ensure The Ten-Worker Cluster Is Supervised`.
+    Ensure The Ten-Worker Cluster Is Supervised

@@ -7,7 +7,7 @@ Resource          ../resources/cluster.resource
 
 Suite Setup       Bring The Lab Up With A Stopped Cluster
 Suite Teardown    Restore The Preinstalled Ray And Tear Down The Lab
-Test Setup        The Nodes Have No Python
+Test Setup        Hide Python On All Nodes
 Test Teardown     Stop The Cluster And Restore The Nodes
 Test Timeout      20 minutes
 

@@ -54,7 +54,7 @@ Job Keeps Its Retry Count When The Supervisor Or The Head Is Restarted
     And Job Run Count Should Be    etl    head    3
 
 Unhealthy Worker Gets No Work Until Its Check Passes
-    Given Workers Have A Health Check
+    Given Configure A Worker Health Check
     When Run On Node    worker-1    echo disk errors > ${SICK}
     Then Supervisor Should Log Event    worker-1    drained    within=60 s
     And Supervisor Should Log Event    worker-1    quarantined    disk errors
@@ -95,10 +95,10 @@ Start A Cluster That Writes Events To A File
     Configure    recovery.on_event    cat >> '${EVENT FILE}'
     Configure    recovery.metrics_port    9265
     Configure    cluster.keepalive    10
-    The Shared Cluster Is Running
+    Ensure The Shared Cluster Is Running
     Start Counting Repairs
 
-Workers Have A Health Check
+Configure A Worker Health Check
     [Documentation]    The check fails while a file exists, and prints its content.
     Configure    worker.health_check    {command: "! cat ${SICK}", interval: 1}
 

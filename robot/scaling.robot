@@ -6,7 +6,7 @@ Resource          ../resources/cluster.resource
 
 Suite Setup       Set Up The Lab For Scaling Tests
 Suite Teardown    Show The Timeline And Tear Down The Lab
-Test Setup        The Cluster Is Running With Two Workers
+Test Setup        Ensure The Cluster Is Running With Two Workers
 Test Teardown     Clean Up After The Test
 Test Timeout      4 minutes
 
@@ -229,7 +229,7 @@ Rolling Restart Triggers No Repair
 
 Cluster Grows From One Worker To Ten In A Single Command
     [Tags]    ten-workers    slow
-    [Setup]    The Cluster Is Running With Only These Workers    worker-1
+    [Setup]    Ensure Only The Given Workers Are Running    worker-1
     Given Skip Unless The Lab Has Enough Workers    10
     When Scale The Cluster    add    @{TEN WORKERS}[1:]
     Then The Operation Should Succeed
@@ -240,7 +240,7 @@ Cluster Grows From One Worker To Ten In A Single Command
 Job Survives A Rolling Restart Of Ten Workers
     [Tags]    ten-workers    slow
     [Timeout]    10 minutes
-    [Setup]    The Cluster Is Running With Only These Workers    @{TEN WORKERS}
+    [Setup]    Ensure Only The Given Workers Are Running    @{TEN WORKERS}
     Given Start Driver Script    rounds_until_told.py
     ${before}=    Get Ray Session
     When Start Background Operation    restart    --rolling
@@ -255,7 +255,7 @@ Job Survives A Rolling Restart Of Ten Workers
 
 Job Survives The Removal Of Nine Of Ten Workers
     [Tags]    ten-workers    slow
-    [Setup]    The Cluster Is Running With Only These Workers    @{TEN WORKERS}
+    [Setup]    Ensure Only The Given Workers Are Running    @{TEN WORKERS}
     Given Start Driver Script    rounds_until_told.py
     When Scale The Cluster    remove    @{TEN WORKERS}[1:]
     Then The Operation Should Succeed
@@ -272,11 +272,11 @@ Set Up The Lab For Scaling Tests
     Set Configured Workers    @{WORKERS}
     Save The Configuration
 
-The Cluster Is Running With Two Workers
+Ensure The Cluster Is Running With Two Workers
     [Documentation]    Ensures that the head and two workers run, and no other node does.
-    The Cluster Is Running With Only These Workers    @{WORKERS}
+    Ensure Only The Given Workers Are Running    @{WORKERS}
 
-The Cluster Is Running With Only These Workers
+Ensure Only The Given Workers Are Running
     [Documentation]    Ensures that the head and these workers run, and no other node of the lab does.
     [Arguments]    @{workers}
     ${count}=    Get Length    ${workers}

@@ -33,19 +33,19 @@ Maximum-Size Cluster Starts And Stops
     And Node Should Be Clean    head    @{workers}
 
 Random Operations Keep The Cluster Consistent
-    [Setup]    The Cluster Has Ten Workers And Is Stopped
+    [Setup]    Ensure The Ten-Worker Cluster Is Stopped
     Random Operations Should Keep The Cluster Consistent    ${OPERATIONS}    ${SEED}
 
 Cluster Stays Consistent Under Eight Concurrent Operations
-    [Setup]    The Cluster Has Ten Workers And Is Running
+    [Setup]    Ensure The Ten-Worker Cluster Is Running
     Concurrent Operations Should Keep The Cluster Consistent    8    ${ROUNDS}    ${SEED}
 
 Cluster Stays Consistent When Two Operators Manage It Under Random Faults
     [Documentation]    No stop and no change of the workers or jobs is undone, and no two heads stay up.
-    [Setup]    The Cluster Has Ten Workers And Is Stopped
+    [Setup]    Ensure The Ten-Worker Cluster Is Stopped
     Cluster Should Stay Consistent When Two Operators Manage It    ${STEPS}    ${SEED}
 
 Soak Test Finds No Resource Leak
     [Timeout]    ${{ robot.utils.timestr_to_secs($SOAK) + 3600 }}
-    [Setup]    The Cluster Has Ten Workers And Is Supervised
+    [Setup]    Ensure The Ten-Worker Cluster Is Supervised
     Soak Test Should Find No Leak    ${SOAK}    ${SEED}

@@ -7,7 +7,7 @@ Resource          ../resources/team/steps.resource
 
 Suite Setup       Bring The Lab Up
 Suite Teardown    Tear Down The Lab
-Test Setup        The Shared Cluster Is Running
+Test Setup        Ensure The Shared Cluster Is Running
 Test Teardown     Clean Up After The Team Test
 Test Timeout      6 minutes
 
@@ -183,17 +183,17 @@ The Cluster Comes Back By Itself After A Power Failure
     [Documentation]    The supervisor is a service on the head, and no controller is left.
     [Tags]    systemd
     [Timeout]    12 minutes
-    [Setup]    Run Keywords    The Head Has Systemd    AND    The Shared Cluster Is Running
+    [Setup]    Run Keywords    Enable Systemd User Services On The Head    AND    Ensure The Shared Cluster Is Running
     Given Add The Example Jobs To The Configuration
     And Command Should Exit With    0    reconcile
     And Command Should Exit With    0    supervisor install --on head    installed
     And Number Of Supervisor Ssh Keys Should Be    1
-    When All Nodes Lose Power
+    When Power Cycle All Nodes
     Then Every Node Should Be    running    within=2 minutes
     And Job Or Service State Should Be    0    RUNNING
     And Json Output Should Contain Value    status    supervised_by.host    head
     When Run Command As The Colleague    --wait 60 stop
-    And All Nodes Lose Power
+    And Power Cycle All Nodes
     Then Ray Should Stay Stopped On    head    15 s
     When Command Should Exit With    0    supervisor uninstall
     Then Number Of Supervisor Ssh Keys Should Be    0

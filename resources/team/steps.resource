@@ -4,6 +4,7 @@ Documentation    Private keywords of robot/team.robot. They are not part of the 
 Library          OperatingSystem
 Library          Process
 Resource         ../cluster.resource
+Resource         authentication.resource
 
 
 *** Variables ***
@@ -14,13 +15,13 @@ ${SHOP}          /home/sage/shop
 
 
 *** Keywords ***
-The Shared Cluster Is Running
+Ensure The Shared Cluster Is Running
     [Documentation]    Every node runs under your supervisor, and the colleague has your configuration.
     Configure    cluster.lease_timeout    8
     The Supervised Cluster Is Running
-    The Colleague Has The Same Configuration
+    Copy The Configuration To The Colleague
 
-The Colleague Has The Same Configuration
+Copy The Configuration To The Colleague
     [Documentation]    Copies the configuration as it is now.
     ${path}=    Run Cluster Command    config path
     Copy File    ${path}    ${COLLEAGUE}
@@ -107,35 +108,6 @@ Example Service Should Respond On
     ...    import urllib.request as r; assert b'42' in r.urlopen('http://127.0.0.1:8000/?item=3', None, 9).read()
     Wait Until Keyword Succeeds    ${within}    1 s    Run On Node    ${node}    ${python} -S -c "${ask}"
 
-Query Ray Ports Without A Token
-    [Documentation]    Queries all of Ray's ports without a token, as this user on this node. Returns the responses.
-    [Arguments]    ${node}    ${user}
-    ${status}=    Run Cluster Command    status --json
-    VAR    ${status}=    ${{ json.loads($status) }}
-    ${places}=    Evaluate
-    ...    [f"{n['address']}:{port}" for n in [$status['head'], *$status['workers']] for port in n['ports']]
-    ${python}=    Get Setting    head.python_path
-    ${source}=    Get File    ${CURDIR}/../jobs/stranger.py
-    ${answers}=    Run On Node    ${node}
-    ...    ${{ shlex.join(['runuser', '-u', $user, '--', $python, '-c', $source, *$places]) }}    timeout=2 minutes
-    RETURN    ${answers}
-
-Unauthenticated Client Should Be Refused On Every Port
-    [Documentation]    Only metrics can be read. A port that has closed since it was listed does not count.
-    [Arguments]    ${node}    ${user}
-    ${answers}=    Query Ray Ports Without A Token    ${node}    ${user}
-    Should Not Contain Any    ${answers}    served    unknown
-    FOR    ${service}    IN    NodeInfoGcs    NodeManager    ObjectManager    Reporter    RayletDriver    /api/jobs/
-        Should Contain    ${answers}    refused ${service}
-    END
-
-Unauthenticated Client Should Have Access
-    [Documentation]    The control case: without a token, the GCS and Ray Client must answer any user.
-    [Arguments]    ${node}    ${user}
-    ${answers}=    Query Ray Ports Without A Token    ${node}    ${user}
-    Should Contain    ${answers}    served NodeInfoGcs
-    Should Contain    ${answers}    served RayletDriver
-
 Dashboard Login Link Should Work Only Once
     [Documentation]    ``sage-cluster dashboard`` prints a link; only its first visitor may then list the jobs.
     Create File    ${TEAM}/link.txt
@@ -171,7 +143,7 @@ Metrics Should Contain
     Wait Until Keyword Succeeds    20 s    0.5 s
     ...    Evaluate    ${read}.index($line)    urllib.request
 
-The Head Has Systemd
+Enable Systemd User Services On The Head
     [Documentation]    Skips the test on containers. Lets services of the cluster's user start at boot.
     ${init}=    Run On Node    head    test -d /run/systemd/system && echo systemd || true
     Skip If    not $init    this lab's machines have no systemd; 'make team-uml' has full machines
@@ -198,7 +170,7 @@ Number Of Supervisor Ssh Keys Should Be
         Should Not Contain    ${keys}    ${{ hashlib.md5($key.encode()).hexdigest() }}
     END
 
-All Nodes Lose Power
+Power Cycle All Nodes
     [Documentation]    Powers all nodes off, then on again.
     [Tags]    left-broken
     FOR    ${node}    IN    @{NODES}
@@ -274,7 +246,7 @@ Clean Up After The Team Test
         Reconnect Node To The Network    ${node}
     END
     Command Should Exit With    0    --wait 60 resume
-    The Colleague Has The Same Configuration
+    Copy The Configuration To The Colleague
     Run Command As The Colleague    --wait 60 stop
     Ensure The Cluster Is Stopped
     Restore The Configuration
@@ -381,10 +353,23 @@ The Shop Should Answer On
     Example Service Should Respond On    ${node}    ${within}
 
 The Team's Cluster Runs
-    [Documentation]    *DEPRECATED* Use `The Shared Cluster Is Running`.
-    The Shared Cluster Is Running
+    [Documentation]    *DEPRECATED* Use `Ensure The Shared Cluster Is Running`.
+    Ensure The Shared Cluster Is Running
 
 Your Supervisor Should End
     [Documentation]    *DEPRECATED* Use `Supervisor Should Exit With Reason`.
     [Arguments]    ${reason}
     Supervisor Should Exit With Reason    ${reason}
+
+The Colleague Has The Same Configuration
+    [Documentation]    *DEPRECATED* Use `Copy The Configuration To The Colleague`.
+    Copy The Configuration To The Colleague
+
+The Head Has Systemd
+    [Documentation]    *DEPRECATED* Use `Enable Systemd User Services On The Head`.
+    Enable Systemd User Services On The Head
+
+All Nodes Lose Power
+    [Documentation]    *DEPRECATED* Use `Power Cycle All Nodes`.
+    [Tags]    left-broken
+    Power Cycle All Nodes

@@ -9,7 +9,7 @@ Show The Timeline: [显示时间线, 把用例集开始以来各节点的状态�
 Disconnect Node From The Network: [拔掉网线, 断开节点的集群网络，直到“插回网线”；控制链路不受影响。无法断开则失败，实验环境不支持则跳过用例。]
 Reconnect Node To The Network: [插回网线, 恢复节点的集群网络。无法恢复则失败，实验环境不支持则跳过用例。]
 Install Ray: [安装 Ray, 把这些节点的 /opt/ray 换成指定版本的 Ray，正在运行的进程不受影响。无法下载则失败，实验环境不支持则跳过用例。]
-The Nodes Have No Python: [节点上没有 Python, 让集群用户在所有节点上都无法使用 Python 和 Ray，直到用例或套件结束。节点的程序只读则失败。]
+Hide Python On All Nodes: [节点上没有 Python, 让集群用户在所有节点上都无法使用 Python 和 Ray，直到用例或套件结束。节点的程序只读则失败。]
 Cut The Power: [切断电源, 不经关机直接切断节点的电源，磁盘保留。无法断电则失败，实验环境不支持则跳过用例。]
 Restore The Power: [恢复电源, 接通节点的电源，不启动 Ray。节点无法开机则失败，实验环境不支持则跳过用例。]
 # 集群操作

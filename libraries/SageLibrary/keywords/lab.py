@@ -172,14 +172,14 @@ class LabKeywords(Component):
             self.shell_on(node, f"ln --symbolic --force --no-dereference {directory} /opt/ray")
 
     @keyword
-    def the_nodes_have_no_python(self) -> None:
+    def hide_python_on_all_nodes(self) -> None:
         """Denies the cluster's user access to Python and Ray on every node, until the test or suite ends.
 
         Stop the cluster first. Before you start it again, set ``cluster.python_version`` and ``cluster.ray_version``,
         so that the cluster manager installs Python and Ray itself. These installations are removed when the test or
         suite ends. Fails if the permissions of a node's Python or Ray cannot be changed.
 
-        | The Nodes Have No Python |
+        | Hide Python On All Nodes |
         """
         for key in ("python_path", "ray_command", "conda_env"):
             for section in ("head", "worker", "remote"):
