@@ -98,6 +98,12 @@ class FaultCoverage:
             sorted(pending_components, key=lambda component: (self._peak_instance_counts[component], component)) + tasks
         )
 
+    @property
+    def can_retry_tasks(self) -> bool:
+        """Whether this scenario may make another attempt to hit a task."""
+        attempts = sum(count for component, count in self.attempt_counts.items() if component.kind == TASK_KIND)
+        return attempts < MAX_FAULT_ATTEMPTS_PER_COMPONENT
+
     def take_next_target(self) -> Component | None:
         """Return the next component to target with a fault, and increment its attempt count.
 

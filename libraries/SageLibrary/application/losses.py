@@ -33,6 +33,8 @@ class OutcomeCounts:
     failed_tasks: Counter[str]
     dead_actors: Counter[str]
     restarted_actors: Counter[str]
+    failed_attempts: int = 0
+    """The number of failed task attempts, including those that Ray retried."""
 
     @classmethod
     def from_run(cls, output: str, gcs_events: Sequence[Event]) -> Self:
@@ -43,12 +45,18 @@ class OutcomeCounts:
             else next((gcs_event.details for gcs_event in gcs_events if gcs_event.name == "tally"), {})
         )
         lost_trials = {name for names in _LOST_TRIALS_PATTERN.findall(output) for name in names.split(", ")}
-        outcome_counters = (
+        finished, failed, dead, restarted = (
             Counter({strip_locals_prefix(name): count for name, count in gcs_counts.get(key, {}).items()})
             for key in ("finished", "failed", "dead", "restarted")
         )
         has_gcs_counts = any(event.name == "tally" for event in gcs_events)
-        return cls(len(lost_trials), len(_SKIPPED_BLOCK_PATTERN.findall(output)), has_gcs_counts, *outcome_counters)
+        lost_blocks = len(_SKIPPED_BLOCK_PATTERN.findall(output))
+        failed_attempts = gcs_counts.get("failed_attempts", 0)
+        return cls(len(lost_trials), lost_blocks, has_gcs_counts, finished, failed, dead, restarted, failed_attempts)
+
+    def shows_no_interrupted_task(self, baseline: OutcomeCounts) -> bool:
+        """Return whether Ray recorded this run's tasks, and no more attempts failed than in ``baseline``."""
+        return bool(self.finished_tasks) and self.failed_attempts <= baseline.failed_attempts
 
     def find_lost_work(self, baseline: OutcomeCounts) -> dict[str, str]:
         """Return the work that was lost in this run but not in ``baseline``.

@@ -18,7 +18,13 @@ from sage_results.recording.progress import STEP_MESSAGE_PREFIX
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, InfraError, WrongResultError
 from SageLibrary.application.advice import DEFAULT_KEEPALIVE_MS, KEEPALIVE_ENV_VAR, LOST_ACTOR_ADVICE, RunConditions
 from SageLibrary.application.command_check import AFTER_RECOVERY_LABEL, DURING_FAULT_LABEL, run_check_command
-from SageLibrary.application.components import ACTOR_KIND, Component, find_worker_with_most_instances, format_short_list
+from SageLibrary.application.components import (
+    ACTOR_KIND,
+    TASK_KIND,
+    Component,
+    find_worker_with_most_instances,
+    format_short_list,
+)
 from SageLibrary.application.coverage import FaultCoverage
 from SageLibrary.application.job import Job
 from SageLibrary.application.job_promise import JobPromise
@@ -60,6 +66,7 @@ REPEATABILITY_ADVICE = (
 BUSIEST_WORKER = Target("the busiest worker")
 GRADUAL_FAULTS = (FaultKind.MEMORY_HOG.value, FaultKind.DISK_FULL.value, FaultKind.SHARED_DIRECTORY_FULL.value)
 """The faults that do no harm until they have filled a resource, which takes seconds."""
+TASK_KILLING_FAULTS = (FaultKind.POWER_CUT.value, FaultKind.RAYLET_KILLED.value)
 
 
 @dataclass
@@ -87,6 +94,12 @@ def _took_effect_too_late(fault: recording.Fault, run: JobRun) -> bool:
         return False
     start_time = fault.effective - scale_seconds(PRE_FAULT_ACTIVITY_WINDOW_SECONDS)
     return not run.activity.was_busy(run.activity.busy_spans_by_node, start_time, math.inf)
+
+
+def _find_components_at_injection(fault: recording.Fault, run: JobRun) -> set[Component]:
+    return run.placement_history.find_components_on_nodes_during(
+        fault.targets, fault.injected - scale_seconds(PRE_FAULT_ACTIVITY_WINDOW_SECONDS), fault.injected
+    )
 
 
 class SubmittedJob:
@@ -206,7 +219,9 @@ class SubmittedJob:
                 delay_seconds,
             )
             run = self._run_job_and_check_outcome(row, checker, injection)
-            if self._were_targets_busy_at_injection(injection, run) or not injection.was_delayed:
+            has_missed_tasks = any(self._find_missed_tasks(fault, run) for fault in injection.faults)
+            has_hit_work = self._were_targets_busy_at_injection(injection, run) and not has_missed_tasks
+            if has_hit_work or not injection.was_delayed:
                 break
             logger.info(
                 f"the job's work ended while the fault waited {delay_seconds:.1f} s; the next run does not wait"
@@ -264,9 +279,9 @@ class SubmittedJob:
         previously_hit_components = set(self._coverage.hit_components)
         for fault in injection.faults:
             if not _took_effect_too_late(fault, run):
-                self._coverage.hit_components |= run.placement_history.find_components_on_nodes_during(
-                    fault.targets, fault.injected - scale_seconds(PRE_FAULT_ACTIVITY_WINDOW_SECONDS), fault.injected
-                )
+                # The last attempt counts in any case, because a short task can always end before its worker dies.
+                missed_tasks = self._find_missed_tasks(fault, run) if self._coverage.can_retry_tasks else set()
+                self._coverage.hit_components |= _find_components_at_injection(fault, run) - missed_tasks
         if not injection.faults and (problem := self._job.describe_problem(run.program_result, RunConditions.NO_FAULT)):
             raise ApplicationError(
                 append_advice(f"this run failed before any fault was injected: {problem}", REPEATABILITY_ADVICE)
@@ -283,6 +298,14 @@ class SubmittedJob:
             for name in run.outcome_counts.find_unnoticed_actor_deaths(self._baseline_run.outcome_counts)
         } - previously_hit_components
         return run
+
+    def _find_missed_tasks(self, fault: recording.Fault, run: JobRun) -> set[Component]:
+        """Return the tasks that were seen on the fault's targets, but ended before the fault could kill them."""
+        if fault.kind in TASK_KILLING_FAULTS and run.outcome_counts.shows_no_interrupted_task(
+            self._baseline_run.outcome_counts
+        ):
+            return {component for component in _find_components_at_injection(fault, run) if component.kind == TASK_KIND}
+        return set()
 
     def _get_run_conditions(self, row: ScenarioRow) -> RunConditions:
         if any(name in STORAGE_FAULTS for name in row.faults.names):

@@ -76,7 +76,7 @@ class GcsReader:
         if not requests and not groups:
             return {}
         available_resources = self._parse_rows("AvailableResources", self._tables.get_all_available_resources())
-        states = [self._get_task_state(task) for task in self._list_tasks()]
+        states = [self._get_task_state(task) for task in self._select_last_attempts(self._list_task_attempts())]
         return {
             "requests": sorted(requests, key=lambda shape: sorted(shape.items())),
             "groups": [[dict(bundle.unit_resources) for bundle in group.bundles] for group in groups],
@@ -94,7 +94,10 @@ class GcsReader:
         }
 
     def count_task_and_actor_outcomes(self) -> dict[str, Any]:
-        """Count the application's finished and failed tasks, and its dead and restarted actors, by name."""
+        """Count the application's finished and failed tasks, and its dead and restarted actors, by name.
+
+        ``failed_attempts`` is a total that also includes the task attempts that Ray retried.
+        """
         actors = [
             actor_data
             for actor_data in self._list_actors(None)
@@ -104,7 +107,8 @@ class GcsReader:
         counts_by_outcome: dict[str, Counter[str]] = {
             key: Counter() for key in ("finished", "failed", "dead", "restarted")
         }
-        for task in self._list_tasks():
+        attempts = self._list_task_attempts()
+        for task in self._select_last_attempts(attempts):
             name, state = task.task_info.func_or_class_name, self._get_task_state(task).lower()
             is_cancelled = task.state_updates.error_info.error_type == self._common_pb2.TASK_CANCELLED
             if (
@@ -123,7 +127,10 @@ class GcsReader:
                 has_crashed and actor.state == actor.DEAD and not actor.max_restarts
             )
             counts_by_outcome["restarted"][actor.class_name] += bool(actor.num_restarts)
-        return {key: dict(+count) for key, count in counts_by_outcome.items()}
+        return {
+            **{key: dict(+count) for key, count in counts_by_outcome.items()},
+            "failed_attempts": sum(self._get_task_state(attempt) == "FAILED" for attempt in attempts),
+        }
 
     def _list_actors(self, state: str | None) -> list[Any]:
         actors = self._parse_rows("ActorTableData", self._tables.get_actor_table(None, state))
@@ -138,13 +145,16 @@ class GcsReader:
         application_groups = (group for group in groups if group.creator_job_id in self._job_ids)
         return [group for group in application_groups if group.PlacementGroupState.Name(group.state) == state]
 
-    def _list_tasks(self) -> list[Any]:
-        """Return the most recent attempt of each of the application's tasks."""
+    def _list_task_attempts(self) -> list[Any]:
+        """Return all attempts of the observed jobs' tasks, sorted by attempt number."""
         events = self._parse_rows("TaskEvents", self._tables.get_task_events())
-        attempts = sorted(
+        return sorted(
             (attempt for attempt in events if attempt.job_id in self._job_ids),
             key=lambda attempt: attempt.attempt_number,
         )
+
+    def _select_last_attempts(self, attempts: list[Any]) -> list[Any]:
+        """Return the most recent attempt of each of the application's tasks."""
         return [
             task
             for task in {attempt.task_id: attempt for attempt in attempts}.values()

@@ -1,0 +1,82 @@
+"""A job is run again if its node died just after one task had ended, and before the next began."""
+
+from collections import Counter
+from datetime import timedelta
+from types import SimpleNamespace
+from unittest.mock import MagicMock
+
+import pytest
+
+from sage_results.recording.events import Event
+from sage_results.recording.recording import Fault
+from sage_results.recording.verdict import WrongResultError
+from SageLibrary.application.activity import NodeActivity
+from SageLibrary.application.components import Component, PlacementHistory
+from SageLibrary.application.job_verdict import JobRun
+from SageLibrary.application.losses import OutcomeCounts
+from SageLibrary.arguments.target import EACH_COMPONENT, Target
+from SageLibrary.steps import job as job_steps
+
+UNHARMED = {"finished": {"step": 6}, "failed_attempts": 0}
+RETRIED = {"finished": {"step": 6}, "failed_attempts": 1}
+LOST = {"finished": {"step": 5}, "failed": {"step": 1}, "failed_attempts": 1}
+
+
+@pytest.fixture(params=[EACH_COMPONENT, Target("worker-1")], ids=str)
+def count_runs(request, monkeypatch):
+    """Return a function that checks a job whose runs under the fault have the given tallies, and counts those runs."""
+
+    def check(kind, *tallies, component_kind="task"):
+        remaining = [UNHARMED, *tallies]
+
+        def inject(_job, _row, injection, _running_job):
+            injection.was_delayed = bool(injection.delay_seconds)
+            injection.faults.append(Fault("f1", kind, ("worker-1",), injected=104.1))
+
+        def run(on_started, timeout_seconds):
+            if timeout_seconds:
+                on_started(None)
+            return JobRun(
+                SimpleNamespace(status=0, seconds=10.0),
+                NodeActivity({"worker-1": [(100.0, 104.0)]}),
+                PlacementHistory([(100.0, {Component(component_kind, "step"): Counter(["worker-1"])}), (104.0, {})]),
+                OutcomeCounts.from_run("", [Event(110.0, "tally", "head", remaining.pop(0))]),
+                {},
+                110.0,
+            )
+
+        monkeypatch.setattr(job_steps, "JobRunner", lambda *_: MagicMock(run=run))
+        monkeypatch.setattr(job_steps, "skip_unless_faults_supported", lambda *_: None)
+        monkeypatch.setattr(job_steps.SubmittedJob, "_inject_faults_when_target_busy", inject)
+        job = MagicMock(describe_problem=lambda *_: "", expected_status=0, expected_text="", result_file_patterns=())
+        submitted = job_steps.SubmittedJob(MagicMock(is_supervised=False, dependencies={}), job, timedelta(minutes=1))
+        submitted.check_survival(MagicMock(target=request.param, check_after_recovery=None), [])
+        return len(tallies) - len(remaining)
+
+    return check
+
+
+@pytest.mark.parametrize("kind", ["power cut", "raylet killed"])
+def test_a_fragile_job_fails_although_the_first_fault_missed(count_runs, kind):
+    with pytest.raises(WrongResultError, match="lost 1 call of step"):
+        count_runs(kind, UNHARMED, LOST, UNHARMED)
+
+
+def test_a_retried_task_proves_the_hit(count_runs):
+    assert count_runs("power cut", RETRIED, LOST) == 1
+
+
+def test_a_freeze_need_not_interrupt_a_task(count_runs):
+    assert count_runs("frozen", UNHARMED, LOST) == 1
+
+
+def test_an_actor_is_hit_without_an_interrupted_task(count_runs):
+    assert count_runs("power cut", UNHARMED, LOST, component_kind="actor") == 1
+
+
+def test_a_job_without_task_events_is_not_repeated(count_runs):
+    assert count_runs("power cut", {"failed_attempts": 0}, LOST) == 1
+
+
+def test_tasks_that_always_end_in_time_are_tried_at_most_three_times(count_runs):
+    assert count_runs("raylet killed", *[UNHARMED] * 9) in {2, 3}
