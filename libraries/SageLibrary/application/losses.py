@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Self
 
 from sage_results.recording.events import Event
@@ -33,8 +33,8 @@ class OutcomeCounts:
     failed_tasks: Counter[str]
     dead_actors: Counter[str]
     restarted_actors: Counter[str]
-    failed_attempts: int = 0
-    """The number of failed task attempts, including those that Ray retried."""
+    interrupted_tasks: Counter[str] = field(default_factory=Counter)
+    """The task attempts whose process or node died, including those that Ray retried."""
 
     @classmethod
     def from_run(cls, output: str, gcs_events: Sequence[Event]) -> Self:
@@ -45,18 +45,25 @@ class OutcomeCounts:
             else next((gcs_event.details for gcs_event in gcs_events if gcs_event.name == "tally"), {})
         )
         lost_trials = {name for names in _LOST_TRIALS_PATTERN.findall(output) for name in names.split(", ")}
-        finished, failed, dead, restarted = (
+        finished, failed, dead, restarted, interrupted = (
             Counter({strip_locals_prefix(name): count for name, count in gcs_counts.get(key, {}).items()})
-            for key in ("finished", "failed", "dead", "restarted")
+            for key in ("finished", "failed", "dead", "restarted", "interrupted")
         )
         has_gcs_counts = any(event.name == "tally" for event in gcs_events)
         lost_blocks = len(_SKIPPED_BLOCK_PATTERN.findall(output))
-        failed_attempts = gcs_counts.get("failed_attempts", 0)
-        return cls(len(lost_trials), lost_blocks, has_gcs_counts, finished, failed, dead, restarted, failed_attempts)
+        return cls(len(lost_trials), lost_blocks, has_gcs_counts, finished, failed, dead, restarted, interrupted)
 
-    def shows_no_interrupted_task(self, baseline: OutcomeCounts) -> bool:
-        """Return whether Ray recorded this run's tasks, and no more attempts failed than in ``baseline``."""
-        return bool(self.finished_tasks) and self.failed_attempts <= baseline.failed_attempts
+    def find_interrupted_tasks(self, baseline: OutcomeCounts) -> set[str]:
+        """Return the names of the task functions that were interrupted more often than in ``baseline``."""
+        return set(self.interrupted_tasks - baseline.interrupted_tasks)
+
+    def was_task_unaffected(self, task_name: str, baseline: OutcomeCounts) -> bool:
+        """Return whether Ray's records prove that the fault did not interrupt the named task."""
+        interrupted_tasks = self.find_interrupted_tasks(baseline)
+        if task_name in self.finished_tasks:
+            return task_name not in interrupted_tasks
+        # A task with a custom name, as in Ray Data, is counted under its function's name, which is unknown here.
+        return bool(self.finished_tasks) and not interrupted_tasks
 
     def find_lost_work(self, baseline: OutcomeCounts) -> dict[str, str]:
         """Return the work that was lost in this run but not in ``baseline``.

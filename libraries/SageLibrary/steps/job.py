@@ -219,7 +219,9 @@ class SubmittedJob:
                 delay_seconds,
             )
             run = self._run_job_and_check_outcome(row, checker, injection)
-            has_missed_tasks = any(self._find_missed_tasks(fault, run) for fault in injection.faults)
+            has_missed_tasks = not self._find_interrupted_tasks(run) and any(
+                self._find_missed_tasks(fault, run) for fault in injection.faults
+            )
             has_hit_work = self._were_targets_busy_at_injection(injection, run) and not has_missed_tasks
             if has_hit_work or not injection.was_delayed:
                 break
@@ -282,6 +284,10 @@ class SubmittedJob:
                 # The last attempt counts in any case, because a short task can always end before its worker dies.
                 missed_tasks = self._find_missed_tasks(fault, run) if self._coverage.can_retry_tasks else set()
                 self._coverage.hit_components |= _find_components_at_injection(fault, run) - missed_tasks
+                # A task can also start between the injection and the death of its worker.
+                self._coverage.hit_components |= (
+                    self._find_interrupted_tasks(run) & self._coverage.run_seconds_by_component.keys()
+                )
         if not injection.faults and (problem := self._job.describe_problem(run.program_result, RunConditions.NO_FAULT)):
             raise ApplicationError(
                 append_advice(f"this run failed before any fault was injected: {problem}", REPEATABILITY_ADVICE)
@@ -301,11 +307,18 @@ class SubmittedJob:
 
     def _find_missed_tasks(self, fault: recording.Fault, run: JobRun) -> set[Component]:
         """Return the tasks that were seen on the fault's targets, but ended before the fault could kill them."""
-        if fault.kind in TASK_KILLING_FAULTS and run.outcome_counts.shows_no_interrupted_task(
-            self._baseline_run.outcome_counts
-        ):
-            return {component for component in _find_components_at_injection(fault, run) if component.kind == TASK_KIND}
-        return set()
+        if fault.kind not in TASK_KILLING_FAULTS:
+            return set()
+        return {
+            component
+            for component in _find_components_at_injection(fault, run)
+            if component.kind == TASK_KIND
+            and run.outcome_counts.was_task_unaffected(component.name, self._baseline_run.outcome_counts)
+        }
+
+    def _find_interrupted_tasks(self, run: JobRun) -> set[Component]:
+        task_names = run.outcome_counts.find_interrupted_tasks(self._baseline_run.outcome_counts)
+        return {Component(TASK_KIND, name) for name in task_names}
 
     def _get_run_conditions(self, row: ScenarioRow) -> RunConditions:
         if any(name in STORAGE_FAULTS for name in row.faults.names):

@@ -26,6 +26,13 @@ for ref in [step.remote(os.path.abspath("app.py")) for _ in range(6)]:
     with contextlib.suppress(ray.exceptions.WorkerCrashedError, ray.exceptions.NodeDiedError):
         ray.get(ref)
 """
+RETRIES = """
+import ray, time
+@ray.remote
+def step():
+    time.sleep(12)
+ray.get(step.remote())
+"""
 RARE_ACTOR = """
 import ray, time
 class Node:
@@ -107,6 +114,13 @@ def test_an_application_gets_its_verdict(start, program, fault, status, text):
     process = start(program, fault)
     output = process.communicate(timeout=600)[0]
     assert (process.returncode, text in output) == (status, True), output
+
+
+def test_a_job_whose_task_is_retried_runs_once_for_each_fault(start, tmp_path):
+    process = start(RETRIES, "raylet killed, power cut")
+    output = process.communicate(timeout=600)[0]
+    assert (process.returncode, "Hit: task step" in output) == (0, True), output
+    assert sorted(run.name for run in (tmp_path / "results/try/jobs").iterdir()) == ["001", "002", "003"], output
 
 
 def test_a_pipe_gets_progress_and_an_interrupted_job_keeps_its_output(start, tmp_path):

@@ -96,7 +96,7 @@ class GcsReader:
     def count_task_and_actor_outcomes(self) -> dict[str, Any]:
         """Count the application's finished and failed tasks, and its dead and restarted actors, by name.
 
-        ``failed_attempts`` is a total that also includes the task attempts that Ray retried.
+        ``interrupted`` counts the task attempts whose process or node died, even if Ray then retried them.
         """
         actors = [
             actor_data
@@ -127,10 +127,18 @@ class GcsReader:
                 has_crashed and actor.state == actor.DEAD and not actor.max_restarts
             )
             counts_by_outcome["restarted"][actor.class_name] += bool(actor.num_restarts)
-        return {
-            **{key: dict(+count) for key, count in counts_by_outcome.items()},
-            "failed_attempts": sum(self._get_task_state(attempt) == "FAILED" for attempt in attempts),
-        }
+        counts_by_outcome["interrupted"] = Counter(
+            attempt.task_info.func_or_class_name for attempt in attempts if self._is_interrupted_task(attempt)
+        )
+        return {key: dict(+count) for key, count in counts_by_outcome.items()}
+
+    def _is_interrupted_task(self, attempt: Any) -> bool:  # noqa: ANN401 - a protobuf message from Ray
+        return (
+            attempt.task_info.type == self._common_pb2.NORMAL_TASK
+            and not self._ignore_pattern.match(attempt.task_info.func_or_class_name)
+            and self._get_task_state(attempt) == "FAILED"
+            and self._common_pb2.ErrorType.Name(attempt.state_updates.error_info.error_type) in CRASH_REASONS
+        )
 
     def _list_actors(self, state: str | None) -> list[Any]:
         actors = self._parse_rows("ActorTableData", self._tables.get_actor_table(None, state))

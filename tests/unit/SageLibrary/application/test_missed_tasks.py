@@ -17,21 +17,21 @@ from SageLibrary.application.losses import OutcomeCounts
 from SageLibrary.arguments.target import EACH_COMPONENT, Target
 from SageLibrary.steps import job as job_steps
 
-UNHARMED = {"finished": {"step": 6}, "failed_attempts": 0}
-RETRIED = {"finished": {"step": 6}, "failed_attempts": 1}
-LOST = {"finished": {"step": 5}, "failed": {"step": 1}, "failed_attempts": 1}
+UNHARMED = {"finished": {"step": 6}}
+RETRIED = {"finished": {"step": 6}, "interrupted": {"step": 1}}
+LOST = {"finished": {"step": 5}, "failed": {"step": 1}, "interrupted": {"step": 1}}
 
 
 @pytest.fixture(params=[EACH_COMPONENT, Target("worker-1")], ids=str)
 def count_runs(request, monkeypatch):
     """Return a function that checks a job whose runs under the fault have the given tallies, and counts those runs."""
 
-    def check(kind, *tallies, component_kind="task"):
+    def check(kind, *tallies, component_kind="task", task_name="step", injected=104.1):
         remaining = [UNHARMED, *tallies]
 
         def inject(_job, _row, injection, _running_job):
             injection.was_delayed = bool(injection.delay_seconds)
-            injection.faults.append(Fault("f1", kind, ("worker-1",), injected=104.1))
+            injection.faults.append(Fault("f1", kind, ("worker-1",), injected=injected))
 
         def run(on_started, timeout_seconds):
             if timeout_seconds:
@@ -39,7 +39,7 @@ def count_runs(request, monkeypatch):
             return JobRun(
                 SimpleNamespace(status=0, seconds=10.0),
                 NodeActivity({"worker-1": [(100.0, 104.0)]}),
-                PlacementHistory([(100.0, {Component(component_kind, "step"): Counter(["worker-1"])}), (104.0, {})]),
+                PlacementHistory([(100.0, {Component(component_kind, task_name): Counter(["worker-1"])}), (104.0, {})]),
                 OutcomeCounts.from_run("", [Event(110.0, "tally", "head", remaining.pop(0))]),
                 {},
                 110.0,
@@ -66,6 +66,24 @@ def test_a_retried_task_proves_the_hit(count_runs):
     assert count_runs("power cut", RETRIED, LOST) == 1
 
 
+def test_a_task_with_a_custom_name_is_hit_if_any_task_was_interrupted(count_runs):
+    assert count_runs("power cut", UNHARMED, RETRIED, LOST, task_name="ReadRange->Map") == 2
+
+
+@pytest.mark.parametrize(
+    ("count_runs", "expected_runs"), [(EACH_COMPONENT, 2), (Target("worker-1"), 1)], indirect=["count_runs"], ids=str
+)
+def test_interrupting_another_task_is_a_hit_on_the_node_but_not_on_the_component(count_runs, expected_runs):
+    other_task_retried = {**UNHARMED, "interrupted": {"load": 1}}
+    assert count_runs("power cut", other_task_retried, RETRIED, LOST) == expected_runs
+
+
+@pytest.mark.parametrize("count_runs", [EACH_COMPONENT], indirect=True, ids=str)
+def test_a_lost_task_is_reported_as_hit_even_if_it_started_after_the_injection(count_runs):
+    with pytest.raises(WrongResultError, match="\nhit: task step"):
+        count_runs("power cut", LOST, injected=99.0)
+
+
 def test_a_freeze_need_not_interrupt_a_task(count_runs):
     assert count_runs("frozen", UNHARMED, LOST) == 1
 
@@ -75,7 +93,7 @@ def test_an_actor_is_hit_without_an_interrupted_task(count_runs):
 
 
 def test_a_job_without_task_events_is_not_repeated(count_runs):
-    assert count_runs("power cut", {"failed_attempts": 0}, LOST) == 1
+    assert count_runs("power cut", {}, LOST) == 1
 
 
 def test_tasks_that_always_end_in_time_are_tried_at_most_three_times(count_runs):
