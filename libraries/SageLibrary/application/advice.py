@@ -10,6 +10,9 @@ DEFAULT_KEEPALIVE_MS = "300000"
 _MAX_FAILURES_ADVICE = "set max_failures in the FailureConfig of its RunConfig, and remove fail_fast if it is set"
 LOST_TRIAL_ADVICE = f"a trial of Ray Tune was not run again: {_MAX_FAILURES_ADVICE}"
 LOST_TASK_ADVICE = "a task died and was not run again: give it max_retries"
+RAISED_EXCEPTION_ADVICE = (
+    "a call raised an exception and was not repeated: retry it in the job, or give it retry_exceptions"
+)
 LOST_ACTOR_ADVICE = (
     "an actor was away: give it max_restarts, and its calls max_task_retries if they may be executed twice"
 )

@@ -24,6 +24,7 @@ from SageLibrary.work.driver import ProgramResult
 
 NONDETERMINISM_ADVICE = "seed its random numbers and leave times out, or check only a stable part with expect="
 EXPECTED_RESULT_ADVICE = "name the right result with expect= or results="
+USUAL_EXCEPTIONS_ADVICE = "make the job repeatable, and compare its results with results= or 'same output'"
 LOST_STATE_ADVICE = "a restarted actor begins with an empty state: restore it from a checkpoint in its constructor"
 
 
@@ -119,6 +120,13 @@ class JobRunChecker:
         """Raise InconclusiveError if there is too little information to tell whether the job lost work or state."""
         if JobPromise(SAME_OUTPUT_PHRASE) in self.promises and not extract_driver_output(run.program_result):
             raise InconclusiveError(f"'{SAME_OUTPUT_PHRASE}' has nothing to compare: the job printed nothing")
+        if not self.requires_baseline_comparison and (
+            task_names := run.outcome_counts.find_tasks_that_raised_more_often(self.baseline.outcome_counts)
+        ):
+            problem = (
+                f"more calls of {format_short_list(task_names)} raised an exception, but some do without faults too"
+            )
+            raise InconclusiveError(append_advice(problem, USUAL_EXCEPTIONS_ADVICE))
         if self.has_result_check:
             return
         if self.baseline.outcome_counts.has_gcs_counts and not run.outcome_counts.has_gcs_counts:

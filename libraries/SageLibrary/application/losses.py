@@ -9,7 +9,12 @@ from dataclasses import dataclass, field
 from typing import Self
 
 from sage_results.recording.events import Event
-from SageLibrary.application.advice import LOST_ACTOR_ADVICE, LOST_TASK_ADVICE, LOST_TRIAL_ADVICE
+from SageLibrary.application.advice import (
+    LOST_ACTOR_ADVICE,
+    LOST_TASK_ADVICE,
+    LOST_TRIAL_ADVICE,
+    RAISED_EXCEPTION_ADVICE,
+)
 from SageLibrary.application.components import format_short_list, strip_locals_prefix
 
 MISSING_GCS_COUNTS_MESSAGE = "Ray's record of failed tasks and actors could not be read"
@@ -35,6 +40,8 @@ class OutcomeCounts:
     restarted_actors: Counter[str]
     interrupted_tasks: Counter[str] = field(default_factory=Counter)
     """The task attempts whose process or node died, including those that Ray retried."""
+    tasks_that_raised: Counter[str] = field(default_factory=Counter)
+    """The failed tasks that ended with an exception, rather than with the death of their process or node."""
 
     @classmethod
     def from_run(cls, output: str, gcs_events: Sequence[Event]) -> Self:
@@ -45,13 +52,15 @@ class OutcomeCounts:
             else next((gcs_event.details for gcs_event in gcs_events if gcs_event.name == "tally"), {})
         )
         lost_trials = {name for names in _LOST_TRIALS_PATTERN.findall(output) for name in names.split(", ")}
-        finished, failed, dead, restarted, interrupted = (
+        finished, failed, dead, restarted, interrupted, raised = (
             Counter({strip_locals_prefix(name): count for name, count in gcs_counts.get(key, {}).items()})
-            for key in ("finished", "failed", "dead", "restarted", "interrupted")
+            for key in ("finished", "failed", "dead", "restarted", "interrupted", "raised")
         )
         has_gcs_counts = any(event.name == "tally" for event in gcs_events)
         lost_blocks = len(_SKIPPED_BLOCK_PATTERN.findall(output))
-        return cls(len(lost_trials), lost_blocks, has_gcs_counts, finished, failed, dead, restarted, interrupted)
+        return cls(
+            len(lost_trials), lost_blocks, has_gcs_counts, finished, failed, dead, restarted, interrupted, raised
+        )
 
     def find_interrupted_tasks(self, baseline: OutcomeCounts) -> set[str]:
         """Return the names of the task functions that were interrupted more often than in ``baseline``."""
@@ -78,14 +87,14 @@ class OutcomeCounts:
             advice_by_loss[_format_count(lost_blocks, "Ray Data block")] = (
                 "Ray Data skipped failed blocks: set max_errored_blocks to 0"
             )
-        for name, count in (
-            (self.failed_tasks - baseline.failed_tasks) & (baseline.finished_tasks - self.finished_tasks)
-        ).items():
-            is_actor_method = name.rpartition(".")[0] in {*self.dead_actors, *self.restarted_actors}
-            advice_by_loss[f"{_format_count(count, 'call')} of {name}"] = (
-                LOST_ACTOR_ADVICE if is_actor_method else LOST_TASK_ADVICE
-            )
+        for name, count in self._count_lost_calls(baseline).items():
+            advice_by_loss[f"{_format_count(count, 'call')} of {name}"] = self._get_advice_for_lost_calls(name)
         return advice_by_loss
+
+    def find_tasks_that_raised_more_often(self, baseline: OutcomeCounts) -> set[str]:
+        """Return the functions that also raise exceptions in ``baseline``, but raised more and finished less often."""
+        extra_exceptions = self._count_usual_exceptions(baseline) - baseline.tasks_that_raised
+        return set(extra_exceptions & (baseline.finished_tasks - self.finished_tasks))
 
     def find_unnoticed_actor_deaths(self, baseline: OutcomeCounts) -> set[str]:
         """Return the class names of actors that died permanently without causing any call to fail.
@@ -103,6 +112,24 @@ class OutcomeCounts:
         }
         loss_notes = "".join(f"; {label} {names}" for label, names in names_by_label.items() if names)
         return loss_notes if self.has_gcs_counts else f"{loss_notes}; {MISSING_GCS_COUNTS_MESSAGE}"
+
+    def _count_usual_exceptions(self, baseline: OutcomeCounts) -> Counter[str]:
+        """Count the exceptions of those functions that also raise exceptions in ``baseline``."""
+        return Counter({name: self.tasks_that_raised[name] for name in baseline.tasks_that_raised})
+
+    def _count_lost_calls(self, baseline: OutcomeCounts) -> Counter[str]:
+        # Exceptions that also occur without faults can vary in number by chance, so they prove no loss.
+        usual_exceptions = self._count_usual_exceptions(baseline)
+        extra_failures = (self.failed_tasks - usual_exceptions) - (baseline.failed_tasks - baseline.tasks_that_raised)
+        missing_results = baseline.finished_tasks - self.finished_tasks
+        missing_calls = baseline.finished_tasks + baseline.tasks_that_raised - self.finished_tasks - usual_exceptions
+        return extra_failures & missing_results & missing_calls
+
+    def _get_advice_for_lost_calls(self, name: str) -> str:
+        if name.rpartition(".")[0] in {*self.dead_actors, *self.restarted_actors}:
+            return LOST_ACTOR_ADVICE
+        # When a task or actor dies, the tasks that depend on it fail with an exception.
+        return RAISED_EXCEPTION_ADVICE if self.failed_tasks == self.tasks_that_raised else LOST_TASK_ADVICE
 
 
 def _format_count(count: int, noun: str) -> str:

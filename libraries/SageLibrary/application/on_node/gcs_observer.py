@@ -96,6 +96,7 @@ class GcsReader:
     def count_task_and_actor_outcomes(self) -> dict[str, Any]:
         """Count the application's finished and failed tasks, and its dead and restarted actors, by name.
 
+        ``raised`` counts the failed tasks that ended with an exception of their own.
         ``interrupted`` counts the task attempts whose process or node died, even if Ray then retried them.
         """
         actors = [
@@ -105,18 +106,19 @@ class GcsReader:
         ]
         actor_ids = {b"", *(actor_data.actor_id for actor_data in actors)}
         counts_by_outcome: dict[str, Counter[str]] = {
-            key: Counter() for key in ("finished", "failed", "dead", "restarted")
+            key: Counter() for key in ("finished", "failed", "raised", "dead", "restarted")
         }
         attempts = self._list_task_attempts()
         for task in self._select_last_attempts(attempts):
             name, state = task.task_info.func_or_class_name, self._get_task_state(task).lower()
-            is_cancelled = task.state_updates.error_info.error_type == self._common_pb2.TASK_CANCELLED
+            error_type = task.state_updates.error_info.error_type
             if (
                 task.task_info.actor_id in actor_ids
                 and state in counts_by_outcome
-                and not (is_cancelled or INTERNAL_METHOD_PATTERN.match(name))
+                and not (error_type == self._common_pb2.TASK_CANCELLED or INTERNAL_METHOD_PATTERN.match(name))
             ):
                 counts_by_outcome[state][name] += 1
+                counts_by_outcome["raised"][name] += error_type == self._common_pb2.TASK_EXECUTION_EXCEPTION
         for actor in actors:
             death_cause = actor.death_cause.actor_died_error_context
             has_crashed = (

@@ -55,3 +55,9 @@ def test_a_retried_task_is_interrupted_and_finished_but_not_failed(count_outcome
 )
 def test_other_attempts_are_not_interrupted_tasks(count_outcomes, attempt):
     assert count_outcomes(attempt)["interrupted"] == {}
+
+
+@pytest.mark.parametrize(("error", "raised"), [("TASK_EXECUTION_EXCEPTION", {"step": 1}), ("NODE_DIED", {})])
+def test_an_exception_is_told_apart_from_a_death(count_outcomes, error, raised):
+    counts = count_outcomes(make_attempt(error))
+    assert (counts["failed"], counts["raised"]) == ({"step": 1}, raised)

@@ -92,6 +92,31 @@ def test_only_a_loss_that_the_fault_caused_fails(runs, outcome, message):
     assert (found[0], message in found[1]) == (outcome, True), found
 
 
+def calls(finished, raised=0, died=0, rows=""):
+    counts = {"finished": finished, "failed": raised + died, "raised": raised}
+    return run(rows=rows, **{outcome: {"f": count} for outcome, count in counts.items() if count})
+
+
+@pytest.mark.parametrize(
+    ("baseline", "faulted", "outcome", "message"),
+    [
+        pytest.param(calls(7, 3), calls(7, 3), "passed", "", id="as many exceptions"),
+        pytest.param(calls(7, 3), calls(9, 1), "passed", "", id="fewer exceptions"),
+        pytest.param(calls(7, 3), calls(4, 6), "inconclusive", "some do without faults too", id="more exceptions"),
+        pytest.param(calls(7, 3), calls(7, 6), "passed", "", id="more exceptions, resubmitted"),
+        pytest.param(calls(7, 3, rows="a"), calls(4, 6, rows="a"), "passed", "", id="more exceptions, same result"),
+        pytest.param(calls(7, 3, rows="a"), calls(4, 6, rows="b"), "failed", "differs", id="another result"),
+        pytest.param(calls(7, 3), calls(4, 5, died=1), "failed", "lost 1 call of f", id="a death among exceptions"),
+        pytest.param(calls(7, 3), calls(4, 6, died=1), "inconclusive", "without faults too", id="a resubmitted death"),
+        pytest.param(calls(10), calls(8, 2), "failed", "retry_exceptions", id="exceptions only under the fault"),
+        pytest.param(calls(10), calls(8, 1, died=1), "failed", "max_retries", id="an exception after a death"),
+    ],
+)
+def test_exceptions_are_lost_work_only_if_the_task_raises_none_without_faults(baseline, faulted, outcome, message):
+    found = verdict(baseline, faulted)
+    assert (found[0], message in found[1]) == (outcome, True), found
+
+
 def test_an_actor_that_was_not_called_after_its_death_was_not_tested():
     assert run(dead={"A": 1, "B": 1}, failed={"B.f": 1}).outcome_counts.find_unnoticed_actor_deaths(
         run().outcome_counts
