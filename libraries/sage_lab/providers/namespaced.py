@@ -13,7 +13,7 @@ from typing import Any, ClassVar, NamedTuple, Protocol, TypeVar
 from sage_lab import files
 from sage_lab.errors import CommandTimeoutError, LabError, NodeStateError
 from sage_lab.ledger import Ledger
-from sage_lab.machine import commands, lock, namespaces, other_ray
+from sage_lab.machine import bytecode, commands, lock, namespaces, other_ray
 from sage_lab.machine.namespaces import runs_in_host_namespaces
 from sage_lab.model import Completed, NodeHealth, State
 from sage_lab.progress import ProgressCallback, report_step
@@ -94,12 +94,13 @@ class BaseContainerProvider(Provider):
     def get_build_settings(self) -> Mapping[str, Any]:
         return {"environment": [sys.prefix, sys.base_prefix]}
 
-    def install_topology_ray_release(self, report: ProgressCallback) -> None:
-        """Install the Ray release that the topology requests, if any, unless the release is already cached.
+    def prepare_python_environments(self, report: ProgressCallback) -> None:
+        """Compile this environment's packages if needed, and install the Ray release that the topology requests.
 
         The cache directory is always created, because the nodes mount it. Raises LabError on failure.
         """
         other_ray.RAY_CACHE_DIRECTORY.mkdir(parents=True, exist_ok=True)
+        bytecode.compile_packages_if_needed(report)
         if self.topology.ray:
             with report_step(report, f"Ray {self.topology.ray} installed"):
                 other_ray.install(self.topology.ray)

@@ -51,7 +51,7 @@ class ComposeProvider(BaseContainerProvider):
 
     def build(self, report: ProgressCallback) -> None:
         """Build the image, start all nodes and wait until each is reachable over SSH. Raises LabError on failure."""
-        self.install_topology_ray_release(report)
+        self.prepare_python_environments(report)
         self._choose_engine_and_networks()
         user_public_key, host_keys = self.create_ssh_keys()
         controller_addresses = files.make_controller_addresses(

@@ -57,7 +57,7 @@ class ContainerProvider(BaseContainerProvider):
     def build(self, report: ProgressCallback) -> None:
         """Create all nodes and wait until each is reachable over SSH. Raises LabError on failure."""
         self._shared_directories = environment.list_python_mount_directories()
-        self.install_topology_ray_release(report)
+        self.prepare_python_environments(report)
         cgroups.create_lab_cgroup(self._cgroup_name, self.ledger)
         with report_step(report, "keys made"):
             user_public_key, host_keys = self.create_ssh_keys()
