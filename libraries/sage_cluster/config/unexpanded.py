@@ -13,7 +13,7 @@ SHELL_EXPANSION_PATTERN = re.compile(r"\$\{?[A-Za-z_]|(^|:)~(/|$)")
 def iter_unexpanded_variable_warnings(config: Config) -> Iterator[str]:
     """Yield a warning for each ``env`` value whose `$` or `~` will reach Ray unexpanded.
 
-    Setting ``expand_env`` to true or false silences a node's warnings. The warnings never show the values.
+    Only nodes that leave ``expand_env`` unset get warnings. The warnings never show the values.
     """
     all_node_settings = [config.head, *map(config.worker_settings, config.workers)]
     unexpanded_variable_names = (

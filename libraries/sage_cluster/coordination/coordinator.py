@@ -27,7 +27,7 @@ from sage_cluster.coordination.three_way import UNAPPLIED_INITIAL_SETTINGS_KEY
 from sage_cluster.coordination.unfinished import (
     encode_unfinished_operations_with,
     encode_unfinished_operations_without,
-    find_first_attempt,
+    find_operation_to_resume,
 )
 from sage_cluster.coordination.witnesses import WitnessClient, find_latest_lease, get_witnesses, merge_record_entries
 from sage_cluster.errors import ClusterBusyError, ConfigError, NodeError, SageError
@@ -114,7 +114,7 @@ class Coordinator:
         try:
             self._begin_operation(operation, wait)
             initial_lease, initial_operations_json = self._lease, self.intent.value(UNFINISHED_OPERATIONS_KEY)
-            self.is_resuming_operation = bool(find_first_attempt(self.intent, operation))
+            self.is_resuming_operation = bool(find_operation_to_resume(self.intent, operation))
             proposal = ConfigEditProposal(self.config, operation)
             if self.is_resuming_operation or self.intent.value(
                 NEW_HEAD_KEY
@@ -180,7 +180,7 @@ class Coordinator:
 
         The id is empty if the operation is not in the list of unfinished operations.
         """
-        first_attempt = find_first_attempt(self.intent, self._lease.operation) if self._lease else None
+        first_attempt = find_operation_to_resume(self.intent, self._lease.operation) if self._lease else None
         return str(first_attempt.clock) if first_attempt else ""
 
     def move_lease_to_new_head(self, config: Config) -> None:

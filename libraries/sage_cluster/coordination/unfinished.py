@@ -45,7 +45,7 @@ def list_unfinished_operations(intent: Intent) -> list[UnfinishedOperation]:
         return []
 
 
-def find_first_attempt(intent: Intent, operation: Operation) -> UnfinishedOperation | None:
+def find_operation_to_resume(intent: Intent, operation: Operation) -> UnfinishedOperation | None:
     return next((entry for entry in list_unfinished_operations(intent) if entry.command == operation.command), None)
 
 
@@ -53,7 +53,7 @@ def encode_unfinished_operations_with(intent: Intent, operation: Operation, time
     """Return the list of unfinished operations as JSON, with ``operation`` added."""
     new_entries = (
         []
-        if find_first_attempt(intent, operation)
+        if find_operation_to_resume(intent, operation)
         else [(operation.kind, operation.command, get_user_at_host(), timestamp)]
     )
     return json.dumps([*list_unfinished_operations(intent), *new_entries][-MAX_UNFINISHED_OPERATIONS:])

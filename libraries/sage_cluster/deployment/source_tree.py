@@ -155,8 +155,8 @@ def make_upload_too_large_error(root: Path, files: Iterable[str], limit_text: st
 def _find_largest_paths(size_by_path: dict[str, int]) -> list[tuple[str, int]]:
     """Return up to MAX_LARGE_PATHS_SHOWN (path, size) pairs for the largest files and directories, largest first.
 
-    A path is "large" if it makes up at least LARGE_PATH_MIN_SIZE_FRACTION of the total size. If there are large paths,
-    only the innermost ones are listed: a large file is listed without its parent directories.
+    Paths below LARGE_PATH_MIN_SIZE_FRACTION of the total size are omitted, and so is a directory that contains a
+    listed path. If no path reaches that size, neither rule applies.
     """
     total_size_by_path = Counter(size_by_path)
     for name, size in size_by_path.items():

@@ -70,14 +70,14 @@ class ProtobufMessage:
     """A decoded protobuf message. Missing fields have their defaults. Raises ValueError for malformed input."""
 
     def __init__(self, data: bytes) -> None:
-        self._integer_by_field: dict[int, int] = {}
-        self._raw_values_by_field: dict[int, list[bytes]] = {}
+        self._integers_by_field_number: dict[int, int] = {}
+        self._raw_values_by_field_number: dict[int, list[bytes]] = {}
         offset = 0
         while offset < len(data):
             key, offset = _read_varint(data, offset)
             number, wire_type = key >> 3, key & 7
             if wire_type == WIRE_TYPE_VARINT:
-                self._integer_by_field[number], offset = _read_varint(data, offset)
+                self._integers_by_field_number[number], offset = _read_varint(data, offset)
                 continue
             size, offset = (
                 _read_varint(data, offset)
@@ -86,16 +86,16 @@ class ProtobufMessage:
             )
             if not 0 <= size <= len(data) - offset:
                 raise ValueError(f"field {number} is malformed")
-            self._raw_values_by_field.setdefault(number, []).append(data[offset : offset + size])
+            self._raw_values_by_field_number.setdefault(number, []).append(data[offset : offset + size])
             offset += size
 
     def get_integer(self, field_number: int) -> int:
         """Return the value of an unsigned integer field or an enum field."""
-        return self._integer_by_field.get(field_number, 0)
+        return self._integers_by_field_number.get(field_number, 0)
 
     def get_bytes(self, field_number: int) -> bytes:
         """Return the undecoded content of a field that holds bytes, a string or a nested message."""
-        return self._raw_values_by_field.get(field_number, [b""])[-1]
+        return self._raw_values_by_field_number.get(field_number, [b""])[-1]
 
     def get_double(self, field_number: int) -> float:
         """Return the value of a 64-bit floating-point field. Raises ValueError if the field has another type."""
@@ -109,7 +109,7 @@ class ProtobufMessage:
 
         Each map entry is a message with the key in field 1 and the value in field 2.
         """
-        return [ProtobufMessage(value) for value in self._raw_values_by_field.get(field_number, [])]
+        return [ProtobufMessage(value) for value in self._raw_values_by_field_number.get(field_number, [])]
 
 
 def _read_body(connection: socket.socket, deadline: float) -> bytes:

@@ -50,8 +50,8 @@ def get_gloo_variables(environ: Mapping[str, str]) -> dict[str, str]:
 def find_ray_address(spec: NodeSpec) -> str:
     """Return the IP address that Ray uses on this node, or "" if it cannot be determined.
 
-    This is normally the address of the running raylet. If no raylet is running, or if ``spec`` is a start request, it
-    is the address that a new raylet would get.
+    If a raylet is running and ``spec`` does not ask to start Ray, return that raylet's address. Otherwise, return the
+    address that a new raylet would get.
     """
     if "ssh_address" not in spec:
         for process in find_session_processes(spec["temp_dir"]):
