@@ -136,7 +136,7 @@ def _run_python(*arguments: str) -> str:
 
 
 def _make_project(directory: Path, version: int) -> Path:
-    """Create a package of random files and build its wheel. Versions 1 and 2 differ in a single source file."""
+    """Build a wheel of version 1 or 2 of a package of random files. The two versions differ in one source file."""
     package = directory / "tree" / "bench_payload"
     package.mkdir(parents=True)
     for file_index in range(FILE_COUNT):

@@ -17,7 +17,7 @@ Test Tags        track-record    service    destructive
 Ray's Stop Command Kills Unrelated Programs    6134
 Ray's Stop Command Leaves The Old Cluster Address In A File    45771
 Ray's Start Command Leaves A Raylet Running After A Version Mismatch    61836    until=2.54.1
-Ray Ignores The Setting That Allows A Version Mismatch    50511
+Ray's Option To Skip The Version Check Has No Effect    50511
 Ray's Start Command Ignores The Temp Dir Option On A Worker    40628    until=2.53.0
 Starting Ray Twice Registers One Machine As Two Nodes    26390
 Ray's Status Command Lists Dead Nodes As Active    63566    since=2.51.0    until=2.58.2

@@ -134,7 +134,7 @@ class NodeScriptChecker(VisitorChecker):
         self.generic_visit(node)
 
     def visit_TestCase(self, node: Block) -> None:  # noqa: N802 - robocop calls it by this name
-        """Check a test or keyword. Its local variables and test template are forgotten afterwards."""
+        """Check a test or keyword in its own scope, so that its variables and template do not affect the next one."""
         enclosing_scope_state = dict(self._variables), self._has_run_on_node_template
         self.generic_visit(node)
         self._variables, self._has_run_on_node_template = enclosing_scope_state

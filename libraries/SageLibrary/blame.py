@@ -28,7 +28,8 @@ TIMEOUT_MESSAGE_PATTERN = re.compile(
 
 The text has to be matched because a keyword receives an operation's error as a string, without its type.
 """
-MIN_CPU_STARVED_TIME_FRACTION = 0.4
+MIN_STARVED_FRACTION_OF_STEP = 0.4
+"""The minimum fraction of a step's duration that CPU starvation must cover to explain its timeout."""
 MIN_CPU_STARVED_SECONDS = 0.5
 MIN_CPU_STARVED_FRACTION_OF_STALL = 0.1
 """The minimum fraction of a stall that CPU starvation must cover to count as its cause.
@@ -63,7 +64,7 @@ def reclassify_if_cpu_starved(error: Exception, starved_seconds: float, elapsed_
     The failed step took ``elapsed_seconds``. For ``starved_seconds`` of that time, the lab got no CPU.
     """
     if not is_timeout_error(error) or starved_seconds < max(
-        MIN_CPU_STARVED_SECONDS, MIN_CPU_STARVED_TIME_FRACTION * elapsed_seconds
+        MIN_CPU_STARVED_SECONDS, MIN_STARVED_FRACTION_OF_STEP * elapsed_seconds
     ):
         return error
     return _make_starvation_error(error, starved_seconds, elapsed_seconds)
