@@ -175,6 +175,9 @@ class SubmittedJob:
                 runs += self._run_with_fault_on_component(row, checker, component)
             if not runs and not self._coverage.remaining_targets:  # every component is too short-lived to target
                 runs.append(self._run_with_fault_on_target(replace(row, target=BUSIEST_WORKER), checker))
+                if not self._coverage.hit_components:
+                    problem = f"'{row.faults}' hit none of the job's tasks or actors"
+                    raise InconclusiveError(append_advice(problem, "let it run longer"))
         message = checker.summarize_run(max(runs, key=lambda run: run.program_result.seconds)) + self._coverage.summary
         if "power cut" in row.faults.names and self._grpc_keepalive_ms != DEFAULT_KEEPALIVE_MS:
             keepalive_setting = f"{KEEPALIVE_ENV_VAR}={self._grpc_keepalive_ms} (or cluster.keepalive)"

@@ -9,11 +9,14 @@ import pytest
 
 from sage_results.recording.events import Event
 from sage_results.recording.recording import Fault
-from sage_results.recording.verdict import WrongResultError
+from sage_results.recording.verdict import InconclusiveError, WrongResultError
 from SageLibrary.application.activity import NodeActivity
 from SageLibrary.application.components import Component, PlacementHistory
 from SageLibrary.application.job_verdict import JobRun
 from SageLibrary.application.losses import OutcomeCounts
+from SageLibrary.arguments.faults import Faults
+from SageLibrary.arguments.moment import Moment
+from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import EACH_COMPONENT, Target
 from SageLibrary.steps import job as job_steps
 
@@ -26,7 +29,7 @@ LOST = {"finished": {"step": 5}, "failed": {"step": 1}, "interrupted": {"step": 
 def count_runs(request, monkeypatch):
     """Return a function that checks a job whose runs under the fault have the given tallies, and counts those runs."""
 
-    def check(kind, *tallies, component_kind="task", task_name="step", injected=104.1):
+    def check(kind, *tallies, component_kind="task", task_name="step", injected=104.1, started=100.0):
         remaining = [UNHARMED, *tallies]
 
         def inject(_job, _row, injection, _running_job):
@@ -38,8 +41,10 @@ def count_runs(request, monkeypatch):
                 on_started(None)
             return JobRun(
                 SimpleNamespace(status=0, seconds=10.0),
-                NodeActivity({"worker-1": [(100.0, 104.0)]}),
-                PlacementHistory([(100.0, {Component(component_kind, task_name): Counter(["worker-1"])}), (104.0, {})]),
+                NodeActivity({"worker-1": [(started, 104.0)]}),
+                PlacementHistory(
+                    [(started, {Component(component_kind, task_name): Counter(["worker-1"])}), (104.0, {})]
+                ),
                 OutcomeCounts.from_run("", [Event(110.0, "tally", "head", remaining.pop(0))]),
                 {},
                 110.0,
@@ -48,9 +53,10 @@ def count_runs(request, monkeypatch):
         monkeypatch.setattr(job_steps, "JobRunner", lambda *_: MagicMock(run=run))
         monkeypatch.setattr(job_steps, "skip_unless_faults_supported", lambda *_: None)
         monkeypatch.setattr(job_steps.SubmittedJob, "_inject_faults_when_target_busy", inject)
+        monkeypatch.setattr(job_steps.SubmittedJob, "_grpc_keepalive_ms", "10000")
         job = MagicMock(describe_problem=lambda *_: "", expected_status=0, expected_text="", result_file_patterns=())
         submitted = job_steps.SubmittedJob(MagicMock(is_supervised=False, dependencies={}), job, timedelta(minutes=1))
-        submitted.check_survival(MagicMock(target=request.param, check_after_recovery=None), [])
+        submitted.check_survival(ScenarioRow(Faults(kind), request.param, timedelta(0), "", Moment(), {}), [])
         return len(tallies) - len(remaining)
 
     return check
@@ -98,3 +104,10 @@ def test_a_job_without_task_events_is_not_repeated(count_runs):
 
 def test_tasks_that_always_end_in_time_are_tried_at_most_three_times(count_runs):
     assert count_runs("raylet killed", *[UNHARMED] * 9) in {2, 3}
+
+
+@pytest.mark.parametrize("count_runs", [EACH_COMPONENT], indirect=True, ids=str)
+def test_a_job_of_a_few_instant_tasks_passes_only_if_one_was_interrupted(count_runs):
+    assert count_runs("raylet killed", UNHARMED, RETRIED, started=103.9) == 2
+    with pytest.raises(InconclusiveError, match="hit none of the job's tasks"):
+        count_runs("raylet killed", UNHARMED, UNHARMED, started=103.9)
