@@ -152,9 +152,14 @@ class JobRunChecker:
         lost_work = run.outcome_counts.find_lost_work(baseline_counts)
         if lost_work and (baseline_counts.lost_trials or baseline_counts.lost_blocks or baseline_counts.failed_tasks):
             control_counts = self.get_control_run().outcome_counts
-            if fault_free_loss_difference := control_counts.find_lost_work(
-                baseline_counts
-            ) or baseline_counts.find_lost_work(control_counts):
+            if fault_free_loss_difference := (
+                control_counts.find_lost_work(baseline_counts)
+                or baseline_counts.find_lost_work(control_counts)
+                or [
+                    f"the number of calls of {name}"
+                    for name in control_counts.find_varying_call_counts(baseline_counts)
+                ]
+            ):
                 problem = (
                     f"it lost {format_short_list(lost_work)}, "
                     f"but two runs without faults also differ by {format_short_list(fault_free_loss_difference)}"

@@ -96,6 +96,11 @@ class OutcomeCounts:
         extra_exceptions = self._count_usual_exceptions(baseline) - baseline.tasks_that_raised
         return set(extra_exceptions & (baseline.finished_tasks - self.finished_tasks))
 
+    def find_varying_call_counts(self, baseline: OutcomeCounts) -> set[str]:
+        """Return the functions that raise exceptions in ``baseline`` and have another number of calls in this run."""
+        calls, baseline_calls = (counts.finished_tasks + counts.failed_tasks for counts in (self, baseline))
+        return {name for name in baseline.tasks_that_raised if calls[name] != baseline_calls[name]}
+
     def find_unnoticed_actor_deaths(self, baseline: OutcomeCounts) -> set[str]:
         """Return the class names of actors that died permanently without causing any call to fail.
 
@@ -121,9 +126,12 @@ class OutcomeCounts:
         # Exceptions that also occur without faults can vary in number by chance, so they prove no loss.
         usual_exceptions = self._count_usual_exceptions(baseline)
         extra_failures = (self.failed_tasks - usual_exceptions) - (baseline.failed_tasks - baseline.tasks_that_raised)
-        missing_results = baseline.finished_tasks - self.finished_tasks
         missing_calls = baseline.finished_tasks + baseline.tasks_that_raised - self.finished_tasks - usual_exceptions
-        return extra_failures & missing_results & missing_calls
+        lost_calls = extra_failures & missing_calls
+        # A job that repeats each call until it succeeds makes a varying number of calls, but gets all of its results.
+        for name in self.find_varying_call_counts(baseline):
+            lost_calls[name] = min(lost_calls[name], baseline.finished_tasks[name] - self.finished_tasks[name])
+        return +lost_calls
 
     def _get_advice_for_lost_calls(self, name: str) -> str:
         if name.rpartition(".")[0] in {*self.dead_actors, *self.restarted_actors}:

@@ -108,6 +108,8 @@ def calls(finished, raised=0, died=0, rows=""):
         pytest.param(calls(7, 3, rows="a"), calls(4, 6, rows="b"), "failed", "differs", id="another result"),
         pytest.param(calls(7, 3), calls(4, 5, died=1), "failed", "lost 1 call of f", id="a death among exceptions"),
         pytest.param(calls(7, 3), calls(4, 6, died=1), "inconclusive", "without faults too", id="a resubmitted death"),
+        pytest.param(calls(7, 3), calls(7, 2, died=1), "failed", "lost 1 call", id="a death instead of an exception"),
+        pytest.param(calls(7, 3), calls(7, 0, died=1), "passed", "", id="every failure is resubmitted"),
         pytest.param(calls(10), calls(8, 2), "failed", "retry_exceptions", id="exceptions only under the fault"),
         pytest.param(calls(10), calls(8, 1, died=1), "failed", "max_retries", id="an exception after a death"),
     ],
@@ -115,6 +117,11 @@ def calls(finished, raised=0, died=0, rows=""):
 def test_exceptions_are_lost_work_only_if_the_task_raises_none_without_faults(baseline, faulted, outcome, message):
     found = verdict(baseline, faulted)
     assert (found[0], message in found[1]) == (outcome, True), found
+
+
+def test_a_death_proves_no_loss_if_the_number_of_calls_varies_without_faults():
+    outcome, message = verdict(calls(7, 3), calls(7, 2, died=1), control=calls(7, 5))
+    assert (outcome, "also differ by the number of calls of f" in message) == ("inconclusive", True), message
 
 
 def test_an_actor_that_was_not_called_after_its_death_was_not_tested():
