@@ -98,10 +98,10 @@ Workers Use Conda Environment
         Set Test Message    With a shell stand-in for conda; real conda is tested nightly.
     END
 
-Stop All Workers And Disconnect One From The Network
+Stop All Workers And Unplug One Of Them
     [Documentation]    Stops all workers, then runs `Disconnect Node From The Network` on one. Fails if the stop fails.
     ...
-    ...    | Stop All Workers And Disconnect One From The Network | worker-2 |
+    ...    | Stop All Workers And Unplug One Of Them | worker-2 |
     [Tags]    left-broken
     [Arguments]    ${worker}
     Stop Workers
@@ -170,11 +170,11 @@ Limit Repair Attempts To
     Configure    recovery.backoff    0.5
     Configure    cluster.start_timeout    25
 
-Slow Down Ray Shutdown On
+Slow Down Ray Shutdown On Node
     [Documentation]    Adds a cluster process that ignores SIGTERM for two minutes, so that a stop must kill it.
     ...
     ...    Fails if no raylet runs on the node.
-    ...    | Slow Down Ray Shutdown On | worker-2 |
+    ...    | Slow Down Ray Shutdown On Node | worker-2 |
     [Arguments]    ${node}
     ${process}=    Catenate    pid=$(ps -C raylet -o pid=) && xargs -0 -a /proc/$((pid))/environ
     ...    sh -c 'setsid env "$@" sh -c "trap \\"\\" TERM; sleep 120" </dev/null >/dev/null 2>&1 &' sh
@@ -200,11 +200,11 @@ Another Cluster Runs On
     ...    mv -n $file.draft $file || test -e $file; }; wait $start
     Run On Node    ${node}    ${start}    timeout=1 minute
 
-Start Unrelated Processes On
+Start Unrelated Processes On Node
     [Documentation]    Starts processes of the cluster's user that resemble the cluster's but must survive its stop.
     ...
     ...    They include a second Ray cluster and a reader of Ray's log. Fails if they cannot be started.
-    ...    | Start Unrelated Processes On | worker-1 |
+    ...    | Start Unrelated Processes On Node | worker-1 |
     [Arguments]    ${node}
     Another Cluster Runs On    ${node}    sage
     ${directory}=    Get Setting    worker.temp_dir
@@ -220,21 +220,21 @@ Start Unrelated Processes On
     ...    record "$pid" a process with a bracket in its name
     Run On Node    ${node}    ${begin}    user=sage
 
-Unrelated Processes Should Still Run On
-    [Documentation]    Fails if a process started by `Start Unrelated Processes On` has ended.
+Unrelated Processes Should Still Run On Node
+    [Documentation]    Fails if a process started by `Start Unrelated Processes On Node` has ended.
     ...
-    ...    | Unrelated Processes Should Still Run On | worker-1 |
+    ...    | Unrelated Processes Should Still Run On Node | worker-1 |
     [Arguments]    ${node}
     ${check}=    Catenate    while read pid name; do kill -0 $pid 2>/dev/null || echo "$name"; done < /tmp/bystanders
     ${ended}=    Run On Node    ${node}    ${check}
     Should Be Empty    ${ended}    the stop ended unrelated processes: ${{ $ended.strip().replace("\n", ", ") }}
 
-Remove Unrelated Processes From
-    [Documentation]    Removes the processes and files of `Start Unrelated Processes On`, and any other Ray of that
+Remove Unrelated Processes From Node
+    [Documentation]    Removes the processes and files of `Start Unrelated Processes On Node`, and any other Ray of that
     ...    user.
     ...
     ...    Fails if one of the processes outside Ray has already ended.
-    ...    | Remove Unrelated Processes From | worker-1 |
+    ...    | Remove Unrelated Processes From Node | worker-1 |
     [Arguments]    ${node}
     ${ray}=    Get Setting    remote.ray_command
     Run On Node    ${node}    kill $(tail -n 3 /tmp/bystanders | cut -d ' ' -f 1)    user=sage
@@ -281,10 +281,10 @@ Supervisor Should Have Changed From
     ${now}=    Get Supervisor Pid
     Should Not Be Equal    ${now}    ${before}
 
-Wait Until Ray Is Starting On
+Wait Until Ray Is Starting On Node
     [Documentation]    Waits until ``ray start`` is running on the node. Fails after a minute.
     ...
-    ...    | Wait Until Ray Is Starting On | worker-1 |
+    ...    | Wait Until Ray Is Starting On Node | worker-1 |
     [Arguments]    ${node}
     Run On Node    ${node}    until ps -u sage -o args= | grep -q 'ray start '; do sleep 0.05; done    timeout=60
 
@@ -324,10 +324,10 @@ Everything Is Killed
     Kill All Cluster Processes
 
 Workers Are Stopped And Worker Is Unplugged
-    [Documentation]    *DEPRECATED* Use `Stop All Workers And Disconnect One From The Network`.
+    [Documentation]    *DEPRECATED* Use `Stop All Workers And Unplug One Of Them`.
     [Tags]    left-broken
     [Arguments]    ${worker}
-    Stop All Workers And Disconnect One From The Network    ${worker}
+    Stop All Workers And Unplug One Of Them    ${worker}
 
 End The Story
     [Documentation]    *DEPRECATED* Use `Clean Up After The Test`.
@@ -344,24 +344,24 @@ Repairs Are Given Up After
     Limit Repair Attempts To    ${attempts}
 
 Stopping Takes Long On
-    [Documentation]    *DEPRECATED* Use `Slow Down Ray Shutdown On`.
+    [Documentation]    *DEPRECATED* Use `Slow Down Ray Shutdown On Node`.
     [Arguments]    ${node}
-    Slow Down Ray Shutdown On    ${node}
+    Slow Down Ray Shutdown On Node    ${node}
 
 Bystanders Run On
-    [Documentation]    *DEPRECATED* Use `Start Unrelated Processes On`.
+    [Documentation]    *DEPRECATED* Use `Start Unrelated Processes On Node`.
     [Arguments]    ${node}
-    Start Unrelated Processes On    ${node}
+    Start Unrelated Processes On Node    ${node}
 
 Bystanders Should Live On
-    [Documentation]    *DEPRECATED* Use `Unrelated Processes Should Still Run On`.
+    [Documentation]    *DEPRECATED* Use `Unrelated Processes Should Still Run On Node`.
     [Arguments]    ${node}
-    Unrelated Processes Should Still Run On    ${node}
+    Unrelated Processes Should Still Run On Node    ${node}
 
 Bystanders Are Gone From
-    [Documentation]    *DEPRECATED* Use `Remove Unrelated Processes From`.
+    [Documentation]    *DEPRECATED* Use `Remove Unrelated Processes From Node`.
     [Arguments]    ${node}
-    Remove Unrelated Processes From    ${node}
+    Remove Unrelated Processes From Node    ${node}
 
 The Address That The Head Has For
     [Documentation]    *DEPRECATED* Use `Get Node Address`.
@@ -389,9 +389,9 @@ Everything Runs
     The Supervised Cluster Is Running
 
 Wait Until Ray Is Being Started On
-    [Documentation]    *DEPRECATED* Use `Wait Until Ray Is Starting On`.
+    [Documentation]    *DEPRECATED* Use `Wait Until Ray Is Starting On Node`.
     [Arguments]    ${node}
-    Wait Until Ray Is Starting On    ${node}
+    Wait Until Ray Is Starting On Node    ${node}
 
 Leave The Lab With A Timeline
     [Documentation]    *DEPRECATED* Use `Show The Timeline And Tear Down The Lab`.

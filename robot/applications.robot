@@ -23,7 +23,7 @@ A Service Survives A Killed Raylet
     # FAULT    TARGET    LASTING    SHOULD
     raylet killed    a node with a replica    0 s    answer at least 90 %    replicas return within 90 s
 
-A Service Keeps All Writes When Its Database Is Killed
+A Service Loses No Writes When Its Database Is Killed
     [Tags]    smoke
     Given Start Dependency    postgresql    init=orders/schema.sql
     And Serve Application    orders/serve.yaml    requests=requests.csv
@@ -101,7 +101,7 @@ A Fix Is Suggested If Ray Tune Fails With Restarts Disabled
     Then Run Keyword And Expect Error    *a trial of Ray Tune was not run again: set max_failures*
     ...    Job Should Survive    raylet killed    the busiest worker    0 s
 
-Training Fails On A Storage Error If Restarts Are Disabled
+Storage Error Ends A Training Job If Restarts Are Disabled
     Given Submit The Training Job    --max-failures 0
     Then Run Keyword And Expect Error    *storage was full or away*
     ...    Job Should Survive    shared directory full    the head    4 s    when=log says 'finished epoch 4'
@@ -117,7 +117,7 @@ A Service Produces Logs And Metrics
     And Run Keyword And Expect Error    *the nearest name is ray_shop_quotes_total*
     ...    Metric Should Be    ray_shop_quote_total    at most 5    within=0 s
 
-Job Survives Simultaneous Faults On A Labelled Worker And Another Worker
+Job Survives Simultaneous Faults On Workers Selected By Label And By Name
     Given Set Worker Resources And Labels    worker-1    cpus=2    memory=1 GiB    labels=zone=East, disk=fast
     And Submit Job    python sums.py --tasks 24    working_dir=sums    expect=total 276
     Then Metric Should Be    ray_resources{Name="CPU"}    2    target=a node with label zone=East

@@ -49,7 +49,7 @@ The Head Can Be Specified By Its IP Address
     Then Command Should Exit With    0    stop --dry-run    worker-1    end
     [Teardown]    Restore The Configuration
 
-Workers That Share A Host And Directory Are Refused
+Two Workers On One Host Cannot Share A Temp Dir
     [Documentation]    Two workers with the same directory on one machine would end each other's Ray.
     ${directory}=    Get Setting    worker.temp_dir
     Given Configure    ssh.workers    [{host: worker-1}, {host: worker-1, name: second, temp_dir: "${directory}"}]
@@ -124,7 +124,7 @@ JSON Output Has The Expected Values
     config get head.host    ${EMPTY}    head
     journal --last 1    0.event    end
 
-Operations Affect Only The Named Nodes
+Operations Affect Only The Specified Nodes
     [Documentation]    Each row starts where the previous one ended. Nodes that are not named keep running untouched.
     [Template]    Command Should Affect Only These Nodes
     # COMMAND    TOUCHED    RUNNING AFTERWARDS
@@ -145,7 +145,7 @@ Operations Affect Only The Named Nodes
     stop --force    ${EMPTY}
     [Teardown]    Restore The Configuration
 
-Following A Log Shows New Lines
+Log Follow Mode Prints New Lines
     [Documentation]    The output begins with the last lines and loses none. A line written in two pieces is shown
     ...    whole, invalid UTF-8 does no harm, and log rotation is followed.
     ${directory}=    Get Setting    head.temp_dir
@@ -164,7 +164,7 @@ Following A Log Shows New Lines
     Then Background Operation Should Print    in a new file    within=20 s
     [Teardown]    Interrupt The Background Operation
 
-Logs Are Read From The Named Worker
+Logs Are Read From The Specified Worker
     ${directory}=    Get Setting    worker.temp_dir
     VAR    ${log}=    '${directory}/session_latest/logs/own.log'
     Given Run On Node    worker-2    { echo of the second && seq 20; } > ${log}    user=sage
@@ -184,7 +184,7 @@ Workers Keep Running When A Restart Cannot Reach The Head
     [Teardown]    Restore The Configuration
 
 Interrupted Operation Reports Its Progress
-    Given Slow Down Ray Shutdown On    worker-2
+    Given Slow Down Ray Shutdown On Node    worker-2
     And Start Background Operation    worker    stop    worker-2
     And Wait Until Keyword Succeeds    20 s    0.2 s    Run On Node    worker-2    ! pgrep -x raylet
     When Interrupt The Background Operation
@@ -253,7 +253,7 @@ Worker Restart Is Refused While The Head Is Stopped
     ${session}=    Get Ray Session
     Given Start Background Operation    status    --watch
     And Background Operation Should Print    "state": "running"
-    And Slow Down Ray Shutdown On    head
+    And Slow Down Ray Shutdown On Node    head
     When Command Should Affect Only These Nodes    head stop --force    head    worker-1    worker-2
     Then The Operation Should Succeed    within=10 s
     And Background Operation Should Print    "state": "stopped"
@@ -261,10 +261,10 @@ Worker Restart Is Refused While The Head Is Stopped
     ${before}=    Get Raylet Identity    worker-1
     And Command Should Exit With    1    worker restart worker-1    the head does not run
     And Raylet Should Be Unchanged    worker-1    ${before}
-    When Slow Down Ray Shutdown On    worker-2
+    When Slow Down Ray Shutdown On Node    worker-2
     And Command Should Affect Only These Nodes    worker stop --force worker-2    worker-2    worker-1
     Then The Operation Should Succeed    within=10 s
-    When Slow Down Ray Shutdown On    worker-1
+    When Slow Down Ray Shutdown On Node    worker-1
     And Command Should Affect Only These Nodes    stop --force    worker-1
     Then The Operation Should Succeed    within=10 s
     [Teardown]    Interrupt The Background Operation
@@ -278,7 +278,7 @@ Logs Of Earlier Sessions Are Kept
     And Run On Node    head    cd ${logs} && seq -f session_20%g-01_0_0_0 20 26 | xargs mkdir    user=sage
     Then Command Should Exit With    0    logs head --log monitor.log --grep session_name    ${session}
     When Configure    cluster.stop_timeout    2
-    And Slow Down Ray Shutdown On    head
+    And Slow Down Ray Shutdown On Node    head
     And Stop The Head
     Then The Operation Should Succeed    within=15 s
     And Command Should Exit With    0    logs head --log monitor.log --grep session_name    ${session}

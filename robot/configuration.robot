@@ -88,7 +88,7 @@ Removing A Worker Preserves The Rest Of The Config File
     ssh: {workers: [{host: a}]}\nworkers_ssh_hosts: "b"\n    a    ssh: {workers: []}\nworkers_ssh_hosts: ""\n
     worker_groups: {gpu: {hosts: "a,b"}}\n    b    worker_groups: {gpu: {hosts: "a"}}\n
 
-Workers Keep Their Names When Another Worker On Their Host Is Removed
+Removing A Worker Does Not Rename Other Workers On The Same Host
     [Template]    Removing A Worker Should Update The Config
     # BEFORE    WORKER    AFTER
     workers_ssh_hosts: [{host: a}, {host: a, port: 23}]\n    a:22
@@ -138,7 +138,7 @@ Commands Handle Unusual Configuration Files
     ${NOBODY THERE}    1    scale add a a:2222    add workers a, a:2222
     head: {host: a}    0    journal    earlier\nthen \ later
 
-Workers With Similar Names Are Not Confused
+Ambiguous Or Duplicate Worker Names Are Refused
     [Template]    Command With Custom Config Should Exit With
     # FILE    STATUS    COMMAND    EXPECTED OUTPUT
     workers_ssh_hosts: "x=a, y=a"    1    config remove-worker a    several workers    x, y

@@ -18,7 +18,7 @@ ${WRONG KEY}     ${OUTPUT DIR}/wrong_key
 
 
 *** Test Cases ***
-Each SSH Problem Has Its Own Error
+Each Kind Of SSH Failure Has A Specific Error Message
     [Documentation]    One row per problem: what is wrong, and where. No route leads to 192.0.2.1 (RFC 5737).
     [Tags]    smoke
     [Setup]    Create Ssh Key    ${WRONG KEY}
@@ -50,7 +50,7 @@ Host Key Of An Unexpected Type Is Refused
     Then Connecting Should Fail    changed host key    worker-1    port=2223    known_hosts=${file}
     And Connecting Should Fail    changed host key    worker-1    port=2223    known_hosts=${file}
     ...    host_keys=accept-new
-    [Teardown]    Stop The Extra Ssh Server On    worker-1    2223
+    [Teardown]    Stop The Extra Ssh Server On Node    worker-1    2223
 
 Connection Times Out If A Firewall Drops Its Packets
     [Documentation]    Unlike an unplugged node, this one answers ARP, so the kernel would keep trying for two minutes.
@@ -67,12 +67,12 @@ Connection Survives A Few Lost Packets
     [Tags]    destructive
     Given Configure    ssh.retries    0
     And Run On Node    worker-1    /usr/sbin/sshd -p 2222 -o PidFile=/run/sshd-2222.pid
-    And Block Ports On    worker-1    2222    how=meta length > 200 limit rate 1/hour burst 4 packets drop
+    And Block Ports On Node    worker-1    2222    how=meta length > 200 limit rate 1/hour burst 4 packets drop
     Then Remote Command Result Should Be    worker-1    true    yes    port=2222
-    [Teardown]    Run Keywords    Remove The Firewall From    worker-1
-    ...    AND    Stop The Extra Ssh Server On    worker-1
+    [Teardown]    Run Keywords    Remove The Firewall From Nodes    worker-1
+    ...    AND    Stop The Extra Ssh Server On Node    worker-1
 
-Unplugged Node Does Not Answer
+Connecting To An Unplugged Node Fails
     [Tags]    destructive
     Given Disconnect Node From The Network    worker-2
     Then Connecting Should Fail    no answer    worker-2
@@ -168,9 +168,9 @@ Login To A Busy SSH Server Is Retried
     Given Run On Node    worker-1
     ...    /usr/sbin/sshd -f /dev/null -p 2222 -E /run/2222.log -o PidFile=/run/sshd-2222.pid -o MaxStartups=1
     Then Login To A Busy Ssh Server Should Succeed    worker-1    2222
-    [Teardown]    Stop The Extra Ssh Server On    worker-1
+    [Teardown]    Stop The Extra Ssh Server On Node    worker-1
 
-Login Succeeds If Only One Of A Server's Host Keys Is Known
+Login Needs Only One Of The Server's Host Keys In Known Hosts
     [Documentation]    The server has two host keys, and only the less common type is in the known hosts file. Like
     ...    `ssh`, the client asks for that type. An outdated key in the file does no harm; if it is the only one, the
     ...    advice includes the port. The file is configured just before the login.
@@ -185,14 +185,14 @@ Login Succeeds If Only One Of A Server's Host Keys Is Known
     When Evaluate    pathlib.Path($output_dir, "one_key").write_text($known.splitlines()[1])
     And Configure    ssh.workers    [{host: worker-1, port: 2223}]
     Then Command Should Exit With    1    setup-ssh    ssh-keygen -R '[worker-1]:2223'
-    [Teardown]    Stop The Extra Ssh Server On    worker-1    2223
+    [Teardown]    Stop The Extra Ssh Server On Node    worker-1    2223
 
 Many Commands Run In Parallel
     [Documentation]    The client stays within the server's limit per connection (MaxSessions). The test starts a server
     ...    with a low limit, because the lab's servers allow 200.
     Given Run On Node    worker-1    /usr/sbin/sshd -p 2222 -o PidFile=/run/sshd-2222.pid -o MaxSessions=6
     Then Commands Should Run In Parallel    16    8    worker-1    port=2222
-    [Teardown]    Stop The Extra Ssh Server On    worker-1
+    [Teardown]    Stop The Extra Ssh Server On Node    worker-1
 
 SSH Subcommand Uses The Configured User, Key And Timeout
     [Documentation]    `sage-cluster ssh` uses the managers' user, key and timeout: it gives up on a node that does not
@@ -229,15 +229,15 @@ Custom SSH Port Is Used For Key Setup And Login
     Then Background Operation Should Print    -p 2222
     And Background Operation Should Print    nobody@worker-1
     And Background Operation Should Print    ${WRONG KEY}.pub
-    [Teardown]    Stop The Extra Ssh Server On    worker-1
+    [Teardown]    Stop The Extra Ssh Server On Node    worker-1
 
-Connections Survive A Power Cycle
+SSH Reconnects After A Node Is Power Cycled
     [Tags]    destructive
     Connection Should Survive A Power Cycle    worker-2
 
 
 *** Keywords ***
-Stop The Extra Ssh Server On
+Stop The Extra Ssh Server On Node
     [Documentation]    Stops the SSH server on this port, and restores the configuration.
     [Arguments]    ${node}    ${port}=2222
     Run On Node    ${node}    kill "$(cat /run/sshd-${port}.pid)"

@@ -24,20 +24,20 @@ A Cluster With Default Settings Runs A Task
     [Documentation]    One cluster goes through a start, a second start, a task, its logs, a repair and a stop.
     [Tags]    smoke
     Given The Cluster Is Stopped
-    And Add Ray To The User's Path On    head    worker-1
+    And Add Ray To The User's Path On Nodes    head    worker-1
     And Create A Default Configuration For The Lab
     When Command Should Exit With    0    --config "${FILE}" start    start cluster: done
-    Then A Second Start Should Print Login Instructions And Change Nothing
-    And Standalone Script Should Run A Task On    head    worker-1
+    Then Starting Again Should Only Print The Login Instructions
+    And Standalone Script Should Run A Task On Nodes    head    worker-1
     And Command Should Exit With    0    --config "${FILE}" logs worker-1 --lines 1000    (raylet)
-    And A Killed Raylet Should Be Replaced On    worker-1
+    And A Killed Raylet Should Be Restarted On Node    worker-1
     When Command Should Exit With    0    --config "${FILE}" stop    stop cluster: done
-    Then Only Ray's Logs Should Remain On    head    worker-1
+    Then Only Ray's Log Files Should Remain On Nodes    head    worker-1
     [Teardown]    Stop The New Cluster And Clean Up
 
 
 *** Keywords ***
-Add Ray To The User's Path On
+Add Ray To The User's Path On Nodes
     [Documentation]    Links `ray` into ~/.local/bin, where 'pip install --user' puts it.
     [Arguments]    @{nodes}
     ${ray}=    Get Setting    remote.ray_command
@@ -75,7 +75,7 @@ Get Driver Environment
     IF    int($version.split('.')[1]) < 52    RETURN    ${EMPTY}
     RETURN    RAY_AUTH_MODE=token RAY_AUTH_TOKEN_PATH=/tmp/ray_sage_head/sage_cluster_auth_token
 
-A Second Start Should Print Login Instructions And Change Nothing
+Starting Again Should Only Print The Login Instructions
     [Documentation]    The start prints the variables that a driver needs, or warns that this Ray has no tokens.
     ${before}=    Get Raylet Pids    head    worker-1
     ${variables}=    Get Driver Environment
@@ -84,7 +84,7 @@ A Second Start Should Print Login Instructions And Change Nothing
     ${after}=    Get Raylet Pids    head    worker-1
     Should Be Equal    ${after}    ${before}    the second start replaced a raylet
 
-A Killed Raylet Should Be Replaced On
+A Killed Raylet Should Be Restarted On Node
     [Documentation]    Kills the node's raylet. The supervisor must replace it and leave the head's raylet alone.
     [Arguments]    ${node}
     ${head}    ${killed}=    Get Raylet Pids    head    ${node}
@@ -95,7 +95,7 @@ A Killed Raylet Should Be Replaced On
     Should Be Equal    ${now}[0]    ${head}
     Should Not Be Equal    ${now}[1]    ${killed}
 
-Only Ray's Logs Should Remain On
+Only Ray's Log Files Should Remain On Nodes
     [Documentation]    No process of Ray, no session and no token in any directory; ``logs`` shows the saved logs.
     [Arguments]    @{nodes}
     FOR    ${node}    IN    @{nodes}
@@ -105,7 +105,7 @@ Only Ray's Logs Should Remain On
         Command Should Exit With    0    --config "${FILE}" logs ${node} --log raylet.out --lines 1000    (raylet)
     END
 
-Standalone Script Should Run A Task On
+Standalone Script Should Run A Task On Nodes
     [Documentation]    The program runs on the head with the variables that ``start`` names, and has to join the cluster
     ...    without an address rather than start a Ray of its own.
     [Arguments]    @{nodes}

@@ -19,7 +19,7 @@ ${PRIVATE KEY}    -----BEGIN PRIVATE KEY-----\n${{ "A" * 64 }}
 
 
 *** Test Cases ***
-The Real SAGE Package Works On Every Node
+The Published SAGE Package Can Be Deployed To Every Node
     [Tags]    smoke
     Given Use A Wheel As The Project    isage
     When Deploy The Project
@@ -36,7 +36,7 @@ Redeploying An Unchanged Project Sends No Files
     [Tags]    smoke
     ${key}=    Get Setting    ssh.key_path
     Given Configure    ssh.workers.1.key_path    ${key}
-    When Deploy The Example Project With The Greeting    Hello
+    When Deploy The Example Project With Greeting Text    Hello
     And Deploy The Project
     Then The Operation Should Succeed
     And Files Sent By The Deployment Should Be
@@ -55,7 +55,7 @@ Redeploying An Unchanged Project Sends No Files
 Deployed Commands Run And Return Their Exit Status
     [Documentation]    A file that becomes executable is also executable on the node. Commands keep their upper-case
     ...    letters and their exit status.
-    Given Deploy The Example Project With The Greeting    Hello
+    Given Deploy The Example Project With Greeting Text    Hello
     ${project}=    Get Setting    deploy.project
     When Evaluate    os.chmod($project + "/src/greeting/words.py", 0o755)
     And Deploy The Project    head
@@ -63,7 +63,7 @@ Deployed Commands Run And Return Their Exit Status
     And Run On Node    head    cd ~/.sage/deploy/current && bin/Greet && ! bin/greet me    user=sage
 
 Only Changed Files Are Sent
-    Given Deploy The Example Project With The Greeting    Hello
+    Given Deploy The Example Project With Greeting Text    Hello
     When Set The Example Project's Greeting To    Goodbye
     And Write Project File    src/greeting/.env    PASSWORD=secret
     And Write Project File    src/greeting/Credentials.JSON    {}
@@ -98,7 +98,7 @@ Deployment Picks Up A Replaced Dependency Wheel
 Secrets And Excluded Files Are Not Sent
     [Documentation]    Exclusions come from deploy.exclude and git. Secrets are found even behind a link or inside a
     ...    file. A renamed file is sent. A dangling link in place of one node's configuration does no harm.
-    Given Deploy The Example Project With The Greeting    Hello
+    Given Deploy The Example Project With Greeting Text    Hello
     And Run On Node    worker-1    ln -sf /nowhere ~/.sage/config.yaml    user=sage
     And Configure    deploy.exclude    ["*.big", "!wanted*.log"]
     And Write Project File    src/greeting/model.big    It is excluded.
@@ -120,7 +120,7 @@ Secrets And Excluded Files Are Not Sent
 Rollback Restores The Previous Release
     [Documentation]    The previous release is the one that was current before; a rolled-back release is skipped.
     [Tags]    smoke
-    Given Deploy The Example Project With The Greeting    Hello
+    Given Deploy The Example Project With Greeting Text    Hello
     And Set The Example Project's Greeting To    Goodbye
     And Deploy The Project
     And Set The Example Project's Greeting To    Welcome
@@ -138,7 +138,7 @@ Rollback Restores The Previous Release
 
 Interrupted Transfer Is Resumed
     [Tags]    destructive
-    Given Deploy The Example Project With The Greeting    Hello
+    Given Deploy The Example Project With Greeting Text    Hello
     And Put Random Files Into The Project    120
     When Start Background Operation    deploy    worker-1
     And Background Operation Should Print    worker-1: sending 121 files
@@ -154,7 +154,7 @@ Interrupted Transfer Is Resumed
 
 Deployment Times Out If The Project Hangs On Import
     [Documentation]    The node keeps its previous release, and accepts the next one, which is only slow.
-    Given Deploy The Example Project With The Greeting    Hello
+    Given Deploy The Example Project With Greeting Text    Hello
     And Configure    deploy.timeout    5
     And Write Project File    src/greeting/words.py    import time; time.sleep(600)
     When Deploy The Project    worker-1
@@ -168,7 +168,7 @@ Deployment Times Out If The Project Hangs On Import
 Deployment Uses Each Node's Own Settings
     [Documentation]    One worker has a Python without Ray: what works on the head need not work there, so it gets
     ...    nothing. The other one keeps its releases elsewhere, and only as many as deploy.keep says.
-    Given Deploy The Example Project With The Greeting    Hello
+    Given Deploy The Example Project With Greeting Text    Hello
     ${ray}=    Get Setting    remote.ray_command
     ${python}=    Get Setting    remote.python_path
     And Run On Node    worker-1    ${python} -m venv --without-pip ~/.sage/deploy/other    user=sage
@@ -189,13 +189,13 @@ Deployment Uses Each Node's Own Settings
 Each Node Gets Its Missing Dependencies
     [Documentation]    The head already has Ray's dependencies and does not get them. One worker's Python lacks them.
     Given Use A Wheel As The Project    isage
-    And Create A Ray-Only Python Environment On    worker-1
+    And Create A Python Environment With Only Ray On Node    worker-1
     When Deploy The Project    worker-1
     Then The Operation Should Succeed
 
 A Damaged Archive Is Refused
     [Documentation]    The project's command does not work, its wheel is corrupt or altered, or there is no project.
-    Given Deploy The Example Project With The Greeting    Hello
+    Given Deploy The Example Project With Greeting Text    Hello
     And Write Project File    src/greeting/__init__.py    """Its command is gone."""
     When Deploy The Project
     Then The Operation Should Fail    worker-2: greeting    entry point greeting:main
@@ -209,8 +209,8 @@ A Damaged Archive Is Refused
     And Every Node Should Print The Greeting    Hello
 
 Node Keeps Its Old Release If Deployment Fails
-    Given Deploy The Example Project With The Greeting    Hello
-    And Simulate A Missing Licence File On    worker-2
+    Given Deploy The Example Project With Greeting Text    Hello
+    And Simulate A Missing Licence File On Node    worker-2
     ${before}=    Get Current Release    worker-2
     When Deploy The Project
     Then The Operation Should Fail Only On    worker-2
@@ -228,7 +228,7 @@ Node Keeps Its Old Release If Deployment Fails
 
 Full Disk On One Node Does Not Block The Others
     [Tags]    destructive
-    Given Deploy The Example Project With The Greeting    Hello
+    Given Deploy The Example Project With Greeting Text    Hello
     And Set The Example Project's Greeting To    Goodbye
     ${before}=    Get Current Release    worker-1
     And Run On Node    worker-1    mkdir ~/.sage/deploy/releases/0000-half    user=sage
@@ -245,7 +245,7 @@ Concurrent Deployment Is Refused
     [Documentation]    With --wait, the second deployment waits instead. The first one survives a brief disconnection. A
     ...    write error on a node is reported as such, not as a broken connection.
     [Tags]    destructive
-    Given Deploy The Example Project With The Greeting    Hello
+    Given Deploy The Example Project With Greeting Text    Hello
     And Put Random Files Into The Project    30
     And Run On Node    worker-2    chmod a-w ~/.sage/deploy/blobs    user=sage
     When Deploy The Project    worker-2
@@ -262,9 +262,9 @@ Concurrent Deployment Is Refused
     And The Operation Should Succeed
     [Teardown]    Reconnect The Node And Clean Up    worker-1
 
-A New Worker Gets The Project Before It Joins
+The Project Is Deployed To A New Worker Before The Worker Joins
     [Documentation]    Workers on which the deployment fails are reported by name, do not join, and do not block others.
-    Given Deploy The Example Project With The Greeting    Hello
+    Given Deploy The Example Project With Greeting Text    Hello
     And The Cluster Is Running
     And Stop Workers    worker-2
     And Configure    ssh.workers.1.sage_home    /proc/nowhere
@@ -278,7 +278,7 @@ A New Worker Gets The Project Before It Joins
     And Raylet Environment Variable Should Be    new-worker    PYTHONPATH    ${site}:/an/old/copy
     When Configure    deploy.keep    1
     And Configure    ssh.workers.1.sage_home    null
-    And Deploy The Example Project With The Greeting    Goodbye
+    And Deploy The Example Project With Greeting Text    Goodbye
     Then Run On Node    new-worker    test -d ${site}
     And Command Should Exit With    0    deploy new-worker    Ray on new-worker uses the release after: sage-cluster
     And Json Output Should Contain Value    deploy --rollback new-worker    nodes.0.details.restart_needed    false
@@ -297,7 +297,7 @@ Clean Up And Delete All Deployed Releases
     Clean Up After The Test
     Remove Every Release
 
-Deploy The Example Project With The Greeting
+Deploy The Example Project With Greeting Text
     [Documentation]    Deploys a fresh copy of the sample project, so that every node greets with this word.
     [Arguments]    ${word}
     Use A Directory As The Project    greeting
@@ -314,7 +314,7 @@ Set The Example Project's Greeting To
 Deploy The Example Project And Save Its Wheel
     [Documentation]    Deploys the sample project, and copies its wheel to deploy.wheels for projects that depend on it.
     [Arguments]    ${word}
-    Deploy The Example Project With The Greeting    ${word}
+    Deploy The Example Project With Greeting Text    ${word}
     ${wheels}=    Get Setting    deploy.wheels
     ${cache}=    Get Setting    deploy.cache
     Run Process    cp "$(ls -td '${cache}'/built/* | head -n 1)"/*.whl '${wheels}'    shell=True
@@ -324,7 +324,7 @@ Every Node Should Print The Greeting
     [Arguments]    ${word}
     Deployed Command Should Print    greet    ${word}, world!    @{NODES}
 
-Simulate A Missing Licence File On
+Simulate A Missing Licence File On Node
     [Documentation]    The project reads a file when it is imported, and one node lacks it.
     [Arguments]    ${worker}
     FOR    ${node}    IN    @{NODES}
@@ -333,7 +333,7 @@ Simulate A Missing Licence File On
     Run On Node    ${worker}    rm /etc/licence
     Write Project File    src/greeting/words.py    open("/etc/licence").close()\nGREETING = "Goodbye"
 
-Create A Ray-Only Python Environment On
+Create A Python Environment With Only Ray On Node
     [Documentation]    Another Python on this worker has the usual Ray, without the packages that came with it.
     [Arguments]    ${worker}
     ${python}=    Get Setting    remote.python_path

@@ -31,7 +31,7 @@ Starting The Cluster Installs Python And Ray On Nodes That Lack Them
     And A Task Should Run On Nodes    @{NODES}
 
 Repaired And New Workers Get The Cluster's Python And Ray Versions
-    Given Start The Cluster With Given Python And Ray Versions    3.10    2.55
+    Given Start The Cluster With The Given Python And Ray Versions    3.10    2.55
     When Configure Python And Ray Versions    3.13    2.61
     And Scale The Cluster    add    new-worker
     Then The Operation Should Succeed
@@ -40,10 +40,10 @@ Repaired And New Workers Get The Cluster's Python And Ray Versions
     And Command Should Exit With    0    status    the cluster uses Python 3.10
     And Command Should Exit With    0    --wait 60 scale remove new-worker
 
-Service Responds After A Failed Upgrade And After A Successful One
+Service Still Responds After Both Failed And Successful Upgrades
     Given Add The Example Service To The Configuration
     ...    import ray; assert ray.__version__ < "2.56", "made for an older Ray"
-    And Start The Cluster With Given Python And Ray Versions    3.10    2.55
+    And Start The Cluster With The Given Python And Ray Versions    3.10    2.55
     When Configure Python And Ray Versions    3.13    2.61
     And Restart The Cluster
     Then The Operation Should Fail    made for an older Ray    runs again with Python 3.10
@@ -56,7 +56,7 @@ Service Responds After A Failed Upgrade And After A Successful One
     And Example Service Should Respond
 
 Interrupted Upgrade Leaves The Cluster Running And Can Be Retried
-    Given Start The Cluster With Given Python And Ray Versions    3.10    2.55
+    Given Start The Cluster With The Given Python And Ray Versions    3.10    2.55
     ${raylet}=    Get Raylet Identity    worker-2
     And Configure Python And Ray Versions    3.13    2.61
     When Inject Fault    disk full    worker-1
@@ -76,7 +76,7 @@ Interrupted Upgrade Leaves The Cluster Running And Can Be Retried
 SAGE Is Deployed And Runs A Pipeline
     [Documentation]    The second requirement is older than the version that came with Ray.
     Given Configure    deploy.requirements    ["isage>=0.3.2,<0.4", "requests==2.32.3"]
-    When Start The Cluster With Given Python And Ray Versions    3.11    2.61
+    When Start The Cluster With The Given Python And Ray Versions    3.11    2.61
     ${answers}=    Run Driver Script    sage_on_every_node.py
     Then Result From Each Node Should Be    ${answers}    [1, 4, 9, 16, 25]    @{NODES}
 
@@ -106,7 +106,7 @@ Configure Python And Ray Versions
     Configure    cluster.python_version    ${python}
     Configure    cluster.ray_version    ${ray}
 
-Start The Cluster With Given Python And Ray Versions
+Start The Cluster With The Given Python And Ray Versions
     [Documentation]    Starts the cluster with a Python and a Ray release.
     [Arguments]    ${python}    ${ray}
     Configure Python And Ray Versions    ${python}    ${ray}

@@ -19,14 +19,14 @@ ${SICK}    /home/sage/sick
 *** Test Cases ***
 A Task Is Retried Soon After A Power Cut
     [Documentation]    With Ray's default keepalive, this takes five minutes.
-    Given Start A Single-Task Job On    worker-1    task_retries=3
+    Given Start A Single-Task Job On Node    worker-1    task_retries=3
     When Cut The Power    worker-1
     And Restore The Power    worker-1
     Then Job Or Service State Should Be    0    SUCCEEDED    within=90 s
     And Wait Until Events Are Received    work
 
 Failed Job Is Retried When Its Worker Recovers
-    Given Start A Single-Task Job On    worker-1    job_retries=1
+    Given Start A Single-Task Job On Node    worker-1    job_retries=1
     When Simulate Failure    worker-1
     Then Job Or Service State Should Be    0    SUCCEEDED
     And Job Run Count Should Be    etl    head    2
@@ -35,14 +35,14 @@ Failed Job Is Retried When Its Worker Recovers
     And Metrics Should Contain    sage_cluster_job_failures_total{job_name="etl"} 1.0
 
 A Failed Job Is Reported And Not Rerun If It Has No Retries
-    Given Start A Single-Task Job On    worker-1
+    Given Start A Single-Task Job On Node    worker-1
     When Simulate Failure    worker-1
     Then Wait Until Events Are Received    work    job_failed    job_given_up
     And Worker Should Recover Automatically    worker-1    within=60 s
     And Command Should Exit With    1    status    FAILED
     And Job Run Count Should Be    etl    head    1
 
-Job Keeps Its Retry Count When The Supervisor Or The Head Is Restarted
+Restarting The Supervisor Or The Head Does Not Reset A Job's Retry Count
     Given Run Command As The Colleague    --wait 60 start
     And Add The Job To The Configuration    sleep 8; echo out of range; exit 3    2
     And Job Run Count Should Be    etl    head    2
@@ -53,7 +53,7 @@ Job Keeps Its Retry Count When The Supervisor Or The Head Is Restarted
     And Command Should Exit With    1    status    FAILED    out of range
     And Job Run Count Should Be    etl    head    3
 
-Unhealthy Worker Gets No Work Until Its Check Passes
+Unhealthy Worker Gets No Work Until Its Health Check Passes
     Given Configure A Worker Health Check
     When Run On Node    worker-1    echo disk errors > ${SICK}
     Then Supervisor Should Log Event    worker-1    drained    within=60 s
@@ -67,7 +67,7 @@ Unhealthy Worker Gets No Work Until Its Check Passes
     Then Wait Until Events Are Received    worker-1    quarantined    repaired    recovered
     And A Task Should Run On Nodes    @{NODES}
 
-Broken Health Check Does Not Take All Workers Out Of Service
+Invalid Health Check Command Does Not Drain All Workers
     ${raylet}=    Get Raylet Identity    worker-2
     When Configure    worker.health_check    {command: no-such-program, interval: 1}
     Then Wait Until Events Are Received    worker-2    unhealthy
@@ -111,7 +111,7 @@ Add The Job To The Configuration
     ...    {entrypoint: "${entrypoint}", retries: ${retries}, runtime_env: {working_dir: "${CURDIR}/../resources/jobs"}}
     Command Should Exit With    0    reconcile
 
-Start A Single-Task Job On
+Start A Single-Task Job On Node
     [Documentation]    Declares a job with one task of 10 s, and waits until that runs on the worker.
     [Arguments]    ${worker}    ${task_retries}=0    ${job_retries}=0
     Add The Job To The Configuration    python one_task.py ${worker} 10 ${task_retries}    ${job_retries}

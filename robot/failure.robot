@@ -17,7 +17,7 @@ Test Tags         failure    orchestration    destructive
 
 
 *** Test Cases ***
-A Manually Started Worker Comes Up In Time
+Manually Started Worker Joins Within The Time Limit
     [Documentation]    How long Ray itself needs to start on a node: the baseline for the repairs of this run.
     Given Stop Workers    worker-1
     And The Operation Should Succeed

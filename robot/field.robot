@@ -19,9 +19,9 @@ Cluster Starts Despite Noisy Or Slow Shell Login Scripts
     [Documentation]    One script prints no newline, one reads all input, and one is slow and puts a broken Python first
     ...    in PATH. A file in the home directory shadows a Python module. The start and the supervisor must still work,
     ...    and Ray must get the variables that setup_commands export.
-    Given Set The Login Script On    head    printf 'mail for you'
-    And Set The Login Script On    worker-1    cat > /dev/null
-    And Set The Login Script On    worker-2    sleep 3; PATH=~/old:$PATH
+    Given Set The Login Script On Node    head    printf 'mail for you'
+    And Set The Login Script On Node    worker-1    cat > /dev/null
+    And Set The Login Script On Node    worker-2    sleep 3; PATH=~/old:$PATH
     And Run On Node    worker-2    mkdir -p ~/old && cp /bin/false ~/old/python3    user=sage
     And Run On Node    worker-1    echo 'raise SystemExit("not yours")' > ~/tty.py    user=sage
     And Configure    worker.setup_commands    ["export MODULE=loaded"]
@@ -30,46 +30,46 @@ Cluster Starts Despite Noisy Or Slow Shell Login Scripts
     Then The Operation Should Succeed
     And Raylet Environment Variable Should Be    worker-2    MODULE    loaded
     And Supervisor Should See All Nodes Running    within=1 minute
-    [Teardown]    Restore The Login Script On    @{NODES}
+    [Teardown]    Restore The Login Script On Nodes    @{NODES}
 
 Killing The Start Command During SSH Login Cancels The Start
     [Documentation]    The controller is killed while a slow login script delays its command.
-    Given Set The Login Script On    head    sleep 2
+    Given Set The Login Script On Node    head    sleep 2
     And Start Background Operation    start
     And Wait Until Keyword Succeeds    20 s    0.2 s    Run On Node    head    pgrep -u sage -x sleep
     When Kill The Background Operation
     Then Wait Until Keyword Succeeds    10 s    0.2 s    Run On Node    head    ! pgrep -u sage 'bash|timeout'
     And Node Should Run Only These Ray Processes    head
-    [Teardown]    Restore The Login Script On    head
+    [Teardown]    Restore The Login Script On Nodes    head
 
 Cluster Starts With Any Login Shell
     [Documentation]    Skipped on machines that do not have these shells. Open sessions keep the former shell: all
     ...    connections are broken, and the start makes new ones.
-    Given Set The Login Shell On    head    fish
-    And Set The Login Shell On    worker-1    tcsh
-    And Set The Login Shell On    worker-2    zsh
+    Given Set The Login Shell On Node    head    fish
+    And Set The Login Shell On Node    worker-1    tcsh
+    And Set The Login Shell On Node    worker-2    zsh
     And Kill Cluster Processes On    @{NODES}
     When Start The Cluster
     Then The Operation Should Succeed
     And Supervisor Should See All Nodes Running
-    [Teardown]    Restore The Login Shell On    @{NODES}
+    [Teardown]    Restore The Login Shell On Nodes    @{NODES}
 
 Start Command Detects A Firewall That Allows Only SSH
     [Documentation]    Ray would call the worker ALIVE, and its first task would hang. The same happens when only the
     ...    ports of Ray's worker processes are closed. No raylet is left there, as Ray would give it work. The workers
     ...    have to reach the head as well, on every port of its raylet. The error names the machine to open.
     ${address}=    Get Node Address    head
-    Given Block All Ports Except Ssh On    worker-2
-    And Block Ray Worker Ports On    worker-1
+    Given Block All Ports Except Ssh On Node    worker-2
+    And Block Ray Worker Ports On Nodes    worker-1
     And Configure    recovery.enabled    false
     When Start The Cluster
     Then The Operation Should Fail    worker-1: Ray's packets do not pass    worker-2: Ray's packets    ufw allow
     And Node Should Run Only These Ray Processes    worker-1
     And Node Should Run Only These Ray Processes    worker-2
-    When Block The Raylet's Highest Port On    head
+    When Block One Raylet Port On Node    head
     Then Command Should Exit With    1    start --dry-run    worker-1: Ray's packets do not pass
     ...    let ${address} accept
-    [Teardown]    Remove The Firewall From    worker-1    worker-2    head
+    [Teardown]    Remove The Firewall From Nodes    worker-1    worker-2    head
 
 Worker With A Different Python Version Is Refused
     [Documentation]    Ray joins only nodes with the same Python version. Here a script reports 3.0.0 for the worker.
@@ -83,7 +83,7 @@ Worker With A Different Python Version Is Refused
     Then Command Should Exit With    1    start --dry-run    on Python 3.0.0 would run here, but the head has
     [Teardown]    Restore The Configuration
 
-Old Ray Version Is Refused If Workers Must Survive A Head Outage
+Head Outage Tolerance Requires A Recent Ray Version
     [Documentation]    An older Ray would ignore recovery.keep_workers. Here a script reports one for the head.
     ${python}=    Get Setting    head.python_path
     ${program}=    Catenate    SEPARATOR=\n    \#!/bin/sh
@@ -110,11 +110,11 @@ Restart With A Broken Configuration Leaves The Cluster Running
 Cluster Starts If The Head's Name Resolves To Loopback
     [Documentation]    Debian's installer gives a machine's name the address 127.0.1.1, which no worker could use. How a
     ...    worker resolves the name does not matter either.
-    Given Map The Head's Name To Loopback On    head    worker-1
+    Given Map The Head's Host Name To Loopback On Nodes    head    worker-1
     When Start The Cluster
     Then The Operation Should Succeed
     And A Task Should Run On Nodes    @{NODES}
-    [Teardown]    Restore The Hosts File On    head    worker-1
+    [Teardown]    Restore The Hosts File On Nodes    head    worker-1
 
 Cluster Can Be Managed From The Head Node
     [Documentation]    The head is localhost then, as in every new configuration, and workers get an address that
@@ -122,7 +122,7 @@ Cluster Can Be Managed From The Head Node
     ...    The cluster can still be stopped when the configuration has the head's name again.
     ${address}=    Get Node Address    head
     Given Forward A Local Port To The Head    2222
-    And Map The Head's Name To Loopback On    head
+    And Map The Head's Host Name To Loopback On Nodes    head
     And Configure    head.host    localhost
     And Configure    head.ssh_port    2222
     And Configure    ssh.host_keys    accept-new
@@ -133,33 +133,33 @@ Cluster Can Be Managed From The Head Node
     Then Command Should Exit With    0    info    gcs_address    ${address}:
     When Restore The Configuration
     Then Command Should Exit With    0    stop
-    [Teardown]    Run Keywords    Close The Tunnel To The Head    AND    Restore The Hosts File On    head
+    [Teardown]    Run Keywords    Close The Tunnel To The Head    AND    Restore The Hosts File On Nodes    head
 
-Long User Name Is Shortened In The Temp Path
+User ID Replaces A Long User Name In The Temp Dir Path
     [Documentation]    Ray's sockets allow only short paths: in the directory's name the user's number replaces a long
     ...    name. Here the directory will be on a disk of its own, whose free space the status shows.
     ${number}=    Run On Node    worker-1    id -u sage
     ${free}=    Run On Node    worker-1    df --output=avail -B1 /dev/shm | tail -n 1
-    Given Give The User A Long Username On    worker-1
+    Given Set A Long User Name On Node    worker-1
     And Configure    worker.temp_dir    /dev/shm/{user}
     Then Command Should Exit With    0    start --dry-run    --temp-dir=/dev/shm/${number.strip()}
     And Json Output Should Contain Value    worker status    0.free_bytes    ${free}
-    [Teardown]    Restore The User Name On    worker-1
+    [Teardown]    Restore The User Name On Node    worker-1
 
 New Firewall Rule Is Reported Without Stopping The Worker
     [Documentation]    A start names only the worker that the head can no longer reach. Its raylet keeps running.
     [Setup]    The Cluster Is Running
-    Given Block Ray Worker Ports On    worker-1
+    Given Block Ray Worker Ports On Nodes    worker-1
     When Start Workers
     Then The Operation Should Fail Only On    worker-1
     And Node Should Run Only These Ray Processes    worker-1    raylet
-    [Teardown]    Remove The Firewall From    worker-1
+    [Teardown]    Remove The Firewall From Nodes    worker-1
 
 Failed Start Shows Ray's Output
     [Documentation]    Here a script in place of `ray` prints the environment that it got. A file in the home directory
     ...    that is named like a module of Python does no harm, and no token is left where no Ray runs. The script is
     ...    found by the PATH that setup_commands set, and given up after cluster.start_timeout.
-    Given Install A Fake Ray On    head
+    Given Install A Fake Ray On Node    head
     And Configure    head.ray_command    says
     And Configure    head.setup_commands    ["load BY=setup_commands", "load LOADED=yes", "load PATH=$PATH:$HOME"]
     And Configure    head.env    {BY: env}
@@ -170,12 +170,12 @@ Failed Start Shows Ray's Output
     Then Background Operation Should End    within=40 s
     And The Operation Should Fail    gave up after    PATH=/home/sage:    BY=env LOADED=yes
     And Run On Node    head    ! find /tmp/ray -name '*token' | grep .
-    [Teardown]    Remove The Fake Ray From    head
+    [Teardown]    Remove The Fake Ray From Node    head
 
 Another User's Ray Is Left Alone
     [Documentation]    The other user cannot read the cluster's token, with which anybody could run anything on all
     ...    nodes. The token outlives a crash, a start with another one is refused, and a stop removes it.
-    Given Start Ray As Another User On    worker-1
+    Given Start Ray As Another User On Node    worker-1
     And Configure    cluster.auth_token_path    ${OUTPUT DIR}/token
     When Start The Cluster
     Then The Operation Should Succeed
@@ -192,7 +192,7 @@ Another User's Ray Is Left Alone
     Then The Operation Should Succeed
     And Run On Node    worker-1    pgrep -u neighbour raylet
     And Run On Node    worker-1    ! find /tmp/ray -name '*token' | grep .
-    [Teardown]    Remove The Other User From    worker-1
+    [Teardown]    Remove The Second User Account From Node    worker-1
 
 GCS And Dashboard Refuse Clients Without The Token
     [Documentation]    The GCS and the dashboard refuse a client without the token. By default the dashboard cannot be
@@ -204,8 +204,8 @@ GCS And Dashboard Refuse Clients Without The Token
     And Live Ray Nodes Should Be    @{NODES}
     And The Gcs Should Refuse A Client Without The Token
     And The Dashboard Should Answer
-    And Dashboard Request Should Fail From    head    127.0.0.1    HTTP Error 401
-    And Dashboard Request Should Fail From    worker-1    head    Connection refused
+    And Dashboard Should Reject A Request From Node    head    127.0.0.1    HTTP Error 401
+    And Dashboard Should Reject A Request From Node    worker-1    head    Connection refused
     [Teardown]    Run Keywords    The Cluster Is Stopped    AND    Restore The Configuration
 
 Another Cluster Using The Same Temp Dir Is Left Alone
@@ -214,16 +214,16 @@ Another Cluster Using The Same Temp Dir Is Left Alone
     And Configure    worker.temp_dir    /tmp/another
     Then Command Should Exit With    1    start --dry-run    runs here in /tmp/another for another cluster
     And Command Should Exit With    1    stop    works here in /tmp/another for another cluster
-    [Teardown]    Remove The Other Cluster From    worker-1
+    [Teardown]    Remove The Second Cluster From Node    worker-1
 
 Delayed Operation Does Not Override Another Operator's Stop Command
     [Documentation]    Two operators name the head differently, so they share no lease for the same worker. The first
     ...    operator's command is delayed on that worker until the second operator's stop is running, and must then give
     ...    up.
     [Setup]    The Cluster Is Running
-    Given Slow Down Ray Shutdown On    worker-1
+    Given Slow Down Ray Shutdown On Node    worker-1
     And Configure    cluster.stop_timeout    8
-    And Write A Second Configuration Whose Commands Block On    worker-1
+    And Write A Second Configuration That Delays Commands On Node    worker-1
     And Start Background Operation    --config    ${OUTPUT DIR}/another.yaml    worker    stop
     And Wait Until Keyword Succeeds    20 s    0.2 s    Run On Node    worker-1    test -e /home/sage/held-up
     When Start Background Operation    worker    stop    worker-1
@@ -233,7 +233,7 @@ Delayed Operation Does Not Override Another Operator's Stop Command
     And The Operation Should Succeed
     [Teardown]    Clean Up After The Test
 
-Two Workers May Share A Machine
+Two Workers Can Run On One Machine
     [Documentation]    Each worker has a name, a directory and ports of its own, and their logs do not mix in the shared
     ...    home. The head has no dashboard, which is no error, and does not need its port, which only root may use here.
     Given Configure    worker.temp_dir    /tmp/ray/{name}
@@ -257,12 +257,12 @@ Two Workers May Share A Machine
 
 
 *** Keywords ***
-Set The Login Script On
+Set The Login Script On Node
     [Documentation]    Every login to this node as the cluster's user runs this first.
     [Arguments]    ${node}    ${script}
     Run On Node    ${node}    cp ~/.bashrc ~/.bashrc.kept && cat > ~/.bashrc <<'END'\n${script}\nEND    user=sage
 
-Write A Second Configuration Whose Commands Block On
+Write A Second Configuration That Delays Commands On Node
     [Documentation]    Writes a second configuration whose Python waits until a file is removed.
     [Arguments]    ${node}
     VAR    ${python}=    /home/sage/slow-python
@@ -278,7 +278,7 @@ Write A Second Configuration Whose Commands Block On
     ...    workers_ssh_hosts=${node}
     Evaluate    pathlib.Path($output_dir, "another.yaml").write_text(json.dumps($all))
 
-Restore The Login Script On
+Restore The Login Script On Nodes
     [Documentation]    Restores the login scripts of these nodes, and the configuration.
     [Arguments]    @{nodes}
     FOR    ${node}    IN    @{nodes}
@@ -287,21 +287,21 @@ Restore The Login Script On
     END
     Restore The Configuration
 
-Set The Login Shell On
+Set The Login Shell On Node
     [Documentation]    The cluster's user has this shell on the node. The test is skipped where there is none.
     [Arguments]    ${node}    ${shell}
     ${path}=    Run On Node    ${node}    command -v ${shell} || true
     Skip If    not $path    there is no ${shell} here
     Run On Node    ${node}    usermod --shell ${path.strip()} sage
 
-Restore The Login Shell On
+Restore The Login Shell On Nodes
     [Documentation]    The cluster's user has the usual shell again.
     [Arguments]    @{nodes}
     FOR    ${node}    IN    @{nodes}
         Run On Node    ${node}    usermod --shell /bin/bash sage
     END
 
-Give The User A Long Username On
+Set A Long User Name On Node
     [Documentation]    Adds a long name for the cluster's user at the top of /etc/passwd. Skips the test if that user
     ...    needs sudo, which would not know the new name and so could not remove it.
     [Arguments]    ${node}
@@ -309,20 +309,20 @@ Give The User A Long Username On
     Skip If    $sudo.strip() == 'sage'    the cluster's user is root by sudo here, which goes by the name
     Run On Node    ${node}    sed -i "1i $(getent passwd sage | sed 's/^sage/sage-of-the-third-floor/')" /etc/passwd
 
-Restore The User Name On
+Restore The User Name On Node
     [Documentation]    Restores /etc/passwd and the configuration.
     [Arguments]    ${node}
     Run On Node    ${node}    sed -i '/^sage-of-the-third-floor:/d' /etc/passwd
     Restore The Configuration
 
-Map The Head's Name To Loopback On
+Map The Head's Host Name To Loopback On Nodes
     [Documentation]    The hosts files of these nodes give the head's name a loopback address only.
     [Arguments]    @{nodes}
     FOR    ${node}    IN    @{nodes}
         Run On Node    ${node}    sed -i.kept 's/^[^ ]* head$/127.0.1.1 head/' /etc/hosts
     END
 
-Restore The Hosts File On
+Restore The Hosts File On Nodes
     [Documentation]    Restores /etc/hosts on these nodes.
     [Arguments]    @{nodes}
     FOR    ${node}    IN    @{nodes}
@@ -342,7 +342,7 @@ Close The Tunnel To The Head
     Terminate All Processes
     Restore The Configuration
 
-Install A Fake Ray On
+Install A Fake Ray On Node
     [Documentation]    The fake `ray` prints its environment and hangs. `load` exists in login shells only.
     [Arguments]    ${node}
     ${ray}=    Get Setting    head.ray_command
@@ -353,7 +353,7 @@ Install A Fake Ray On
     Run On Node    ${node}    ${write}    user=sage
     Configure    head.ray_command    /home/sage/says
 
-Remove The Fake Ray From
+Remove The Fake Ray From Node
     [Documentation]    Removes the fake `ray` and its files, and restores the configuration.
     [Arguments]    ${node}
     Run On Node    ${node}    cd && rm -f says .bash_profile email.py    user=sage
@@ -367,7 +367,7 @@ The Gcs Should Refuse A Client Without The Token
     Run Keyword And Expect Error    *uthentication*
     ...    Run On Node    worker-1    RAY_AUTH_MODE=disabled ${python} -c '${program}'    user=sage    timeout=1 minute
 
-Dashboard Request Should Fail From
+Dashboard Should Reject A Request From Node
     [Documentation]    A request for its jobs, sent from this node to this host without a token, fails with this error.
     [Arguments]    ${node}    ${host}    ${error}
     ${python}=    Get Setting    remote.python_path
@@ -375,13 +375,13 @@ Dashboard Request Should Fail From
     VAR    ${program}=    import urllib.request; urllib.request.urlopen("http://${host}:${port}/api/jobs/")
     Run Keyword And Expect Error    *${error}*    Run On Node    ${node}    ${python} -c '${program}'    user=sage
 
-Start Ray As Another User On
+Start Ray As Another User On Node
     [Documentation]    Another user, who has nothing to do with the cluster.
     [Arguments]    ${node}
     Run On Node    ${node}    useradd --create-home neighbour
     Another Cluster Runs On    ${node}    neighbour
 
-Remove The Other Cluster From
+Remove The Second Cluster From Node
     [Documentation]    Stops the second cluster, removes its files, and restores the configuration.
     [Arguments]    ${node}
     ${ray}=    Get Setting    remote.ray_command
@@ -389,7 +389,7 @@ Remove The Other Cluster From
     Run On Node    ${node}    rm -rf /tmp/another    user=sage
     Restore The Configuration
 
-Remove The Other User From
+Remove The Second User Account From Node
     [Documentation]    Removes the other user with their Ray and files, and restores the configuration without a token.
     [Arguments]    ${node}
     ${ray}=    Get Setting    remote.ray_command

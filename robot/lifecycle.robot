@@ -57,7 +57,7 @@ Conda Environment Is Activated Where Configured
 One Unreachable Worker Holds Up No Other
     [Tags]    destructive
     Given The Cluster Is Running
-    And Stop All Workers And Disconnect One From The Network    worker-2
+    And Stop All Workers And Unplug One Of Them    worker-2
     When Start The Cluster
     Then The Operation Should Fail Only On    worker-2
     And All Other Workers Should Be Active    worker-2
@@ -94,12 +94,12 @@ Stop Leaves Nothing Behind
 Stop Ends Nothing But The Cluster
     [Documentation]    The same user also runs another cluster, a reader of Ray's log and an editor of Ray's source.
     Given The Cluster Is Running
-    And Start Unrelated Processes On    worker-1
+    And Start Unrelated Processes On Node    worker-1
     When Stop The Cluster
-    Then Unrelated Processes Should Still Run On    worker-1
+    Then Unrelated Processes Should Still Run On Node    worker-1
     And The Operation Should Succeed
     And Node Should Be    worker-1    stopped
-    [Teardown]    Remove Unrelated Processes From    worker-1
+    [Teardown]    Remove Unrelated Processes From Node    worker-1
 
 The Head Starts And Stops Alone
     Given The Cluster Is Stopped

@@ -80,7 +80,7 @@ Cluster Restarts When Its Head Dies
     And Session Should Have Changed From    ${before}
     And Repair Count Should Be At Most    2
 
-Starting The Cluster Restarts A Worker Left Over From An Old Ray Session
+Stale Worker From An Old Ray Session Is Restarted When The Cluster Starts
     [Documentation]    A raylet outlives a restart of the head for a while, but does not join the new session.
     ...    Recovery is off, because the supervisor would fence the worker first.
     Given Configure    recovery.enabled    false
@@ -143,7 +143,7 @@ Worker Is Restarted After A Long Network Partition
     And Raylet Should Have Changed From    worker-1    ${before}
     And Repair Count Should Be At Most    1
 
-Worker Is Stopped After Ray Marks It Dead
+Supervisor Stops A Running Worker That Ray Has Marked Dead
     [Documentation]    Ray calls the worker DEAD and gives it no work, but its raylet does not know. A start reports the
     ...    worker, and the supervisor ends the raylet as soon as a supervisor runs.
     Given Stop The Supervisor
@@ -300,7 +300,7 @@ Node Can Be Added Again After It Died While Joining
     [Tags]    cgroup
     Given Start Background Operation    scale    add    new-worker
     And Background Operation Should Print    new-worker: starting
-    And Wait Until Ray Is Starting On    new-worker
+    And Wait Until Ray Is Starting On Node    new-worker
     When Inject Fault    power cut    new-worker
     Then Background Operation Should End    within=1 minute
     And The Operation Should Fail Only On    new-worker
@@ -311,7 +311,7 @@ Node Can Be Added Again After It Died While Joining
     [Teardown]    Clean Up And Remove Worker    new-worker
 
 Stop Command Reports A Worker That Disconnects
-    Given Slow Down Ray Shutdown On    worker-2
+    Given Slow Down Ray Shutdown On Node    worker-2
     And Start Background Operation    stop
     And Background Operation Should Print    worker-2: stopping
     When Inject Fault    unplugged    worker-2
@@ -360,7 +360,7 @@ Stop Command Cleans Up After An Interrupted Start
 Running The Start Command Again Completes An Interrupted Start
     [Setup]    The Cluster Is Stopped
     Given Start Background Operation    start
-    And Wait Until Ray Is Starting On    worker-1
+    And Wait Until Ray Is Starting On Node    worker-1
     When Kill The Background Operation
     And Wait Until Keyword Succeeds    20 s    0.2 s    Kill The Supervisor
     And Start Background Operation    status

@@ -79,7 +79,7 @@ Rolling Restart Lets A Busy Worker Finish Its Work
     Then Driver Script Output Should Be    worker-1
     And Raylet Should Have Changed From    worker-1    ${before}
 
-New Worker Offers The Configured Resources
+New Worker Has The Configured Resources
     [Documentation]    Only the new worker has the GPUs, the resource and the label that the task needs.
     Given Configure    worker.num_gpus    2
     And Configure    worker.resources    {fast_disk: 3}
@@ -179,9 +179,9 @@ Worker Joins Despite Stale Session Files
     ...    are those of a failed first start. Shared data that a job linked into the session stays readable for others.
     [Tags]    destructive
     Given Inject Fault    stale session directory    ${SPARE}
-    And Create A Symlink In The Old Session Directory On    ${SPARE}
-    And Make Ray Fail To Start Once On    ${SPARE}
-    And Fill The Disk With Stale Session Files On    ${SPARE}
+    And Create A Symlink In The Old Session Directory On Node    ${SPARE}
+    And Make The Next Ray Start Fail On Node    ${SPARE}
+    And Fill The Disk With Stale Session Files On Node    ${SPARE}
     When Scale The Cluster    add    ${SPARE}
     Then The Operation Should Succeed
     And The Active Workers Should Be    @{WORKERS}    ${SPARE}
@@ -192,7 +192,7 @@ Worker Joins Despite Stale Session Files
 Worker Without The Right Ray Version Is Refused
     [Documentation]    The error names the node and both versions; the head's Ray is not touched.
     [Tags]    destructive
-    [Template]    Adding A Conda Worker Should Be Refused
+    [Template]    Adding A Worker That Uses Conda Should Be Refused
     # FAULT    EXPECTED ERROR
     wrong ray version    Ray 2.0.0    the head has Ray    nothing was started
     ray missing    bin/ray
@@ -202,9 +202,9 @@ Ray Rejects A Mismatched Worker Even If The Version Check Is Disabled
     [Documentation]    With cluster.version_check off, Ray itself refuses a worker with another version.
     [Tags]    destructive
     Given Configure    cluster.version_check    false
-    Then Adding A Conda Worker Should Be Refused    wrong ray version    Version mismatch
+    Then Adding A Worker That Uses Conda Should Be Refused    wrong ray version    Version mismatch
 
-Scaling Is Refused During Another Operation Unless Told To Wait
+Scaling During Another Operation Requires The Wait Option
     Given Start Background Operation    scale    add    ${SPARE}
     And Background Operation Should Print    ${SPARE}: starting
     Then Run Keyword And Expect Error    *busy*add worker ${SPARE}*    Scale The Cluster    remove    worker-2
@@ -306,13 +306,13 @@ Adding The Spare Worker Should Be Refused
     Node Should Run Only These Ray Processes    ${SPARE}
     [Teardown]    Heal Every Fault
 
-Adding A Conda Worker Should Be Refused
+Adding A Worker That Uses Conda Should Be Refused
     [Documentation]    Like `Adding The Spare Worker Should Be Refused`, with the workers' Ray in a conda environment.
     [Arguments]    ${fault}    @{texts}
     Workers Use Conda Environment    sage
     Adding The Spare Worker Should Be Refused    ${fault}    @{texts}
 
-Make Ray Fail To Start Once On
+Make The Next Ray Start Fail On Node
     [Documentation]    Ray reports that it did not start, as on a busy machine, but leaves its processes running.
     [Arguments]    ${node}
     ${ray}=    Get Setting    remote.ray_command
@@ -321,7 +321,7 @@ Make Ray Fail To Start Once On
     Run On Node    ${node}    cd && touch first-start && echo '${program}' > once && chmod +x once    user=sage
     Configure    remote.ray_command    /home/sage/once
 
-Create A Symlink In The Old Session Directory On
+Create A Symlink In The Old Session Directory On Node
     [Documentation]    The link is in a directory without write permission, as Go and conda make them.
     [Arguments]    ${node}
     ${directory}=    Get Setting    worker.temp_dir
@@ -329,7 +329,7 @@ Create A Symlink In The Old Session Directory On
     ...    mkdir go && ln -s ~/shared go && chmod a-w go
     Run On Node    ${node}    ${link}    user=sage
 
-Fill The Disk With Stale Session Files On
+Fill The Disk With Stale Session Files On Node
     [Documentation]    Simulates a core dump or spilled objects. A real disk reserves some of its free space.
     [Arguments]    ${node}
     ${directory}=    Get Setting    worker.temp_dir

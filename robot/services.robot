@@ -25,7 +25,7 @@ The Shop Keeps Every Order
     dependency killed    dependency postgresql    2 s    lose no write
     ...    check_during=! pg_isready -d $POSTGRESQL_URL    check=pg_isready -d $POSTGRESQL_URL
 
-Example Shop Loses No Orders During A Live Upgrade
+Example Shop Service Loses No Orders During A Live Upgrade
     [Setup]    Deploy The Example Shop    orders/serve.yaml
     [Template]    Service Should Survive
     # FAULT    TARGET    LASTING    SHOULD
@@ -42,7 +42,7 @@ Retrying A Non-Idempotent Write Duplicates Orders
     Then Run Keyword And Expect Error    duplicated * writes under 'frozen'*stored 2 times*
     ...    Service Should Survive    frozen    dependency postgresql    5 s    duplicate no write
 
-Random Faults Reveal That A Buggy Example Shop Loses Orders
+Random Faults Expose A Data Loss Bug In An Example Service
     Given Deploy The Example Shop    orders/early-ack.yaml
     Then Run Keyword And Expect Error    lost * acknowledged writes*this row failed in 3 of 3 runs*
     ...    Application Should Survive Random Faults    1 s    lose no write    faults=dependency killed

@@ -66,7 +66,7 @@ Slow Shutdown Is Limited By The Stop Timeout
     [Setup]    The Cluster Is Running
     Given Configure    cluster.stop_timeout    10
     And Configure    cluster.answer_timeout    4
-    And Slow Down Ray Shutdown On    worker-1
+    And Slow Down Ray Shutdown On Node    worker-1
     When Stop Workers    worker-1
     Then The Operation Should Succeed    within=18 s
     And Command Should Exit With    0    logs worker-1 --grep SIGTERM    received SIGTERM

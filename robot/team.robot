@@ -44,7 +44,7 @@ Supervisor Repairs A Worker That A Colleague Added
     Then The Active Workers Should Be    @{WORKERS}
     [Teardown]    Undo The Colleague's Changes And Clean Up
 
-Outdated Config File Does Not Revert Settings Or Jobs On Restart
+Restarting With An Outdated Config File Keeps Newer Settings And Jobs
     Given Run Command As The Colleague    status
     And Add The Example Jobs To The Configuration
     And Configure    worker.env.PASSWORD    hunter2
@@ -68,7 +68,7 @@ Restart Is Refused If Workers Would Fail To Start
     When Command Should Exit With    1    restart    /nowhere/ray    nothing was stopped    --no-check
     Then Raylet Should Be Unchanged    worker-1    ${raylet}
 
-A Colleague Completes Interrupted Operations
+A Colleague Can Complete An Interrupted Operation
     [Template]    The Colleague Should Finish The Interrupted Command
     # COMMAND    ENDED AT    BY
     restart    worker-1: stopping    Interrupt The Background Operation
@@ -78,7 +78,7 @@ A Colleague Completes Interrupted Operations
     head move new-worker    worker-1: stopping    Interrupt The Background Operation
     head move head    head: starting    Kill The Background Operation
 
-Cluster Stays Stopped When An Offline Head Comes Back
+Cluster Stopped During A Head Outage Stays Stopped Afterwards
     Given Cut The Power    head
     When The Colleague's Command Should Fail    stop    worker-1: stopped    worker-2: stopped    FAILED
     Then Supervisor Should Log Event    head    let go    within=30 s
@@ -95,11 +95,11 @@ Two Operators Cannot Change The Cluster At Once
     And Background Operation Should End
     And The Operation Should Succeed
 
-Worker Stays Stopped If A Colleague Stops It During A Slow Start
+Worker Stays Stopped If A Colleague Stops It While It Is Starting
     [Documentation]    Your controller loses its lease unnoticed, so only the mark on the node can refuse its start.
     Given Command Should Exit With    0    worker stop worker-2
     And Configure    cluster.lease_timeout    600
-    ${process}=    Pause An Operation Just Before It Starts The Worker    worker-2
+    ${process}=    Begin Starting A Worker And Pause The Operation    worker-2
     When Delete The Cluster Lease From All Nodes
     And Run Command As The Colleague    --wait 60 worker stop worker-2
     Then The Paused Operation Should Be Refused When It Resumes    ${process}
@@ -145,10 +145,10 @@ Configured Jobs Are Resubmitted Only Once After A Head Restart
 Configured Service Is Redeployed After A Head Restart
     Given Add The Example Service To The Configuration
     And Command Should Exit With    0    --wait 60 reconcile    application shop
-    And Example Service Should Respond On    head    within=1 s
+    And Example Service Should Respond On Node    head    within=1 s
     When Cut The Power    head
     And Restore The Power    head
-    Then Example Service Should Respond On    head
+    Then Example Service Should Respond On Node    head
     And Job Or Service State Should Be    0    RUNNING
 
 Workers Survive A Head Outage Of Over A Minute
@@ -161,7 +161,7 @@ Workers Survive A Head Outage Of Over A Minute
     And Raylet Should Be Unchanged    worker-1    ${raylet}
     And A Task Should Run On Nodes    @{NODES}
 
-Replaced Head Is Stopped When It Comes Back
+Old Head Is Stopped If It Comes Back After Being Replaced
     Given Add The Example Jobs To The Configuration
     And Command Should Exit With    0    reconcile
     And Job Or Service State Should Be    1    SUCCEEDED

@@ -23,7 +23,7 @@ ${PULL_RETRY_MS}    2000
 
 
 *** Test Cases ***
-Work Survives Process Faults
+Workloads Survive Process Faults
     [Documentation]    Ray reruns what it may, and reports the rest as failed.
     [Template]    Work Should Survive
     # FAULT    TARGET    LASTING    WORKLOAD    SHOULD
@@ -41,7 +41,7 @@ Web Service Recovers From Node Faults
     power cut    the node of actor Service    4 s    web service    answer at least 20 %    stall at most 25 s
     frozen    the node of actor Service    3 s    web service    answer at least 99 %    stall at most 8 s
 
-Work Survives Node Faults
+Workloads Survive Node Faults
     [Documentation]    The node's work moves to another node, or resumes when the node is back.
     [Template]    Work Should Survive
     # FAULT    TARGET    LASTING    WORKLOAD    SHOULD
@@ -49,7 +49,7 @@ Work Survives Node Faults
     reboot    worker-1    0 s    tasks, actors    lose nothing    fail as documented    stall at most 20 s
     frozen    one worker    4 s    tasks, named actor    lose nothing    stall at most 8 s
 
-Work Survives Network Faults
+Workloads Survive Network Faults
     [Documentation]    A cut shorter than Ray's own timeout costs time, and nothing else.
     [Tags]    slow
     [Template]    Work Should Survive
@@ -60,7 +60,7 @@ Work Survives Network Faults
     lossy    all workers    5 s    objects    lose nothing    stall at most 15 s
     limited bandwidth    all workers    5 s    objects    lose nothing    stall at most 30 s
 
-Work Survives Disk Faults And Resource Exhaustion
+Workloads Survive Disk Faults And Resource Exhaustion
     [Documentation]    Meanwhile, objects that do not fit into memory are read from the nodes' disks.
     [Tags]    slow
     [Template]    Work Should Survive
@@ -72,7 +72,7 @@ Work Survives Disk Faults And Resource Exhaustion
     memory hog    one worker    3 s    tasks    lose nothing    stall at most 10 s
     file descriptors exhausted    one worker    4 s    tasks    lose nothing    stall at most 15 s
 
-SAGE Stream Survives Worker Faults
+SAGE Streaming Job Survives Worker Faults
     [Documentation]    SAGE does not notice that a part of the stream died: its user has to submit it again. Its last
     ...    releases for Ray run on Python 3.11 only; elsewhere this is skipped.
     [Tags]    slow
@@ -81,7 +81,7 @@ SAGE Stream Survives Worker Faults
     raylet killed    one worker    0 s    sage stream    lose nothing    stall at most 60 s
     frozen    one worker    3 s    sage stream    lose nothing    stall at most 60 s
 
-Work Survives Faults During A Rolling Restart
+Workloads Survive Faults During A Rolling Restart
     [Documentation]    The fault hits during an operation, at a given moment.
     [Tags]    slow
     [Template]    Work Should Survive
@@ -96,12 +96,12 @@ A Rolling Restart Loses Nothing
     Then The Operation Should Succeed
     And Workload Should Keep Its Promises    lose nothing    stall at most 20 s
 
-Work Continues When A Worker Is Removed
+Workloads Continue When A Worker Is Removed
     Given Start Workload    tasks, objects
     When Scale The Cluster    remove    worker-2
     Then The Operation Should Succeed
     And Workload Should Keep Its Promises    lose nothing    stall at most 20 s
-    [Teardown]    Clean Up And Restore The Removed Worker    worker-2
+    [Teardown]    Clean Up And Re-Add The Removed Worker    worker-2
 
 
 *** Keywords ***
@@ -110,7 +110,7 @@ Heal Faults And Stop The Workload
     Heal Every Fault
     Stop Workload
 
-Clean Up And Restore The Removed Worker
+Clean Up And Re-Add The Removed Worker
     [Documentation]    Like `Heal Faults And Stop The Workload`, and adds the removed worker to the cluster again.
     [Arguments]    ${worker}
     Heal Faults And Stop The Workload

@@ -100,7 +100,7 @@ Add The Example Service To The Configuration
     ${environment}=    Catenate    {env_vars: {PYTHONPATH: "${SHOP}:\${PYTHONPATH}"}}
     Configure    work.serve    {applications: [{name: shop, import_path: "shop:app", runtime_env: ${environment}}]}
 
-Example Service Should Respond On
+Example Service Should Respond On Node
     [Documentation]    Waits until the Serve proxy on this node answers a request correctly.
     [Arguments]    ${node}    ${within}=2 minutes
     ${python}=    Get Setting    head.python_path
@@ -193,7 +193,7 @@ Power Off The Head For
     Run On Node    head    rm -rf ${{ shlex.quote($directory) }}
     Command Should Exit With    0    resume
 
-Pause An Operation Just Before It Starts The Worker
+Begin Starting A Worker And Pause The Operation
     [Documentation]    Returns a process that holds the lease and has not started this worker yet.
     [Arguments]    ${worker}
     ${path}=    Run Cluster Command    config path
@@ -348,9 +348,9 @@ The Shop Is Declared
     Add The Example Service To The Configuration
 
 The Shop Should Answer On
-    [Documentation]    *DEPRECATED* Use `Example Service Should Respond On`.
+    [Documentation]    *DEPRECATED* Use `Example Service Should Respond On Node`.
     [Arguments]    ${node}    ${within}=2 minutes
-    Example Service Should Respond On    ${node}    ${within}
+    Example Service Should Respond On Node    ${node}    ${within}
 
 The Team's Cluster Runs
     [Documentation]    *DEPRECATED* Use `Ensure The Shared Cluster Is Running`.

@@ -99,7 +99,7 @@ Language: zh-CN
     ...    | 工作节点全部停止且其中一个被拔掉网线 | worker-2 |
     [标签]    left-broken
     [参数]    ${工作节点}
-    Stop All Workers And Disconnect One From The Network    ${工作节点}
+    Stop All Workers And Unplug One Of Them    ${工作节点}
 
 其他工作节点应全部活跃
     [说明]    正在运行的应恰好是除这一个以外的所有工作节点，否则失败。
@@ -155,28 +155,28 @@ Language: zh-CN
     ...
     ...    | 无关的进程在运行 | worker-1 |
     [参数]    ${节点}
-    Start Unrelated Processes On    ${节点}
+    Start Unrelated Processes On Node    ${节点}
 
 无关的进程应仍在运行
     [说明]    “无关的进程在运行”启动的进程有任何一个已结束则失败。
     ...
     ...    | 无关的进程应仍在运行 | worker-1 |
     [参数]    ${节点}
-    Unrelated Processes Should Still Run On    ${节点}
+    Unrelated Processes Should Still Run On Node    ${节点}
 
 无关的进程已清除
     [说明]    清除“无关的进程在运行”留下的进程和文件，并停止该用户的所有 Ray。其中 Ray 以外的进程已经结束则失败。
     ...
     ...    | 无关的进程已清除 | worker-1 |
     [参数]    ${节点}
-    Remove Unrelated Processes From    ${节点}
+    Remove Unrelated Processes From Node    ${节点}
 
 停止过程很久的节点
     [说明]    在节点上添加一个两分钟内忽略 SIGTERM 的集群进程，停止时只能强制杀死。节点上没有 raylet 则失败。
     ...
     ...    | 停止过程很久的节点 | worker-2 |
     [参数]    ${节点}
-    Slow Down Ray Shutdown On    ${节点}
+    Slow Down Ray Shutdown On Node    ${节点}
 
 头节点所知的地址
     [说明]    返回节点名在头节点上解析到的 IPv4 地址；解析失败则返回空值。
@@ -220,4 +220,4 @@ raylet应已不同于
     ...
     ...    | 等到节点正在启动Ray | worker-1 |
     [参数]    ${节点}
-    Wait Until Ray Is Starting On    ${节点}
+    Wait Until Ray Is Starting On Node    ${节点}

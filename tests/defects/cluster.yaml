@@ -182,7 +182,7 @@
   find: "self._nodes.follow_log(self._select_workers([worker])[0], name"
   put: "self._nodes.follow_log(self._select_workers(None)[0], name"
   harm: The end of the log is that of the right worker, and what follows that of another one.
-  caught_by: command-line / Logs Are Read From The Named Worker
+  caught_by: command-line / Logs Are Read From The Specified Worker
   subtle: true
 - name: the head has twenty seconds to stop, whatever is configured
   file: steps/worker_steps.py

@@ -31,13 +31,13 @@
   find: "manager.stop_cluster(force=force, wait=call.wait, dry_run=dry_run)"
   put: "manager.stop_cluster(force=force, wait=call.wait)"
   harm: Who only wants to see what would be stopped loses the cluster and its jobs, without being asked.
-  caught_by: command-line / Operations Affect Only The Named Nodes
+  caught_by: command-line / Operations Affect Only The Specified Nodes
 - name: a line of a log that arrives in two pieces is torn
   file: cli/logs.py
   find: "(self._partial_line + text).split(\"\\n\")"
   put: "text.split(\"\\n\")"
   harm: Who follows a log sees halves of lines, and --grep misses an error whose word was cut.
-  caught_by: command-line / Following A Log Shows New Lines
+  caught_by: command-line / Log Follow Mode Prints New Lines
   subtle: true
 - name: an interrupted operation says that no node was touched
   file: cli/progress.py
@@ -100,7 +100,7 @@
   find: "    if seconds is not None:\n        context.obj = replace(context.obj, wait=seconds)"
   put: "    context.obj = replace(context.obj, wait=seconds or 0.0)"
   harm: A script that waits for another operation is refused at once.
-  caught_by: scaling / Scaling Is Refused During Another Operation Unless Told To Wait
+  caught_by: scaling / Scaling During Another Operation Requires The Wait Option
   subtle: true
 - name: sage-cluster ssh goes to port 22
   file: cli/login.py

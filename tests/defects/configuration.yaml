@@ -4,7 +4,7 @@
   find: "if _parse_worker_identity(entry) != worker.place]"
   put: "if _parse_worker_identity(entry)[0] != worker.host]"
   harm: Of two workers behind one address, the removal of one loses both.
-  caught_by: configuration / Workers Keep Their Names When Another Worker On Their Host Is Removed
+  caught_by: configuration / Removing A Worker Does Not Rename Other Workers On The Same Host
   subtle: true
 - name: port 0 is a port
   file: config/values.py
@@ -56,7 +56,7 @@
   find: "        self._pin_worker_names_before_removal(worker)\n"
   put: ""
   harm: "After `scale remove box` the worker box:2222 is called box: the status calls it stopped or unknown, though it runs."
-  caught_by: configuration / Workers Keep Their Names When Another Worker On Their Host Is Removed
+  caught_by: configuration / Removing A Worker Does Not Rename Other Workers On The Same Host
   subtle: true
 - name: an empty ssh.workers hides the workers of workers_ssh_hosts
   file: config/schema.py
@@ -145,7 +145,7 @@
   find: "        if len(matching_workers) > 1:"
   put: "        if len(matching_workers) > 2:"
   harm: Somebody removes a worker, and another one is gone.
-  caught_by: configuration / Workers With Similar Names Are Not Confused
+  caught_by: configuration / Ambiguous Or Duplicate Worker Names Are Refused
   subtle: true
 - name: an error in a later worker names the first one's line
   file: config/document.py
@@ -166,7 +166,7 @@
   find: "else f\"{zlib.crc32(name.encode()):08x}\""
   put: "else safe_name[:MAX_PATH_SAFE_NAME_LENGTH]"
   harm: Two workers on one machine whose long names begin alike share Ray's directory, and a stop of one hits both.
-  caught_by: configuration / Workers With Similar Names Are Not Confused
+  caught_by: configuration / Ambiguous Or Duplicate Worker Names Are Refused
   subtle: true
 - name: only 0.0.0.0 counts as open
   file: config/check.py

@@ -28,14 +28,14 @@
   find: "WITNESS_WORKER_COUNT = 2"
   put: "WITNESS_WORKER_COUNT = 0"
   harm: a stop is forgotten if the head was down
-  caught_by: team / Cluster Stays Stopped When An Offline Head Comes Back
+  caught_by: team / Cluster Stopped During A Head Outage Stays Stopped Afterwards
   subtle: true
 - name: a node ignores its stop mark
   file: on_node/stop_mark.py
   find: "any(stop_timestamp > request_timestamp for stop_timestamp in list_stop_timestamps(spec))"
   put: 'False'
   harm: a controller that slept through a stop starts the node again
-  caught_by: team / Worker Stays Stopped If A Colleague Stops It During A Slow Start
+  caught_by: team / Worker Stays Stopped If A Colleague Stops It While It Is Starting
   subtle: true
 - name: a pause is not shared
   file: coordination/lease.py
@@ -63,7 +63,7 @@
   find: "if self.history[-1] in (file_digest, baseline_digest):"
   put: 'if True:'
   harm: a restart drops a colleague's settings and work
-  caught_by: team / Outdated Config File Does Not Revert Settings Or Jobs On Restart
+  caught_by: team / Restarting With An Outdated Config File Keeps Newer Settings And Jobs
   subtle: false
 - name: refused work is not rolled back
   file: on_node/work.py
@@ -88,5 +88,5 @@
   find: 'except SageError:  # the operation was refused'
   put: 'except BaseException:  # the operation was refused'
   harm: nobody is told that an operation is half done
-  caught_by: team / A Colleague Completes Interrupted Operations
+  caught_by: team / A Colleague Can Complete An Interrupted Operation
   subtle: true

@@ -37,7 +37,7 @@
   find: "releases_to_keep, release = self.find_releases_in_use(), self.get_current_release()"
   put: "releases_to_keep, release = {self.get_current_release()}, self.get_current_release()"
   harm: After some deployments without a restart the tasks of a running cluster cannot import the project any more.
-  caught_by: deployment / A New Worker Gets The Project Before It Joins
+  caught_by: deployment / The Project Is Deployed To A New Worker Before The Worker Joins
   subtle: true
 - name: a link to a file that is left out is packaged
   file: deployment/source_tree.py
@@ -85,7 +85,7 @@
   find: "(Path(sage_home).expanduser() / DEPLOY_DIR_NAME / CURRENT_LINK_NAME).resolve()"
   put: "Path(sage_home).expanduser() / DEPLOY_DIR_NAME / CURRENT_LINK_NAME"
   harm: Tasks that begin after a deployment run another code than the job that sent them.
-  caught_by: deployment / A New Worker Gets The Project Before It Joins
+  caught_by: deployment / The Project Is Deployed To A New Worker Before The Worker Joins
   subtle: true
 - name: the heartbeats of a deployment do not count
   file: deployment/session.py

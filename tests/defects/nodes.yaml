@@ -55,7 +55,7 @@
   find: "key=lambda worker: worker.name in alive_names"
   put: "key=lambda worker: worker.name not in alive_names"
   harm: With one worker down, the rolling restart refuses all others and does not bring back the one that is away.
-  caught_by: command-line / Operations Affect Only The Named Nodes
+  caught_by: command-line / Operations Affect Only The Specified Nodes
   subtle: true
 - name: a drained worker gets the time of a stop for its work, not that of a drain
   file: steps/worker_steps.py
@@ -178,14 +178,14 @@
   find: 'NodeState.RUNNING if ray_state == "ALIVE" else'
   put: 'NodeState.RUNNING if ray_state else'
   harm: Half of the cluster gets no work, and everything looks well.
-  caught_by: recovery / Worker Is Stopped After Ray Marks It Dead
+  caught_by: recovery / Supervisor Stops A Running Worker That Ray Has Marked Dead
   subtle: true
 - name: a followed log begins with lines that were not asked for
   file: nodes/agent.py
   find: "log_tail = self.read_log(node, log_name, num_lines, filter_text)"
   put: "log_tail = self.read_log(node, log_name, num_lines)"
   harm: Who follows a log with a text to search for gets the last lines instead of those with it.
-  caught_by: command-line / Logs Are Read From The Named Worker
+  caught_by: command-line / Logs Are Read From The Specified Worker
   subtle: true
 - name: a rolling restart blames the wrong worker
   file: steps/rolling_restart.py

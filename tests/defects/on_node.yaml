@@ -190,7 +190,7 @@
   find: path.open(errors="replace")
   put: path.open()
   harm: Once a job has printed binary data, `logs` ends with a traceback for that file.
-  caught_by: command-line / Following A Log Shows New Lines
+  caught_by: command-line / Log Follow Mode Prints New Lines
   subtle: true
 - name: a text is looked for in the last lines of a log only
   file: on_node/logs.py
@@ -246,7 +246,7 @@
   find: "if node_names and not any(matches_node_name(name, spec) for name in node_names):"
   put: "if len(node_names) > 1:"
   harm: A machine that is configured twice counts as two workers that run, and the stop of one ends the other.
-  caught_by: command-line / Workers That Share A Host And Directory Are Refused
+  caught_by: command-line / Two Workers On One Host Cannot Share A Temp Dir
 - name: "~ does not mean the home directory in ray_command and python_path"
   file: on_node/environment.py
   find: "shutil.which(str(Path(program).expanduser()), path=search_path)"
@@ -272,7 +272,7 @@
   find: "if spec[\"dashboard\"]:"
   put: "if spec[\"dashboard_port\"]:"
   harm: A head without a dashboard does not start where another program has the dashboard's port.
-  caught_by: field / Two Workers May Share A Machine
+  caught_by: field / Two Workers Can Run On One Machine
   subtle: true
 - name: the version of Python is not compared
   file: on_node/versions.py
@@ -292,7 +292,7 @@
   find: "range(len(path_parts), 0, -1)"
   put: "range(1, len(path_parts) + 1)"
   harm: The status shows plenty of room while the disk of Ray's directory is full.
-  caught_by: field / Long User Name Is Shortened In The Temp Path
+  caught_by: field / User ID Replaces A Long User Name In The Temp Dir Path
   subtle: true
 - name: a firewall that refuses is taken for a free port
   file: on_node/ports.py
@@ -306,7 +306,7 @@
   find: "{1,12}"
   put: "{1,32}"
   harm: Ray does not start for a user with a long name, as the paths of its sockets are too long for the system.
-  caught_by: field / Long User Name Is Shortened In The Temp Path
+  caught_by: field / User ID Replaces A Long User Name In The Temp Dir Path
   subtle: true
 - name: a cluster is another one's when its head had been called localhost
   file: on_node/stop.py
@@ -327,7 +327,7 @@
   find: "        raise StorageNotSupportedError(\n"
   put: "        return {}\n        raise StorageNotSupportedError(\n"
   harm: recovery.keep_workers is set, nothing says that this Ray cannot do it, and a dead head ends all work.
-  caught_by: field / Old Ray Version Is Refused If Workers Must Survive A Head Outage
+  caught_by: field / Head Outage Tolerance Requires A Recent Ray Version
   subtle: true
 - name: the token is distributed but not required
   file: on_node/start.py
@@ -348,7 +348,7 @@
   find: "*get_fast_ray_cli_prefix(environment, environ), *command]"
   put: "*get_fast_ray_cli_prefix(environment, environ), *(word for word in command if not word.startswith(\"--labels\"))]"
   harm: Tasks that select a label wait forever, though a dry run shows it.
-  caught_by: scaling / New Worker Offers The Configured Resources
+  caught_by: scaling / New Worker Has The Configured Resources
   subtle: true
 - name: the end of a raylet is only said to be reported
   file: on_node/ray_view.py
@@ -369,5 +369,5 @@
   find: "return raylet if not spec[\"session\"] or raylet.session == spec[\"session\"] else None"
   put: "return raylet"
   harm: After a restart of the head, a start leaves the workers outside the new cluster.
-  caught_by: recovery / Starting The Cluster Restarts A Worker Left Over From An Old Ray Session
+  caught_by: recovery / Stale Worker From An Old Ray Session Is Restarted When The Cluster Starts
   subtle: true

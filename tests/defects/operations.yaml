@@ -4,7 +4,7 @@
   find: "                interrupted_holder = stack.enter_context(self._lock.hold_exclusively(operation, wait_seconds))"
   put: "                interrupted_holder = None"
   harm: Two people start and stop one cluster at once.
-  caught_by: scaling / Scaling Is Refused During Another Operation Unless Told To Wait
+  caught_by: scaling / Scaling During Another Operation Requires The Wait Option
 - name: the journal has no results
   file: operations/operations.py
   find: "            if is_outermost:\n                self.journal.record(\"result\", **result.to_dict())"
@@ -106,7 +106,7 @@
   find: 'lambda: config.load().ssh'
   put: 'lambda ssh=config.load().ssh: ssh'
   harm: Who corrects ssh.user or ssh.key_path while a supervisor or a manager runs sees it fail on with the old value.
-  caught_by: connection / Login Succeeds If Only One Of A Server's Host Keys Is Known
+  caught_by: connection / Login Needs Only One Of The Server's Host Keys In Known Hosts
   subtle: true
 - name: a supervisor does not notice that its lock was removed
   file: state/lock.py

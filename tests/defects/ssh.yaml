@@ -10,7 +10,7 @@
   find: "accept_new=settings.host_keys == \"accept-new\")"
   put: "accept_new=True)"
   harm: An unknown machine is trusted, against the configuration.
-  caught_by: connection / Each SSH Problem Has Its Own Error
+  caught_by: connection / Each Kind Of SSH Failure Has A Specific Error Message
   subtle: true
 - name: a first contact is not recorded
   file: ssh/host_keys.py
@@ -117,7 +117,7 @@
   find: "overrides = {\"user\": target.user, \"key_path\": target.key_path}"
   put: "overrides = {\"user\": target.user}"
   harm: "A worker that has another key than the rest cannot be reached, though the configuration names it."
-  caught_by: connection / Each SSH Problem Has Its Own Error
+  caught_by: connection / Each Kind Of SSH Failure Has A Specific Error Message
   subtle: true
 - name: a node that failed once is never tried again
   file: ssh/pool.py
@@ -173,7 +173,7 @@
   find: "        if _get_base_key_type(all_algorithms[0]) in known_key_types:"
   put: "        if known_key_types:"
   harm: A node of which only the RSA or ECDSA key is recorded is refused as a changed host, perhaps an attack.
-  caught_by: connection / Login Succeeds If Only One Of A Server's Host Keys Is Known
+  caught_by: connection / Login Needs Only One Of The Server's Host Keys In Known Hosts
   subtle: true
 - name: a jump host is reached at the node's port
   file: ssh/client_config.py

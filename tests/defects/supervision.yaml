@@ -153,7 +153,7 @@
   find: '    if ray_state != "ALIVE":'
   put: '    if ray_state == "unknown":'
   harm: Ray gives the worker no work until somebody restarts it by hand.
-  caught_by: recovery / Worker Is Stopped After Ray Marks It Dead
+  caught_by: recovery / Supervisor Stops A Running Worker That Ray Has Marked Dead
   subtle: true
 - name: a repair that gave way to a person counts as one that failed
   file: supervision/supervisor.py
@@ -181,7 +181,7 @@
   find: "ray_state = ray_states.get(heartbeat[\"node_id\"], \"unknown\") if ray_states is not None else \"ALIVE\""
   put: "ray_state = (ray_states or {}).get(heartbeat[\"node_id\"], \"unknown\")"
   harm: With head.dashboard false every healthy node is ended and started again, over and over.
-  caught_by: field / Two Workers May Share A Machine
+  caught_by: field / Two Workers Can Run On One Machine
   subtle: true
 - name: the beginning of the supervisor's log explains its end
   file: supervision/process.py

@@ -77,7 +77,7 @@ def test_a_new_project_finds_the_installed_vocabulary(site, tmp_path):
 @pytest.mark.parametrize(
     ("command", "status", "text"),
     [
-        ("sage_lab.cli vocabulary unrelated", 0, "Start Unrelated Processes On"),
+        ("sage_lab.cli vocabulary unrelated", 0, "Start Unrelated Processes On Node"),
         ("sage_test.running.cli plan lifecycle", 0, "Cluster Starts On Clean Nodes"),
         ("sage_test.running.cli defects --list", 1, "in a clone"),
     ],
