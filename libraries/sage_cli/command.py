@@ -1,6 +1,6 @@
 """Base classes for the command-line tools.
 
-They print errors as text or JSON, set the exit status, and keep click from truncating help texts.
+The classes print errors as text or JSON, set the exit status, and keep click from truncating help texts.
 """
 
 from __future__ import annotations

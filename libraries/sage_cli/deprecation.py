@@ -76,8 +76,9 @@ def accept_deprecated_arguments(
     ``convert_arguments(args, kwargs)`` is called before the constructor, and must replace the deprecated arguments in
     place.
 
-    Old callers may pass a deprecated argument instead of a required one. Name the required one in
-    ``optional_parameter``, so that `inspect.signature` shows it as optional.
+    If a deprecated argument can take the place of a required parameter, pass that parameter's name as
+    ``optional_parameter``. `inspect.signature` then shows the parameter as optional, so that old calls still match the
+    signature.
     """
 
     def decorate(cls: ClassT) -> ClassT:

@@ -168,9 +168,8 @@ def _validate_and_measure_tree(
 ) -> tuple[int, int]:
     """Check that a YAML tree contains only plain data, and return its number of nodes and its depth.
 
-    Aliases count as if they were expanded. ``count_and_depth_by_node`` caches the result for each node, so that a node
-    with many aliases is measured only once. To detect cycles, a node's entry is None while its children are being
-    checked.
+    Aliases count as if they were expanded. ``size_cache`` holds the result for each node, so that a node with many
+    aliases is measured only once. To detect cycles, a node's entry is None while its children are being checked.
     """
     if count_and_depth := count_and_depth_by_node.get(node):
         return count_and_depth

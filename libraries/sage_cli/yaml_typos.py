@@ -39,7 +39,10 @@ class Typo:
 
 
 def needs_quotes(text: str) -> bool:
-    """Return whether ``text`` contains a character that `find_typo` may report unless the text is quoted."""
+    """Return whether ``text`` contains an invisible character or one that imitates YAML's ASCII syntax.
+
+    Quote such text when writing it to YAML, or `find_typo` may report it as a typo.
+    """
     return bool(_ASCII_LOOKALIKE_PATTERN.search(text))
 
 
