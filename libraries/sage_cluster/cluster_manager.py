@@ -113,8 +113,8 @@ class ClusterManager:
     ) -> OperationResult:
         """Stop all nodes, and start them again in a new Ray session. If the head cannot be stopped, nothing is started.
 
-        With ``check``, first verify that the head and the running workers could start again. If they could not, no node
-        is stopped.
+        With ``check``, first verify that the head and the running workers would be able to start again. If this check
+        fails, no node is stopped.
 
         With ``rolling``, the head keeps running in the same session. The workers are drained and restarted one at a
         time, so that jobs continue.
@@ -230,7 +230,8 @@ class ClusterManager:
         The workers join the new head. Configured jobs and applications are restored, and all other work is lost. If the
         old head is unreachable, the supervisor stops it once it is reachable again.
 
-        With ``check``, first verify that Ray could start with the new head. If it could not, the head is not moved.
+        With ``check``, first verify that Ray would be able to start with the new head. If this check fails, the head is
+        not moved.
 
         If another operator has already moved the head to the same host, this method completes any remaining steps and
         updates the local configuration file.
@@ -357,8 +358,8 @@ class ClusterManager:
         Nothing is started if ``result`` shows that the operation failed on all nodes. Returns ``result``, with an error
         added if the supervisor failed to start.
 
-        The head and worker managers do not start the supervisor, so pass their results to this method:
-        ``cluster.supervised(cluster.head.start())``.
+        The methods of ``cluster.head`` and ``cluster.workers`` do not start the supervisor. To start it after one of
+        them, wrap the call: ``cluster.supervised(cluster.head.start())``.
         """
         if not _any_node_succeeded(result):
             return result
@@ -394,7 +395,7 @@ class ClusterManager:
         self._context.close()
 
     def _dry_run(self, operation: str, make_plan: OperationBody) -> OperationResult:
-        """Return the steps that ``make_plan`` plans, without taking the cluster lock or writing to the journal."""
+        """Call ``make_plan`` and return the planned steps. The cluster lock and the journal are not used."""
         self._coordinator.fetch_shared_config()
         return run_and_collect_results(operation, make_plan, dry_run=True)
 
@@ -513,7 +514,7 @@ class ClusterManager:
     def _stop_supervisor_unless_service(self) -> OperationResult:
         """Stop the supervisor process, unless it is a systemd service.
 
-        A service can keep running, because it never restarts nodes that an operator has stopped.
+        It is safe to leave a service running, because a supervisor never restarts nodes that an operator has stopped.
         """
         return _run_and_capture_error(
             "end the supervisor", lambda: self.supervision.is_service() or self.supervision.end()

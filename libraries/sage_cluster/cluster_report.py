@@ -76,7 +76,7 @@ class ClusterReport:
         )
 
     def _find_lease(self, name: str) -> LeaseState | None:
-        """Return the named lease, even if it has expired.
+        """Return the lease called ``name``, even if it has expired.
 
         Returns None if the lease was released, or if its holder is known to have exited.
         """
@@ -89,9 +89,9 @@ class ClusterReport:
     def _get_desired_node_names(self) -> set[str]:
         """Return the names of the nodes that should be running.
 
-        The names come from the cluster's shared state and from this machine's list of started nodes. A running node on
-        that list counts even if the shared state marks it as stopped, because older versions of sage-cluster start
-        nodes without updating the shared state.
+        The result combines two sources: the cluster's shared state, and a local list of the nodes that this machine has
+        started. A listed node that the shared state marks as stopped is included only if it is actually running. That
+        can happen because older versions of sage-cluster start nodes without updating the shared state.
         """
         running_node_names = {node.name for node, probe in self._successful_probes if probe["raylet"]}
         locally_started_nodes = {

@@ -20,7 +20,10 @@ def convert_cluster_arguments(args: list[Any], kwargs: dict[str, Any]) -> None:
 
 
 def convert_manager_arguments(args: list[Any], kwargs: dict[str, Any]) -> None:
-    """Convert a manager's deprecated ``pool``, ``operations`` and ``report`` arguments to a ``context`` argument."""
+    """Convert the deprecated ``pool``, ``operations`` and ``report`` arguments to a ``context`` argument.
+
+    This applies to the managers other than ClusterManager, such as HeadManager.
+    """
     if kwargs.keys() & {"pool", "operations", "report"}:
         _convert_to_context(args, kwargs)
 
@@ -33,7 +36,8 @@ def convert_cluster_status_arguments(_: list[Any], kwargs: dict[str, Any]) -> No
 def convert_node_status_arguments(args: list[Any], _: dict[str, Any]) -> None:
     """Insert an empty ``resources`` argument if a positional call of NodeStatus leaves it out.
 
-    Code that was written before this field existed passes ``load`` directly after ``ports``.
+    ``resources`` was added between the fields ``ports`` and ``load``. Older code therefore passes ``load`` in the
+    position that now belongs to ``resources``.
     """
     if len(args) > _RESOURCES_INDEX and not isinstance(args[_RESOURCES_INDEX], Mapping):
         warn_deprecated("passing load to NodeStatus by position", "keyword arguments", stack_depth=2)
@@ -41,7 +45,10 @@ def convert_node_status_arguments(args: list[Any], _: dict[str, Any]) -> None:
 
 
 class CallableJournal:
-    """A base class of `Journal` that lets old code still call ``operations.journal``, which used to be a method."""
+    """A mixin that makes `Journal` callable.
+
+    ``operations.journal`` used to be a method and is now a `Journal` object, so old code still calls it.
+    """
 
     def __call__(self, last: int = 100) -> list[dict[str, Any]]:
         """Return the most recent journal events in chronological order."""

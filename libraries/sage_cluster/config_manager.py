@@ -95,7 +95,7 @@ class ConfigManager:
         return config
 
     def load_config(self) -> ConfigData:
-        """Load and validate the configuration file. Defaults are not filled in."""
+        """Validate the configuration file, and return its content as a dict. Defaults are not filled in."""
         return self._copy_document_data(self._load_document_and_config()[0])
 
     def get_head_config(self) -> ConfigData:
@@ -135,7 +135,7 @@ class ConfigManager:
         return default
 
     def set(self, key: str, value: Any) -> None:  # noqa: ANN401 - a value of the file
-        """Set a dotted key, creating missing sections. This can also replace an invalid value."""
+        """Set a dotted key, creating missing sections. This works even if the key's current value is invalid."""
         parts = _split_key(key)
 
         def set_value(data: ConfigData, _: Document) -> None:
@@ -168,9 +168,9 @@ class ConfigManager:
     ) -> bool:
         """Add a worker to the configuration file. Returns False if the worker is already listed.
 
-        The worker list keeps its format. ``name`` is the worker's name, and is written only if it differs from the
-        default. Pass ``user`` if the worker has a different SSH user than the other nodes. Raises ConfigError, for
-        example if another node has the same name.
+        The worker list keeps its format, such as a comma-separated string. ``name`` is written only if it differs from
+        the worker's default name. Pass ``user`` if the worker has a different SSH user than the other nodes. Raises
+        ConfigError, for example if another node has the same name.
         """
 
         def add_worker(data: ConfigData, document: Document) -> bool:

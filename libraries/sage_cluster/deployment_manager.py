@@ -50,8 +50,8 @@ CONTROLLER_PROGRESS_LABEL = "controller"
 class DeploymentManager:
     """Deploys projects to the configured nodes. Pass ``context`` to share connections with other managers.
 
-    A failure on a node is returned in that node's result. Nothing is restarted, so Ray uses a new release only after
-    its next restart.
+    A failure on a node is returned in that node's result. A deployment does not restart Ray. A new release takes effect
+    when Ray is next restarted.
 
     A ``project`` argument is a project directory or a wheel, and defaults to ``deploy.project``. The packages in
     ``deploy.requirements`` are deployed too, even if there is no project. ``wait`` is the number of seconds to wait for
@@ -100,9 +100,9 @@ class DeploymentManager:
         """Deploy to all nodes, or to the named nodes, in parallel. A node that fails keeps its old release.
 
         The ``details`` of each node's result include ``release``, ``previous``, ``unchanged``, ``files_sent``,
-        ``files_skipped``, ``bytes_sent``, ``restart_needed`` and ``left_out``. ``left_out`` explains why files were
-        omitted, except for those that match ``deploy.exclude``. With ``dry_run``, nothing is changed and the details
-        describe what would be sent.
+        ``files_skipped``, ``bytes_sent``, ``restart_needed`` and ``left_out``. ``left_out`` lists the omitted files and
+        the reasons. It does not list files that match ``deploy.exclude``. With ``dry_run``, nothing is changed and the
+        details describe what would be sent.
 
         Raises ClusterBusyError or ConfigError. Raises NodeError for an unknown node name.
         """
@@ -135,8 +135,9 @@ class DeploymentManager:
     def rollback(self, *, names: Sequence[str] | None = None, wait: float = 0.0) -> OperationResult:
         """Restore the previous release on all nodes, or on the named nodes. Each node tests that release first.
 
-        Each node goes back one release. To undo a deployment that failed on some nodes, name only the nodes where it
-        succeeded. Repeating an interrupted rollback skips the nodes that are already done.
+        Each node goes back one release. If a deployment failed on some nodes, they still have their old release. To
+        undo that deployment, name only the nodes where it succeeded. Repeating an interrupted rollback skips the nodes
+        that are already done.
         """
         validate_operation_options(names=names, wait=wait)
         self._select_nodes(names)

@@ -29,8 +29,8 @@ ClusterAction = Callable[[], list[OperationResult]]
 class EnvironmentRollout:
     """Installs and activates the configured Python and Ray versions during a cluster start or restart.
 
-    The versions change only when a new Ray session begins. A failure on any node can cancel or roll back the change. If
-    ``check`` is false, the change goes ahead despite failures on workers.
+    The versions change only when a new Ray session begins. A failed installation on any node can cancel the change, and
+    a failed start can roll it back. If ``check`` is false, only a failure on the head has these effects.
     """
 
     def __init__(self, context: ClusterContext, *, is_restart: bool = False, check: bool = True) -> None:

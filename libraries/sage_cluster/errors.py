@@ -18,7 +18,7 @@ class ConfigError(SageError, ValueError):
 
 
 class ConfigNotFoundError(ConfigError, FileNotFoundError):
-    """There is no configuration file at the path."""
+    """The configuration file does not exist."""
 
 
 class NewerFormatError(ConfigError):
@@ -26,7 +26,7 @@ class NewerFormatError(ConfigError):
 
 
 class ConfigBusyError(ConfigError):
-    """Waiting for the lock on the configuration timed out, because another process held it."""
+    """Another process held the configuration file's lock for longer than the lock timeout."""
 
 
 class SshError(SageError):
@@ -79,7 +79,10 @@ class HostKeyUnknownError(SshError):
 
 
 class HostKeyChangedError(SshError):
-    """The node's host key differs from the known one. This may be the wrong machine, or an attack."""
+    """The node's host key differs from the one in the known hosts file.
+
+    The address may belong to a different machine, or the connection may be under attack.
+    """
 
 
 class CommandTimeoutError(SshError):
@@ -99,7 +102,7 @@ class ClusterBusyError(SageError):
 
 
 class DefectError(SageError):
-    """An unexpected error that indicates a bug in the managers. The operation continues on other nodes."""
+    """An unexpected error that indicates a bug in sage-cluster. The operation continues on other nodes."""
 
     @classmethod
     def of(cls, error: Exception, where: str) -> Self:

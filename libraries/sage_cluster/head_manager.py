@@ -40,11 +40,12 @@ class HeadManager:
     def start(self, *, wait: float = 0.0, fence: bool = False, recover: bool = False) -> OperationResult:
         """Start the head and its dashboard unless they are running, and wait until Ray reports the head as ALIVE.
 
-        If only the dashboard fails, the head's node result is successful, but the overall result has an error.
+        If only the dashboard fails to start, the head's `NodeResult` is successful, but the `OperationResult` has an
+        error.
 
         If ``fence`` is true, any Ray processes on the head are killed first. If ``recover`` is true, a crashed head
-        keeps its workers, provided that ``recovery.keep_workers`` was enabled to save its state. In all other cases,
-        the head starts without workers.
+        restarts from its saved state and keeps its workers. The state is saved only if ``recovery.keep_workers`` was
+        enabled. In all other cases, the head starts without workers.
 
         ``wait`` is the number of seconds to wait for another operation to end. Raises ClusterBusyError or ConfigError.
         """
@@ -122,9 +123,10 @@ class HeadManager:
     def client_environ(self) -> dict[str, str]:
         """Return the authentication environment variables for Ray clients that run on the head.
 
-        Such clients include drivers and `ray job submit`. If ``cluster.auth_token_path`` is not set, the variables
-        disable authentication, which clients enable by default since Ray 2.61. Otherwise, the variables are fetched
-        from the head, which raises NodeError if the head was stopped or never ran.
+        Such clients include drivers and `ray job submit`. Since Ray 2.61, clients enable authentication by default.
+
+        If ``cluster.auth_token_path`` is not set, the variables disable authentication. If it is set, they are fetched
+        from the head. In that case, NodeError is raised if the head was stopped or never ran.
         """
         config = self._config.load()
         if not config.cluster.auth_token_path:
@@ -169,7 +171,10 @@ class HeadManager:
         lines: int = 0,
         containing: str = "",
     ) -> None:
-        """Stream one of the head's logs to ``on_output`` for ``seconds``, starting with the last ``lines`` lines."""
+        """Stream one of the head's logs to ``on_output``.
+
+        ``seconds`` is how long to follow the log. ``lines`` is the number of existing lines to send first.
+        """
         self._nodes.follow_log(get_head_node(self._config.load()), name, on_output, seconds, lines, containing)
 
     def _run_operation(

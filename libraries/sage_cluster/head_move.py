@@ -32,11 +32,11 @@ CHECK_STATUS_ADVICE = "see 'sage-cluster status', then try again"
 
 
 class HeadMove:
-    """Prepares another machine to become the head. The caller must hold the cluster's lock.
+    """Prepares another machine to become the head. The caller must hold the cluster-wide lease.
 
     There are four steps: record the move in the cluster's shared state, stop the cluster, copy the shared state to the
-    new head, and update the configuration file. The caller then starts the new head. Until that succeeds, the move is
-    listed as unfinished, and any operator can resume it after any step.
+    new head, and update the configuration file. The caller then starts the new head. The move is listed as unfinished
+    until the new head has started. If the move is interrupted after any step, any operator can resume it.
     """
 
     def __init__(self, context: ClusterContext, target: Worker) -> None:

@@ -77,8 +77,8 @@ class Incident:
     - ``quarantined``: the node was quarantined.
     - ``over``: the node was running again, or was no longer monitored.
 
-    ``seconds`` is the time from detection to the end of the repair. Without a repair, it is the time until the node was
-    running again.
+    ``seconds`` is the time from detection to the end of the repair. If the node recovered without a repair, it is the
+    time from detection until the node was running again.
     """
 
     reason: str
@@ -133,7 +133,7 @@ class ClusterStatus:
     ``unknown_nodes`` lists the names or addresses of nodes that are ALIVE in Ray but not configured. ``work`` holds the
     status of the configured jobs and Serve applications. ``elapsed`` is the duration of the query in seconds.
 
-    ``supervisor`` maps node names to the states that the supervisor reports, and is empty if none is running.
+    ``supervisor`` maps node names to the states that the supervisor reports. It is empty if no supervisor is running.
     ``supervised_by`` identifies the active supervisor, which may be on another machine. ``incidents`` maps node names
     to their most recent failures. ``paused`` says who paused repairs and when.
 

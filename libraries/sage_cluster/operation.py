@@ -27,8 +27,8 @@ class Kind(StrEnum):
 class Operation:
     """The description of a cluster operation.
 
-    ``label`` is the name shown to users. Older versions of sage-cluster recognise repairs and supervisor services by
-    their labels, so those labels must not change.
+    ``label`` is the name shown to users. The labels of a repair and of a supervisor that runs as a service must not
+    change, because older versions of sage-cluster recognise these operations by label.
 
     If the operation is interrupted, running `sage-cluster` with ``arguments`` completes it.
     """
@@ -41,7 +41,8 @@ class Operation:
     def applies_config_edits(self) -> bool:
         """Whether the operation applies edits of the configuration file to the cluster.
 
-        Another operator can complete such an operation after an interruption only if their file has the same edits.
+        If such an operation is interrupted, another operator can complete it only with a configuration file that has
+        the same edits.
         """
         return self.kind in {Kind.CLUSTER, Kind.NODES, Kind.MOVE} and "stop" not in self.arguments[:2]
 

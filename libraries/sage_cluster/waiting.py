@@ -24,8 +24,8 @@ def wait_until(check: Callable[[], Value], seconds: float, *, interval_seconds: 
 def join_threads(threads: Iterable[threading.Thread]) -> None:
     """Wait for the threads to end, or for Ctrl-C.
 
-    Python can miss a Ctrl-C that arrives just before a wait begins, until that wait ends. This function therefore uses
-    many short waits instead of one long one.
+    If Ctrl-C arrives just before a wait begins, Python may not notice it until the wait ends. This function therefore
+    uses many short waits instead of one long one.
     """
     for thread in threads:
         while thread.is_alive():

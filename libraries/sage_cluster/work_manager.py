@@ -82,8 +82,8 @@ class WorkManager:
     def start_workloads(self, *, remove_if_empty: bool) -> OperationResult:
         """Start the configured jobs and applications, wait until they run, and return a result for each.
 
-        ``remove_if_empty`` applies only if the configuration has no jobs or applications. If it is true, those that
-        were started earlier are removed. Otherwise they keep running.
+        If the configuration has no jobs or applications, ``remove_if_empty`` decides what happens to those that were
+        started earlier. They are removed if it is true, and keep running otherwise.
         """
         workloads, start_time = load_declared_workloads(self._context.config), time.monotonic()
         digest = compute_workloads_digest(workloads)
@@ -109,8 +109,8 @@ class WorkManager:
     def restore_workloads(self) -> list[WorkStatus]:
         """Submit the cluster's jobs and applications again after a head repair, and return their statuses.
 
-        This method does not wait for them to start. Returns an empty list if the head did not need them restored.
-        Raises NodeError or SshError.
+        This method does not wait for them to start. Returns an empty list if they have already been submitted since the
+        head last started. Raises NodeError or SshError.
         """
         try:
             fallback_workloads = self._get_recorded_workloads() or load_declared_workloads(self._context.config)
@@ -123,8 +123,8 @@ class WorkManager:
     ) -> list[FailedJob]:
         """Return the configured jobs whose latest run failed. Raises NodeError or SshError.
 
-        The runs in ``run_ids_to_retry`` are submitted again, for which the caller must hold the cluster's lock. The
-        runs in ``reported_run_ids`` are marked as reported, so that no failure is reported twice.
+        The runs in ``run_ids_to_retry`` are submitted again. To retry runs, the caller must hold the cluster's lock.
+        The runs in ``reported_run_ids`` are marked as reported, so that no failure is reported twice.
         """
         config, recorded_workloads = self._context.config.load(), self._get_recorded_workloads()
         if recorded_workloads and not recorded_workloads["jobs"]:

@@ -49,8 +49,8 @@ class WorkerManager:
         """Start all workers, or the named workers, in parallel. Running workers are left alone.
 
         Returns when each worker is ALIVE in Ray or has timed out. At most ``cluster.start_concurrency`` workers start
-        at a time. ``fence`` kills any Ray processes on the workers first. ``wait`` is the number of seconds to wait for
-        another operation to end. Raises ClusterBusyError, ConfigError or NodeError.
+        at a time. If ``fence`` is true, any Ray processes on the workers are killed first. ``wait`` is the number of
+        seconds to wait for another operation to end. Raises ClusterBusyError, ConfigError or NodeError.
         """
         validate_operation_options(names=names, wait=wait, fence=fence)
         return self._run_worker_operation(names, "start", lambda nodes: self._start_and_mark_wanted(nodes, fence), wait)
@@ -234,7 +234,8 @@ class WorkerManager:
     def execute_remote_command(self, host: str, port: int, command: str, timeout: float = 60.0) -> bool:
         """Run a shell command on a node, and return whether it exited with status 0 within ``timeout`` seconds.
 
-        The reason for a failure is recorded in the journal. Use `run_command` to get the output and exceptions.
+        The reason for a failure is recorded in the journal. Use `run_command` instead to get the command's output, or
+        to have SSH failures raised as exceptions.
         """
         try:
             result = self.run_command(host, port, command, timeout)

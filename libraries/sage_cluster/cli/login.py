@@ -36,8 +36,8 @@ SHELL_WITH_RAY_PATH_SCRIPT = """exec sh -c 'PATH=$sage_ray_path:$PATH; unset sag
 def get_user_and_known_hosts(target: Target, settings: SshConfig) -> tuple[str, str]:
     """Return the configured SSH user name and the path of the known hosts file.
 
-    Each is "" if it is not configured, so that ssh falls back on ~/.ssh/config. The connections that sage-cluster opens
-    itself have the same fallback.
+    A value that is not configured is returned as "", so that the `ssh` command reads it from ~/.ssh/config. The
+    built-in SSH client of sage-cluster does the same.
     """
     explicitly_set_fields = settings.model_fields_set
     user = target.user or (settings.user if "user" in explicitly_set_fields else "")

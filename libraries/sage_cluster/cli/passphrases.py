@@ -1,4 +1,7 @@
-"""Prompts for the passphrases of SSH keys before connecting, because a login could time out during a prompt."""
+"""Prompts for the passphrases of SSH keys before any connection is opened.
+
+If the prompt came during a login, the login could time out while the user types.
+"""
 
 from __future__ import annotations
 

@@ -60,8 +60,8 @@ def setup_ssh(call: CliInvocation) -> None:
 def _choose_private_key(call: CliInvocation) -> Path:
     """Return the path of the private SSH key to use.
 
-    Use the configured key if there is one. Otherwise, use the first default key file of ssh that exists. If none
-    exists, return the path for a new key.
+    Use the configured key if there is one. Otherwise, use the first existing file among OpenSSH's default keys, such as
+    ~/.ssh/id_ed25519. If none exists, return the path at which to generate a new key.
     """
     from sage_cluster.ssh.client_config import DEFAULT_KEY_FILES
 
@@ -89,7 +89,8 @@ def _collect_login_errors(call: CliInvocation) -> dict[str, SageError]:
 def _build_copy_key_command(call: CliInvocation, node: RayNode, key_path: Path) -> list[str]:
     """Build the `ssh-copy-id` command that installs a public key on a node.
 
-    Port 22 is not passed explicitly, so that ~/.ssh/config can override it, as in the rest of sage-cluster.
+    If the node's port is the default, 22, the ``-p`` option is omitted. A port set in ~/.ssh/config then applies, as it
+    does for all other connections of sage-cluster.
     """
     from sage_cluster.config.workers import SSH_PORT
 

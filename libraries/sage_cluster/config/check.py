@@ -86,8 +86,8 @@ def validate_document(path: Path, document: Document) -> Config:
 def reject_ignored_hosts_and_commands(path: Path, document: Document, config: Config) -> None:
     """Raise ConfigError if the configuration lists hosts under an unknown key, or has unsafe setup commands.
 
-    This is stricter than `validate_document`, which skips such entries with a warning so that `status` and `stop` keep
-    working.
+    `validate_document` only skips such entries with a warning, so that `status` and `stop` still work with the file.
+    This function is the stricter check.
     """
     problems = [
         _format_skipped_command(path, document, skipped_command)

@@ -1,8 +1,8 @@
 """Extracts a cluster's shared settings from a configuration, and applies them to a configuration.
 
 Several people can manage one cluster, each with their own configuration file. The settings that they share are called
-the cluster definition. The definition is a flat mapping with one key per worker, variable, job and application, so that
-changes to different items do not conflict.
+the cluster definition. The definition is a flat mapping. Each worker, environment variable, job and application has its
+own key, so two people can change different items without a conflict.
 
 SSH credentials, timeouts, and local paths and commands are not shared.
 """
@@ -104,8 +104,8 @@ def apply_overrides(
     ``cluster_overrides``, such as SSH keys, are ignored, because remote nodes must not control them. ``file_settings``
     must be the result of `extract_shared_settings` for ``config``.
 
-    With ``flag_logins_from_cluster``, a worker is flagged ``is_learned`` if its SSH login (host, port and user) came
-    from the cluster and is not in ``config``.
+    A worker's SSH login (host, port and user) may come from the cluster and be absent from ``config``. If
+    ``mark_logins_from_cluster`` is true, the entry of each such worker gets ``is_learned: True``.
     """
     config_data, worker_entries = _dump_explicit_settings(config), _dump_workers_by_name(config)
     configured_logins = {_get_ssh_login(worker_entry) for worker_entry in worker_entries.values()}

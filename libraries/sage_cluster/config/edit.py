@@ -284,7 +284,10 @@ class _YamlEditor:
 
 
 class _QuotingDumper(yaml.SafeDumper):
-    """A YAML dumper that quotes strings with characters such as a no-break space, so they are not reported as typos."""
+    """A YAML dumper that quotes any string with an ASCII lookalike, such as a no-break space.
+
+    Without quotes, the character could be reported as a typo when the file is read again.
+    """
 
     def represent_scalar(self, tag: str, value: Any, style: str | None = None) -> ScalarNode:  # noqa: ANN401 - PyYAML's
         return super().represent_scalar(tag, value, style or ('"' if needs_quotes(value) else None))
@@ -293,8 +296,8 @@ class _QuotingDumper(yaml.SafeDumper):
 def _key_node_to_dict_key(key: Node, data: dict[Any, Any]) -> object:
     """Convert a YAML key node to the matching dict key in ``data``.
 
-    Return the key's text if ``data`` has that key, and otherwise its parsed value. For example, the key ``1`` is
-    normally an integer, but the name of a label is always a string.
+    Return the node's original text if that string is a key of ``data``. Otherwise, return the node's parsed value. For
+    example, YAML parses the key ``1`` as an integer, but a mapping of Ray labels stores it as the string "1".
     """
     return key.value if key.value in data else yaml.SafeLoader("").construct_object(key)
 

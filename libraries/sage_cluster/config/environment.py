@@ -1,4 +1,7 @@
-"""Helpers for naming and selecting managed environments: the Python and Ray installations that sage-cluster makes."""
+"""Helpers for naming and selecting managed environments.
+
+A managed environment is a copy of Python and Ray that sage-cluster installs on the nodes.
+"""
 
 from __future__ import annotations
 

@@ -20,8 +20,8 @@ TOKENS_DIRECTORY = "~/.sage/tokens"
 def generate_token_path() -> str:
     """Generate a random path for a new cluster's token file.
 
-    The path starts with ``~/.sage``, which keeps the token out of the project's repository. ``~`` is not expanded, so
-    that a team can share one configuration file.
+    The path starts with ``~/.sage``, which keeps the token out of the project's repository. ``~`` is left unexpanded,
+    so the path works for every user who shares the configuration file.
     """
     return f"{TOKENS_DIRECTORY}/{secrets.token_hex(6)}"
 

@@ -29,7 +29,7 @@ _TRUE_STRINGS = {"1", "true", "t", "yes", "y", "on"}
 
 
 def migrate_config(data: Mapping[str, Any]) -> tuple[dict[str, Any], list[tuple[str, str]]]:
-    """Convert configuration data to the current format, and return it with a list of the changes.
+    """Convert configuration data to the current format. Return the converted data and a list of the changes.
 
     Each change is a (section name, note) pair. The note tells the user how to update the file.
     """

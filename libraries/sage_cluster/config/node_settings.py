@@ -28,7 +28,7 @@ class Section(BaseModel):
 
 
 class HealthCheck(Section):
-    """A node's health check, written as a mapping of settings instead of a plain command. Times are in seconds."""
+    """The long form of `health_check`: a mapping instead of just a command string. Times are in seconds."""
 
     command: values.OptionalSingleLineText = None
     """Shell command that exits with 0 if the node is healthy. It runs on the node, in Ray's environment."""
@@ -48,8 +48,8 @@ _COERCE_STRING_TO_HEALTH_CHECK = BeforeValidator(lambda check: {"command": check
 class NodeSettings(Section):
     """Keys that are valid in `head`, in `worker` (all workers), in a worker group and in a single worker's entry.
 
-    The most specific level takes precedence; `resources`, `labels`, `env` and `health_check` are merged. Paths are on
-    the node, except `key_path`.
+    A worker's entry overrides its group, which overrides `worker`. `resources`, `labels`, `env` and `health_check` are
+    merged key by key instead. Paths are on the node, except `key_path`, which is on this machine.
     """
 
     user: values.OptionalUser = None

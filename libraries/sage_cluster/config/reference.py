@@ -70,8 +70,8 @@ def render_reference() -> str:
 def _render_section_table(title: str, section: type[Section]) -> str:
     """Render a Markdown table of a section's keys.
 
-    The keys of `NodeSettings` have their own table. They are repeated here only if the section changes their
-    description.
+    Keys inherited from `NodeSettings` are omitted, because they have their own table. An inherited key is listed only
+    if the section gives it a different docstring.
     """
     descriptions = _read_field_docstrings(section)
     has_node_settings = issubclass(section, NodeSettings) and section is not NodeSettings

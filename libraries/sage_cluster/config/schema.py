@@ -190,7 +190,7 @@ class SshConfig(Section):
 
 
 class RemoteConfig(Section):
-    """Paths on the workers, for compatibility with SAGE's files. The same keys in `worker` take precedence."""
+    """Paths on the workers, as in SAGE's configuration files. The same keys in `worker` take precedence."""
 
     sage_home: values.OptionalSingleLineText = None
     """Directory for deployed releases. Default: `~/.sage`."""
@@ -388,9 +388,9 @@ class Config(Section):
 
     @cached_property
     def worker_lists(self) -> dict[str, tuple[Worker, ...]]:
-        """The configuration's lists of workers, keyed by setting name, such as "worker_groups.gpu.hosts".
+        """The configuration's lists of workers, by their dotted keys, such as "worker_groups.gpu.hosts".
 
-        ``ssh.workers`` takes precedence over ``workers_ssh_hosts``.
+        If ``ssh.workers`` lists any worker, ``workers_ssh_hosts`` is omitted.
         """
         workers_by_key = (
             {"ssh.workers": self.ssh.workers} if self.ssh.workers else {"workers_ssh_hosts": self.workers_ssh_hosts}
@@ -499,8 +499,9 @@ class Config(Section):
     def worker_directory(self, worker: Worker) -> str:
         """Return the path of Ray's temporary directory on a worker. The worker need not be in the configuration.
 
-        If the worker might share its machine with another node, the path ends with the worker's name to make it unique.
-        Adding or removing other workers on that machine does not change the path.
+        If the worker might share its machine with another node, the worker's name is appended to make the path unique,
+        unless ``temp_dir`` already contains `{name}` or is set in the worker's own entry. Adding or removing other
+        workers on that machine does not change the path.
         """
         directory = self.worker_settings(worker).temp_dir
         name = self.names_by_place.get(worker.place) or self.worker_names([worker])[worker.place]

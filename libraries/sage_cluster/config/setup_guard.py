@@ -41,8 +41,8 @@ class SkippedCommand:
 def find_unsafe_setup_commands(document: Document) -> list[SkippedCommand]:
     """Return the configuration's setup commands that are unsafe to run.
 
-    Normally, these are the commands that are known to be harmful. Files from `config import` in release 0.1.0 get a
-    stricter check, because that release copied commands unchecked. In those files, unknown commands are unsafe too.
+    A command is unsafe if it is known to be harmful. In a file written by release 0.1.0's `config import`, a command is
+    also unsafe unless it is known to be harmless, because that release copied commands unchecked.
     """
     unsafe_commands = []
     is_legacy_import = bool(_LEGACY_CONFIG_HEADER_PATTERN.search(document.text))

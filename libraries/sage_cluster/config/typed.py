@@ -65,8 +65,8 @@ def _convert_scalars_to_expected_types(data: object, expected_type: Any) -> obje
 class _StringOnlyMarker:
     """A marker type for the values of environment variables and labels, which are always read as strings.
 
-    For example, an unquoted ``no`` becomes the string "no". Other settings read ``no`` as a boolean, which is why
-    `conda_env: no` is an error.
+    For example, an unquoted ``no`` becomes the string "no". In other settings, ``no`` stays a boolean. `conda_env: no`
+    is therefore an error, because that setting needs a string.
     """
 
 

@@ -13,7 +13,8 @@ SHELL_EXPANSION_PATTERN = re.compile(r"\$\{?[A-Za-z_]|(^|:)~(/|$)")
 def iter_unexpanded_variable_warnings(config: Config) -> Iterator[str]:
     """Yield a warning for each ``env`` value whose `$` or `~` will reach Ray unexpanded.
 
-    Only nodes that leave ``expand_env`` unset get warnings. The warnings never show the values.
+    A node is skipped if its ``expand_env`` is set, whether to true or false. A warning shows the variable's name, but
+    never its value.
     """
     all_node_settings = [config.head, *map(config.worker_settings, config.workers)]
     unexpanded_variable_names = (

@@ -57,8 +57,8 @@ def _is_nonempty_str_list_or_dict(value: object) -> bool:
 def _appears_to_list_hosts(value: object, *, match_head: bool, match_workers: bool) -> bool:
     """Return whether an unrecognised configuration section appears to list cluster hosts.
 
-    With ``match_head``, search for a head address under a key such as "master_ip". With ``match_workers``, search for
-    lists of workers.
+    If ``search_for_head`` is true, a head address under a key such as "master_ip" counts. If ``search_for_workers`` is
+    true, a list of workers counts.
     """
     if isinstance(value, list):
         entries = [entry for entry in value if isinstance(entry, dict)]

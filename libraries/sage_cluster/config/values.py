@@ -123,8 +123,8 @@ def check_socket_path_length(temp_dir: str, socket_name: str) -> str:
 def check_ray_start_args(arguments: tuple[str, ...], settings: Mapping[str, object]) -> tuple[str, ...]:
     """Validate and return the extra arguments for `ray start`.
 
-    Raises ValueError for an option that sage-cluster sets itself. Some of these depend on the node's ``settings``: for
-    example, ``--num-cpus`` is rejected if ``num_cpus`` is set.
+    Raises ValueError for an option that sage-cluster sets itself. This includes any option that duplicates one of the
+    node's ``settings``: for example, ``--num-cpus`` is rejected if ``num_cpus`` is set.
     """
     configured_options = {
         option: key for option, key in CONFIG_KEY_BY_RAY_OPTION.items() if settings.get(key) not in (None, {})

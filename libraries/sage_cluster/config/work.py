@@ -34,8 +34,7 @@ def check_serve_config(config: object) -> object:
 def read_serve_config(config_path: Path, serve_config_path: str) -> object:
     """Read a Serve config file. Raises ConfigError.
 
-    ``serve_config_path`` is the file's path, relative to the directory that holds the cluster configuration
-    (``config_path``).
+    A relative ``serve_config_path`` is resolved against the directory that contains ``cluster_config_path``.
     """
     path = config_path.resolve().parent / Path(serve_config_path).expanduser()
     fix = "set work.serve to a Serve config, as written by 'serve build'"
@@ -50,7 +49,10 @@ def read_serve_config(config_path: Path, serve_config_path: str) -> object:
 
 
 class DeclaredJob(Section):
-    """An entry of `work.jobs`. Its driver runs on the head. Changing its command or environment makes it a new job."""
+    """A Ray job in `work.jobs`. The driver runs on the head.
+
+    A job whose command or environment has changed counts as a new job.
+    """
 
     entrypoint: values.SingleLineText
     """The shell command, such as `python -m ingest`."""
@@ -78,7 +80,10 @@ _COERCE_STRING_TO_JOB = BeforeValidator(lambda job: {"entrypoint": job} if isins
 
 
 class WorkConfig(Section):
-    """Serve applications and jobs to run after `start`, `reconcile` and every head repair. Needs the dashboard."""
+    """Serve applications and jobs to run after `start`, `reconcile` and every repair of the head.
+
+    This section requires Ray's dashboard.
+    """
 
     serve: Annotated[
         Any, AfterValidator(check_serve_config), Field(description="a Serve config, or the path of one")

@@ -79,9 +79,9 @@ class Coordinator:
 
     @property
     def intent(self) -> Intent:
-        """The local copy of the operators' decisions, such as which nodes should run.
+        """The locally cached desired state of the cluster, such as which nodes should run.
 
-        During an operation, it also includes the decisions that are stored on the cluster.
+        During an operation, the cache is synchronised with the copies that are stored on the cluster.
         """
         lease = self._lease
         return self._intent_cache.read((lease.config if lease else self.config.load()).head.host)
@@ -108,7 +108,7 @@ class Coordinator:
     def hold_lease(self, operation: Operation, wait: float) -> Iterator[None]:
         """Hold the cluster-wide lease during a ``with`` block, so that no other operation can run.
 
-        Waits up to ``wait`` seconds for the lease, and then raises ClusterBusyError.
+        Raises ClusterBusyError if the lease cannot be acquired within ``wait`` seconds.
         """
         initial_lease, initial_operations_json, self.is_operation_refused = None, "", False
         try:
@@ -145,7 +145,7 @@ class Coordinator:
     def publish_running_operation(self) -> None:
         """Store the running operation and its configuration edits on the cluster.
 
-        This lets another operator complete the operation if it is interrupted.
+        If the operation is interrupted, another operator can then complete it.
         """
         if (lease := self._lease) and lease.operation.applies_config_edits:
             proposal = ConfigEditProposal(self.config, lease.operation)
@@ -220,8 +220,9 @@ class Coordinator:
     def record_intent(self, values: Mapping[str, str], *, send_immediately: bool = False) -> bool:
         """Record decisions, such as stopping a node, in the cluster's shared state.
 
-        By default, the decisions are sent by the end of the operation, and the result is False. With
-        ``send_immediately``, they are sent now, and the result says whether at least one node stored them.
+        If ``send_immediately`` is true, send the decisions now, and return whether at least one node stored them.
+        Otherwise, return False. The decisions are then sent with the next lease request, at the latest when the
+        operation ends.
         """
         lease = self._lease
         if lease is None or not values:
@@ -291,7 +292,8 @@ class Coordinator:
     def check_head_not_moved(self) -> None:
         """Raise ConfigError if the head has moved away from the configured host.
 
-        With such an outdated configuration, a start would create a second head and a stop would miss the real one.
+        The configuration is then out of date: `start` would create a second head, and `stop` would leave the real head
+        running.
         """
         intent = self.intent
         if new_head_host := intent.value(NEW_HEAD_KEY):

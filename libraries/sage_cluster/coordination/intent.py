@@ -182,7 +182,8 @@ class SharedStateCache:
     def store_creation_time_if_missing(self, head_host: str, timestamp: int) -> None:
         """Store the creation time of the cluster's shared state, unless it is already stored.
 
-        The creation time is the timestamp of the oldest entry or the timestamp ``timestamp``, whichever is earlier.
+        The stored time is ``timestamp``, unless a cached entry is older. In that case, the oldest entry's timestamp is
+        stored.
         """
         if EPOCH_KEY not in (entries := self.read(head_host).entries):
             oldest_timestamp = min((entry[0] for entry in entries.values() if entry[0]), default=timestamp)

@@ -42,7 +42,7 @@ RELEASE_TIMEOUT_SECONDS = 3.0
 
 
 def get_machine_id() -> str:
-    """Return an id that is shared by all processes that can see each other's pids.
+    """Return an id for this machine or container. Processes with the same id can see each other's pids.
 
     The id is a hash of the boot id and the pid namespace. The host name is not used, because it may not be unique.
     """
@@ -79,7 +79,7 @@ def has_holder_exited(holder: LeaseHolder) -> bool:
 class Lease:
     """A cluster-wide lease, granted by a vote among a few nodes that are called witnesses.
 
-    A witness that does not respond has no vote, so that a partly unreachable cluster can still be stopped. ``timeout``
+    Only the witnesses that respond are counted, so that a partly unreachable cluster can still be stopped. ``timeout``
     limits each request, in seconds.
     """
 
@@ -140,7 +140,7 @@ class Lease:
     def try_acquire(self, *, is_waiting: bool = False) -> LeaseHolder | None:
         """Try to acquire the lease. Return None on success, or the current holder on failure.
 
-        If ``is_waiting`` is true, the current holder is told that another process is waiting for the lease.
+        If ``announce_waiting`` is true, the current holder is told that this process is waiting for the lease.
         """
         with self._request_lock:
             self._is_released = False
@@ -257,7 +257,10 @@ class Lease:
             self._shared_config.save_baseline(self._intent_cache.read(head_host))
 
     def _find_new_witnesses(self) -> list[RayNode]:
-        """Return the workers that must now store the lease too, because the configured worker list has changed."""
+        """Return the workers that have become witnesses since this lease object was created.
+
+        Witnesses are the nodes that store the lease. They can change when the configured worker list changes.
+        """
         with suppress(ConfigError):
             if (config := self._shared_config.load()).head.host == self.config.head.host:
                 original_witness_names = {node.name for node in get_witnesses(self.config)}

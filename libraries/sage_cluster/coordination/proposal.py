@@ -19,7 +19,8 @@ _PROPOSAL_ADAPTER = TypeAdapter(tuple[str, list[tuple[SettingKey, Any]]])
 class ConfigEditProposal:
     """The configuration edits that a command is about to apply.
 
-    The edits may contain secrets, so they are stored in the same private place as the cluster's shared configuration.
+    The edits may contain secrets, so they are stored as part of the cluster's shared configuration, which is kept in
+    private files.
     """
 
     def __init__(self, shared_config: SharedConfig, operation: Operation) -> None:
@@ -60,8 +61,8 @@ class ConfigEditProposal:
         """Build an update for `Coordinator.update_shared_config` that saves the local file's pending edits.
 
         Another operator needs these edits to resume the command. If there are no edits, or the cluster has never been
-        started, the update deletes the command's previously saved edits instead. The update is empty if this run is
-        itself resuming another operator's edits.
+        started, the update deletes the command's previously saved edits instead. The update is empty if this run has
+        taken over the edits of another operator's interrupted run.
         """
         comparison = self._shared_config.compare()
         if comparison.adopted_edits:

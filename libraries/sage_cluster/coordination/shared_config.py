@@ -164,9 +164,10 @@ class SharedConfig:
         return warnings
 
     def _get_outdated_key_warnings(self) -> list[str]:
-        """Return a warning if the cluster has newer values for some settings than the local configuration file.
+        """Return a warning if the local configuration file has settings that are out of date.
 
-        The warning names the settings but not their values, which may be secrets.
+        A setting is out of date if the cluster has recorded a newer value. The warning names the settings but not their
+        values, which may be secrets.
         """
         comparison = self.compare()
         if not (outdated_keys := sorted(map(format_setting_key, comparison.newer_cluster_settings))):
@@ -185,8 +186,8 @@ class SharedConfig:
     def save_baseline(self, intent: Intent) -> None:
         """Save the local configuration file's current values as the baseline for detecting later edits.
 
-        There is one exception: a new file that was written while the cluster was stopped should replace the cluster's
-        settings. In that case, all of those settings are marked as edited instead.
+        The exception is a file that has no baseline yet and was written while the cluster was stopped. Such a file
+        should override the cluster's settings, so all recorded settings are marked as edited instead.
         """
         comparison = self.compare()
         has_baseline = bool(self.cache.read(_get_baseline_cache_key(comparison.config.head.host)).entries)
@@ -258,7 +259,7 @@ class SharedConfig:
         self.mark_unedited(values)
 
     def copy_to_new_head(self, old_head_host: str, new_head_host: str, move_timestamp: int) -> None:
-        """Copy the locally cached shared configuration to the new head's host name after a head move.
+        """Copy the cached shared configuration from the old head's cache key to the new head's, after a head move.
 
         The cache is keyed by the head's host name. Any entries left under the new name from before the move are
         discarded. ``move_timestamp`` is the logical timestamp of the move.

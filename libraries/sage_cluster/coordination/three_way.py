@@ -32,7 +32,10 @@ ABSENT_VALUE_DIGEST = compute_value_digest(None)
 
 @dataclass(frozen=True)
 class RecordedSetting:
-    """A setting recorded on the cluster. ``history`` lists the digests of its past and current values, oldest first."""
+    """A setting recorded on the cluster.
+
+    ``history`` lists the digests of the setting's past and current values, oldest first.
+    """
 
     value: Any
     history: list[str]
@@ -40,10 +43,11 @@ class RecordedSetting:
     author: str
 
     def is_newer_than(self, file_digest: str, baseline_digest: str, file_mtime_ms: int) -> bool:
-        """Return whether this recorded value is newer than the value in the local configuration file.
+        """Return whether the cluster's value of this setting is newer than the local configuration file's value.
 
-        ``file_digest`` is the digest of the file's current value. ``baseline_digest`` is the digest of the file's value
-        at the last comparison, and is empty if there was no comparison.
+        ``file_digest`` is the digest of the setting's value in the file now. ``baseline_digest`` is the same digest
+        from the last time that the file was compared with the cluster's settings. It is empty if they have never been
+        compared.
         """
         if self.history[-1] in (file_digest, baseline_digest):
             return False
@@ -79,7 +83,8 @@ def infer_removed_settings(
     it is in ``baseline`` (the local file when last used) but not in ``recorded_keys`` (the cluster now). Each dropped
     key is returned as a setting with the value None.
 
-    The keys in ``initial_settings_record`` are exempt: the other file has them, but they were not applied.
+    The keys in ``initial_settings_record`` do not count as dropped. They are in the file from which the cluster was
+    rebuilt, but the first operation did not apply them.
     """
     removed_settings = {}
     with suppress(ValueError):  # a damaged entry

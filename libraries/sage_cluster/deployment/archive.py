@@ -46,7 +46,7 @@ def pack_archive(
 ) -> Archive:
     """Zip a file or a directory. Secrets, caches and ignored files in a directory are omitted.
 
-    ``excludes`` lists the exclusion patterns of a Ray runtime environment. If ``is_module`` is true, the directory
+    ``excludes`` is the ``excludes`` list of a Ray runtime environment. If ``is_module`` is true, the directory
     itself becomes the top-level entry of the archive. Raises DeploymentError.
     """
     if not isinstance(excludes, list | tuple) or not all(isinstance(pattern, str) for pattern in excludes):

@@ -32,12 +32,12 @@ def pack_workload_files(
 ) -> PackedWorkloads:
     """Pack the local files that jobs and Serve applications refer to.
 
-    ``declared_work_settings`` lists the jobs and applications to run. ``local_work_settings`` lists those in the local
-    configuration file. A path is packed only if it appears in both. For any other path, the head reuses the previous
-    upload.
+    ``effective_work_settings`` lists the jobs and applications to run. ``local_work_settings`` lists those in the local
+    configuration file. A path is packed only if both give that same path. For any other path, the head reuses the
+    previous upload.
 
-    This is a security check: ``declared_work_settings`` may come from remote nodes, which must not be able to request
-    arbitrary local files.
+    This restriction is for security: ``effective_work_settings`` may come from remote nodes, which must not be able to
+    request arbitrary local files.
 
     Raises ConfigError or DeploymentError.
     """

@@ -132,7 +132,7 @@ def _compile_denylist(for_directories: bool) -> GitIgnoreSpec:
 
 
 def is_secret_or_cache_path(path: str) -> bool:
-    """Return whether a relative path looks like a secret or a cache, ignoring case.
+    """Return whether a relative path looks like a secret or a cache. Matching is case-insensitive.
 
     A directory's path must end with "/".
     """

@@ -43,7 +43,7 @@ class Requirements:
 
 
 def get_ray_serve_constraints(ray_version: str) -> tuple[str, ...]:
-    """Return the extra version constraints that Ray Serve needs, because older Ray releases do not declare them."""
+    """Return the version constraints that Ray Serve needs but that older Ray releases do not declare."""
     return ("protobuf<7",) if Version(ray_version) < Version("2.56.1") else ()
 
 

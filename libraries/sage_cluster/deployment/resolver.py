@@ -125,7 +125,7 @@ def _is_pip_setting_enabled(settings: Mapping[str, str], key: str) -> bool:
 def _format_index_options(settings: Mapping[str, str]) -> list[str]:
     """Format pip's package index settings as lines of a requirements file.
 
-    Index URLs may contain passwords, so they must not be passed on the command line.
+    The settings go into a file instead of onto the command line, because index URLs may contain passwords.
     """
     is_offline = _is_pip_setting_enabled(settings, "no-index")
     keys = ("find-links",) if is_offline else ("index-url", "extra-index-url", "find-links")

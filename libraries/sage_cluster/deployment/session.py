@@ -91,8 +91,9 @@ class NodeDeployer:
     ) -> Mapping[str, object]:
         """Send a package's missing files to a node, then install, test and activate the release.
 
-        Return the node's response, extended with ``package`` (its name), ``sent`` (up to MAX_LISTED_FILES paths) and
-        the counts ``files_sent``, ``files_skipped`` and ``bytes_sent``. Bytes are counted after compression.
+        Return the node's response with five more keys. ``package`` is the package's name. ``sent`` lists up to
+        MAX_REPORTED_SENT_PATHS of the sent paths. ``files_sent``, ``files_skipped`` and ``bytes_sent`` are counts.
+        Bytes are counted after compression.
 
         If ``dry_run`` is true, the missing files are only counted, and ``bytes_sent`` is their uncompressed size.
         """
@@ -211,9 +212,10 @@ class NodeSession(Generic[ResponseT]):
         return self._is_ready_to_activate
 
     def activate_release(self) -> ResponseT:
-        """Tell the node to activate the release once its tests have passed, and return the node's final response.
+        """Wait until the node has tested the release, tell the node to activate it, and return the final response.
 
-        If the remote command ends without asking for activation, its response is simply returned.
+        If the remote command ends before the release is ready, no activation request is sent, and the command's
+        response is returned.
         """
         if self.wait_until_ready():
             self.send({"switch": True})

@@ -46,9 +46,9 @@ LARGE_PATH_MIN_SIZE_FRACTION = 0.1
 class UploadOptions:
     """Options that control which files are uploaded.
 
-    ``exclude`` holds the patterns from the deploy.exclude setting, and ``ray_excludes`` holds those from a Ray runtime
-    environment. ``config`` identifies the cluster whose secrets must not be uploaded. If the upload exceeds
-    ``max_bytes``, the error refers the user to the setting named by ``size_limit_config_key``.
+    ``exclude`` holds the patterns from the deploy.exclude setting, and ``ray_excludes`` holds those from a Ray
+    runtime environment. ``config`` identifies the cluster whose secrets must not be uploaded. If the upload
+    exceeds ``max_bytes``, the error refers the user to the setting named by ``size_limit_config_key``.
     """
 
     exclude: Sequence[str] = ()
@@ -155,8 +155,9 @@ def make_upload_too_large_error(root: Path, files: Iterable[str], limit_text: st
 def _find_largest_paths(size_by_path: dict[str, int]) -> list[tuple[str, int]]:
     """Return up to MAX_LARGE_PATHS_SHOWN (path, size) pairs for the largest files and directories, largest first.
 
-    Paths below LARGE_PATH_MIN_SIZE_FRACTION of the total size are omitted, and so is a directory that contains a
-    listed path. If no path reaches that size, neither rule applies.
+    A path counts as large if it makes up at least MIN_SHARE_OF_TOTAL_SIZE of the total size. Only large paths are
+    returned, and a directory is skipped if it contains another large path. If no path is large, all paths are
+    candidates.
     """
     total_size_by_path = Counter(size_by_path)
     for name, size in size_by_path.items():
@@ -220,8 +221,8 @@ class _TreeScanner:
     ) -> Iterator[tuple[str, str]]:
         """Walk a directory recursively, and yield (path, reason for omitting it) pairs.
 
-        The reason is "" for a path that is uploaded. ``parent_omission_reason`` is the reason for omitting the
-        directory itself, if there is one.
+        The reason is "" for a path that is uploaded. If ``relative_dir`` itself is to be omitted,
+        ``parent_omission_reason`` says why.
         """
         directory = self._root / relative_dir
         gitignore_rules, rayignore_rules = (

@@ -51,7 +51,10 @@ def run_tool(
 
 
 def build_pip_environ(wheels_dir: Path | None) -> dict[str, str]:
-    """Return environment variables that make pip and its build subprocesses use only a local directory of wheels."""
+    """Return environment variables that make pip use only the wheels in ``wheels_dir``.
+
+    The variables also apply to pip's build subprocesses. The result is empty if ``wheels_dir`` is None.
+    """
     # Pass the path as a URL, because pip splits the value at spaces.
     return {"PIP_NO_INDEX": "1", "PIP_FIND_LINKS": wheels_dir.absolute().as_uri()} if wheels_dir else {}
 

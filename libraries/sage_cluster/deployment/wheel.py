@@ -68,8 +68,8 @@ class PackageFile:
     """One file in a deployment package.
 
     ``path`` is relative to the directory in which the node installs the package. ``digest`` (SHA-256) and ``size``
-    describe the uncompressed content. ``iter_chunks()`` yields the bytes to send, and ``transfer_size`` is their total
-    length. They are compressed if ``is_deflated`` is true.
+    describe the uncompressed content. ``iter_chunks()`` yields the bytes to send, which are compressed if
+    ``is_deflated`` is true. ``transfer_size`` is the number of bytes to send.
     """
 
     path: str

@@ -74,7 +74,8 @@ class WheelCache:
         """Download the wheels that a node needs to install ``wheel`` and ``requirements``, and return their paths.
 
         Packages that the node already has keep their versions, because changing them could break Ray. Raises
-        DeploymentError if a different version is required. The result is cached until the requirements change.
+        DeploymentError if the requirements need another version of such a package. The result is cached until the
+        requirements change.
         """
         project_name = normalize_package_name(wheel.name) if wheel else ""
         pinned_packages = tuple(

@@ -1,8 +1,8 @@
 """Resolves, downloads and unpacks conda packages.
 
-This module runs as a separate process, so that its memory is freed afterwards. It reads a function name and arguments
-as JSON from the environment variable SAGE_CONDA_REQUEST. The command line is not used, because a channel URL may
-contain a password.
+This module runs as a separate process, so that the memory it uses is freed when it exits. It reads a function name and
+arguments as JSON from the environment variable SAGE_CONDA_REQUEST. The command line is not used, because a channel URL
+may contain a password.
 """
 
 from __future__ import annotations

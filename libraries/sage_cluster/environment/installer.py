@@ -56,7 +56,8 @@ class Installer:
     def resolve_requested_environment(self, *, save_lockfile: bool = True) -> str:
         """Return the name of an environment with the configured Python and Ray versions.
 
-        If the cluster has no such environment, resolve the packages for a new one.
+        If the cluster has no such environment, resolve the packages for a new one, and return the new environment's
+        name.
         """
         config = self._context.config.load()
         if not (versions := get_requested_versions(config)):
@@ -102,7 +103,7 @@ class Installer:
         )
 
     def install_current_environment(self, nodes: Sequence[RayNode]) -> list[NodeResult]:
-        """Install the cluster's Python and Ray environment on ``nodes``, and return a result for each failure.
+        """Install the cluster's Python and Ray environment on ``nodes``. Return only the failed nodes' results.
 
         A new cluster has no environment yet, so one is first chosen from the versions in the configuration.
         """

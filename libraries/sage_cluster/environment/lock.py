@@ -64,7 +64,8 @@ class EnvironmentLockfile(BaseModel, frozen=True):
     def name(self) -> str:
         """An environment name made of the Python version, the Ray version and a hash of this lock file.
 
-        An environment has one lock file per platform, and takes its name from the first one that was created.
+        An environment has one lock file per platform. Only the lock file that was created first determines the
+        environment's name.
         """
         digest = hashlib.sha256(self.model_dump_json().encode()).hexdigest()
         return f"python{self.python}-ray{self.ray}-{digest[:6]}"

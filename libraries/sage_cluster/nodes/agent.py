@@ -153,7 +153,7 @@ class RayNodes:
     def prepare_worker_start(self, node: RayNode, timeout: float) -> InteractiveRemoteCall[protocol.StartResponse]:
         """Launch a process on a worker in advance. The process waits, and starts Ray when `start` is called.
 
-        It gets ``timeout`` seconds for waiting, and another ``timeout`` seconds for starting Ray.
+        The process may wait for up to ``timeout`` seconds, and then has another ``timeout`` seconds to start Ray.
         """
         spec = self._build_start_spec(node, StartRequest(), timeout)
         prepared_start = InteractiveRemoteCall(self._pool, node, held_start, spec, 2 * _get_total_start_timeout(spec))
@@ -188,7 +188,7 @@ class RayNodes:
         return self._call_with_env_on_stdin(node, start_head, spec, total_timeout, _load_auth_token(node), on_output)
 
     def stop(self, node: RayNode, *, grace: float) -> protocol.StopResponse:
-        """Stop Ray on the node, and send SIGKILL to any process that is still running after ``grace`` seconds.
+        """Stop Ray on the node, and send SIGKILL to any process that is still running after ``grace_seconds``.
 
         Raises NodeError if a process survives.
         """
@@ -208,7 +208,7 @@ class RayNodes:
 
     @warn_on_clock_skew
     def probe(self, node: RayNode, *, versions: bool = False) -> protocol.ProbeResponse:
-        """Query the state of a node. If ``versions`` is true, include its Python and Ray versions."""
+        """Query the state of a node. If ``include_versions`` is true, include its Python and Ray versions."""
         spec: protocol.ProbeSpec = {**node.spec, "versions": versions}
         if not versions:
             repeated_probe_spec: protocol.RepeatedProbeSpec = {

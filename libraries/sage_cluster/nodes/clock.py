@@ -13,7 +13,7 @@ MAX_CLOCK_SKEW_SECONDS = 10.0
 
 
 def warn_on_clock_skew(send_request: Callable[Arguments, ResponseT]) -> Callable[Arguments, ResponseT]:
-    """Decorate a function that queries a node, so that its reply warns if the node's clock is wrong.
+    """Decorate a function that queries a node. A warning is added to the reply if the node's clock is wrong.
 
     The node reports its time in the reply's ``clock`` field. The decorator removes that field, and adds a warning if
     the time differs too much from the local clock.

@@ -3,8 +3,8 @@
 The source is passed on the command line. Nothing has to be installed, and a login script that reads standard input
 cannot consume the source.
 
-The command line works in every login shell. Its single-quoted arguments are printable ASCII and avoid backslashes,
-exclamation marks and single quotes, which shells treat differently.
+The command line works in every login shell. Its arguments are single-quoted and use only printable ASCII. They avoid
+backslashes, exclamation marks and single quotes, because shells disagree on how to handle those characters.
 """
 
 from __future__ import annotations

@@ -71,8 +71,8 @@ def select_peer_hosts(config: Config) -> list[str]:
 def get_worker_node(config: Config, worker: Worker, *, other_new_workers: Sequence[Worker] = ()) -> RayNode:
     """Build the `RayNode` for a worker, which need not be in the configuration yet.
 
-    ``other_new_workers`` are being added at the same time, and are considered when this worker is named. The node's
-    name comes from `Config.worker_names`; adding workers later does not change it.
+    ``other_new_workers`` lists the workers that are being added together with this one. They can affect its name. The
+    node's name comes from `Config.worker_names`; adding workers later does not change it.
 
     Raises ConfigError if ``worker`` matches several configured workers, or if it is new and its name is taken.
     """
@@ -208,7 +208,7 @@ def _get_legacy_temp_dir(role: Role, name: str, ssh_address: tuple[str, int], se
 def _list_python_candidates(settings: NodeSettings) -> list[str]:
     """Return the Python interpreters to try on a node, in order of preference.
 
-    Ray's own interpreter comes first, because it is always recent enough.
+    The interpreter that Ray is installed in comes first, because it always meets the minimum Python version.
     """
     python_paths = [settings.python_path] if settings.python_path else []
     if settings.ray_command and "/" in settings.ray_command:

@@ -74,7 +74,8 @@ def build_head_status(head: RayNode, probe: ProbeResponse | SageError) -> NodeSt
 def build_node_status(node: RayNode, probe: ProbeResponse | SageError, node_table: NodeTableIndex) -> NodeStatus:
     """Build a node's status from Ray's node table and the result of probing the node.
 
-    The table is searched by the raylet's node id, because the node's earlier, dead raylets have the same name.
+    The node is looked up in the table by its raylet's node id. Its name would be ambiguous, because the table also
+    lists the node's earlier, dead raylets under that name.
     """
     make_status = partial(NodeStatus, node.name, node.target.host, node.target.port, node.role)
     if isinstance(probe, SageError):
@@ -123,8 +124,8 @@ class UnknownNode:
 def select_unknown_nodes(rows: Sequence[RayNodeInfo], statuses: Sequence[NodeStatus]) -> tuple[UnknownNode, ...]:
     """Return the nodes that Ray reports as ALIVE but that are missing from the configuration.
 
-    ``rows`` is Ray's node table, and ``statuses`` describes the configured nodes. If a row has a configured node's name
-    but an unknown node id, their addresses are compared:
+    ``rows`` is Ray's node table, and ``statuses`` describes the configured nodes. A row may have the name of a
+    configured node but an unknown node id. The row's address is then compared with that node's address:
 
     - The same address means an old raylet whose death Ray has not noticed yet. The row is skipped.
     - A different address means another machine that used to have the name. The row is returned.

@@ -35,7 +35,7 @@ def choose_node_address(spec: StartSpec) -> str:
 
 
 def get_address_warnings(spec: StartSpec, address: str) -> list[str]:
-    """Return a warning if Ray's ``address`` on the head differs from the IP address of the head's host name."""
+    """Return a warning if the head's host name resolves to an IP other than ``address``, which Ray uses."""
     host_address = (
         _resolve_routable_address(spec["head_host"]) if spec["role"] == "head" and not spec["bind_host"] else ""
     )

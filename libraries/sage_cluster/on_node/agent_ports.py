@@ -4,8 +4,9 @@ The agents use four ports. Since Ray 2.54, the raylet reads each port number fro
 the number is on the raylet's command line. It aborts if a file is still missing after 15 s, and this timeout is not
 configurable.
 
-This module passes three of the ports to `ray start`, which forwards them to the raylet. The fourth is never forwarded,
-so this module writes that port's file in advance. The agent replaces the file once it is listening.
+This module passes three of the ports to `ray start`, which forwards them to the raylet. `ray start` never forwards the
+fourth, the dashboard agent's listen port, so this module writes that port's file in advance. The agent replaces the
+file once it is listening.
 """
 
 from __future__ import annotations

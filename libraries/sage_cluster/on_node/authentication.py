@@ -95,8 +95,8 @@ def check_raylet_token(temp_dir: str, environ: Sequence[str], token: str) -> Non
 def store_token(temp_dir: str, token: str) -> None:
     """Save the authentication token in a file that only this user can read. An empty token removes the file.
 
-    Both Ray and the cluster managers read the file. A symlink to it is created in ``temp_dir``, where users' scripts
-    expect the token.
+    Both Ray and sage-cluster read the file. A symlink to it is created in ``temp_dir``, where users' scripts expect the
+    token.
     """
     remove_token(temp_dir)
     if (
@@ -123,8 +123,8 @@ def remove_token(temp_dir: str) -> None:
 def get_auth_environ(temp_dir: str) -> dict[str, str]:
     """Return the environment variables that configure Ray's token authentication on this node.
 
-    If no token is saved, the variables disable authentication explicitly. Otherwise a head could pick up a token that
-    an earlier `ray.init()` left in `~/.ray`, and no worker could join.
+    If no token is saved, the variables disable authentication explicitly. Without that, the head could use a token that
+    an earlier `ray.init()` left in `~/.ray`. The workers lack that token, so none of them could join.
     """
     if not read_stored_token(temp_dir):
         return dict(AUTH_DISABLED_ENVIRON)

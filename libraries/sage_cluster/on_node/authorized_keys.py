@@ -18,7 +18,7 @@ SSH_KEY_OPTIONS = "restrict,pty"
 
 
 class AuthorizedKeysError(CannotError):
-    """The file of authorised SSH keys cannot be changed on this node."""
+    """The authorized_keys file on this node cannot be changed."""
 
 
 def authorize(spec: AuthorizedKeysSpec) -> ChangeResponse:

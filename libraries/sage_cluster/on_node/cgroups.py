@@ -12,7 +12,8 @@ PROC_CGROUP_PATH = "/proc/self/cgroup"
 def get_usable_and_detected_cpus() -> tuple[float, int]:
     """Return the number of CPUs that this process can use, and the number that Ray detects.
 
-    The two can differ, because Ray reads only the topmost visible cgroup.
+    The two can differ, because Ray reads the limit of only the topmost visible cgroup. A nested cgroup may set a lower
+    limit.
     """
     total_cpus = os.cpu_count() or 1
     cpu_quotas = []

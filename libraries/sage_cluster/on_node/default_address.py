@@ -1,7 +1,7 @@
 """Maintains the address file through which `ray.init()` and `ray status` find the cluster.
 
-`ray start --head` writes this file into the configured ``temp_dir``, but Ray looks for it only in its default temporary
-directory.
+`ray start --head` writes this file into the configured ``temp_dir``, but Ray's clients read it only from Ray's default
+temporary directory. This module therefore writes the file there too.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ def get_address_file_path() -> Path:
 def write_address_file(address: str) -> list[str]:
     """Write the GCS address to the file in which `ray.init()` looks for a running cluster.
 
-    Returns a list with one warning, and leaves the file unchanged, if the file cannot be written or points to another
-    GCS that is still running.
+    The file is left unchanged if it cannot be written, or if it points to another GCS that is still running. In those
+    cases, returns a list with one warning. Otherwise returns an empty list.
     """
     path, stored_address = get_address_file_path(), _read_address_file()
     advice = f"ray.init() here needs RAY_ADDRESS={address}"

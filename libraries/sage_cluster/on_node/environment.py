@@ -53,8 +53,8 @@ class RayEnvironment:
 
     ``ray`` and ``python`` are the paths of the executables. ``activate`` is a command prefix that activates the Python
     environment. ``shell_state`` is a command prefix that restores the ulimits, umask and working directory set by
-    ``setup_commands``. Put it before ``activate`` when running Ray. ``timeout_factor`` multiplies the timeout of each
-    query about this installation.
+    ``setup_commands``. Put it before ``activate`` when running Ray. ``timeout_factor`` scales the timeouts of commands
+    that inspect this installation, such as a version check.
     """
 
     def __init__(self, ray: str, python: str, activate: tuple[str, ...], environ: dict[str, str]) -> None:

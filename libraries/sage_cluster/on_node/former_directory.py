@@ -24,7 +24,7 @@ CONFIGURED_TEMP_DIR_KEY = "configured_temp_dir"
 def resolve_temp_dir(spec: Spec) -> Spec:
     """Return a copy of ``spec`` whose ``temp_dir`` is the directory that Ray actually uses on this node.
 
-    The old default directory, ``former_temp_dir``, is used as long as it holds a running or crashed Ray session.
+    The legacy directory, ``spec["former_temp_dir"]``, is used as long as it holds a running or crashed Ray session.
     Stopping the node removes that session, so the next start uses the configured directory. It is safe to call this
     function again on its own result.
     """

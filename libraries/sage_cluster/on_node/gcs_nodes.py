@@ -1,7 +1,7 @@
 """Reads and updates the GCS's node table through direct gRPC calls.
 
 The field numbers come from Ray's gcs.proto and autoscaler.proto. These calls rely on Ray's internals and do not support
-TLS, so callers fall back on Ray's own client.
+TLS. If one fails, the caller falls back on Ray's own client.
 """
 
 from __future__ import annotations

@@ -25,7 +25,7 @@ SEVEN_BIT_MASK, CONTINUATION_BIT = 0x7F, 0x80
 
 
 def call_unary_method(address: str, port: int, method: str, request: bytes, timeout: float, token: str = "") -> bytes:
-    """Make a unary gRPC call without TLS, and return the encoded reply. The request must be short.
+    """Make a unary gRPC call without TLS, and return the encoded reply. The request must fit in one HTTP/2 frame.
 
     Raises socket.timeout after ``timeout`` seconds, another OSError if the connection fails, and ValueError if the
     server rejects the call.

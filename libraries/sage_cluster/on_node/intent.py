@@ -39,7 +39,7 @@ def merge_entries(*replicas: Mapping[str, VersionedEntry]) -> VersionedEntries:
     A node's entry is dropped if the whole cluster was stopped after that entry was written.
 
     Each copy records its cluster's creation time, called the epoch. A copy with an older epoch comes from an earlier
-    cluster of the same name. Its entries are ignored if they were written before the newest cluster was created.
+    cluster of the same name. From such a copy, only the entries written since the newest epoch are merged.
     """
     latest_entries: VersionedEntries = {}
     epoch = max((replica.get(EPOCH_KEY, EMPTY_ENTRY)[0] for replica in replicas), default=0)
@@ -57,7 +57,7 @@ def merge_entries(*replicas: Mapping[str, VersionedEntry]) -> VersionedEntries:
 
 
 def copy_with_epoch(entries: Mapping[str, VersionedEntry], epoch: int) -> VersionedEntries:
-    """Return a copy of ``entries`` that records ``epoch`` as the cluster's creation time (its "epoch").
+    """Return a copy of ``entries`` in which the cluster's creation time is set to ``epoch``.
 
     ``epoch`` is a logical timestamp. Entries that were written before that time are kept.
     """

@@ -50,7 +50,7 @@ def get_gloo_variables(environ: Mapping[str, str]) -> dict[str, str]:
 def find_ray_address(spec: NodeSpec) -> str:
     """Return the IP address that Ray uses on this node, or "" if it cannot be determined.
 
-    If a raylet is running and ``spec`` does not ask to start Ray, return that raylet's address. Otherwise, return the
+    If ``spec`` is not a start request and a raylet is running, return that raylet's address. Otherwise, return the
     address that a new raylet would get.
     """
     if "ssh_address" not in spec:

@@ -1,7 +1,7 @@
 """Retries configured jobs that have failed, and counts their failures. This runs on the head.
 
-Each retry request names the failed run that it replaces. A duplicate request therefore has no effect, even if it comes
-from another supervisor.
+A retry request names the failed run, and only a job's latest run can be retried. A duplicate request therefore has no
+effect, even if it comes from another supervisor.
 """
 
 from __future__ import annotations
@@ -99,7 +99,8 @@ def _get_error_message(run: dict[str, Any], raylet: Process) -> str:
     """Return the error message for a failed job run.
 
     The last exception in the driver's log is put in front of Ray's message, unless that message already contains it.
-    Ray's message alone may hide the cause, because it ends with many unrelated log lines after a node is lost.
+    Ray's message quotes only the end of the log. After a node is lost, many unrelated lines follow the exception, so
+    that message may miss the cause.
     """
     ray_message = shorten_ray_message(run.get("message"))
     path = f"{raylet.options.get('--log-dir')}/job-driver-{run['submission_id']}.log"

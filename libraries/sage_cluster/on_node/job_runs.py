@@ -32,8 +32,8 @@ def get_job_identity(name: str, job: dict[str, Any]) -> str:
 def get_job_success_key(name: str, job: dict[str, Any]) -> str:
     """Return the key under which a job's success is recorded.
 
-    The key depends on the job's name and definition, but not on its uploaded directories. Editing a file in such a
-    directory must not rerun a job that has already succeeded.
+    The key depends on the job's name and definition, but not on the contents of the directories uploaded for the job.
+    Editing a file in one of them therefore does not rerun a job that has already succeeded.
     """
     job = json.loads(json.dumps(job))
     for reference in find_path_references({"serve": None, "jobs": {name: job}}).values():

@@ -45,9 +45,9 @@ def prune_session_logs(session_dirs: Sequence[Path], max_bytes: int | None, max_
 
     ``session_dirs`` lists the log directories, oldest first. Sessions older than ``max_age_days`` are deleted.
 
-    The other sessions share ``max_bytes``, and the newest get space first. A session that does not fit has its largest
-    files truncated. If that is not enough, the session and all older ones are deleted. The newest session is an
-    exception: its largest files are deleted instead of the whole session.
+    The remaining sessions may use ``max_bytes`` in total. Newer sessions take priority. A session that does not fit has
+    its largest files truncated. If that is not enough, the session and all older ones are deleted. The newest session
+    is an exception: its largest files are deleted instead of the whole session.
     """
     import shutil
 

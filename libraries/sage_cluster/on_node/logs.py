@@ -1,4 +1,4 @@
-"""Reads the logs of this node's current Ray session, or the saved logs of its last one."""
+"""Reads the logs of this node's current Ray session. If there is none, reads the last session's logs."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Manages a marker file which proves that this machine belongs to the cluster.
 
-The file is created when an operator starts a worker here. The controller checks for the file if it knows a worker only
-from the cluster's shared state, and not from the operator's own configuration.
+The file is created when an operator starts a worker here. The controller requires the file on any worker that is listed
+in the cluster's shared state but not in the operator's own configuration.
 
 The shared state is stored on nodes, where any job could edit it. Without the marker, a forged entry could make the
 controller use the operator's SSH key on a machine outside the cluster.

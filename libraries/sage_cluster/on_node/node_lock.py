@@ -3,8 +3,8 @@
 The cluster-wide lock is not enough. If a controller is killed or disconnected, its command keeps running on the node,
 and could undo the work of the next controller.
 
-A command that takes this lock therefore kills any older command that holds it. A command gives up without changing
-anything if a newer one holds the lock, or if its own controller has disconnected.
+A command that takes this lock therefore kills any older command that holds it. A command fails without changing
+anything if a newer command holds the lock, or if the controller that sent it has disconnected.
 """
 
 from __future__ import annotations
@@ -105,8 +105,8 @@ def hold_node_lock(temp_dir: str, node_name: str = "") -> Iterator[None]:
 def _kill_older_lock_holders(lock_name: str, temp_dir: str) -> None:
     """Kill any processes that hold the node lock and were started before this one.
 
-    The caller must first set its own process name to ``lock_name``. If two callers run simultaneously, at least one
-    then sees the other.
+    The caller must first set its own process name to ``lock_name``. That order ensures that, of two simultaneous
+    callers, at least one detects the other.
     """
     deadline = time.monotonic() + LOCK_TIMEOUT_SECONDS
     while holders := _find_other_lock_holders(lock_name):
@@ -191,7 +191,7 @@ def _get_network_namespace(pid: int) -> str:
 def _make_lock_process_name(temp_dir: str, node_name: str = "") -> str:
     """Return the process name that identifies a holder of the node lock.
 
-    The name contains checksums of ``temp_dir`` and ``node_name``, because the kernel allows only 15 characters.
+    Linux limits a process name to 15 characters, so the name contains only checksums of ``temp_dir`` and ``node_name``.
     """
     # A host can see the processes in its containers. Including the pid namespace keeps it from killing them.
     directory_key = f"{Path('/proc/self/ns/pid').readlink()} {Path(temp_dir)}"

@@ -55,8 +55,8 @@ def diagnose_raylet_connection(raylet: RayletEndpoint, source_address: str) -> s
     Returns an error message, or "" if all ports are reachable. ``source_address`` is this node's address, and appears
     in the message.
 
-    The first port for Ray's worker processes is tested too, because nodes exchange objects through those ports. A
-    refused connection to that port counts as success, because the port may not be in use yet.
+    The first port in the range for Ray's worker processes is tested too, because nodes exchange objects through that
+    range. A refused connection to that port counts as success, because the port may not be in use yet.
     """
     address, worker_port = raylet["address"], raylet["worker_port"]
     for port in filter(None, (*raylet["ports"], worker_port)):

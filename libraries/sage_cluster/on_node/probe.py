@@ -69,7 +69,8 @@ def probe(spec: ProbeSpec) -> ProbeResponse:
 def probe_repeatedly(spec: RepeatedProbeSpec) -> None:
     """Send this node's status now, and again whenever a line arrives on standard input.
 
-    The loop ends when the input stops or when Ray is no longer running.
+    The loop ends when standard input closes or stays idle for ``spec["silence"]`` seconds, or when Ray is no longer
+    running.
     """
     with suppress(OSError), open("/proc/self/comm", "w") as comm_file:
         comm_file.write("sage-probe")  # distinguishes this process from Ray's Python processes

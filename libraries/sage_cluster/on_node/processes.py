@@ -19,7 +19,9 @@ SYS_PIDFD_SEND_SIGNAL, SYS_PIDFD_OPEN = 424, 434
 
 
 class ProcessStat:
-    """A process in /proc. ``state`` is the state letter that ps shows, and ``command`` has at most 15 characters.
+    """A process's status, as read from /proc/<pid>/stat.
+
+    ``state`` is the state letter that ps shows. ``command`` is the process name, which has at most 15 characters.
 
     ``start`` is the start time in clock ticks since boot. Together, ``pid`` and ``start`` identify the process.
     """
@@ -88,7 +90,8 @@ def list_open_files(pid: int) -> list[str]:
 def get_process_uid(pid: int) -> int:
     """Return the uid of the user who started a process, or -1 if the process has exited.
 
-    This is the real uid, because the effective uid of a set-uid program is the owner of its file.
+    The real uid is returned, not the effective one. For a set-uid program, the effective uid would identify the owner
+    of the executable instead.
     """
     _, _, uids = _read_proc_file(pid, "status").partition("\nUid:")
     return int(uids.split(maxsplit=1)[0]) if uids else -1

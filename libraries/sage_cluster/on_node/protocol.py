@@ -253,7 +253,9 @@ class DeploySpec(NodeSpec):
 
 
 class ApplyWorkSpec(SpecWithTimeout):
-    """A request to run jobs and Serve applications. Their configuration is sent in the ``env`` field.
+    """A request to run jobs and Serve applications.
+
+    In this request, ``env`` holds their configuration instead of environment variables.
 
     If ``restores`` is true and the head has a saved configuration, the head runs the saved one instead.
     """
@@ -310,7 +312,8 @@ class JobRetrySpec(NodeSpec):
 class FailedJob(TypedDict):
     """A configured job that has failed.
 
-    ``run`` is the submission id of its latest run, and ``attempt`` is the number of attempts so far.
+    ``run`` is the submission id of its latest run, and ``attempt`` is the number of attempts so far. ``is_final`` is
+    true if the job has no retries left.
     """
 
     name: str
@@ -359,7 +362,9 @@ class LeaseHolder(LockHolder):
 
 
 class LeaseRequest(TypedDict):
-    """A request to take or renew a lease for ``seconds``, or to release it if ``seconds`` is 0.
+    """A request to acquire, renew or release a lease.
+
+    ``seconds`` is the lease's duration. A duration of 0 releases the lease.
 
     - ``replaces``: the id of a lease holder that has exited. Its lease may be taken over before it expires.
     - ``waits``: whether to tell the lease's current holder, if there is one, that another controller is waiting.
@@ -377,8 +382,8 @@ class LeaseRequest(TypedDict):
 class LeaseState(TypedDict):
     """The state of a lease, as stored on one node.
 
-    At least ``age`` seconds have passed since the last renewal. ``clock`` is the newest logical timestamp that any
-    previous holder of the lease used.
+    ``age`` is a lower bound on the time since the last renewal, in seconds. ``clock`` is the newest logical timestamp
+    that any previous holder of the lease used.
     """
 
     holder: LeaseHolder
@@ -405,8 +410,8 @@ class StateSyncSpec(NodeSpec):
 class SharedStateRecord(TypedDict):
     """One node's copy of the cluster's shared state.
 
-    ``outcome`` is the result of the controller's lease request. If the node could not save the state, ``problem`` gives
-    the reason.
+    ``outcome`` is the result of the controller's lease request. ``missed_stop`` is true on a head that is still running
+    although it should be stopped. If the node could not save the state, ``problem`` gives the reason.
     """
 
     entries: str
@@ -440,8 +445,9 @@ class ServiceSpec(NodeSpec):
 class ServiceResponse(TypedDict):
     """The result of preparing or starting the supervisor's systemd service on the head.
 
-    ``directory`` holds the supervisor's files, and ``key`` is its public SSH key. ``done`` is "prepared" after the
-    service was prepared. After a start, it is the command that shows the service's log.
+    ``directory`` holds the supervisor's files, and ``key`` is its public SSH key. ``done`` depends on the request.
+    After preparing the service, it is the string "prepared". After starting the service, it is a command that shows the
+    service's log.
     """
 
     directory: str
@@ -644,8 +650,8 @@ class RayletExitResponse(TypedDict):
 class LogTailResponse(TypedDict):
     """The last lines of a log file, together with its path and size.
 
-    The final line may be incomplete. ``files`` lists the names of all available logs. ``latest`` is a path that leads
-    to this log in the newest session, even after Ray restarts.
+    The final line may be incomplete. ``files`` lists the names of all available logs. ``latest`` is this log's path
+    through the ``session_latest`` symlink, so it stays valid after Ray restarts.
     """
 
     path: str
@@ -664,7 +670,11 @@ class ErrorResponse(TypedDict):
 
 
 class Heartbeat(TypedDict):
-    """The state of a watched node. ``nodes`` is Ray's list of nodes, or None if this node cannot query it now."""
+    """The state of a monitored node.
+
+    ``running`` lists the roles of its Ray processes, and ``stopped`` lists the roles of the suspended ones. ``nodes``
+    is Ray's list of nodes, or None if this node cannot query that list now.
+    """
 
     running: FailFastList[str]
     stopped: FailFastList[str]

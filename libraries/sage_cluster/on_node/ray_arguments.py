@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 CLIENT_PORT_OPTION, AGENT_LISTEN_PORT_OPTION = "--ray-client-server-port", "--dashboard-agent-listen-port"
 DEFAULT_PORT_BY_OPTION = {CLIENT_PORT_OPTION: 10001, AGENT_LISTEN_PORT_OPTION: 52365}
-"""Arguments that name a port of the head, with Ray's defaults (2.60)."""
+"""The port options that have a fixed default, and those defaults (Ray 2.60)."""
 RANDOM_AGENT_PORT_OPTIONS = ("--dashboard-agent-grpc-port", "--metrics-export-port", "--runtime-env-agent-port")
 RANDOM_PORT_OPTIONS = (*RANDOM_AGENT_PORT_OPTIONS, "--node-manager-port", "--object-manager-port")
 """Arguments for ports that Ray chooses itself by default."""
@@ -76,7 +76,7 @@ def get_gpu_count_error(num_gpus: int | None, arguments: Sequence[str], environ:
 def get_worker_port_warning(num_cpus: int | None, arguments: Sequence[str]) -> str:
     """Return a warning if the arguments allow too few worker ports, and "" otherwise.
 
-    Ray needs one port for each CPU's worker process, plus one for a driver.
+    Ray runs one worker process per CPU. Each of them needs a port, and so does a driver.
     """
     cpus = get_resource_amount(num_cpus, arguments, "--num-cpus") or 0
     min_port, max_port = (

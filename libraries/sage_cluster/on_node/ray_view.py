@@ -87,7 +87,7 @@ def query_ray_nodes(
     """Query Ray's list of nodes. This runs on the head, whose own address is ``address``.
 
     Polls until all node ids in ``awaited_node_ids`` are ALIVE or ``timeout`` seconds have passed, and returns the last
-    answer in either case. A failed query is also repeated, because the head may only be busy. Raises
+    answer in either case. A failed query is retried too, because the head may just be busy. Raises
     RayDoesNotAnswerError if the last query failed.
 
     The public state API is tried first, but it needs the dashboard. Next, the GCS is called directly. Ray's own client
@@ -147,8 +147,8 @@ def get_dashboard_host(spec: NodeSpec, address: str) -> str:
 def drain(spec: DrainSpec) -> DrainResponse:
     """Tell Ray to give the node ``node_id`` no more work, as `ray drain-node` does. Raises RayDoesNotAnswerError.
 
-    The GCS is called directly, and Ray's own client is used only if that fails. Workers are drained in parallel, and
-    importing Ray once per worker would overload the head.
+    The GCS is called directly. Ray's own client is only the fallback, because it has to import Ray. With many workers
+    drained in parallel, one import per worker would overload the head.
     """
     address, port, timeout = spec["address"], spec["head_port"], spec["answer_timeout"]
     token = read_stored_token(spec["temp_dir"])
@@ -165,8 +165,8 @@ def drain(spec: DrainSpec) -> DrainResponse:
 def report_dead_raylets(spec: StartSpec, node_ids: Sequence[str]) -> list[str]:
     """Tell Ray that the raylets with these node ids have exited.
 
-    A killed raylet cannot unregister itself. Ray would take 13 s to notice its death, or longer after a power cut, and
-    would not restart its actors in the meantime.
+    A killed raylet cannot unregister itself. Without this report, Ray takes 13 s to notice that the raylet has died, or
+    longer after a power cut. Until then, Ray does not restart that node's actors.
 
     Returns a list with one message about the outcome, or an empty list if ``node_ids`` is empty.
     """
@@ -271,7 +271,8 @@ def _query_state_api(spec: NodeSpec, address: str) -> list[RayNodeInfo]:
 def _read_ray_environ(temp_dir: str) -> dict[str, str]:
     """Return the environment variables of the running raylet or GCS, which include Ray's TLS settings.
 
-    The SAGE_CLUSTER_* variables are left out, because a process that has them would be mistaken for part of Ray.
+    The SAGE_CLUSTER_* variables are left out. They identify the node's Ray processes, so a helper process that
+    inherited them would be mistaken for one.
     """
     raylet_or_gcs = next(
         (process for process in find_session_processes(temp_dir) if process.role in ("raylet", "gcs")), None

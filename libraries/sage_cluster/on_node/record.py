@@ -1,7 +1,7 @@
 """Stores this node's copy of the cluster's shared state. The shared state is also called the record.
 
-The record holds the desired state of the nodes, the cluster's definition and the leases. A node that stores a copy is
-called a witness.
+The record holds the desired state of the nodes, the cluster definition (its shared configuration) and the leases. A
+node that stores a copy is called a witness.
 
 A lease expires according to this machine's monotonic clock, or when the machine reboots. The clocks of different
 machines are never compared.
@@ -99,10 +99,10 @@ def read_succeeded_job_keys(spec: NodeSpec) -> set[str]:
 def _add_config_to_record(
     spec: NodeSpec, record: SharedStateRecord, controller_checksum: str | None
 ) -> SharedStateRecord:
-    """Add the checksum of the locally stored cluster configuration to ``record``, and return ``record``.
+    """Add the checksum of this node's copy of the cluster definition to ``record``, and return ``record``.
 
-    If ``controller_checksum`` differs, the controller has a different configuration, so the whole local configuration
-    is added too. If ``controller_checksum`` is None, only the checksum is added.
+    ``controller_checksum`` is the checksum of the controller's copy. If the two differ, this node's whole copy is added
+    too. If ``controller_checksum`` is None, only the checksum is added.
     """
     definition = _read_versioned_entries(spec, CLUSTER_DEFINITION_KEY)
     record["definition_tag"] = local_checksum = intent.compute_entries_checksum(definition)
@@ -129,7 +129,7 @@ def _load_desired_state(spec: NodeSpec) -> intent.VersionedEntries:
 def _apply_lease_request(leases: dict[str, Any], request: LeaseRequest) -> str:
     """Apply a request to acquire, renew or release a lease, and return the outcome.
 
-    The outcome is "taken" for a new holder, "kept" for a renewal by the same holder, "refused" or "released".
+    The outcome is "taken" (by a new holder), "kept" (renewed by the same holder), "refused" or "released".
     """
     lease, requester = leases.get(request["name"]), request["holder"]
     requester_holds_lease = lease is not None and lease["holder"]["id"] == requester["id"]

@@ -83,7 +83,7 @@ class RayRestClient:
         return dict(self.call("GET", SERVE_API_PATH).get("applications") or {})
 
     def fetch_job_runs(self) -> list[dict[str, Any]]:
-        """Return the runs of configured jobs that were submitted to the current head, oldest first.
+        """Return the configured jobs' runs on the current head, oldest first. A run is one submission of a job.
 
         Runs from an earlier head are left out, because they ended with that head.
         """

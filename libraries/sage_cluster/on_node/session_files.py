@@ -97,9 +97,9 @@ def _find_owned_directories(parent_dir: str, pattern: str) -> list[Path]:
 def remove_sessions(temp_dir: str, log_dir: str, max_saved_sessions: int, limits: LogLimits | None = None) -> list[str]:
     """Delete this user's Ray session directories in ``temp_dir``, and move their logs to ``log_dir``.
 
-    Only paths with the names that Ray creates are touched. A session directory remains if it has files of another user,
-    such as a container's root, or if another node on this machine still uses it. Returns the names of the removed
-    sessions.
+    Only paths with the names that Ray creates are touched. A session directory is kept if another node on this machine
+    still uses it. It also remains if it contains another user's files, such as those that a container wrote as root.
+    Returns the names of the removed sessions.
 
     The logs of the newest ``max_saved_sessions`` sessions are retained. Logs that cannot be moved stay in ``temp_dir``
     until the next call. ``limits`` caps the age and the total size of the logs in ``temp_dir`` and ``log_dir``.
@@ -207,7 +207,10 @@ def _remove_session_directory(directory: Path) -> None:
 
 
 def list_unarchived_logs(temp_dir: str) -> list[Path]:
-    """Return the unarchived log directories that finished sessions left in ``temp_dir``, newest last."""
+    """Return the log directories of finished sessions that are still in ``temp_dir``, newest last.
+
+    These directories are waiting to be moved to ``log_dir``.
+    """
     return _find_owned_directories(temp_dir, f"{SAVED_LOGS_PREFIX}{SESSION_NAME_GLOB}")
 
 

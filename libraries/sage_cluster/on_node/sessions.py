@@ -12,8 +12,8 @@ One of this user's processes belongs to a session if any of the following is tru
 
 A process whose command line merely mentions Ray, such as a log reader, does not belong. Nor does another user's Ray.
 
-Before Ray 2.55, a worker's session directory is under the head's ``temp_dir`` path. The worker's processes are still
-attributed to its own ``temp_dir``, even if the head runs on the same machine.
+Before Ray 2.55, a worker's session directory is under the head's ``temp_dir`` path. This module nevertheless attributes
+that worker's processes to the worker's own ``temp_dir``, even if the head runs on the same machine.
 """
 
 from __future__ import annotations

@@ -27,7 +27,7 @@ They either belong to the login that started Ray, or would make `stop` mistake t
 def export_environ(spec: NodeSpec) -> EnvironResponse:
     """Write Ray's environment variables to file descriptor 3 as shell `export` commands.
 
-    The variables are deliberately not returned, because the return value is sent to the controller. Raises
+    The result has no variables, because it is sent to the controller and their values must stay on the node. Raises
     EnvironmentNotFoundError.
     """
     raylet = next((process for process in find_session_processes(spec["temp_dir"]) if process.role == "raylet"), None)

@@ -134,7 +134,7 @@ class RayStartFailedError(StartError):
 def start_head(spec: StartSpec) -> HeadStartResponse:
     """Start the head, and wait until Ray reports it ALIVE and its dashboard answers.
 
-    The start and the wait share a limit of ``timeout`` seconds. The wait ends early if the dashboard process has
+    Starting and waiting together may take ``spec["timeout"]`` seconds. The wait ends early if the dashboard process has
     exited. Raises RayDoesNotAnswerError in addition to the errors of `start`.
     """
     deadline = time.monotonic() + spec["timeout"]
@@ -510,7 +510,7 @@ def _await_ray_start(
 ) -> str:
     """Wait for `ray start` to exit. Returns an error message, or "" on success.
 
-    The command is killed early if the raylet or the GCS has died. Otherwise it would wait 30 s for a dead raylet, and
+    `ray start` is killed early if the raylet or the GCS dies. Left running, it would wait 30 s for a dead raylet, and
     even longer for a dead GCS.
     """
     start_time = time.monotonic()
@@ -579,7 +579,7 @@ def _abort_start(process: subprocess.Popen[bytes], elapsed_seconds: float, reaso
 def _read_fatal_log_lines(temp_dir: str) -> str:
     """Return the first fatal error line from the raylet's log and the first from the GCS's log.
 
-    Each log is searched in full, because its end holds only the stack trace.
+    The whole of each log is searched, because a long stack trace follows the fatal line.
     """
     log_paths = [
         log_dir / name for log_dir in list_session_log_dirs(temp_dir)[-1:] for name in LOG_NAME_BY_SERVER_ROLE.values()

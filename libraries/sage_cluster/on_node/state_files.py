@@ -2,7 +2,8 @@
 
 The files are kept under ``~/.sage/state``, where programs that clean up /tmp do not delete them. Each combination of
 machine and ``temp_dir`` has its own subdirectory, because machines may share a home directory. The files are in
-``temp_dir`` instead if the home directory is not writable, or if an earlier release started the cluster.
+``temp_dir`` instead if the home directory is not writable, or if an earlier release of sage-cluster-lab started the
+cluster.
 """
 
 from __future__ import annotations

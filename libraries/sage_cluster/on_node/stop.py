@@ -161,7 +161,8 @@ def _is_gcs_unreachable(raylet: Process) -> bool:
 def _may_be_same_host(host: str, other_host: str) -> bool:
     """Return whether two host names may refer to the same machine.
 
-    Returns True if that cannot be determined, for example because one of the names is "localhost".
+    Returns True when in doubt: if a name does not resolve, or if it resolves to a local-only address, as "localhost"
+    does.
     """
     try:
         addresses = {resolve_host(host), resolve_host(other_host)}

@@ -1,4 +1,6 @@
-"""Gives queries about a node's Python environment more time if ``cluster.answer_timeout`` is increased.
+"""Scales the timeouts of commands that inspect a node's Python environment.
+
+These timeouts grow in proportion when ``cluster.answer_timeout`` is set above its default.
 
 Activating an environment or importing Ray can take minutes on an emulated machine or a network file system.
 """
@@ -21,7 +23,7 @@ def get_timeout_factor(spec: NodeSpec) -> float:
 
 
 def describe_query_error(error: OSError | TimeoutExpired) -> str:
-    """Return why a query failed. After a timeout, name the setting that allows more time."""
+    """Return the reason why a query command failed. For a timeout, the text names the setting to increase."""
     if isinstance(error, OSError):
         return str(error)
     return (

@@ -57,9 +57,9 @@ def check_versions(spec: StartSpec, environment: RayEnvironment) -> RayAndPython
 
     On a worker, the versions must match ``spec["head_versions"]`` if that is set. The result is an empty dict.
 
-    On the head, Ray is queried through the interpreter at ``python_path``. That interpreter and the `ray` executable
-    must therefore use the same Ray and Python versions. The result holds the versions that the workers must have, or is
-    empty if version checks are off.
+    On the head, the interpreter at ``python_path`` and the `ray` executable must use the same Ray and Python versions,
+    because that interpreter is used to query the running cluster. The result holds the versions that the workers must
+    have, or is empty if version checks are off.
     """
     if spec["role"] == "worker":
         if spec["head_versions"]:
@@ -110,10 +110,11 @@ def query_ray_versions(environment: RayEnvironment) -> RayAndPythonVersions:
 
 
 def get_unsupported_option_reason(environment: RayEnvironment, option: str) -> str:
-    """Return "" if the installed GCS supports ``option``, and otherwise a phrase that names the Ray version.
+    """Check whether the installed GCS supports ``option``. Returns "" if it does.
 
-    The caller inserts the phrase into an error message. The GCS binary is searched for the option's name, because the
-    GCS silently ignores unknown options. Raises VersionMismatchError if the installation cannot be queried.
+    Otherwise returns a phrase that names the Ray version, for use in an error message. The check searches the GCS
+    binary for the option's name, because the GCS silently ignores unknown options in its environment. Raises
+    VersionMismatchError if the installation cannot be queried.
     """
     output = _run_version_command([environment.python, "-c", CHECK_GCS_OPTION_PROGRAM, option], environment)
     version, _, has_option_text = output.strip().partition(" ")

@@ -2,8 +2,8 @@
 
 Exits are detected through pidfd_open(2) if the kernel supports it, and by polling otherwise.
 
-The heartbeats also reveal a one-way network failure. If no packets reach the node, its last heartbeat is never
-acknowledged, and TCP sends no further ones.
+A one-way network failure also stops the heartbeats. If no packets reach the node, it gets no TCP acknowledgement for
+its last heartbeat, and TCP holds back the later ones.
 
 The controller pings this process regularly, and the process exits when the pings stop. TCP alone would take hours to
 notice that the controller is gone.

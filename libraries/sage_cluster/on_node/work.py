@@ -1,7 +1,7 @@
 """Runs the configured Serve applications and jobs (the "work") through the dashboard's REST APIs on the head.
 
-The head stores the last configuration that Ray accepted. Any controller can therefore restore it after repairing the
-head.
+The head stores the last configuration that Ray accepted. Any controller can therefore restore that configuration after
+repairing the head.
 """
 
 from __future__ import annotations
@@ -58,7 +58,8 @@ def apply_work(spec: ApplyWorkSpec) -> WorkStatusResponse:
     Applications and jobs that are already running and unchanged are left alone. If Ray rejects a change or fails to
     start it, the previous configuration is restored. Raises WorkError.
 
-    ``spec["restores"]`` is true after a repair of the head. In that case the function returns without waiting.
+    ``spec["restores"]`` is true after a repair of the head. The function then starts the head's stored configuration,
+    if there is one, and returns without waiting.
     """
     raylet = next((process for process in find_session_processes(spec["temp_dir"]) if process.role == "raylet"), None)
     if raylet is None:
@@ -132,8 +133,8 @@ def _replace_jobs_and_apps_or_revert(
 ) -> list[str]:
     """Apply the jobs and Serve applications in ``declared_work``, and restore ``previous_work`` on failure.
 
-    If ``is_previous_work_running`` is false, as on a new head, a failure starts ``previous_work`` from scratch.
-    ``last_good_work`` is saved as a fallback, in case Ray accepts ``declared_work`` but cannot start it.
+    If ``is_previous_work_running`` is false, as on a new head, restoring ``previous_work`` means starting it from
+    scratch. ``last_good_work`` is saved as a fallback, in case Ray accepts ``declared_work`` but cannot start it.
     """
     current_work = previous_work if is_previous_work_running else None
     try:
@@ -217,8 +218,8 @@ def _find_failed_job_or_app(
 ) -> WorkStatusRow | None:
     """Find a job or Serve application that Ray could not start, and return its status. Returns None if there is none.
 
-    Only new or changed jobs and applications are checked. The check is needed because Ray accepts them with HTTP 200
-    and reports the failure only later.
+    Only new or changed jobs and applications are checked. The check is needed because Ray answers a submission with
+    HTTP 200 and reports a failed start only later.
     """
     new_apps, old_apps = ((work["serve"] or {}).get("applications", ()) for work in (declared_work, last_good_work))
     start_failure_keys = {("DEPLOY_FAILED", app.get("name", "default")) for app in new_apps if app not in old_apps}
@@ -267,7 +268,10 @@ def get_work_status_rows(spec: NodeSpec, raylet: Process) -> list[WorkStatusRow]
 def _reconcile_jobs(
     spec: ApplyWorkSpec, ray_api: RayRestClient, declared_jobs: dict[str, Any], deadline: float
 ) -> list[str]:
-    """Stop outdated jobs and submit missing ones. Returns the submission id of each declared job's latest run."""
+    """Stop the jobs that were changed or removed in the configuration, and submit the missing ones.
+
+    Returns the submission id of each declared job's latest run.
+    """
     jobs_by_identity = {get_job_identity(name, job): job for name, job in declared_jobs.items()}
 
     def list_outdated_runs() -> list[str]:

@@ -82,8 +82,8 @@ def publish_packages(spec: NodeSpec, ray_api: RayRestClient, work: dict[str, Any
 def remove_unused_packages(spec: NodeSpec, head_address: str, *active_work_configs: dict[str, Any] | None) -> None:
     """Delete all uploaded code archives except those used by ``active_work_configs``.
 
-    The archives are deleted from the disk and from the GCS. The gRPC client here does not support TLS, so a GCS that
-    uses TLS keeps its copies until it restarts.
+    The archives are deleted from the disk and from the GCS. This package's gRPC client does not support TLS, so a GCS
+    that uses TLS keeps its copies until the GCS restarts.
     """
     used_names = {name for work in active_work_configs if work for name in _get_package_names(work)}
     for name in set(cluster_files.list_file_name_suffixes(spec, PACKAGE_FILE_PREFIX)) - used_names:

@@ -54,8 +54,8 @@ class OperationRunner:
     journal are stored next to the configuration file. If that directory is shared, the lock file may name a process on
     another machine. Such a process cannot be checked, so it is assumed to be running.
 
-    ``coordination`` provides a cluster-wide lease, which also locks out processes that use a different configuration
-    file.
+    Each operation also takes a cluster-wide lease from ``coordination``. Unlike the file lock, the lease excludes
+    processes that use a different configuration file.
     """
 
     def __init__(
@@ -69,11 +69,11 @@ class OperationRunner:
 
     @contextmanager
     def exclusive(self, operation: Operation | str, wait: float = 0.0, *, dry_run: bool = False) -> Iterator[bool]:
-        """Lock the cluster for an operation. Yields True, or False if this call is nested in another operation.
+        """Lock the cluster for an operation. Yields whether this is the outermost operation, not a nested one.
 
         The thread that holds the lock may begin nested operations. Any other caller waits up to ``wait`` seconds, and
-        then gets a ClusterBusyError that names the running operation, its process and its start time. If the supervisor
-        holds the lock for a repair, it is asked to abort that repair.
+        then gets a ClusterBusyError that names the running operation, its process and its start time. A supervisor that
+        holds the lock for a repair is asked to abort the repair.
 
         If the previous operation's process was killed, the interruption is recorded in the journal first. A ``dry_run``
         changes no node, so it takes only the local lock and not the cluster-wide lease.

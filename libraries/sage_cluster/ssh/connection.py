@@ -117,7 +117,7 @@ class SshConnection:
     def refuses_new_connections(self, timeout: float) -> bool:
         """Return whether the SSH server refuses a new TCP connection. Wait at most ``timeout`` seconds.
 
-        Always return False if the connection uses a proxy, because a refusal cannot be detected there.
+        Always return False if this connection uses a proxy, because a refusal cannot be detected through a proxy.
         """
         if not isinstance(sock := self._transport.sock, socket.socket) or sock.family == socket.AF_UNIX:
             return False
@@ -212,7 +212,7 @@ class SshConnection:
         )
 
     def query_persistent_command(self, argv: Sequence[str], marker: str) -> str | None:
-        """Request a reply from a command that stays running on the node. Return the output line with ``marker``.
+        """Request a reply from a long-lived command on the node. Return the output line that contains ``marker``.
 
         Return None if there is no reply (see `PersistentCommands.query_command`) or no SSH session is free. The request
         counts towards the connection's session limit, so other commands may have to wait for it.
@@ -231,8 +231,8 @@ class SshConnection:
         """Start a long-running command, and return a stream for its input and output.
 
         The command's first line of output must contain ``marker``. If that line does not arrive, a login script may be
-        blocked reading standard input. The command is then restarted on a terminal, where Ctrl-D unblocks the script.
-        Because the command may start twice, it must not change anything before it receives input.
+        waiting for standard input. The command is then restarted with a pseudo-terminal, and Ctrl-D is sent to unblock
+        the script. Because the command may start twice, it must not change anything before it receives input.
 
         Raises ConnectionLostError or CommandTimeoutError.
         """
@@ -301,7 +301,7 @@ def _send_stdin(channel: paramiko.Channel, stdin: str | Iterable[bytes]) -> None
 
 
 class _SessionRefusedError(StaleConnectionError):
-    """The connection works, but its server refuses another session on it."""
+    """The SSH server refused to open another session, although the connection still works."""
 
 
 class _SessionLimiter:
@@ -371,8 +371,8 @@ class SshStream:
     def add_listener(self, listener: Callable[[], float]) -> threading.Thread:
         """Register a callback to run in the connection's thread, and return that thread.
 
-        ``listener`` is called when data arrives and when the connection closes. It returns the maximum number of
-        seconds to wait before it is called again.
+        ``listener`` is called when data arrives and when the connection closes. The listener must return the maximum
+        number of seconds until its next call.
         """
         self._transport.listeners[self._channel] = listener
         return self._transport
@@ -464,7 +464,7 @@ class SshStream:
 
 
 class _OutputReader:
-    """Collects a command's stdout and stderr until it exits or a deadline passes.
+    """Collects a command's stdout and stderr until the command exits or a deadline passes.
 
     Output beyond MAX_OUTPUT_BYTES is discarded.
     """

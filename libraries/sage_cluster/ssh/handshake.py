@@ -55,7 +55,8 @@ def open_connection(
     """Connect to a node and log in, without retries.
 
     ``handshake_slot`` is a context manager that limits concurrent handshakes. It is entered only after the host has
-    sent its banner, so that an unresponsive host does not delay others. Raises a subclass of SshError on failure.
+    sent its banner, so that an unresponsive host does not delay the handshakes with other hosts. Raises a subclass of
+    SshError on failure.
 
     ``settings.connect_timeout`` applies separately to connecting, receiving the banner, exchanging keys and logging in.
     """

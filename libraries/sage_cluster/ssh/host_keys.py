@@ -143,8 +143,8 @@ class KnownHosts:
     def get_preferred_algorithms(self, host: str, port: int, supported_algorithms: Sequence[str]) -> tuple[str, ...]:
         """Return the host key algorithms to request from a host, in order of preference.
 
-        The result has each supported algorithm and its certificate variant. Key types already known for the host come
-        first.
+        The result lists every supported algorithm, both plain and in its OpenSSH certificate variant. Key types already
+        known for the host come first.
         """
         all_algorithms = (
             *(f"{algorithm}{CERTIFICATE_SUFFIX}" for algorithm in supported_algorithms),

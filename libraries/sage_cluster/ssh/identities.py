@@ -43,7 +43,7 @@ class LoginKeys:
         self.description = str(route.key_path or "the keys of the SSH agent and those of ~/.ssh")
 
     def iter_keys(self) -> Iterator[paramiko.PKey]:
-        """Yield the SSH keys to try. A key that has a certificate is tried with the certificate first, then alone."""
+        """Yield the SSH keys to try. A key with a certificate is yielded first with it, then without it."""
         if self._route.key_path:
             yield from _iter_certificate_then_plain_key(self._load_key_file(self._route.key_path), self._route.key_path)
             return

@@ -29,8 +29,8 @@ class PersistentCommands:
     def query_command(self, argv: Sequence[str], marker: str) -> str | None:
         """Request a reply from a long-lived command, and return the output line that contains ``marker``.
 
-        The command must print one reply when it starts, and one for each line of input. It is only started on the
-        second call with the same ``argv``, because most requests are never repeated.
+        The command must print one reply when it starts, and one for each line of input. The command is not started
+        until the second call with the same ``argv``, because most requests are never repeated.
 
         Returns None on the first call, or if the command does not reply. The caller should then run an ordinary SSH
         command instead. Raises StaleConnectionError.

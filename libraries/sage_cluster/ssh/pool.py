@@ -187,7 +187,7 @@ class _ConnectionAttempt:
 def hold_handshake_slot(slots: threading.BoundedSemaphore) -> Iterator[None]:
     """Hold one slot of the semaphore that limits parallel SSH handshakes.
 
-    The slot is released when the ``with`` block ends, or after MAX_HANDSHAKE_SLOT_HOLD_SECONDS if that is sooner.
+    The slot is released when the ``with`` block ends, or after HANDSHAKE_SLOT_EXPIRY_SECONDS if that is sooner.
     """
     slots.acquire()
     with call_on_timeout(MAX_HANDSHAKE_SLOT_HOLD_SECONDS, slots.release) as watchdog:

@@ -17,7 +17,8 @@ def format_known_hosts_name(host: str, port: int) -> str:
 class Target:
     """A node's SSH address, with optional overrides for the user and key.
 
-    Several nodes may share an address. ``node`` holds the node's name, so that each gets a separate connection.
+    Several nodes may share an address. ``node``, the node's name, keeps their targets distinct, so that each node gets
+    its own connection.
     """
 
     host: str

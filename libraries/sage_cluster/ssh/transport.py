@@ -91,9 +91,9 @@ class ClientTransport(paramiko.Transport):
             error.__traceback__ = error.__context__ = error.__cause__ = None
 
     def call_listeners(self) -> None:
-        """Call each callback in ``listeners``, and set the socket's timeout for the next round of calls.
+        """Call each callback in ``listeners``, and set the socket's timeout so that the next calls are on time.
 
-        Each callback returns how many seconds it can wait until its next call. The shortest wait becomes the timeout.
+        Each callback returns the maximum number of seconds until its next call. The smallest value becomes the timeout.
         """
         # During a key exchange, sending blocks until this thread has finished it, so a listener could deadlock.
         if self.listeners and self.clear_to_send.is_set():

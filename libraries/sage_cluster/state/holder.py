@@ -87,8 +87,8 @@ def describe_lock_holder(holder: LockHolder) -> str:
 def is_running_older_version(holder: LockHolder) -> bool:
     """Return whether the process that holds the lock is running an older version of this package.
 
-    Older versions write a lower format version to the lock file. The exception is 0.2.0, which is recognised by its
-    missing ``kind`` field.
+    Older releases write a lower ``format_version`` to the lock file. The exception is release 0.2.0, which is
+    recognised because it writes no ``kind`` field.
     """
     return "kind" not in holder or holder.get("format_version", 0) < FORMAT_VERSION
 

@@ -29,7 +29,7 @@ log = logging.getLogger(__name__)
 class JsonFile(Generic[Value]):
     """A JSON file that stores a mapping keyed by node name. Threads and processes may use it concurrently.
 
-    A file written by a newer release raises NewerFormatError, and is left unchanged.
+    If a newer release wrote the file, reading it raises NewerFormatError and leaves it unchanged.
 
     ``parse`` converts the decoded JSON, and raises ValueError if it is invalid. ``empty_value`` is the value to use if
     the file is missing or unreadable. ``data_loss_warning`` tells the user what is lost if the file is unreadable.

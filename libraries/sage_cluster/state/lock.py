@@ -170,8 +170,8 @@ class Lock:
     def _overwrite_content(self, descriptor: int, text: bytes) -> None:
         """Overwrite the lock file's content.
 
-        The file is padded with spaces instead of truncated. It thus keeps its disk space, and can be written again even
-        on a full disk.
+        The file is padded with spaces instead of truncated. Its disk blocks thus stay allocated, so it can be written
+        again even on a full disk.
         """
         try:
             os.pwrite(descriptor, text.ljust(os.fstat(descriptor).st_size), 0)

@@ -51,8 +51,8 @@ def get_lock_path(path: Path) -> Path:
 def lock_for_writing(path: Path, timeout: float) -> Iterator[Path]:
     """Lock a file against other writers, and yield its path with symbolic links resolved.
 
-    Waits up to ``timeout`` seconds, then raises ConfigBusyError. Creates the parent directory if it is missing, and
-    raises ConfigError if that fails.
+    Raises ConfigBusyError if the lock is not free within ``timeout`` seconds. Creates the parent directory if it is
+    missing, and raises ConfigError if that fails.
     """
     with ExitStack() as stack:
         try:

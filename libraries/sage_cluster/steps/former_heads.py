@@ -58,8 +58,8 @@ class FormerHeadTracker:
     def stop_head(self, head: RayNode) -> None:
         """Stop Ray on a machine that used to be the head. The caller must hold the cluster's lock.
 
-        The machine is first told that the head has moved, so that a supervisor running there does not restart Ray.
-        Raises NodeError or SshError.
+        The head's move is first recorded in that machine's copy of the shared state, so that a supervisor running there
+        does not restart Ray. Raises NodeError or SshError.
         """
         config, former_head_key = self._context.config.load(), f"{FORMER_HEAD_PREFIX}{head.name}"
         clock, step, port, author = self._coordinator.intent.entries[former_head_key]

@@ -14,10 +14,10 @@ from sage_cluster.on_node.protocol import StartResponse
 
 
 class PreparedWorkerStarts:
-    """Commands that will start Ray on the workers. Each has already imported Ray and is waiting for the head.
+    """Waiting processes on the workers, which have imported Ray and will start it once the head is ready.
 
-    Each command has its own SSH connection, because a node may allow only one session per connection. Close this object
-    to discard the unused commands.
+    Each process is an SSH command with its own connection, because a node may allow only one session per connection.
+    Close this object to discard the unused commands.
     """
 
     def __init__(self, context: ClusterContext) -> None:

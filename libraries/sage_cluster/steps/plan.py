@@ -84,8 +84,8 @@ class DryRunPlanner:
     def plan_rolling_restart(self, workers: Sequence[RayNode] | None = None) -> tuple[NodeResult, ...]:
         """Plan a rolling restart of the given workers, or of all workers by default.
 
-        The plan checks that each worker could start again. One failed check would cancel the whole restart, so all
-        other workers are then reported as skipped.
+        The plan checks that each worker could start again. A real restart is cancelled if any check fails. In that
+        case, the plan reports the workers that passed as skipped.
         """
         results = self.plan_worker_start(
             get_worker_nodes(self._context.config.load()) if workers is None else workers, restart=True

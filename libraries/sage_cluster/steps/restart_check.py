@@ -29,8 +29,8 @@ def prepare_restart(
 ) -> None:
     """Save the authentication token, and check that the nodes could start again after being stopped.
 
-    Stopping the head deletes its token, so the token is downloaded first. If ``check`` is true, the head and the
-    running workers are then checked.
+    Stopping the head deletes the token there, so the token is first downloaded to this machine. If ``check`` is true,
+    the head and the running workers are then checked.
 
     Raises ConfigError, or a NodeError that lists every problem found. ``error_footer`` becomes the last line
     of the NodeError, and should tell the user what state the cluster was left in.

@@ -42,7 +42,7 @@ class RollingRestart:
 
         Workers that are already down are started first, or skipped if they are in ``names_to_skip_if_down``.
 
-        ``required_alive_names`` names the workers that must be up before another worker may be stopped. If one of them
+        ``required_worker_names`` lists the workers that must be up before another worker may be stopped. If one of them
         is down, the remaining workers are not restarted, and their results explain why.
         """
         try:

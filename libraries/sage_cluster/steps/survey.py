@@ -11,7 +11,7 @@ from sage_cluster.nodes.status import ProbeResults, probe_all_nodes
 def probe_cluster(context: ClusterContext) -> ProbeResults:
     """Query the state of every node.
 
-    The nodes may store a newer configuration than this machine has. If so, it is fetched and the query is repeated.
+    If the nodes store a newer configuration than this machine has, fetch that configuration and repeat the query.
     """
     config = context.config.load()
     probe_results, cached_config_checksum = (

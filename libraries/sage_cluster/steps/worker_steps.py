@@ -143,8 +143,9 @@ class WorkerSteps:
     def _record_worker_settings(self, nodes: Sequence[RayNode], up_to_date_names: Collection[str]) -> None:
         """Record the workers' settings in the cluster's shared configuration.
 
-        ``up_to_date_names`` lists the workers that now run with the current settings. Other existing workers keep their
-        old entries. A new worker is recorded even if it failed to start, so that the supervisor can repair it.
+        ``up_to_date_names`` lists the workers that now run with the current settings, and their entries are updated.
+        Any other worker that already has an entry keeps it. A new worker is recorded even if it failed to start, so
+        that the supervisor can repair it.
         """
         recorded_names = {
             key[1]

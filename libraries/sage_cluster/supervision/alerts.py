@@ -35,8 +35,8 @@ log = logging.getLogger(__name__)
 class AlertDispatcher:
     """Sends alerts to ``receivers`` from a background thread.
 
-    If several supervisors are running, only the leader reports a lost node. It first checks the cluster's shared state
-    to make sure that no operator has stopped the node or is working on it.
+    If several supervisors are running, only the leader reports a lost node. The leader first checks the cluster's
+    shared state, to make sure that no operator has stopped the node or is running a command.
     """
 
     def __init__(

@@ -36,7 +36,7 @@ class EventCommandRunner:
             self._record_failure(event, f"{MAX_QUEUED_EVENTS} events are waiting for it, so this one was dropped")
 
     def stop(self) -> None:
-        """Kill the event command and its child processes, if it is still running."""
+        """If the ``recovery.on_event`` command is still running, kill it and its child processes."""
         if (process := self._process) and process.poll() is None:
             with suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)

@@ -93,7 +93,7 @@ class NodeRecord:
         return {"state": str(state), "reason": self.reason or self.health_check_error, "tried": self.attempted_repairs}
 
     def discard_heartbeat(self, now: float) -> None:
-        """Forget the node's last heartbeat and how long it has been unhealthy, as if monitoring began at ``now``.
+        """Clear the node's last heartbeat and ``unhealthy_since``, as if monitoring began at ``now``.
 
         Call this method when earlier observations no longer apply, for example because the raylet has been replaced.
         """

@@ -20,8 +20,8 @@ log = logging.getLogger(__name__)
 class _RetryDeadlines:
     """The deadlines that decide when a failed job is retried.
 
-    A retry always waits for ``backoff_deadline``. If some workers are down, it also waits for them to return, but not
-    beyond ``worker_wait_deadline``.
+    A job is never retried before ``backoff_deadline``. If some workers are down, the retry is postponed until they
+    return or ``worker_wait_deadline`` passes.
     """
 
     backoff_deadline: Deadline

@@ -53,8 +53,8 @@ class SupervisorProcess:
     def run(self, *, is_service: bool = False) -> None:
         """Run the supervisor until it receives SIGTERM or SIGINT, or until the configuration file is removed.
 
-        Normally, SageError is raised if another supervisor is running. Set ``is_service`` when running as a systemd
-        service. A service waits for the other supervisor to exit, and keeps running after the cluster is stopped.
+        Set ``is_service`` when running as a systemd service. If another supervisor is running, a service waits for it
+        to exit, and any other caller gets a SageError. A service also keeps running after the cluster is stopped.
         """
         config_manager = ConfigManager(self._config_path)
         config_manager.load()  # a missing or broken file fails now, not after the wait
@@ -130,8 +130,9 @@ class SupervisorProcess:
     def begin(self) -> subprocess.Popen[bytes] | None:
         """Start a detached supervisor process. Returns None if a supervisor of this release is already running.
 
-        The supervisor runs in the configuration's directory, so that it cannot import another user's modules from the
-        current directory. Any SSH keys that this process has decrypted are sent to the supervisor through a pipe.
+        The supervisor's working directory is that of the configuration file. It therefore cannot import modules that
+        another user has put in the caller's working directory. Any SSH keys that this process has decrypted are sent to
+        the supervisor through a pipe.
         """
         self.end_outdated()
         if self.is_running():

@@ -49,9 +49,9 @@ class Repairer:
     def repair(self, due_repairs: dict[str, RepairAction], unhealthy_names: Collection[str] = ()) -> RepairOutcome:
         """Restart failed nodes, first killing their remaining Ray processes if necessary.
 
-        Repairing the head also makes the supervised workers rejoin it. ``unhealthy_names`` lists the workers that fail
-        their health check, which are not started. Several threads may repair different nodes at the same time, and they
-        share the cluster's lock.
+        Repairing the head also makes the supervised workers rejoin it. The workers in ``unhealthy_names`` fail their
+        health check, and are not started. Several threads may repair different nodes at the same time, and they share
+        the cluster's lock.
         """
         initial_interruption_count = self.interruption_count
         try:
@@ -93,7 +93,10 @@ class Repairer:
                     self._cluster_lock_exit_stack.close()
 
     def interrupt(self) -> None:
-        """Interrupt running repairs by closing their connections. Nodes finish the commands that they have begun."""
+        """Interrupt running repairs by closing their SSH connections.
+
+        Commands that have already started on the nodes still run to completion.
+        """
         self.interruption_count += 1
         if self._cluster_starter:
             self._cluster_starter.interrupt()

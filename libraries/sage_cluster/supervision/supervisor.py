@@ -76,8 +76,8 @@ class Supervisor:
     ) -> None:
         """Create a supervisor.
 
-        A lock file prevents a second supervisor from starting. The supervisor calls ``still_holds_lock`` periodically
-        to check that lock, and exits if the result is False.
+        A lock file prevents a second supervisor from starting. The supervisor calls ``still_holds_lock`` periodically,
+        and exits once it no longer holds that lock.
         """
         self._context = context.with_new_ssh_pool()  # watches must not hold up requests to the witnesses
         self._still_holds_lock = still_holds_lock
@@ -331,7 +331,10 @@ class Supervisor:
         self._has_unpublished_changes = True
 
     def _is_operator_command_running(self) -> bool:
-        """Return whether an operator's command is running. Ray processes are expected to exit during such a command."""
+        """Return whether an operator's command is running.
+
+        Such a command may stop Ray processes on purpose, so their exits do not count as failures.
+        """
         holder = self._context.operations.current()
         return (holder is not None and holder["pid"] != os.getpid()) or self._components.other_operator_is_active()
 
@@ -401,7 +404,8 @@ class Supervisor:
     def _is_waiting_for_head(self, record: NodeRecord, verdict: HealthVerdict, settings: RecoveryConfig) -> bool:
         """Return whether a worker is unhealthy only because the head is down.
 
-        Such a worker still sends heartbeats. It is not reported as a separate incident.
+        Such a worker still sends heartbeats. Its failure belongs to the head's incident, and is not reported
+        separately.
         """
         if (
             record.role == "head"

@@ -67,8 +67,8 @@ class NodeWatcher:
     def stop(self, replacement_node: RayNode | None = None) -> None:
         """Stop monitoring, and end the monitoring process on the node.
 
-        To let a new watcher reuse the SSH connection, pass the new watcher's node as ``replacement_node``. The
-        connection stays open only if the node's SSH address, user and key are unchanged.
+        If a new watcher will replace this one, pass its node as ``replacement_node``, so that it can reuse the SSH
+        connection. The connection stays open only if the node's SSH address, user and key are unchanged.
         """
         self._should_keep_connection = replacement_node is not None and replacement_node.target == self._node.target
         self._stop_event.set()

@@ -1,4 +1,4 @@
-"""Reads the SSH defaults of an inventory from ansible.cfg."""
+"""Reads the default SSH user, port and key for an inventory's hosts from ansible.cfg."""
 
 from __future__ import annotations
 

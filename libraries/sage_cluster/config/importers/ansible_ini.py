@@ -33,7 +33,7 @@ def is_host_list(text: str) -> bool:
 def parse_ini(file_name: str, text: str) -> dict[str, Any]:
     """Parse an INI inventory into a mapping of groups. Each group has ``hosts``, ``children`` and ``vars``.
 
-    Raises ConfigError, which reports the number of the invalid line.
+    Raises ConfigError if a line is invalid. The error includes the line number.
     """
     groups: dict[str, Any] = {}
     group_name, section_kind = "ungrouped", "hosts"

@@ -1,4 +1,4 @@
-"""Size limits for imported files. They apply after host ranges and variables have been expanded."""
+"""Size limits for imported files. The limits apply after host ranges and variables have been expanded."""
 
 from __future__ import annotations
 

@@ -69,7 +69,7 @@ def is_condition(statement: Statement) -> bool:
 
 
 def is_known_safe_command(command: Command) -> bool:
-    """Return whether a command is known to be read-only or to only set up the shell environment.
+    """Return whether a command is known to be safe: it is read-only, or it only sets up the shell environment.
 
     The command's substitutions and redirections are not checked.
     """

@@ -20,9 +20,9 @@ _HERE_DOCUMENT_PATTERN = re.compile(r"<<<\s*(?P<word>.*)|<<[^\n]*\n(?P<lines>.*)
 
 @dataclass(frozen=True)
 class RayCall:
-    """A parsed command of the form `WRAPPER... ray ACTION OPTION...`.
+    """A parsed command of the form `WRAPPER... ray SUBCOMMAND OPTION...`.
 
-    ``wrapper`` holds all words before `ray`, including variable assignments.
+    ``wrapper`` holds all words before `ray`, such as `sudo` or a variable assignment.
     """
 
     wrapper: tuple[ShellWord, ...]
@@ -50,7 +50,7 @@ def find_ray_call(command: Command) -> RayCall | None:
 
 
 def find_nested_scripts(command: Command) -> Iterator[tuple[tuple[ShellWord, ...], Statement]]:
-    """Yield the scripts that may be nested in a command, such as the argument of `bash -c` or a here-document.
+    """Yield the parts of a command that may be scripts, such as the argument of `bash -c` or a here-document.
 
     Each item is a (preceding words, parsed script) pair. For `bash -c 'ray stop'`, the preceding words are `bash -c`.
     """

@@ -82,8 +82,9 @@ class ShellWord:
     def expand(self, variables: Mapping[str, str] | None = None) -> str | None:
         """Return this shell word with its quotes removed and its variables expanded.
 
-        ``variables`` holds the known variable values. Return None if the word needs anything else, such as an unknown
-        variable or `$(...)`, or if the result is too long.
+        ``variables`` holds the known variable values. Return None if the word cannot be expanded from these values
+        alone, for example because it contains an unknown variable or `$(...)`. Also return None if the result is too
+        long.
         """
         expanded_text = ""
         for part, quote_char in self._split_by_quoting():
@@ -130,7 +131,7 @@ class Command:
 
     @cached_property
     def arguments(self) -> list[str]:
-        """The program and its arguments without quotes; empty if the command only assigns variables."""
+        """The program and its arguments, with quotes removed. Empty if the command only assigns variables."""
         program_index = next(
             (index for index, word in enumerate(self.words) if not word.is_assignment), len(self.words)
         )

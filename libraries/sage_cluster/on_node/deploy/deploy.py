@@ -75,8 +75,8 @@ def rollback(spec: RollbackSpec, channel: Channel) -> DeployResponse:
 
     Returns the names of the restored release and the replaced one. Raises DeployError.
 
-    The node asks the controller for confirmation just before switching. Otherwise a disconnected controller could miss
-    a successful rollback, retry it, and end up two releases back.
+    The node asks the controller for confirmation just before switching. Without this, the node could roll back after
+    the controller had disconnected. The controller would then retry, and the node would go back two releases.
     """
     store = ReleaseStore(spec["sage_home"])
     environment = _get_import_check_environment(spec, store)
@@ -109,7 +109,7 @@ def rollback(spec: RollbackSpec, channel: Channel) -> DeployResponse:
 
 
 def _get_import_check_environment(spec: NodeSpec, store: ReleaseStore) -> RayEnvironment:
-    """Return the environment for checking that a release can be imported.
+    """Return the `RayEnvironment` in which a release's imports are tested.
 
     The check gets the same environment variables as Ray, because the project may read them on import. Deployed releases
     are removed from PYTHONPATH, because a new release must work without them.

@@ -1,7 +1,8 @@
 """Caches the stat signatures of verified files, so that unchanged files need not be hashed again.
 
-A stat signature is a file's inode, size and modification time. The cache is trusted only for the current release,
-because only its files are known to have been flushed to disk.
+A stat signature is a file's inode, size and modification time. Only the current release's cache is trusted, because
+only that release is known to have been flushed to disk. A power cut can damage an unflushed file without changing its
+signature.
 """
 
 from __future__ import annotations

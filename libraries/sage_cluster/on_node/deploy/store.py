@@ -114,8 +114,8 @@ class ReleaseStore:
     def get_previous_release(self, release: str) -> str:
         """Return the name of the release that was current before ``release``, or "" if there is none.
 
-        Each deployment records which release it replaced, because release numbers do not show this after a rollback. If
-        the recorded release has been deleted, the release with the next lower number is returned.
+        Each deployment records which release it replaced. After a rollback, that is not always the one with the next
+        lower number. If the recorded release has been deleted, the release with the next lower number is returned.
         """
         installed_releases = self.list_installed_releases()
         with suppress(FileNotFoundError):
@@ -213,8 +213,8 @@ class ReleaseStore:
     def remove_incomplete_files(self) -> None:
         """Remove the partial releases and partial uploads that an interrupted deployment left behind.
 
-        Fully uploaded files are kept. Files that cannot be removed are skipped, such as caches written by root's Python
-        and open files on NFS.
+        Fully uploaded files are kept. Files that cannot be removed are skipped. Examples are bytecode caches that root
+        owns, and open files on NFS.
         """
         complete_releases = self.list_installed_releases()
         for path in self._list_release_directories():
