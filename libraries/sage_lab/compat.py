@@ -28,8 +28,8 @@ def convert_deprecated_lab_arguments(args: list[Any], kwargs: dict[str, Any]) ->
 def convert_deprecated_kind_arguments(args: list[Any], kwargs: dict[str, Any]) -> None:
     """Convert deprecated arguments of the Kind constructor in place.
 
-    The keyword argument ``kind`` becomes ``name``. Old code may also pass ``besides`` at the position that now belongs
-    to ``needs``. In that case, None is inserted for ``needs``.
+    The keyword argument ``kind`` becomes ``name``. Old code may also pass the argument ``besides`` positionally, where
+    the argument ``needs`` is now expected. In that case, None is inserted for ``needs``.
     """
     rename_deprecated_kwargs(kwargs, kind="name")
     if len(args) > _OLD_BESIDES_ARGUMENT_INDEX and callable(args[_OLD_BESIDES_ARGUMENT_INDEX]):

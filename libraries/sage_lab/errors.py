@@ -75,8 +75,8 @@ class CommandTimeoutError(LabError, TimeoutError):
     def on(node: str, argv: Sequence[str], timeout: float, *, unsure: str = "") -> CommandTimeoutError:
         """Create the error for a command that timed out on a node.
 
-        The message says that the command "was killed", followed by the text in ``unsure``. Use that text if the kill
-        may have failed, for example "; the machine did not confirm it".
+        ``unsure`` is a caveat that is inserted after "was killed" in the message. Pass one if the kill may have failed,
+        for example "; the machine did not confirm it".
         """
         # An argument may be the source code of a whole program.
         command = " ".join(re.sub(r"(?s)\n.*", " ...", argument.strip()) for argument in argv)

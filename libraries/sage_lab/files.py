@@ -99,7 +99,7 @@ def render_hosts_file(nodes: Sequence[LabNode], controller_addresses: Mapping[st
 
 
 def render_controller_hosts_file(nodes: Sequence[LabNode], controller_addresses: Mapping[str, str]) -> str:
-    """Return the content of /etc/hosts for local processes that have entered the lab's network.
+    """Return the content of /etc/hosts for processes on this machine that use the lab's network namespace.
 
     The file lists this machine's host name in addition to the nodes.
     """

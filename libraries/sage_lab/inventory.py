@@ -44,8 +44,8 @@ class InventoryMachine:
 class Inventory(DeprecatedInventoryMixin):
     """A list of existing machines and the Ray settings that they share.
 
-    The head comes first, followed by the workers and then the spares. Local paths (``key``, ``known_hosts``) are made
-    absolute. Paths on the machines are kept as written.
+    In ``machines``, the head comes first, followed by the workers and then the spares. Local paths (``key``,
+    ``known_hosts``) are made absolute. Paths on the machines are kept as written.
     """
 
     path: str
@@ -90,7 +90,7 @@ class Inventory(DeprecatedInventoryMixin):
     def topology(self) -> Topology:
         """Return a Topology with the same workers and spare nodes as this inventory.
 
-        Its memory and disk sizes are default values, not the machines' real sizes.
+        The topology's memory and disk sizes are default values, not the machines' real sizes.
         """
         worker_count = sum(machine.role == "worker" for machine in self.machines)
         return Topology(

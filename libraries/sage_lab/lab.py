@@ -75,13 +75,13 @@ class Lab(compat.DeprecatedLabMixin):
     ) -> Lab:
         """Build a lab, or reuse an identical one that is up and healthy.
 
-        If a lab with the same name exists but cannot be reused, it is removed first. With ``replace=False``, a running
-        lab is kept instead, and LabExistsError says why it cannot be reused. Machines that the user created with
-        ``vagrant up`` are always used as they are.
+        If a lab with the same name exists but cannot be reused, it is removed first. With ``replace=False``, such a lab
+        is kept if it is running, and LabExistsError is raised with the reason why it cannot be reused. Machines that
+        the user created with ``vagrant up`` are always used as they are.
 
-        ``provider`` selects the kind of machine. ``vm`` picks the fastest virtual machines that work on this host.
-        ``static`` uses the machines in ``inventory``, which must include the topology's workers and spares. ``report``
-        is called with each completed step and its duration.
+        ``provider`` selects the kind of machine. The provider ``vm`` picks the fastest kind of virtual machine that
+        works on this host. The provider ``static`` uses the machines in ``inventory``, which must include the
+        topology's workers and spares. ``report`` is called with each completed step and its duration.
 
         On failure, removes everything created so far and raises LabError.
         """
@@ -245,8 +245,8 @@ class Lab(compat.DeprecatedLabMixin):
     def entered(self) -> Iterator[None]:
         """Enter the lab's network for the duration of a ``with`` block.
 
-        Only root can leave a network namespace. Other users get a LabError, unless the thread is already in the lab's
-        network or the lab has no network namespace.
+        The thread must leave the lab's network namespace when the block ends, and only root can do that. Other users
+        therefore get a LabError, unless the thread is already in the lab's network or the lab has no network namespace.
         """
         if not self._provider.can_leave_network() and not self._is_in_lab_network():
             raise LabError(
@@ -369,7 +369,10 @@ class Lab(compat.DeprecatedLabMixin):
             raise
 
     def _rediscover_machines(self, report: ProgressCallback) -> None:
-        """Refresh the saved SSH details after another ``vagrant up``, without changing the cluster configuration."""
+        """Refresh the saved SSH details after the user has rerun ``vagrant up``.
+
+        The cluster configuration is not changed.
+        """
         original_config = self.config_path.read_bytes()
         try:
             self._provider.build(report)

@@ -47,8 +47,8 @@ UndoFunction = TypeVar("UndoFunction", bound=UndoCallback)
 class UndoHandler(NamedTuple):
     """The cleanup functions for one kind of resource.
 
-    ``undo`` removes a resource. ``is_owned_by_lab`` is called first, and prevents the removal if the resource's name or
-    path cannot belong to the lab.
+    ``undo`` removes a resource. ``is_owned_by_lab`` is a safety check that runs first. It returns False if the
+    resource's name or path shows that the lab did not create it, and the resource is then not removed.
     """
 
     undo: UndoCallback

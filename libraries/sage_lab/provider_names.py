@@ -1,6 +1,6 @@
 """The names of the lab providers.
 
-They have their own module so that `sage-lab --help` does not need to import any provider.
+The names are in a separate module so that `sage-lab --help` does not need to import any provider.
 """
 
 CONTAINER_PROVIDER, UML_PROVIDER, VAGRANT_PROVIDER, STATIC_PROVIDER = "container", "uml", "vagrant", "static"

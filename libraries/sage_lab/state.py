@@ -52,7 +52,8 @@ def default_name(provider: str | None = None) -> str:
     This is $SAGE_LAB, if set. Otherwise, it is the name of the lab that ``vagrant up`` created in the current
     directory. If there is no such lab, the name is derived from the path of the Python environment.
 
-    The Vagrant lab is ignored if ``provider`` selects another kind of lab. ``provider`` defaults to $SAGE_LAB_PROVIDER.
+    The lab from ``vagrant up`` is ignored if ``provider`` selects a kind of lab other than Vagrant. ``provider``
+    defaults to $SAGE_LAB_PROVIDER.
     """
     if configured_name := os.environ.get("SAGE_LAB"):
         return configured_name
@@ -175,7 +176,7 @@ def lock_lab(directory: Path) -> Iterator[None]:
 
 
 def remove_lab_resources(directory: Path) -> list[str]:
-    """Remove a lab's resources and its directory, and return the removed resources.
+    """Remove a lab's resources and its directory, and return a description of each removed resource.
 
     The caller must hold the lab's lock and be in the host's namespaces.
     """

@@ -33,9 +33,9 @@ class Topology:
     A lab has one head, the given number of ``workers``, and a spare node for each name in ``spares``.
 
     ``memory``, ``disk`` and ``shared_memory`` are the sizes of each node's RAM, writable disk and /dev/shm in bytes.
-    ``processes`` limits the number of processes and threads per node. ``cpu_shares`` is the CPU weight of all nodes
-    together, where 1024 equals one host process. The weight matters only when the CPUs are busy. ``ray`` selects a Ray
-    release for the nodes instead of the locally installed one.
+    ``processes`` limits the number of processes and threads per node. ``cpu_shares`` is the CPU scheduling weight of
+    all nodes together. For comparison, one ordinary process on the host has a weight of 1024. The weight matters only
+    when the CPUs are busy. ``ray`` selects a Ray release for the nodes instead of the locally installed one.
     """
 
     workers: int = 2
@@ -57,7 +57,7 @@ class Topology:
         """Load a topology from a YAML file.
 
         ``path`` may also be the name of a topology in ``resources/topologies``, either in your project or in this
-        package. If the file is invalid, raises TopologyError with the file name, key and value.
+        package. Raises TopologyError if the file is invalid. The error names the file, the key and the rejected value.
         """
         from sage_lab.yaml_file import read_yaml  # noqa: PLC0415 - only needed here
 

@@ -160,7 +160,7 @@ def heal_command(ids: tuple[str, ...], name: str | None) -> None:
 @name_option
 @json_option()
 def matrix_command(name: str | None) -> None:
-    """Show which faults each provider supports, and why not the others.
+    """Show which faults each provider supports, and why the others are unsupported.
 
     If a lab is up, the limitations of its machines are included.
 

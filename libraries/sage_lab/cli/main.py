@@ -212,8 +212,8 @@ def doctor_command(workers: int | None, topology: str | None) -> None:
     """Check that this machine can run a lab, and print how to fix what is missing.
 
     For root, checks for a container lab; the requirements of virtual machines are listed separately and do not affect
-    the exit status. For other users, checks for a lab of full machines, which needs no root. With
-    SAGE_ACCELERATION=kvm, checks only for virtual machines on KVM.
+    the exit status. For other users, checks for a rootless lab of User Mode Linux machines. With SAGE_ACCELERATION=kvm,
+    checks only for virtual machines on KVM.
 
     \b
     Examples:

@@ -44,7 +44,7 @@ def check_requirements(topology: Topology) -> list[Finding]:
 
 
 def can_run_lab(findings: Sequence[Finding]) -> bool:
-    """Return whether this machine passed all checks for the first kind of lab in ``findings``.
+    """Return whether this machine passed all checks for the kind of lab that ``findings[0]`` applies to.
 
     Each finding applies to one kind of lab, such as "container lab" or "VM lab". Findings for the other kinds are
     ignored.

@@ -68,7 +68,7 @@ def check_requirements(topology: Topology) -> list[Finding]:
 def check_kvm_requirements(topology: Topology) -> list[Finding]:
     """Check that this host can run `vagrant up` with KVM.
 
-    Every returned check must pass. Alternatives to KVM, such as User Mode Linux, are not checked.
+    All of the checks are mandatory, because alternatives to KVM, such as User Mode Linux, are not considered.
     """
     namespace_findings = [] if user_namespace.is_real_root() else [check_user_namespaces()]
     return [
@@ -124,7 +124,7 @@ def check_rootless_requirements(topology: Topology) -> list[Finding]:
 
 
 def choose_fastest_provider() -> tuple[str, str]:
-    """Choose the fastest virtual machine provider that works on this host, by booting a test kernel.
+    """Choose the fastest virtual machine provider that works on this host. Boots a test kernel to find out.
 
     Returns the provider's name and the reason for the choice.
     """
@@ -198,7 +198,7 @@ def _get_libvirt_plugin_install_advice() -> str:
 
 
 def _is_available_from_apt(package: str) -> bool:
-    """Return whether apt can install the package. Returns True if apt has not downloaded its package lists yet."""
+    """Return whether apt can install the package. Assumes that it can if apt has no package lists yet."""
     has_package_lists = search_command_output(["apt-cache", "policy", "libvirt-clients"], "Candidate:")[0]
     is_listed, candidate_version_line = search_command_output(["apt-cache", "policy", package], "Candidate:")
     return (is_listed and "(none)" not in candidate_version_line) or (

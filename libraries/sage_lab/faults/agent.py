@@ -102,8 +102,8 @@ def cluster_processes(lab: Lab, node: str) -> list[tuple[int, str]]:
 def _make_kernel_support_checker(feature: str) -> Callable[[Lab], str]:
     """Return a function that checks whether a lab's kernel has a feature such as ``netem``.
 
-    The function returns an error message, or an empty string if the feature works. It tests one running node, and
-    caches the result for each lab.
+    The returned function gives an error message, or an empty string if the feature works. It tests the feature on one
+    running node, and caches the result for each lab.
     """
     error_by_lab_name: dict[str, str] = {}
 

@@ -201,8 +201,8 @@ class Fault(DeprecatedFaultMixin):
     def heal(self, timeout: float = 30.0) -> float:
         """Undo the fault, wait for its targets to recover, and return how many seconds that took.
 
-        Returns 0 if the fault was already healed. A powered-off target counts as healed, unless the fault is stored on
-        its disk.
+        Returns 0 if the fault was already healed. A powered-off target counts as healed, unless the fault has changed
+        files on the target's disk.
 
         ``timeout`` is in seconds, and is multiplied by ``lab.slowdown`` to allow for slow machines. If a target does
         not recover in time, the fault stays active, and FaultNotHealedError is raised with the last problem observed.
@@ -282,7 +282,7 @@ class Fault(DeprecatedFaultMixin):
 def run_in_parallel(nodes: tuple[str, ...], function: Callable[[str], Result]) -> list[Result]:
     """Call ``function`` for each node in parallel, and return the results.
 
-    If calls fail, the first error is raised after all calls have finished.
+    All calls run to completion. If any of them failed, the error of the first such node in ``nodes`` is raised.
     """
     with ThreadPoolExecutor(max_workers=len(nodes)) as pool:
         futures = [pool.submit(function, node) for node in nodes]

@@ -1,7 +1,7 @@
 """Injectors for faults that filter network packets.
 
-Packets are normally filtered on the node. If the node's kernel cannot do that, they are filtered at the port that
-connects the node to the lab's network bridge.
+Packets are normally filtered on the node. If the node's kernel cannot do that, they are filtered on the lab's network
+bridge, at the bridge port to which the node is attached.
 """
 
 from __future__ import annotations

@@ -25,8 +25,8 @@ def inject(
 ) -> Fault:
     """Inject a fault into all targets in parallel, and return it once its effect is verified.
 
-    The fault heals automatically after ``lease`` seconds, even if this process is killed. ``duration`` is how long the
-    caller plans to keep the fault. Its only effect is to extend ``lease`` to at least that many seconds.
+    The fault heals automatically after ``lease`` seconds, even if this process is killed. ``duration`` is how many
+    seconds the caller plans to keep the fault. It does not end the fault, and only replaces ``lease`` if it is longer.
 
     Raises FaultNotEffectiveError if the fault has no effect, which makes a test inconclusive. FaultUnsupportedError,
     FaultOptionError, UnknownFaultError and UnknownNodeError are raised before anything is changed.

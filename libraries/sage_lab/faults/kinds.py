@@ -84,7 +84,7 @@ class Injector(Protocol):
     def inject(self, lab: Lab, node: str, fault: str, plan: Plan, lease: float) -> float:
         """Inject the fault, and return the time of injection on this machine's monotonic clock.
 
-        If the fault runs on the node, first start a timer on the node that heals the fault after ``lease`` seconds.
+        If `on_node` is true, first start a timer on the node. The timer heals the fault after ``lease`` seconds.
         """
 
     def heal(self, lab: Lab, node: str, fault: str, plan: Plan) -> None:

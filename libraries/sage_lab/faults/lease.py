@@ -1,7 +1,7 @@
 """Time limits (leases) for faults that are injected from outside a node.
 
-For each such fault, a watcher process on this machine heals the fault when its lease expires. The watcher is killed if
-the fault is healed earlier or the lab is removed.
+For each such fault, a timer process (the watcher) runs on this machine and heals the fault when the lease expires. The
+process is killed if the fault is healed earlier or the lab is removed.
 """
 
 from __future__ import annotations
@@ -30,8 +30,7 @@ _PROCESS_EXIT_TIMEOUT_SECONDS = 5.0
 def start_heal_timer(directory: Path, fault: str, seconds: float) -> None:
     """Start a background process that heals the fault after ``seconds``.
 
-    ``fault`` is the fault's id, and ``directory`` is the lab's directory. The process is registered for cleanup before
-    its timer starts, so removing the lab also kills the process.
+    The process is registered for cleanup before it starts to wait, so removing the lab also kills the process.
     """
     call_on_host(lambda: _spawn_heal_timer_process(directory, fault, seconds))
 

@@ -2,8 +2,8 @@
 
 Usage: ``python -m sage_lab.faults.lease_process LAB FAULT SECONDS``
 
-The watcher prints its pid, so that the caller can register it for cleanup. Once the caller confirms this on stdin, the
-watcher sleeps until the lease expires.
+The watcher prints its pid, so that the caller can register the process for cleanup. It waits for the caller to confirm
+the registration on stdin, and then sleeps until the lease expires.
 """
 
 from __future__ import annotations

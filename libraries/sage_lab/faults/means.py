@@ -23,10 +23,11 @@ PrepareHook = Callable[[Lab, str, str, tuple[str, ...], Options], Plan]
 class OnNodeInjector:
     """Injects a fault by running an `Effect` subclass on the target node.
 
-    The subclass, ``effect_class``, receives the fault's options and ``fixed_parameters``.
+    ``effect_class`` is that subclass. It receives the fault's options and ``static_parameters``, which are the same for
+    every injection.
 
-    Injection and recovery are each checked twice. A new process on the node checks first. This machine then calls
-    ``effective_probe`` after injection, or ``recovered_probe`` after healing.
+    Injection and recovery are each verified in two steps. First, a new process on the node runs the effect's own check.
+    Then this machine calls ``effective_probe`` after injection, or ``recovered_probe`` after healing.
     """
 
     effect_class: type[Effect]

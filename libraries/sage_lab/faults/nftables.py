@@ -18,8 +18,8 @@ def make_table_name(fault_id: str) -> str:
 class PacketFilter(NamedTuple):
     """The nftables rules for a node's incoming and outgoing cluster traffic.
 
-    The rules name no network interface, because the render methods add it. Examples are ``drop`` and
-    ``ip saddr 198.18.1.11 drop``.
+    Example rules are ``drop`` and ``ip saddr 198.18.1.11 drop``. A rule does not include the network interface: the
+    render methods add the interface to each rule.
     """
 
     input_rules: Sequence[str] = ()

@@ -25,7 +25,7 @@ MAX_CLOCK_SHIFT_SECONDS = 1.0
 
 
 class Origin(StrEnum):
-    """The source of a leftover change on a node: the test, the lab, or unknown."""
+    """The cause of a change that was left behind on a node: the test, the lab, or unknown."""
 
     TEST = "test"
     """The test or the cluster caused the change."""

@@ -1,7 +1,7 @@
-"""Compile the host's Python packages for container nodes.
+"""Precompile the host's Python packages to bytecode, for use by container nodes.
 
-Unlike pip, uv and Poetry install packages without bytecode. The nodes mount the environment read-only and cannot cache
-it themselves, so every Ray process would compile all of its imports again.
+pip writes bytecode when it installs a package, but uv and Poetry do not. The nodes mount the environment read-only, so
+they cannot write bytecode themselves. Every Ray process would then compile all of its imports again.
 """
 
 from __future__ import annotations
@@ -21,7 +21,10 @@ _COMPILE_TIMEOUT_SECONDS = 1800.0
 
 
 def compile_packages_if_needed(report: ProgressCallback) -> None:
-    """Compile the directory in which Ray is installed, unless Ray has bytecode or the directory is read-only."""
+    """Write bytecode (``.pyc`` files) for all packages in the site-packages directory that contains Ray.
+
+    Does nothing if Ray's modules already have bytecode, or if the directory is read-only.
+    """
     ray_spec = find_spec("ray")
     if not ray_spec or not ray_spec.origin:
         return

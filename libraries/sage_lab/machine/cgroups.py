@@ -26,8 +26,8 @@ _REMOVAL_TIMEOUT_SECONDS = 10.0
 def list_hierarchies(mountinfo_path: Path = Path("/proc/thread-self/mountinfo")) -> list[Path]:
     """Return the mount point of each cgroup hierarchy, as listed in proc_pid_mountinfo(5).
 
-    In a chroot or container, a hierarchy may be mounted several times. The mount that shows the largest part of the
-    hierarchy is returned.
+    In a chroot or container, a hierarchy may be mounted several times, and a mount may expose only a subtree. The mount
+    whose root is closest to the root of the hierarchy is returned.
 
     Returns an empty list if the lab runs without root, because only root may change the hierarchies.
     """
@@ -91,7 +91,7 @@ def remove(name: str) -> bool:
 
 
 def kill_process_group(pid: int, name: str) -> None:
-    """Kill the process group led by ``pid``, if that process is still in the cgroup ``name``."""
+    """Kill the process group led by ``pid``, if that process is still in the cgroup ``cgroup_name``."""
     with contextlib.suppress(ProcessLookupError, FileNotFoundError):
         if _is_in_cgroup(pid, name) and os.getpgid(pid) == pid:
             os.killpg(pid, signal.SIGKILL)
@@ -108,8 +108,8 @@ def limit_processes(name: str, max_processes: int) -> None:
 def disable_swap(name: str) -> None:
     """Disable swap for a cgroup, so that exceeding its memory limit triggers the OOM killer.
 
-    A swap limit needs a kernel with swap accounting. On other kernels, a v1 cgroup relies on a swappiness of 0, and a
-    v2 cgroup can still swap.
+    The swap limit works only if the kernel has swap accounting. Without it, a v1 cgroup only gets a swappiness of 0,
+    and a v2 cgroup can still swap.
     """
     for hierarchy in list_hierarchies():
         cgroup_path = hierarchy / name
@@ -123,7 +123,10 @@ def disable_swap(name: str) -> None:
 
 
 def set_cpu_shares(name: str, shares: int) -> None:
-    """Set the CPU shares of a lab's cgroup. The parent cgroup then gets the highest shares of any lab."""
+    """Set the CPU shares of a lab's cgroup.
+
+    The shares of the parent cgroup of all labs are then set to the highest value that any lab has.
+    """
     with lock.hold_host_lock():
         for hierarchy in list_hierarchies():
             _write_cpu_shares(hierarchy / name, shares)

@@ -71,8 +71,8 @@ def use_default_umask() -> Iterator[None]:
 def wrap_with_default_signal_handlers(argv: Sequence[str]) -> list[str]:
     """Wrap a command so that it runs with the default handlers for SIGINT and SIGQUIT.
 
-    A process started in the background by a script or cron ignores these signals, and its children would inherit that
-    setting. See signal(7).
+    If a script or cron started this process in the background, this process ignores both signals. Without the wrapper,
+    the command would inherit that setting. See signal(7).
     """
     return [find_program("env"), "--default-signal=INT,QUIT", "--", *argv]
 
@@ -101,7 +101,8 @@ def try_run(
     After ``timeout`` seconds, kills the command, calls ``on_timeout`` and raises CommandTimeoutError.
 
     By default, the command inherits every lab lock that this process holds. Pass ``inherit_locks=False`` for a command
-    that runs on a node, so that it does not keep holding a lock that another thread acquired.
+    that runs on a node. Otherwise, the command could inherit another thread's lock and keep it locked after that thread
+    has finished.
     """
     wrapped_argv = wrap_to_die_with_parent([find_program(argv[0]), *argv[1:]])
     started_at = time.monotonic()

@@ -56,8 +56,9 @@ def read_running_pid(pid_path: Path) -> int:
 def kill_process(pid_file: str) -> bool:
     """Kill the process named in a PID file, and wait until it and its children have exited.
 
-    Only the process itself is signalled. Start it with ``unshare --kill-child`` or similar, so that its children die
-    with it. Returns whether the process was running. Raises SweepError if any process survives.
+    Only the process itself is signalled. It must therefore have been started with ``unshare --kill-child`` or similar,
+    so that its children die with it. Returns whether the process was running. Raises SweepError if any process
+    survives.
     """
     path = Path(pid_file)
     pid = read_running_pid(path)

@@ -56,8 +56,8 @@ def enter_lab_namespaces(netns_path: Path | None, hosts_file: Path, labs_directo
     """Move the calling thread into a lab's namespaces. Repeated calls are harmless.
 
     ``netns_path`` is the network namespace to join, if any. ``hosts_file`` is the file to mount as /etc/hosts. The
-    thread gets its own mount namespace, without the mounts below ``labs_directory``. Otherwise the thread would keep
-    the nodes' disks busy.
+    thread gets its own mount namespace, in which everything below ``labs_directory`` is unmounted. Otherwise, that
+    namespace would keep the nodes' disks mounted and in use.
 
     Raises LabError if /etc/hosts does not exist or the caller is not root.
     """

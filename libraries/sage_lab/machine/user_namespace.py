@@ -1,4 +1,4 @@
-"""Let ordinary users run labs, by giving them root privileges inside a user namespace.
+"""Let non-root users run labs ("rootless labs"), by making them root inside a user namespace.
 
 All labs of one user share a user namespace and a mount namespace, and every process that manages these labs joins both.
 A namespace disappears with its last process, so an idle process (the "holder") stays inside until the last lab is
@@ -47,8 +47,8 @@ def become_root(labs_directory: Path, call_on_host: Callable[[Callable[[], None]
     Does nothing for the real root user. All labs in ``labs_directory`` share one user namespace. The first call creates
     the namespace, along with an idle process that keeps the namespace alive.
 
-    ``call_on_host`` is used to start the idle process in the host's namespaces, because the caller may still be inside
-    the namespaces of a removed lab.
+    ``call_on_host`` must run a function in the host's namespaces. The idle process is started through it, because the
+    caller may still be inside the namespaces of a removed lab.
 
     Raises LabError if the host forbids user namespaces or this process has several threads.
     """

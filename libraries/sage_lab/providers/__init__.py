@@ -60,9 +60,9 @@ class Machine(LabNode, ABC):
 
     @property
     def filtered_at(self) -> str:
-        """The name of the host's bridge port where firewall rules filter this node's packets.
+        """The name of the bridge port on the host at which the lab filters this node's packets.
 
-        The name is empty if the node can run its own firewall.
+        The name is empty if the node can run nftables itself. Packets are then filtered on the node.
         """
         return ""
 

@@ -40,7 +40,8 @@ def choose_subnets(
 
     Raises LabError if too few networks are free.
 
-    Call this function and save its result inside ``hold_host_lock()``, so that two labs cannot choose the same network.
+    Hold ``hold_host_lock()`` from before this call until the result has been saved, so that two labs cannot choose the
+    same network.
     """
     routes_json = (
         commands.run(["ip", "-json", "route", "show", "table", "all"]).stdout

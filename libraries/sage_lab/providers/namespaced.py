@@ -95,9 +95,10 @@ class BaseContainerProvider(Provider):
         return {"environment": [sys.prefix, sys.base_prefix]}
 
     def prepare_python_environments(self, report: ProgressCallback) -> None:
-        """Compile this environment's packages if needed, and install the Ray release that the topology requests.
+        """Precompile this Python environment to bytecode if needed, and install the topology's Ray release.
 
-        The cache directory is always created, because the nodes mount it. Raises LabError on failure.
+        The cache directory for Ray releases is created even if the topology requests no release, because the nodes
+        mount that directory. Raises LabError on failure.
         """
         other_ray.RAY_CACHE_DIRECTORY.mkdir(parents=True, exist_ok=True)
         bytecode.compile_packages_if_needed(report)
@@ -202,7 +203,8 @@ class BaseContainerMachine(Machine):
     def write_protect(self, directory: str, *, protect: bool) -> None:
         """Make a directory on the node read-only with a bind mount, or remove that mount.
 
-        The mount command is started from the host, because the container is not allowed to mount.
+        The host runs the mount command through ``nsenter``, because processes in the container may not mount file
+        systems.
         """
         pid = self._require_state("running", "mount on it")
         nsenter_prefix = ["nsenter", "--target", str(pid), "--mount", "--pid", "--"]

@@ -69,7 +69,7 @@ class MachineSshClient:
     def run(
         self, argv: Sequence[str], *, root: bool = False, timeout: float = 30.0, stdin: str | None = None
     ) -> Completed:
-        """Run a command. A non-zero exit status does not raise.
+        """Run a command on the machine. A non-zero exit status does not raise an exception.
 
         After ``timeout`` seconds, kills the command's process group and raises CommandTimeoutError. Raises
         NodeStateError if the machine does not answer, MachineError if it refuses the login, and UnsupportedError if

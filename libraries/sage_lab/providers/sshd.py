@@ -37,7 +37,10 @@ def is_reachable(call_in_lab_network: LabNetworkRunner, node: LabNode, *, timeou
 def wait_until_reachable(
     call_in_lab_network: LabNetworkRunner, nodes: Sequence[LabNode], *, deadline: float = 30.0
 ) -> None:
-    """Wait until every node sends its SSH banner. Raises NodeNotReadyError with the last connection error."""
+    """Wait until every node sends its SSH banner.
+
+    After ``timeout`` seconds, raises NodeNotReadyError with the last connection error.
+    """
     shared_deadline = Deadline(deadline)
     cancel_event = threading.Event()
 

@@ -41,7 +41,10 @@ class VmConnectionPool:
         self._connections: dict[tuple[str, str], MachineSshClient] = {}
 
     def get_connection(self, node: LabNode, user: str) -> MachineSshClient:
-        """Return the SSH connection to a node for ``root`` or ``sage``. Raises LabError for any other user."""
+        """Return the SSH connection to a node for ``user``.
+
+        Raises LabError unless ``user`` is ``root`` or the cluster's user, ``sage``.
+        """
         if user not in {"root", files.CLUSTER_USER}:
             raise LabError(f"no user {user!r} on the nodes", where=node.name, fix=f"use root or {files.CLUSTER_USER}")
         if (node.name, user) not in self._connections:

@@ -37,7 +37,7 @@ def _touch_probe_file(lab: Lab, node: str, plan: Plan) -> Completed:
 
 
 def _why_disk_not_throttled(lab: Lab, node: str, plan: Plan) -> str:
-    """Measure the speed of uncached disk writes. Return an error message if it is over twice the requested limit."""
+    """Return an error message if uncached disk writes are more than twice as fast as the requested limit."""
     path = f"{plan['directory']}/.sage-fault-probe"
     max_bytes_per_second = int(plan["kilobytes"]) * 1024
     argv = [

@@ -98,14 +98,17 @@ def _why_not_rate_limited(lab: Lab, node: str, plan: Plan) -> str:
 
 
 def _compute_packets_per_burst(plan: Plan) -> int:
-    """Return how many packets must be sent every 10 ms to reach several times the bandwidth limit."""
+    """Return the size of a test burst, in packets.
+
+    One burst is sent every 10 ms, which gives a rate of several times the bandwidth limit.
+    """
     return max(4, _BANDWIDTH_OVERLOAD_FACTOR * int(plan["kilobytes"]) // (100 * _PACKET_BYTES // 1000))
 
 
 def _measure_round_trip_seconds(lab: Lab, node: str) -> float:
     """Measure the round-trip time to a node over the cluster network, in seconds.
 
-    The result is the shortest time that any of several TCP connections took to open.
+    Several TCP connections are opened, and the result is the shortest connect time.
     """
     address = (lab.node(node).cluster_address, lab.node(node).port)
 
@@ -144,7 +147,7 @@ def _why_link_not_up(lab: Lab, node: str, _: Plan) -> str:
 def _why_node_not_reachable(lab: Lab, node: str, _: Plan) -> str:
     """Open a TCP connection to the node over the cluster network. Return an error message if that fails.
 
-    The opposite direction is not tested, because a node whose interface is down may have no IP address.
+    Connections from the node are not tested, because a node whose interface is down may have no IP address.
     """
     target = lab.node(node)
     address = (target.cluster_address, target.port)

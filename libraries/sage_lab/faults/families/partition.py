@@ -79,8 +79,9 @@ def _list_non_target_nodes(lab: Lab, targets: tuple[str, ...]) -> list[str]:
 def _choose_probe_peer(lab: Lab, targets: tuple[str, ...], options: Options) -> str:
     """Choose a machine that will exchange test packets with ``targets`` to verify the partition. Return its name.
 
-    The machine must be cut off from the targets, and is normally the local machine. The option ``controller=both``
-    keeps the local machine connected to both sides, so the first node outside ``targets`` is used instead.
+    The chosen machine must be cut off from the targets, and is normally the local machine. With the option
+    ``controller=both``, the local machine stays connected to both sides. The first node outside ``targets`` is then
+    chosen instead.
     """
     return _list_non_target_nodes(lab, targets)[0] if options.get("controller") == "both" else CONTROLLER_NAME
 

@@ -20,8 +20,8 @@ _SSH_BANNER_TIMEOUT_SECONDS = 0.5
 class MemoryHogInjector(OnNodeInjector):
     """Injects the fault that fills a node's memory.
 
-    This injector sends the node an extra parameter, ``whole``. It is true if the node has a whole machine's memory to
-    itself, as a virtual machine does. It is false for a container.
+    This injector sends the node an extra boolean parameter named ``whole``. The parameter is true if the node has its
+    own kernel and memory, as a virtual machine does, and false for a container.
     """
 
     def _get_extra_parameters(
@@ -34,7 +34,7 @@ class MemoryHogInjector(OnNodeInjector):
 def _why_fork_still_works(lab: Lab, node: str, _: Plan) -> str:
     """Return an error message if a shell or the SSH server can still fork on the node.
 
-    The test shell itself can always start, because ``Lab.run`` forks it outside the node.
+    The shell that attempts the fork can itself always start, because ``Lab.run`` creates its process outside the node.
     """
     if lab.run(node, ["sh", "-c", "true & wait"]).returncode == 0:
         return "the node can still start processes"

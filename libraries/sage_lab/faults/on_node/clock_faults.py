@@ -1,4 +1,7 @@
-"""Faults of a node's clock. They apply only to machines that do not share the host's clock."""
+"""Faults of a node's clock.
+
+They apply only to nodes that have their own clock, such as VMs. Containers share the host's clock.
+"""
 
 from __future__ import annotations
 

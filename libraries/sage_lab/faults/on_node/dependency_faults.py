@@ -46,8 +46,8 @@ def kill_dependency(request: dict[str, str]) -> dict[str, str]:
 def _find_dependency_processes(dependency_name: str) -> list[list[int]]:
     """Return the pid and start time of each process of the named server, such as a database.
 
-    A process matches if it or an ancestor runs in the server's directory. Matching by process title or process group
-    would be unreliable, because servers change both.
+    A process matches if its working directory, or that of an ancestor process, is inside the server's directory.
+    Matching by process title or process group would be unreliable, because servers change both.
     """
     directory = Path(DEPENDENCIES_DIRECTORY, dependency_name)
     pids_in_directory = {pid for pid in processes.iter_pids() if _runs_in_directory(pid, directory)}

@@ -20,7 +20,7 @@ class ExhaustedDescriptors(Effect):
     """Prevents one kind of Ray process, such as the raylet, from opening any more files or connections."""
 
     def prepare(self) -> dict[str, Any]:
-        """Record each target process, its open file limits, and the ports on which it responds.
+        """Record each target process, its limits on open files, and the ports on which it responds.
 
         The ports are used later to verify that the fault took effect.
         """
@@ -41,7 +41,8 @@ class ExhaustedDescriptors(Effect):
     def apply(self) -> None:
         """Prevent each target process from opening another file.
 
-        The soft limit on open files is lowered to the number that the process's next file descriptor would get.
+        The soft limit on open files is lowered to the process's lowest unused file descriptor number. The kernel then
+        cannot allocate another descriptor.
         """
         for pid, start_time, _, hard_limit, _ in self.plan["processes"]:
             if processes.read_state(pid, start_time):

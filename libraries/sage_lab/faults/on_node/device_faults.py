@@ -100,7 +100,7 @@ class BrokenDisk(Effect):
 
 
 def _find_mount(directory: str) -> tuple[str, str, str] | None:
-    """Return the type, device and mount options of the file system that was last mounted on ``directory``.
+    """Return the type, device and mount options of the topmost file system mounted on ``directory``.
 
     Returns None if the directory is not a mount point.
     """

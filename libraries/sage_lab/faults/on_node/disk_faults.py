@@ -20,8 +20,8 @@ class FullDisk(Effect):
     """Fills a file system until only the requested number of bytes is free.
 
     The parameter ``directory`` selects the file system, and ``leave`` is the number of bytes to keep free. The
-    parameter ``ray`` is Ray's temporary directory. If that directory is a separate disk, it is filled together with the
-    root file system.
+    parameter ``ray`` is Ray's temporary directory. If ``directory`` is on the root file system and ``ray`` is a mount
+    point, both file systems are filled.
     """
 
     @property

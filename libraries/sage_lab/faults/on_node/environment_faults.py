@@ -125,7 +125,10 @@ class StaleSession(Effect):
 
 
 class EmptiedTempDir(Effect):
-    """Deletes everything in ``directory`` while the raylet runs. Only restarting Ray recreates the files."""
+    """Empties Ray's temporary directory, ``directory``, while the raylet runs.
+
+    Healing does not restore the files. Ray recreates them only when it restarts.
+    """
 
     @property
     def _marker_file(self) -> Path:

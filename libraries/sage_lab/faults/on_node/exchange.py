@@ -23,7 +23,8 @@ def exchange_datagrams(request: UdpExchangeRequest, should_stop: Callable[[], bo
     """Send numbered datagrams to a peer and receive datagrams from it, until ``should_stop`` returns true.
 
     Returns the counts ``sent``, ``received``, ``missing``, ``duplicates`` and ``disordered``. ``received`` does not
-    include duplicates. ``missing`` counts only the gaps between the first and last datagram received.
+    include duplicates. ``missing`` counts only the lost datagrams between the lowest and highest sequence number
+    received. ``disordered`` counts the datagrams that arrived out of order.
 
     Raises OSError if the local port is in use.
     """

@@ -3,7 +3,8 @@
 A timer process heals each fault when its lease expires. Some faults also need a background process that keeps them
 active, called the holder. The timer kills the holder before it heals the fault.
 
-While a lease runs, ``/run/sage-lab-faults/<id>.json`` contains the pid and start time of both processes.
+While a lease is active, ``/run/sage-lab-faults/<id>.json`` contains the pid and start time of the timer and of the
+holder.
 """
 
 from __future__ import annotations
@@ -131,7 +132,7 @@ def _write_lease_pid_file(fault_id: str, background_process: list[int] | None) -
 def _exempt_from_oom_killer() -> None:
     """Exempt this process from the OOM killer, if that is permitted.
 
-    The process must survive faults that fill the memory, because it has to heal them.
+    This process heals the fault, so it must survive even if the fault exhausts the node's memory.
     """
     with contextlib.suppress(PermissionError):
         _OOM_SCORE_FILE.write_text("-1000", encoding="utf-8")

@@ -103,7 +103,9 @@ def list_all_qdiscs() -> list[str]:
 
 
 def probe_kernel_feature(request: dict[str, str]) -> dict[str, str]:
-    """Test whether the kernel supports the network feature ``request["what"]``, by adding and removing it.
+    """Test whether the kernel supports a network feature, by adding and removing a test qdisc or table.
+
+    ``request["what"]`` names the feature: ``netem``, ``tbf`` or ``nftables``.
 
     Returns ``{"refused": error}``. The error is an empty string if the feature works.
     """

@@ -54,9 +54,9 @@ _SERVICE_CGROUP_PATTERN = re.compile(r":/(?:init\.scope|system\.slice/(?:[^/]+\.
 def collect_node_state(_: object) -> NodeObservation:
     """Return a snapshot of this node's state, for detecting changes that a fault has left behind.
 
-    Files that grow in normal operation count as free disk space, so that their growth is not blamed on a fault. These
-    are Ray's session files, logs, and deleted files that are still open. (Ray stores objects in deleted files when
-    shared memory is full.)
+    Some files grow in normal operation: Ray's session files, logs, and deleted files that are still open. Their size is
+    added to the reported free disk space, so that their growth is not blamed on a fault. (When shared memory is full,
+    Ray stores objects in files that it deletes but keeps open.)
     """
     disk_path = "/var/tmp"  # noqa: S108 - on the node, where / may be read-only
     disk_stats = os.statvfs(disk_path)

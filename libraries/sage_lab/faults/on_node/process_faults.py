@@ -1,4 +1,4 @@
-"""Faults that kill, terminate or suspend processes. One fault simulates a crash loop by killing them repeatedly."""
+"""Faults that kill, terminate or suspend processes, or that simulate a crash loop."""
 
 from __future__ import annotations
 

@@ -74,7 +74,7 @@ def read_executable_path(pid: int) -> str:
 
 
 def iter_pid_and_ancestors(pid: int) -> Iterator[int]:
-    """Yield ``pid``, then the pid of its parent, and so on up to the node's first process."""
+    """Yield ``pid``, then the pid of its parent, and so on up to the node's init process."""
     while pid > 0:
         yield pid
         fields = _read_stat_fields(pid)

@@ -45,7 +45,9 @@ class NodeObservation(TypedDict):
 
     ``foreign`` holds the command lines of unexpected processes, keyed by pid and start time. ``free`` is the free disk
     space in bytes. ``clock`` is the Unix time. ``files`` holds the hashes of the files that faults may change.
-    ``leftovers`` lists the files that faults have created.
+    ``leftovers`` lists the files that faults have created. ``tables`` and ``legacy_tables`` list the nftables and
+    iptables tables, ``queues`` the queueing disciplines, and ``stopped`` the suspended processes. ``sshd`` is true if a
+    process listens on the SSH port.
     """
 
     tables: list[str]

@@ -78,7 +78,7 @@ class MemoryHog(Effect):
         """Return why the fault is not in effect, or an empty string if it is.
 
         The fault is in effect once the requested amount of memory is in use. If that amount exceeds the node's memory
-        limit, the OOM killer must have killed a process instead.
+        limit, the fault is in effect once the OOM killer has killed a process.
         """
         if self.plan["bytes"] > self.plan["limit"]:
             return "" if self._count_oom_kills() > self.plan["killed"] else "the OOM killer has not killed any process"
@@ -126,7 +126,10 @@ def _read_counters(file: Path) -> dict[str, int]:
 
 
 def read_memory_usage_and_limit() -> tuple[int, int]:
-    """Return the memory usage and memory limit of this node's control group, in bytes. A limit of 0 means none."""
+    """Return the memory usage and memory limit of this node's control group, in bytes.
+
+    The limit is 0 if memory is unlimited.
+    """
     for usage_file, limit_file in (
         ("memory/memory.usage_in_bytes", "memory/memory.limit_in_bytes"),
         ("memory.current", "memory.max"),

@@ -129,8 +129,8 @@ class SaturatedSshd(Effect):
     def _config_files(self) -> list[Path]:
         """Return the paths of the two sshd configuration files that this fault writes.
 
-        The names start with ``00`` and ``99``, because some OpenSSH versions give precedence to the first file in the
-        directory and others to the last.
+        One name starts with ``00`` and the other with ``99``. Some OpenSSH versions give precedence to the first file
+        in the directory, and others to the last.
         """
         return [SSHD_CONFIG_DIRECTORY / f"{prefix}-sage-fault-{self.fault_id}.conf" for prefix in ("00", "99")]
 

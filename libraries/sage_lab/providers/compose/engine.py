@@ -125,7 +125,7 @@ class DockerEngine:
     def require_unused_project_name(self) -> None:
         """Raise LabNameError if a Compose project with the lab's name already exists.
 
-        This check protects the existing project from being deleted when the lab is removed.
+        Without this check, removing the lab would also delete the existing project.
         """
         if existing_object_types := [kind for kind, object_ids in self._list_docker_objects().items() if object_ids]:
             raise LabNameError(

@@ -30,7 +30,10 @@ _BASE_START_TIMEOUT_SECONDS, _START_SECONDS_PER_NODE = 60.0, 10.0
 
 
 class ComposeProvider(BaseContainerProvider):
-    """A provider that runs nodes with Docker Compose. The Docker engine and subnets are chosen at build time."""
+    """A provider that runs nodes with Docker Compose.
+
+    The Docker engine and the subnets are chosen when the lab is built.
+    """
 
     name = "compose"
 

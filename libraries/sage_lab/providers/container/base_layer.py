@@ -1,8 +1,8 @@
 # ruff: noqa: SIM905 - lists of words read best as text
 """Build the base file system layer that all container nodes share.
 
-The layer is an overlay on the host's ``/``. Nodes see only the host's programs, its libraries and the public settings
-in /etc. All other files are hidden by default, using overlayfs whiteouts and opaque directories.
+The layer is an overlay on the host's ``/``. Nodes see only the host's programs, its libraries and selected
+world-readable files from /etc. All other files are hidden by default, using overlayfs whiteouts and opaque directories.
 """
 
 from __future__ import annotations
@@ -187,7 +187,10 @@ def _populate_etc_directory(etc_directory: Path) -> None:
 
 
 def _remove_private_files(directory: Path) -> None:
-    """Recursively remove files that are not world-readable, so that the host's private files do not reach a node."""
+    """Recursively remove the files in ``directory`` that are not world-readable.
+
+    ``directory`` is a copy of host files. Removing the private ones keeps them off the nodes.
+    """
     for entry in list(os.scandir(directory)):
         path = Path(entry.path)
         if entry.is_symlink():

@@ -100,7 +100,7 @@ class Network:
     def disable_interfaces(self, node: LabNode) -> None:
         """Take a node's network interfaces down.
 
-        Killing the node afterwards sends no packets to its peers, as in a real power cut.
+        If the node is then killed, its peers receive no TCP resets or other packets from it, as in a real power cut.
         """
         run_ip_batch(
             [f"link set dev {link}0 down" for link in NETWORK_PREFIX_BY_LINK], namespace=self.get_namespace_name(node)
@@ -181,7 +181,7 @@ class Network:
 def make_mac_address(link: str, number: int) -> str:
     """Return the MAC address for a machine in the ``control`` or ``cluster`` network.
 
-    ``number`` is the last octet of the machine's IP address.
+    ``last_octet`` is the last number of the machine's IP address.
     """
     return f"02:00:c6:12:{list(NETWORK_PREFIX_BY_LINK).index(link):02x}:{number:02x}"
 
@@ -224,7 +224,7 @@ def remove_network_namespace(name: str) -> bool:
 
 @register_undo_handler("networks-directory", is_owned_by_lab=lambda _, target: target == str(NETNS_DIRECTORY))
 def remove_netns_directory(target: str) -> bool:
-    """Unmount and remove /run/netns, if a lab mounted it and it contains no more network namespaces."""
+    """Unmount and remove /run/netns, if a lab created the mount and no network namespaces remain in it."""
     directory = Path(target)
     with lock.hold_host_lock():
         if not NETNS_MOUNT_MARKER_FILE.exists() or (directory.exists() and any(directory.iterdir())):

@@ -174,7 +174,7 @@ class Runtime:
     def pause(self, node: str) -> None:
         """Suspend every process of the container.
 
-        ``runc pause`` is retried, because on a busy machine it can time out before all processes have stopped.
+        ``runc pause`` is retried, because on a busy host it can time out before all processes are frozen.
         """
         deadline = Deadline(PAUSE_TIMEOUT_SECONDS)
         while True:

@@ -24,7 +24,7 @@ _DASHBOARD_RISK_TEXT = "anyone who reaches it can run code as the cluster's user
 def collect_config_warnings(config_path: Path) -> list[str]:
     """Return a warning if the configuration exposes Ray's dashboard to the network without authentication.
 
-    Configuration files that sage-lab 0.2 generated have this problem.
+    Version 0.2 of sage-lab generated such configurations.
     """
     try:
         _, config = read_yaml(config_path)

@@ -140,7 +140,10 @@ class ExistingMachine(Machine):
         return self.inventory_entry.python
 
     def _run(self, argv: Sequence[str], *, user: str, timeout: float, stdin: str | None) -> Completed:
-        """Run a command as root or as the machine's SSH user. Passing ``user="sage"`` also selects the SSH user."""
+        """Run a command as root or as the machine's SSH user.
+
+        ``user="sage"`` is an alias for the SSH user, whatever that user's real name is.
+        """
         if user not in {"root", "sage", self.inventory_entry.user}:
             raise LabError(
                 f"no user {user!r} on the nodes", where=self.name, fix=f"use root or {self.inventory_entry.user}"

@@ -61,7 +61,10 @@ def get_kernel_setup_advice() -> str:
 
 
 def get_file_owner_uid() -> int:
-    """Return the UID that should own a machine's files and tap devices. It is 0 in a rootless lab."""
+    """Return the UID that should own a machine's files and tap devices.
+
+    In a rootless lab the UID is 0, which the user namespace maps to the calling user.
+    """
     return KERNEL_PROCESS_UID if user_namespace.is_real_root() else 0
 
 

@@ -10,7 +10,7 @@ from sage_lab.providers.uml.kernel import get_file_owner_uid
 
 
 class TapNetwork(Network):
-    """A lab network that connects machines through tap devices, which persist across power cuts."""
+    """A lab network that connects machines through tap devices. The devices survive a node's power-off."""
 
     def attach_to_bridges(self, node: LabNode) -> None:
         """Create a node's tap devices and attach them to the lab's bridges.
@@ -30,7 +30,7 @@ class TapNetwork(Network):
     def disconnect_cluster_link(self, node: LabNode) -> None:
         """Disconnect the node from the cluster network by detaching its tap device from the bridge.
 
-        The device itself stays up. If it were taken down, the guest would not notice it coming back up.
+        The tap device stays up, because the guest does not notice when a tap device that was down comes back up.
         """
         run_ip_batch([f"link set dev cluster-{node.number} nomaster"], namespace=self.lab_name)
 

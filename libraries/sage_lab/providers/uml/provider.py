@@ -249,9 +249,9 @@ class UmlProvider(ContainerProvider):
     def _build_cpu_shares_spec(self, node: LabNode) -> dict[str, Any]:
         """Return OCI settings that give the head extra CPU time, or an empty dict for other nodes.
 
-        The dict is also empty if the host has enough CPUs for the lab. Otherwise the head gets as much CPU time as all
-        other machines together, because it runs several times as many processes as a worker. With an equal share, the
-        head falls behind until it no longer answers over SSH.
+        If the host has enough CPUs for the lab, the dict is empty for the head too. Otherwise, the head gets as many
+        CPU shares as all other machines together, because it runs several times as many processes as a worker. With
+        only a worker's share, the head becomes so overloaded that it stops answering over SSH.
         """
         head, *other_machines = self.machines
         if node.name != head.name or len(self.machines) <= self.machines_per_cpu * (os.cpu_count() or 1):
@@ -297,7 +297,7 @@ class UmlMachine(ContainerMachine):
 
     @property
     def filtered_at(self) -> str:
-        """The name of the host's bridge port where firewall rules filter this node's packets.
+        """The name of the bridge port on the host at which the lab filters this node's packets.
 
         The rules cannot be installed on the node, because the User Mode Linux kernel cannot filter IP packets.
         """

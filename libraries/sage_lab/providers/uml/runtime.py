@@ -28,7 +28,8 @@ The kernel comes after ``unshare`` and ``tini``, and before the guest's processe
 class RootlessRuntime(runc.Runtime):
     """A replacement for runc that needs neither root nor cgroups, and reads the same OCI specification.
 
-    It stops a container by killing the container's first process, and pauses one by sending SIGSTOP to all processes.
+    To stop a container, this runtime kills the container's top-level process. To pause a container, it sends SIGSTOP to
+    all of the container's processes.
     """
 
     def __init__(self, lab: str, directory: Path, ledger: Ledger) -> None:

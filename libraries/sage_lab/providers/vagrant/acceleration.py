@@ -82,8 +82,8 @@ def detect_libvirt_driver(report: ProgressCallback) -> str:
 def is_kvm_root_only() -> bool:
     """Return whether only root can open /dev/kvm, which happens if udev has not set the device's permissions.
 
-    With such permissions, libvirt (which runs as root) can use KVM but QEMU cannot. The mismatch makes libvirt probe
-    QEMU's features again for every operation, which costs about a minute per machine.
+    With such permissions, libvirt can use KVM because it runs as root, but QEMU cannot because it runs as another user.
+    The mismatch makes libvirt probe QEMU's features again for every operation, which costs about a minute per machine.
     """
     return KVM_DEVICE.is_char_device() and not KVM_DEVICE.stat().st_mode & (stat.S_IWGRP | stat.S_IWOTH)
 

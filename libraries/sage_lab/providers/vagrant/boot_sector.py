@@ -1,8 +1,8 @@
 """Create a tiny boot disk that tests whether a hypervisor can run a 64-bit kernel. No kernel image is needed.
 
-Some nested hypervisors offer /dev/kvm but emulate the guest's privileged instructions. They can run a BIOS and enter
-long mode, but they fail on software interrupts, which Linux raises early in its boot. The boot sector therefore prints
-its message only after it has handled a software interrupt.
+Some nested hypervisors offer /dev/kvm but emulate the guest's privileged instructions. Their guests can run a BIOS and
+enter 64-bit mode, but fail on software interrupts, which Linux raises early in its boot. The disk's boot sector
+therefore prints its success message only after it has handled a software interrupt.
 """
 
 from __future__ import annotations

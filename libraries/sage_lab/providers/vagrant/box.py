@@ -1,4 +1,7 @@
-"""Select the Vagrant box that the machines boot from. Unless $SAGE_BOX names one, a box is built on first use."""
+"""Select the Vagrant box that the machines boot from.
+
+If $SAGE_BOX is set, it names the box. Otherwise, a box is built on first use.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Run ``vagrant`` through python-vagrant, adding timeouts and including the output in errors.
+"""Run ``vagrant`` through python-vagrant, with timeouts and with Vagrant's output in error messages.
 
 Vagrant runs in its own session, so Ctrl-C reaches only this process, which then stops Vagrant. Vagrant is also killed
-if this process dies. It inherits the lab's lock, so the lab cannot be removed while Vagrant runs.
+if this process dies. Vagrant inherits the lab's lock, so the lab cannot be removed while Vagrant runs.
 """
 
 from __future__ import annotations

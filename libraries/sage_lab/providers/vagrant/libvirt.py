@@ -179,7 +179,7 @@ def transient_domain(name: str, definition: Path) -> Iterator[Callable[[], bool]
 def require_unused_names(domains: Sequence[str], networks: Sequence[str]) -> None:
     """Raise LabNameError if libvirt already has a machine, volume or network with one of these names.
 
-    This check protects the existing object from being deleted when the lab is removed.
+    Without this check, removing the lab would also delete that existing machine, volume or network.
     """
     taken_names = {*_read_virsh_lines("list", "--all", "--name"), *_read_virsh_lines("net-list", "--all", "--name")} & {
         *domains,
@@ -197,8 +197,8 @@ def require_unused_names(domains: Sequence[str], networks: Sequence[str]) -> Non
 def reject_orphaned_domains(domains: Sequence[str]) -> None:
     """Raise LabNameError if any of the named virtual machines already exists in libvirt.
 
-    Pass only the machines that Vagrant is about to create. If one already exists, Vagrant has no record of it and
-    cannot manage it.
+    Pass only the machines that Vagrant is about to create. If libvirt already has such a machine, the machine is an
+    orphan: Vagrant has no record of it and cannot manage it.
     """
     if taken_names := sorted(set(_read_virsh_lines("list", "--all", "--name")) & set(domains)):
         raise LabNameError(

@@ -57,7 +57,10 @@ _CONSOLE_DIRECTORY_NAME = "console"
 
 
 class VagrantProvider(Provider):
-    """A provider that runs nodes as Vagrant virtual machines. Subnets and addresses are chosen at build time."""
+    """A provider that runs nodes as Vagrant virtual machines.
+
+    Subnets and addresses are chosen when the lab is built.
+    """
 
     name = "vagrant"
     reasons: ClassVar[Mapping[Capability, str]] = {
@@ -99,7 +102,7 @@ class VagrantProvider(Provider):
     def acquire_privileges(self) -> None:
         """Make this process root, in a user namespace if necessary. Raises LabError on failure.
 
-        Root is needed to mount the hosts file that makes node names resolve.
+        Root is needed to mount the lab's hosts file on /etc/hosts, so that node names resolve.
         """
         user_namespace.become_root(self.directory.parent, call_on_host)
 
@@ -185,8 +188,9 @@ class VagrantProvider(Provider):
     def _get_timeout_for_driver(self, timeout_by_driver: Mapping[str, float]) -> float:
         """Return the timeout in seconds for this lab's libvirt driver, ``kvm`` or ``qemu``.
 
-        The timeout comes from ``timeout_by_driver``, but is at least the ``kvm`` timeout multiplied by the lab's
-        slowdown factor. Even KVM can be slow inside another virtual machine.
+        The result is the larger of two values: the driver's entry in ``timeout_by_driver``, and the ``kvm`` entry
+        multiplied by the lab's slowdown factor. The second value matters because even KVM can be slow inside another
+        virtual machine.
         """
         return max(timeout_by_driver[self._saved_settings["driver"]], self.scale_timeout(timeout_by_driver["kvm"]))
 
@@ -268,8 +272,8 @@ class VagrantProvider(Provider):
     def _scan_host_key(self, node: LabNode) -> str:
         """Fetch a node's SSH host key with ssh-keyscan.
 
-        The key is read from the separate SSH server through which the lab manages the node. Raises NodeNotReadyError
-        until provisioning has finished and started that server.
+        The key is read from the separate SSH server through which the lab manages the node. Raises NodeNotReadyError if
+        provisioning has not started that server yet.
         """
         scan_command = [
             "ssh-keyscan",

@@ -144,7 +144,8 @@ def _choose_libvirt_driver(saved_settings: dict[str, Any], report_progress: Prog
 def _choose_cpu_count(libvirt_driver: str) -> int:
     """Return the number of virtual CPUs for each machine.
 
-    The number never exceeds the host's CPU count, because virtual CPUs would then spin while waiting for each other.
+    The number never exceeds the host's CPU count. With more, the virtual CPUs could not all run at once, and would spin
+    while waiting for each other.
     """
     # Under emulation, synchronizing two CPUs costs more time than the second CPU saves.
     return min(2, os.cpu_count() or 1) if libvirt_driver == "kvm" else 1
@@ -188,7 +189,7 @@ def _create_console_log(
 ) -> str:
     """Create a machine's console log file and return its path.
 
-    The file is created before libvirt can create it, so that the current user can read it.
+    If libvirt created the file itself, the current user could not read it.
     """
     if node.name in existing_machines:
         path = next(
