@@ -107,8 +107,8 @@ class FaultTimings:
     def repaired_after(self) -> float | None:
         """Return the seconds from the end of the fault until all affected nodes had recovered.
 
-        This is the value to compare with `repaired_limit`. The result is 0 if the nodes recovered before the fault
-        ended, and None if they did not recover.
+        This is the value to compare with `repaired_limit`. The result is 0 if the nodes recovered before the
+        fault ended, and None if they did not recover.
         """
         return None if self.repaired is None else max(self.repaired - self._fault_duration_seconds, 0.0)
 
@@ -246,8 +246,8 @@ def _measure_timings_without_supervisor(
 ) -> NodeTimings:
     """Compute how long a node took to recover from a fault in a cluster that has no supervisor.
 
-    The node counts as recovered when it last entered the running state, but no earlier than the end of the fault. The
-    test only starts to poll the node once the fault has ended.
+    The recovery is dated to the node's last change to the running state, or to the end of the fault if that is later.
+    An earlier recovery cannot be seen, because the test polls the node only after the fault has ended.
     """
     poll_start_time = fault.injected if fault.healed is None else fault.healed
     node_observations = [
@@ -269,8 +269,8 @@ def measure_ray_detection_time(
 ) -> float | None:
     """Return the seconds from a fault's injection until Ray first declared one of the target nodes DEAD.
 
-    Return None if Ray never did. ``faults`` lists all faults of the run, and is used to rule out other causes: a
-    raylet's death is ignored if a later fault had also hit that raylet.
+    Return None if Ray never did. ``faults`` lists all faults of the run. If a later one hit the same raylet before Ray
+    declared it dead, the cause of the death is unclear, so the death is ignored.
 
     ``observations`` must cover the whole test run, oldest first, because Ray may report a dead raylet long after its
     node has been repaired.

@@ -1,7 +1,7 @@
 """Parses the test messages of a `sage-test try` run into one `Finding` per injected fault.
 
-A finding consists of a verdict, the fault's effect, the affected components, and advice. Tests store these details in
-their messages, so that the details survive when Robot reruns tests and merges results.
+A finding consists of the test's outcome, the fault's effect, the components that the fault hit, and advice. Each test
+stores these in its Robot result message, because that message survives when Robot reruns tests and merges results.
 """
 
 from __future__ import annotations

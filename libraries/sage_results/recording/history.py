@@ -1,6 +1,6 @@
 """Stores a summary of each test run as one line in an append-only JSON Lines file.
 
-Errors in this file are tolerated, so that the report can always be written.
+A damaged or unwritable history file raises no error, so that the report can always be written.
 """
 
 from __future__ import annotations

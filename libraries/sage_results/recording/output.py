@@ -15,8 +15,8 @@ MAX_OUTPUT_CHARACTERS = 1_000_000
 class ApplicationOutput:
     """The last lines of an application's output, as plain text.
 
-    ``at`` is the monotonic time at which the output was recorded. ``omitted`` is the number of earlier lines.
-    ``failed`` is true if the keyword that recorded the output failed.
+    ``at`` is the monotonic time at which the output was recorded. ``omitted`` is the number of earlier lines that were
+    dropped. ``failed`` is true if the keyword that recorded the output failed.
     """
 
     name: str

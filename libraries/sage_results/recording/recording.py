@@ -80,7 +80,7 @@ class Fault:
 
     Times are in seconds on the monotonic clock. ``injected`` is when the injection began, and ``injected_at`` is when
     it reached each node, if that is known. ``effective`` is when the fault took effect, and ``healed`` is when it
-    ended. These two fields are None if the fault has not reached that stage.
+    ended. ``effective`` and ``healed`` are each None until the fault reaches that stage.
 
     If the fault had no effect, ``ineffective`` is true, and ``healed`` is the time at which this was discovered.
     ``limits`` is None if the test set no time limits.
@@ -102,7 +102,7 @@ class Fault:
         return self.limits is not None and self.limits.noticed is None
 
     def get_injection_time(self, node: str) -> float:
-        """Return the time at which the fault was injected on ``node``, defaulting to the fault's overall start time."""
+        """Return when the fault was injected on ``node``. If that is unknown, return when the injection began."""
         return self.injected_at.get(node, self.injected)
 
 
@@ -113,8 +113,9 @@ class Recording:
     Node states come from three sources: the cluster manager (``observations``), the supervisor (``supervisor_view``)
     and Ray (``ray``). Each of these sequences starts with the initial states of the nodes.
 
-    ``journal`` holds the cluster's events. If a fault was already active at ``begin``, the events go back to its
-    injection. ``unreadable`` is the number of lines in the event files that could not be parsed.
+    ``journal`` holds the cluster's events. If a fault was already active at ``begin``, ``journal`` also includes the
+    earlier events since that fault's injection. ``unreadable`` is the number of lines in the event files that could not
+    be parsed.
     """
 
     begin: float

@@ -32,8 +32,8 @@ class RecordedTest:
     """The outcome and recorded events of one test.
 
     ``source`` and ``line`` give the test's location. ``step`` describes the step that failed. ``log`` is a link to the
-    test in Robot's log, and ``home`` is the directory with the test's other files. Both paths are relative to the
-    report's directory.
+    test in Robot's log, and ``home`` is the directory with the test's other files. ``log`` and ``home`` are relative to
+    the report's directory.
 
     If the test was rerun, ``attempts`` lists all attempts, oldest first, and ``outcome`` is their combined outcome. If
     the test failed, ``outputs`` holds the output of the applications that it ran.
@@ -180,7 +180,8 @@ class Run:
 def _read_legacy_run(path: Path) -> Run:
     """Load a test run from a ``recordings.json`` file in the format of the first release.
 
-    That format stores times relative to each test, so each test is assumed to start when the previous one ends.
+    That format stores times relative to the start of each test, but not when the test started. Each test is therefore
+    assumed to start when the previous one ends.
     """
     content = json.loads(path.read_bytes())
     _reject_newer_format(path, content)

@@ -50,8 +50,8 @@ def mark_new_messages(results_directory: Path, test_name: str, messages: Sequenc
 def get_run_directory(results_directory: Path) -> Path:
     """Return the top-level output directory of a test run.
 
-    For example, both ``results`` and ``results/attempt-2`` give ``results``. So does the subdirectory of a suite that
-    ran in parallel.
+    For example, the result is ``results`` for ``results`` itself, for a rerun's ``results/attempt-2``, and for a
+    parallel suite's ``results/pabot_results/0``.
     """
     return Path(RUN_SUBDIRECTORY_PATTERN.sub("", str(results_directory)))
 

@@ -81,8 +81,8 @@ def find_first_error_per_node(evidence_directory: Path) -> dict[str, str]:
 def _find_first_error(log_lines: Iterator[tuple[str, str]]) -> str:
     """Return the first error in these log lines, prefixed with the name of its log file.
 
-    A traceback is summarised by its exception line, and an event by its message. Return an empty string if there is no
-    error.
+    For a traceback, the result gives the exception line. For an entry in one of Ray's JSON event logs, it gives the
+    ``message`` field. Return an empty string if there is no error.
     """
     log_name, line = next((entry for entry in log_lines if ERROR_PATTERN.search(entry[1])), ("", ""))
     if not line:
@@ -106,8 +106,8 @@ def read_logs_since_test_start(ray_logs_path: Path) -> Iterator[tuple[str, str]]
 
     ``ray_logs_path`` is the file in which the node's logs were collected. Ray's state dumps are skipped.
 
-    All times are on the node's clock. A line without a timestamp takes the time of the previous line. Lines before a
-    log's first timestamp take the modification time of the log file.
+    All times are on the node's clock. A line without a timestamp is assumed to be as old as the previous line. Lines
+    before a log's first timestamp are dated by the log file's modification time.
     """
     test_start_time = test_start_unix_time = timestamp = log_name = ""
     for line in ray_logs_path.read_text(encoding="utf-8", errors="replace").splitlines():
@@ -138,9 +138,9 @@ def write_evidence_page(
 ) -> None:
     """Write an HTML page with the diagnostics of a failed test into ``directory``.
 
-    The page shows ``log_messages``, the files in the directory, and the failure message and application output of
-    ``failed_test``. Times are shown relative to ``test_start_time``. ``report_path`` is the path of the main report,
-    which the page links to.
+    The page shows ``log_messages`` and the files in the directory. It also shows the failure message and application
+    output of ``failed_test``. Times are shown relative to ``test_start_time``. ``report_path`` is the path of the main
+    report, which the page links to.
     """
     files_by_node = _read_evidence_files(directory)
     message_rows = [

@@ -16,7 +16,7 @@ from sage_results.recording.verdict import UNSUCCESSFUL_OUTCOMES, Outcome, compu
 LAST_PASSING_RUN_FILE_NAME = "last-green.json"
 MIN_SLOWDOWN_FACTOR = 1.5
 MIN_SLOWDOWN_SECONDS = 5.0
-"""A test is reported as slower only if its duration grew by both MIN_SLOWDOWN_FACTOR and MIN_SLOWDOWN_SECONDS."""
+"""A test is reported as slower only if its growth in duration exceeds both of these thresholds."""
 MAX_LISTED_TESTS = 8
 log = logging.getLogger(__name__)
 

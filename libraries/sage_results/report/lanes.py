@@ -91,7 +91,11 @@ class ThroughputChart:
 
 @dataclass(frozen=True)
 class TimelineLayout:
-    """The layout of a complete timeline chart. ``marks`` are cluster-wide events, and ``states`` is the legend."""
+    """The layout of a complete timeline chart.
+
+    ``marks`` holds the (position, tooltip) of each cluster-wide event. ``states`` maps each node state to its colour
+    category, for the legend.
+    """
 
     title: str
     axis: TimeAxis
@@ -257,7 +261,7 @@ def _build_stall_bar(workload: WorkloadStatistics, axis: TimeAxis) -> TimeSpanBa
 def _compute_throughput_polygon(
     workload: WorkloadStatistics, max_rate: int, axis: TimeAxis
 ) -> list[tuple[float, float]]:
-    """Return the corners of the polygon that shows a workload's throughput, in answers per second.
+    """Return the vertices of the polygon that shows a workload's answers per second.
 
     The outline is a step curve, because each rate covers a whole second.
     """
@@ -274,8 +278,8 @@ def _compute_throughput_polygon(
 def _merge_node_observations(node: str, recording: Recording) -> list[tuple[Observation, str]]:
     """Merge a node's state changes from all sources, and return (observation, tooltip text) pairs in time order.
 
-    The sources are the tests, the supervisor and Ray. The tests poll only occasionally, while the other two report
-    every change.
+    The sources are the tests' own status polls, the supervisor and Ray. The tests poll only occasionally, while the
+    supervisor and Ray report every change.
     """
     labelled_observations = [
         (observation, wording.format_state(observation.state))

@@ -36,7 +36,8 @@ def write_report_with_reruns(merged_output_path: Path, attempt_output_paths: Seq
     ``merged_output_path`` is the merged output.xml, and the report is written next to it. ``attempt_output_paths``
     lists the output.xml of each attempt, oldest first.
 
-    Each rerun has its recorded events next to its own output.xml. The first attempt has them next to the merged file.
+    The recorded events of a rerun are read from the directory of that rerun's output.xml. Those of the first attempt
+    are read from the directory of ``merged_output_path``.
     """
     recording_directories = [
         merged_output_path.parent,
@@ -107,7 +108,7 @@ def _compute_wall_clock_seconds(runs: Iterable[Run]) -> float | None:
 def _read_run(directory: Path, results_directory: Path) -> Run:
     """Load the test run in ``directory``, or return an empty run if there is none.
 
-    The file paths of the tests are made relative to ``results_directory``.
+    Each test's ``home``, the directory with its other files, is made relative to ``results_directory``.
     """
     if not any((directory / name).exists() for name in (RUN_FILE_NAME, RECORDINGS_FILE_NAME)):
         return Run("", "")

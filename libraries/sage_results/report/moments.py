@@ -101,9 +101,10 @@ def _read_log_messages(log_path: Path, start_time: datetime) -> Iterator[LogMess
 
 
 def _compute_clock_offset(log_path: Path, test_start_time: datetime) -> timedelta:
-    """Return the offset to subtract from a node's log timestamps to get UTC times on this machine's clock.
+    """Return the offset of a node's log timestamps from this machine's clock in UTC.
 
-    The offset covers both the node's time zone and any difference between the two clocks.
+    Subtract the offset from a timestamp to convert it. This corrects for both the node's time zone and any difference
+    between the two clocks.
     """
     test_start_match = re.search(
         rf"^{LOG_HEADER_PREFIX}(.+) {TEST_START_MARKER}$",

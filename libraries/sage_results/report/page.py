@@ -34,8 +34,8 @@ SUITE_FAILURE_PREFIX = "Parent suite "
 class AttemptReport:
     """The report data for one execution of a test.
 
-    ``timeline`` is the timeline chart. If the test failed, ``errors`` maps each node to the first error that it logged,
-    and ``evidence`` is the directory with the collected logs.
+    ``timeline`` is the timeline chart. If the test failed, ``errors`` holds the first error that each node
+    logged, and ``evidence`` is the directory with the collected logs.
     """
 
     test: RecordedTest
@@ -72,7 +72,8 @@ class ReportEntry:
 class TimingSummary:
     """Statistics on how many seconds it took to detect or to repair faults.
 
-    Only faults with a time limit are included. ``over_budget_count`` is the number of faults that exceeded their limit.
+    Only faults with a time limit are included. ``limits`` holds the shortest and the longest of these limits.
+    ``over_budget_count`` is the number of faults that exceeded their limit.
     """
 
     label: str
@@ -199,7 +200,7 @@ def _build_timing_summary(
 def _build_anchors(entries: Sequence[ReportEntry]) -> dict[int, str]:
     """Return the HTML anchor of each test that has an evidence page, keyed by test number.
 
-    The evidence page uses the anchor to link back to the report. Anchors are based on test names, because the numbers
+    The evidence page uses the anchor to link back to the report. Anchors are based on test names, because test numbers
     change when runs are merged.
     """
     entries_with_evidence = [entry for entry in entries if any(attempt.evidence for attempt in entry.attempts)]

@@ -67,7 +67,7 @@ class FinishedTest:
 
     @property
     def short_name(self) -> str:
-        """Return the test's name without its suite. The name itself may contain dots."""
+        """Return the test's full name without the suite prefix. Dots in the test's own name are kept."""
         return self.name.removeprefix(f"{self.suite}.")
 
     @property
@@ -87,7 +87,7 @@ class FinishedTest:
 
 
 def read_robot_output(output_path: Path) -> Result:
-    """Read Robot's output.xml. Raises click.UsageError if the file is not a run's result."""
+    """Read Robot's output.xml. Raises click.UsageError if the file is not valid Robot output."""
     try:
         return ExecutionResult(str(output_path))
     except DataError as error:

@@ -15,7 +15,7 @@ LEFT_MARGIN, RIGHT_MARGIN, TOP_MARGIN, BOTTOM_MARGIN = 46, 74, 12, 10
 
 @dataclass(frozen=True)
 class TrendChart:
-    """A line chart whose vertical axis runs from 0 to ``top``.
+    """A line chart whose vertical axis runs from 0 to the value that ``axis_max_label`` shows.
 
     ``dots`` holds the data points as (x, y, tooltip), with coordinates in pixels.
     """

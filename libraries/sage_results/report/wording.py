@@ -16,12 +16,12 @@ def format_seconds(seconds: float | None) -> str:
 
 
 def format_elapsed_seconds(timestamp: float, start_time: float) -> str:
-    """Format the seconds between the monotonic times ``start_time`` and ``timestamp``, such as "12.3 s"."""
+    """Format the seconds from ``start_time`` to ``timestamp``, such as "12.3 s". Both must use the same clock."""
     return f"{timestamp - start_time:z.1f} s"
 
 
 def format_state(state: str) -> str:
-    """Format a state with spaces instead of underscores, such as "cut off"."""
+    """Format a node state for display by replacing underscores with spaces, as in "cut off"."""
     return state.replace("_", " ")
 
 
