@@ -75,8 +75,8 @@ def reclassify_if_starvation_caused_stalls(
 ) -> Exception:
     """Convert a workload's ``error`` to InfraError if the workload failed only because the lab got too little CPU.
 
-    ``violations`` lists the workload's failed checks. Each must be a stall that would have met its time limit without
-    the CPU starvation. Otherwise, ``error`` is returned unchanged.
+    ``violations`` lists the workload's failed checks. The error is converted only if every violation is a stall that
+    would have stayed within its time limit without the CPU starvation. Otherwise, ``error`` is returned unchanged.
     """
     classified_error = error
     for violation in violations:

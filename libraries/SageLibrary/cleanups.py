@@ -31,7 +31,7 @@ class CleanupStack:
 
     @contextmanager
     def suite_scope(self) -> Iterator[None]:
-        """Within this ``with`` block, `add` registers cleanups to run when the outermost suite ends."""
+        """Defer the cleanups that are added inside the ``with`` block until the outermost suite ends."""
         inner_scopes, self._scopes = self._scopes[2:], self._scopes[:2]
         try:
             yield

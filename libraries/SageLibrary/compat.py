@@ -42,7 +42,7 @@ class FormerKeywords(Component):
     def port_is_taken_by_another_program(self, node: NodeName, port: int) -> int:
         """*DEPRECATED* Use `Inject Fault` with the fault ``port taken``.
 
-        Lets a program listen on a port of a node, and returns its pid. Raises AssertionError when it cannot.
+        Starts a process that listens on the node's port, and returns its PID. Fails if the port cannot be bound.
         """
         result = self.run_on(node, [self.context.lab.node(node).python, "-c", PORT_LISTENER_SCRIPT, str(port)], "sage")
         if result.returncode:
@@ -150,7 +150,7 @@ class Recorder:
         return self._current.end_test(name, suite, status, message, files, source=source)
 
     def close(self, directory: Path, history_path: Path | None = None) -> Path | None:
-        """Write the report into ``directory`` and append the run to the history file there.
+        """Write the report into ``directory``, and add this test run to that directory's history file.
 
         If ``history_path`` names a different file, the run is appended to that file too.
         """

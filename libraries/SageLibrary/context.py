@@ -92,7 +92,7 @@ class Context:
     def operations(self) -> OperationRunner:
         """Return the `OperationRunner` object, which runs cluster operations and keeps their journal.
 
-        The test is skipped if the cluster manager has no such object.
+        Skip the test if the cluster manager under test has no `OperationRunner`.
         """
         self._skip_unless_manager_has("operations")
         return self.cluster.operations
@@ -124,7 +124,7 @@ class Context:
     def is_config_key_ignored(self, key: str) -> bool:
         """Return whether the cluster manager under test ignores this configuration key.
 
-        Keys can be ignored only if the cluster is managed through external shell commands, such as ``ray up``.
+        Only managers that run external shell commands, such as ``ray up``, ignore any keys.
         """
         return isinstance(self.cluster, CommandBasedManager) and self.cluster.ignores_config_key(key)
 
@@ -137,8 +137,8 @@ class Context:
     ) -> None:
         """Start using a lab: enter its network namespace, and create the cluster manager.
 
-        ``config_seed`` is the seed for randomizing the cluster's settings. ``ray_environment`` is a ``NAME=value``
-        variable to set for Ray on all nodes. If ``workers`` is given, at most that many workers are kept in the
+        ``config_seed`` is the seed for randomizing the cluster's settings. ``ray_env_assignment`` sets one environment
+        variable for Ray on all nodes, in the form ``NAME=value``. Workers beyond ``max_workers`` are removed from the
         cluster's configuration.
         """
         start_host_namespace_thread()
@@ -170,7 +170,7 @@ class Context:
         self._stall_monitor.start()
 
     def allow_disk_growth(self) -> None:
-        """Stop reporting growth in the nodes' disk usage as a leak. This lasts until the test or suite ends."""
+        """Make the leak check ignore growing disk usage on the nodes until the current test or suite ends."""
         self.cleanups.add(partial(setattr, self.residue, "allows_files", self.residue.allows_files))
         self.residue.allows_files = True
 

@@ -49,8 +49,8 @@ def find_suspect_nodes(
 ) -> list[str]:
     """Return the nodes that are worth inspecting after a test failure.
 
-    The result is the first non-empty group of these: the nodes named in ``failure_messages``, the nodes that are not
-    running, and all nodes.
+    These are the nodes named in ``failure_messages``. If none is named, they are the nodes that are not running. If
+    every node is running, all nodes are returned.
     """
     mentioned_nodes = {
         node for node in nodes for text in failure_messages if re.search(rf"(?<![\w-]){re.escape(node)}(?![\w-])", text)
@@ -72,7 +72,7 @@ def format_inspection_commands(lab_name: str, nodes: Sequence[str]) -> str:
 def format_lab_removal_command(lab_name: str) -> str:
     """Return the shell command that removes this lab.
 
-    The command includes the lab's name, so it does not depend on the user's environment.
+    The command names the lab explicitly, so it removes this lab even if the user's shell selects another one.
     """
     return f"{_format_sage_lab_command()} down --name {lab_name}"
 

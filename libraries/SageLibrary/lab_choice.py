@@ -43,8 +43,8 @@ def choose_topology(workers: int) -> Topology:
 def attach_or_build_lab(topology: Topology, name: str | None = None) -> tuple[Lab, bool]:
     """Attach to an existing lab or build a new one. Return the lab and whether this test run may remove it.
 
-    A lab that an earlier test run left behind is reused or rebuilt. Any other lab, such as one that the user started,
-    is used as it is. Raises LabError if no suitable lab can be provided.
+    A lab that an earlier test run left behind is reused or rebuilt. Any other existing lab, such as one that the user
+    started, is used unchanged and is never removed by this run. Raises LabError if no suitable lab can be provided.
     """
     name = get_lab_directory(name).name
     if find_vagrant_project(name) or (is_lab_complete(name) and not _is_left_over_from_test_run(name)):

@@ -79,8 +79,8 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
     `Fault Should Be Repaired` and similar keywords test the cluster's recovery; `Work Should Survive`,
     `Job Should Survive` and `Service Should Survive` test the applications on it.
 
-    Time limits such as ``within`` are multiplied by the lab's slowdown factor on slow machines. A test cannot pass if
-    it needs a missing node: it is skipped, or reported as inconclusive.
+    Time limits such as ``within`` are multiplied by the lab's slowdown factor on slow machines. A test that needs a
+    node that the lab lacks is skipped or reported as inconclusive.
     """
 
     ROBOT_LIBRARY_SCOPE = "GLOBAL"
@@ -156,7 +156,8 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
     def run_keyword(self, name: str, args: Sequence[Any], kwargs: Mapping[str, Any] | None = None) -> Any:  # noqa: ANN401
         """Run a keyword. Skip the test instead if an argument names a node that the lab does not have.
 
-        Raises the keyword's error, converted to InfraError or InconclusiveError if the cluster is not the cause.
+        If the keyword fails, its error is re-raised. An error that the cluster under test did not cause is first
+        converted to InfraError or InconclusiveError.
         """
         start_time, previous_result = time.monotonic(), self.context.last_result
         try:

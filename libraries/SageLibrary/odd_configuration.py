@@ -1,6 +1,7 @@
 """Randomizes the cluster's configuration.
 
-If the cluster manager fails to pass a setting to Ray, a test can notice only if the value differs from the default.
+With default values, a test would not notice if the cluster manager failed to pass a setting to Ray. Random values
+expose such a bug.
 """
 
 from __future__ import annotations
@@ -32,8 +33,8 @@ No configuration key sets this option, and it is visible in the raylet's command
 def randomize_config(config: ConfigManager, requested_seed: str = "") -> None:
     """Set random ports, directories and sizes in the configuration.
 
-    Pass the seed of an earlier run as ``requested_seed`` to repeat its settings, or "documented" to change nothing. By
-    default, a new seed is generated.
+    Pass the seed of an earlier run as ``requested_seed`` to repeat that run's settings. The special seed "documented"
+    leaves the configuration unchanged. By default, a new seed is generated.
     """
     if (
         requested_seed == SEED_THAT_DISABLES_RANDOMIZATION

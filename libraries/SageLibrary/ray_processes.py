@@ -57,7 +57,8 @@ def find_application_processes(node: Machine) -> dict[str, str]:
 def has_run_task_or_actor(node: Machine, ray_directory: str) -> bool:
     """Return whether a node is running a task or actor, or has run one for a job that is still active.
 
-    Finished tasks are detected from the logs of idle Ray worker processes, which stay alive until their job ends.
+    A Ray worker process stays alive, idle, until its job ends. The logs of idle workers therefore show whether the job
+    has run a task or actor on the node.
     """
     return (
         bool(list_tasks_and_actors(node))

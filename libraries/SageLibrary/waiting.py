@@ -1,7 +1,7 @@
 """Polling helpers that wait for a condition or check that it keeps holding.
 
-Suites specify time limits for machines of normal speed. A slower lab has a slowdown factor, and only this module
-multiplies the limits by it.
+The timeouts in test suites assume machines of normal speed. On a slower lab, they are multiplied by the lab's slowdown
+factor. That multiplication happens only in this module.
 """
 
 from __future__ import annotations

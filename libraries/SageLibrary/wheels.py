@@ -22,8 +22,8 @@ _host_network_executor = ThreadPoolExecutor(max_workers=1)
 def start_host_namespace_thread() -> None:
     """Start a helper thread that stays in the host's network namespace, so that it can download packages later.
 
-    Call this before entering a lab's network namespace, because a thread needs root privileges to return to the host's
-    namespace.
+    Call this before entering a lab's network namespace. A thread started later would inherit the lab's namespace, and
+    would need root privileges to leave it.
     """
     _host_network_executor.submit(int).result()
     tools.run_subprocess = lambda argv, **options: run_in_host_network_namespace(
@@ -34,8 +34,8 @@ def start_host_namespace_thread() -> None:
 def run_in_host_network_namespace(function: Callable[[], Result]) -> Result:
     """Call ``function`` in the host's network namespace, where the package index is reachable.
 
-    Calls must not be nested. So ``function`` must not use the packaging tools of `sage_cluster`, which already start
-    their subprocesses through `run_in_host_network_namespace`.
+    All calls run on a single thread, so a nested call would deadlock. In particular, ``function`` must not use the
+    packaging tools of `sage_cluster`, because they call `run_in_host_network_namespace` to start their subprocesses.
     """
     return _host_network_executor.submit(call_on_host, function).result()
 

@@ -59,7 +59,8 @@ class NodeActivity:
     def longest_active_seconds(self, end_time: float) -> float:
         """Return the length in seconds of the longest active period of any node.
 
-        A node's active period lasts from its first activity to its last. Time after ``end_time`` is not counted.
+        A node's active period lasts from the start of its first task or actor to the end of its last, including any
+        idle time in between. Time after ``end_time`` is not counted.
         """
         return max(
             (min(spans[-1][1], end_time) - spans[0][0] for spans in self.busy_spans_by_node.values() if spans),

@@ -54,7 +54,7 @@ def describe_congestion(evaluation: WorkloadEvaluation, rate: float) -> str:
     """Return advice if a service test failed only because requests queued up, or else an empty string.
 
     A congested service still answers, but late and in bursts. All lab nodes share the host's CPUs, so a restarting node
-    slows down the healthy ones. Congestion in a lab therefore says nothing about a real cluster.
+    slows down the healthy ones. Congestion in a lab therefore does not imply congestion on a real cluster.
 
     If the test sets a latency limit, late answers are real failures, and an empty string is returned.
     """
@@ -85,7 +85,8 @@ def describe_congestion(evaluation: WorkloadEvaluation, rate: float) -> str:
 def _describe_rate(rate: float) -> str:
     """Format a request rate for a message, such as "10 requests a second".
 
-    A slow lab sends fewer requests: ``rate`` is divided by its slowdown factor. The text then gives both rates.
+    On a slow lab, the actual rate is ``rate`` divided by the lab's slowdown factor. The text then gives both the actual
+    and the requested rate.
     """
     if (slowdown := scale_seconds(1)) == 1:
         return f"{rate:g} requests a second"

@@ -101,7 +101,7 @@ class PlacementHistory:
         return peak_instance_counts
 
     def seconds_on_workers(self, end_time: float) -> dict[Component, float]:
-        """Return how many seconds each component ran on at least one worker."""
+        """Return each component's run time on workers: the seconds during which at least one worker ran it."""
         seconds_by_component: dict[Component, float] = defaultdict(float)
         intervals = pairwise([*(timestamp for timestamp, _ in self.snapshots), end_time])
         for (interval_start, interval_end), (_, placement) in zip(intervals, self.snapshots, strict=True):
@@ -146,7 +146,10 @@ def find_worker_with_most_instances(
 
 
 def strip_locals_prefix(name: str) -> str:
-    """Strip the ``function.<locals>.`` prefix from a name, because Ray does not include it consistently."""
+    """Strip the ``function.<locals>.`` prefix from the name of a class or function.
+
+    Ray reports such names sometimes with the prefix and sometimes without it.
+    """
     return name.rpartition("<locals>.")[2]
 
 

@@ -42,16 +42,16 @@ class FaultCoverage:
     def record_job_finished_before_fault(self, target: Component, run_times: Mapping[Component, float]) -> None:
         """Record how long each component ran in a job that ended before the fault could be injected.
 
-        ``target`` is the component that the fault should have hit. A target task that is missing from ``run_times``
-        counts as too short-lived, and is not targeted again.
+        ``target`` is the component that the fault should have hit. If it is a task and is missing from ``run_times``,
+        it counts as too short-lived and is not targeted again.
         """
         self.record_components(Counter(), {target: 0.0, **run_times} if target.kind == TASK_KIND else run_times)
 
     def record_components_moved_to_workers(self, run_times: Mapping[Component, float], max_seconds: float) -> None:
         """Record the run times of components that moved from the head to a worker during a fault test.
 
-        Each run time is capped at ``max_seconds``. Components that had already run on a worker keep their recorded run
-        times, because a fault distorts the measurement.
+        Each run time is capped at ``max_seconds``. A component that had already run on a worker keeps its recorded run
+        time, because a time measured during a fault is less accurate.
         """
         moved_components = (self._peak_instance_counts.keys() - self.run_seconds_by_component.keys()) & run_times.keys()
         self.record_components(
@@ -100,7 +100,7 @@ class FaultCoverage:
 
     @property
     def can_retry_tasks(self) -> bool:
-        """Whether this scenario may make another attempt to hit a task."""
+        """Whether the current scenario may inject another fault to try to hit a task."""
         attempts = sum(count for component, count in self.attempt_counts.items() if component.kind == TASK_KIND)
         return attempts < MAX_FAULT_ATTEMPTS_PER_COMPONENT
 

@@ -24,8 +24,8 @@ DEBIAN_PACKAGE_BY_PROGRAM = {
 class Dependency:
     """The definition of a server, such as a database, that an application needs.
 
-    ``command`` and the ``*_command`` fields are shell commands. They run in the server's data directory, with $HOST,
-    $PORT and $CLIENTS set.
+    ``command`` and the ``*_command`` fields are shell commands that run in the server's data directory. They get the
+    server's address in $HOST and $PORT, and the space-separated addresses of all possible clients in $CLIENTS.
     """
 
     name: str

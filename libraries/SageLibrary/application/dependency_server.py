@@ -88,7 +88,8 @@ class DependencyServer:
     def read_connection_byte_counts(self) -> ByteCountsByClient:
         """Return the number of bytes transferred over each client connection to this server.
 
-        All nodes are queried, because a closed connection stays visible only on the side that closed it first.
+        The clients' nodes are queried as well as the server's, because `ss` shows a closed connection only on the side
+        that closed it first.
         """
         port = self.dependency.port
 

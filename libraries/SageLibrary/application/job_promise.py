@@ -70,8 +70,8 @@ def extract_driver_output(result: ProgramResult, baseline_lines: Collection[str]
     """Return the lines that the job's driver printed, excluding lines that Ray forwarded from other processes.
 
     Forwarded lines are recognised by a prefix such as ``(raylet)``. A multi-line raylet message has that prefix only on
-    its first line. ``baseline_lines``, the output of a fault-free run, is used to find the end of such a message: lines
-    are dropped until one matches a baseline line.
+    its first line, so its end is not marked. If ``baseline_lines`` (the output of a fault-free run) is given, the
+    message is assumed to continue until the next line that also occurs in ``baseline_lines``.
     """
     lines, is_in_raylet_message = [], False
     for line in filter(str.strip, ANSI_ESCAPE_PATTERN.sub("", result.output).splitlines()):

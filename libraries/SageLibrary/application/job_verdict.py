@@ -46,7 +46,7 @@ class JobRun:
 
 @dataclass(frozen=True)
 class JobRunChecker:
-    """Checks a job's runs under faults against a fault-free baseline run.
+    """Compares each run of a job under faults with a fault-free baseline run.
 
     If a run differs from the baseline, ``get_control_run`` is called for a second fault-free run. That run shows
     whether the job's results also vary without faults.

@@ -92,12 +92,18 @@ class OutcomeCounts:
         return advice_by_loss
 
     def find_tasks_that_raised_more_often(self, baseline: OutcomeCounts) -> set[str]:
-        """Return the functions that also raise exceptions in ``baseline``, but raised more and finished less often."""
+        """Return the task functions that raised more often and finished less often than in ``baseline``.
+
+        Only functions that raised at least one exception in ``baseline`` are considered.
+        """
         extra_exceptions = self._count_usual_exceptions(baseline) - baseline.tasks_that_raised
         return set(extra_exceptions & (baseline.finished_tasks - self.finished_tasks))
 
     def find_varying_call_counts(self, baseline: OutcomeCounts) -> set[str]:
-        """Return the functions that raise exceptions in ``baseline`` and have another number of calls in this run."""
+        """Return the task functions whose number of calls differs between this run and ``baseline``.
+
+        Only functions that raised at least one exception in ``baseline`` are considered.
+        """
         calls, baseline_calls = (counts.finished_tasks + counts.failed_tasks for counts in (self, baseline))
         return {name for name in baseline.tasks_that_raised if calls[name] != baseline_calls[name]}
 
@@ -119,7 +125,7 @@ class OutcomeCounts:
         return loss_notes if self.has_gcs_counts else f"{loss_notes}; {MISSING_GCS_COUNTS_MESSAGE}"
 
     def _count_usual_exceptions(self, baseline: OutcomeCounts) -> Counter[str]:
-        """Count the exceptions of those functions that also raise exceptions in ``baseline``."""
+        """Count this run's exceptions by task function, only for functions that also raised in ``baseline``."""
         return Counter({name: self.tasks_that_raised[name] for name in baseline.tasks_that_raised})
 
     def _count_lost_calls(self, baseline: OutcomeCounts) -> Counter[str]:

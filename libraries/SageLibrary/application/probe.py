@@ -135,7 +135,7 @@ def _try_parse_json(text: str) -> Any:  # noqa: ANN401 - any JSON value
 def _iter_strings(value: object) -> Iterator[str]:
     """Yield every string value in parsed JSON.
 
-    Callers search these strings because a search of the raw body would miss text with escaped characters.
+    Use this to search a JSON response for text. Searching the raw JSON would miss text in which characters are escaped.
     """
     if isinstance(value, str):
         yield value

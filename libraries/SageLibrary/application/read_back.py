@@ -59,10 +59,10 @@ class WriteVerifier:
         }
 
     def verify(self, writes: Sequence[SentWrite], endpoint: Endpoint) -> list[Event]:
-        """Read the writes back, and return events that record how many copies of each are stored.
+        """Read each written value back, and return events that record how many copies the service stored.
 
-        Reading a write back may need a field of its response, such as a record ID. A failed write that lacks this field
-        gets no event.
+        The read request may need a field from the response to the write, such as a record ID. If a write failed and its
+        response lacks that field, no event is returned for it.
         """
         events_by_request_label: dict[str, Event] = {}
         pending_writes = list(writes)

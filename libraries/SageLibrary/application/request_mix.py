@@ -26,8 +26,8 @@ class RequestMix:
     def __init__(self, arguments: Mapping[str, object], application_path: Path) -> None:
         """Build the request mix from the arguments of the `Serve Application` keyword.
 
-        Request, body and data files are looked up in the application's directory first. Raises ValueError for invalid
-        arguments.
+        The files named by ``requests``, ``body_file`` and ``data`` are looked up in the application's directory first.
+        Raises ValueError for invalid arguments.
         """
         settings = {name: str(value) for name, value in arguments.items() if str(value)}
         self.rate = float(settings.get("rate", DEFAULT_REQUESTS_PER_SECOND))
@@ -70,7 +70,8 @@ class RequestMix:
     def next_template(self) -> RequestTemplate:
         """Return the next request template, using smooth weighted round-robin.
 
-        Unlike random selection, this method follows the templates' weights even over the few requests of a short fault.
+        Only a few requests are sent during a short fault. Round-robin keeps even those few in proportion to the
+        weights, which random selection would not.
         """
         self._round_robin_credits = [
             credit + entry.weight for credit, entry in zip(self._round_robin_credits, self.templates, strict=True)

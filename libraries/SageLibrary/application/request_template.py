@@ -100,7 +100,10 @@ class RequestTemplate:
         self._secrets = load_header_secrets(self.unfilled_probe.headers)
 
     def next_probe(self) -> Probe:
-        """Build a request. Placeholders are filled from the data file's next row, and ``{{unique}}`` is random."""
+        """Build the next request by filling in the template's placeholders.
+
+        The values come from the next row of the CSV data file. ``{{unique}}`` gets a random number.
+        """
         unfilled_probe, unique_value = (
             self.unfilled_probe,
             str(MIN_UNIQUE_VALUE + secrets.randbelow(9 * MIN_UNIQUE_VALUE)),

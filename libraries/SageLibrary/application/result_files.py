@@ -32,7 +32,8 @@ ParquetReader = Callable[[Sequence[bytes]], Sequence[list[str] | None]]
 class ResultContent:
     """The combined content of the result files that match a glob pattern.
 
-    ``items`` holds the content, split into rows, lines or whole files. ``unit`` names the kind of item.
+    ``items`` holds the content, split into rows, lines or whole files. ``unit`` names the kind of item for use in
+    messages, such as "rows" or "lines".
     """
 
     items: list[str]

@@ -76,7 +76,10 @@ class Script:
 
     @property
     def serve_app_variable_name(self) -> str:
-        """The name of the last global variable set from a Serve ``.bind()`` call. Empty if there is none."""
+        """The name of the global variable that holds the Serve application, or "" if there is none.
+
+        This is the last top-level variable that is assigned the result of a ``.bind()`` call.
+        """
         app_variable_names = [
             ast.unparse(node.targets[0])
             for node in self._tree.body

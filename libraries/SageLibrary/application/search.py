@@ -77,8 +77,8 @@ class ScenarioSearch:
     def minimize_failure(self, failure: ScenarioAttempt) -> ScenarioAttempt:
         """Simplify a failing fault scenario, and return the simplest version that fails reproducibly.
 
-        No new version is tried after the search's deadline. Failing versions are still rerun to check that they fail
-        again. If no version fails reproducibly, the original failure is returned.
+        After the search's deadline, no further simplification is tried, but the versions that have already failed are
+        still rerun to confirm the failure. If no version fails reproducibly, the original failure is returned.
         """
         failed_attempts = [failure]
         for simplify in SCENARIO_SIMPLIFIERS:

@@ -59,7 +59,10 @@ class SupportsFaultSearch(Protocol):
 
 
 def get_implied_target(fault: str) -> str:
-    """Return a fault's fixed target, such as "the head" for a GCS fault. Return an empty string if it has none."""
+    """Return the target that a fault always has, such as "the head" for a GCS fault.
+
+    Return an empty string if the fault's target can be chosen.
+    """
     if fault in NON_FAULT_NAMES:
         return "all workers" if fault == ROLLING_RESTART else "every node"
     return "the head" if fault.startswith(("gcs", "dashboard")) or fault in STORAGE_FAULTS else ""

@@ -157,7 +157,7 @@ def is_config_or_import_path(text: str) -> bool:
 
 
 def resolve_module_path(directory: Path, import_path: str) -> Path:
-    """Return the path of the source file for ``import_path`` under ``directory``. The file may not exist."""
+    """Return the path of the source file for ``import_path`` under ``directory``, whether or not it exists."""
     module = _module_path_without_suffix(import_path)
     candidate_paths = [
         directory / f"{root}{module}{suffix}" for root in ("", "src/") for suffix in (".py", "/__init__.py")
@@ -185,8 +185,8 @@ def _has_import_path(application: object) -> bool:
 def _find_working_directory(config: Mapping[str, Any], config_path: Path) -> Path:
     """Return the working directory for a Serve config file.
 
-    The file's parent directories are searched, up to the project root, for the module of the config's first
-    application. If the module is not found, the file's own directory is returned.
+    This is the nearest directory above the file that contains the module of the config's first application. The search
+    stops at the project root. If the module is not found, the file's own directory is returned.
     """
     module = _module_path_without_suffix(config["applications"][0]["import_path"])
     parents = [

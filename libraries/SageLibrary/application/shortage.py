@@ -173,7 +173,8 @@ def _is_waiting_for_actor_startup(shape: ResourceShape, demand: Mapping[str, Any
 def _list_pending_shapes(demand: Mapping[str, Any]) -> list[ResourceShape]:
     """Return one resource shape, such as ``{"CPU": 2}``, for each pending request and placement group bundle.
 
-    Resources requested from within a placement group are left out, because the group's bundles already include them.
+    A shape omits resources that a task or actor requests from a placement group. The group's bundles already account
+    for those.
     """
     shapes = [*demand["requests"], *(bundle for bundles in demand["groups"] for bundle in bundles)]
     return [_drop_internal_resources(shape) for shape in shapes]

@@ -21,7 +21,8 @@ SERVE_ERROR_STATUSES = {408, 500, 503}
 class TrafficGenerator:
     """Sends requests at a steady rate, without waiting for earlier responses.
 
-    Create this object in a thread that can reach the nodes, because the sending threads inherit its network namespace.
+    The sending threads inherit the network namespace of the thread that creates this object. That thread must therefore
+    be able to reach the nodes.
     """
 
     def __init__(self, request_mix: RequestMix, endpoint: Endpoint, write_verifier: WriteVerifier) -> None:

@@ -1,4 +1,4 @@
-"""Find the Ray release that an application requires. Also find the packages that only this test tool depends on."""
+"""Find the Ray release that an application requires, and the packages that only this test tool needs."""
 
 from __future__ import annotations
 
@@ -71,8 +71,8 @@ def drop_test_tool_requirement(requirements: Requirements) -> Requirements:
 def get_extra_serve_constraints(requirements: Requirements, ray_release: str) -> list[str]:
     """Return the extra pip constraints that Ray Serve needs in the given Ray release.
 
-    The constraints exclude newer dependency versions that this release allows but does not work with. The returned list
-    is empty unless the requirements include Ray Serve.
+    A Ray release's metadata may allow newer versions of its dependencies that actually break Serve. The constraints
+    exclude those versions. The returned list is empty unless the requirements include Ray Serve.
     """
     uses_serve = any(
         requirement.name == "ray" and "serve" in requirement.extras

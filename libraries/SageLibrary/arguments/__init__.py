@@ -1,1 +1,1 @@
-"""Types of keyword arguments, which Robot converts from text."""
+"""The types of Robot keywords' arguments. Robot converts the text in a suite to these types."""

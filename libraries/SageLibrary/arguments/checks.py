@@ -1,4 +1,4 @@
-"""Checks of a Robot keyword's arguments, for cases where one argument depends on another.
+"""Checks that a Robot keyword's arguments are consistent with each other.
 
 A dry run applies these checks without running the keyword.
 """

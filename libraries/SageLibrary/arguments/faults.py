@@ -62,8 +62,9 @@ def group_options_by_fault(
 ) -> dict[str, dict[str, object]]:
     """Group ``options`` by the name of the fault that accepts them. One option can apply to several faults.
 
-    Raises ValueError if an option has an invalid value or an unknown name. ``other_argument_names`` lists the Robot
-    keyword's other arguments, so that the error can also suggest one of them for a misspelt name.
+    Raises ValueError if an option has an invalid value or an unknown name. For an unknown name, the error suggests a
+    similar one. The suggestion may also come from ``other_argument_names``, which lists the Robot keyword's other
+    arguments.
     """
     fault_kinds_by_name = {name: kind_of(name) for name in faults if name not in NON_FAULT_NAMES}
     option_names_by_fault = {

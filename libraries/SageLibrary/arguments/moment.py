@@ -17,7 +17,8 @@ _CURLY_QUOTED_TEXT_PATTERN = re.compile("(?<= )[\u201c\u2018](.+)[\u201d\u2019]$
 class Moment:
     """The trigger for injecting a fault.
 
-    It is a delay (``4.7 s``), a node's phase (``worker-2 is starting``) or a log text (``log says 'Draining'``).
+    The fault is injected after a delay (``4.7 s``), when a node reaches a phase (``worker-2 is starting``), or when a
+    text appears in a log (``log says 'Draining'``).
     """
 
     text: str = "0 s"

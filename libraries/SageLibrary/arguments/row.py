@@ -35,8 +35,8 @@ class ScenarioRow:
     def format_cells(self, *extra_cells: object) -> list[str]:
         """Format the row as a list of escaped cells for a Robot suite.
 
-        For example: ``["power cut", "worker-1", "5 s", *extra_cells, "when=2 s"]``. Use ``extra_cells`` for the
-        workload and the conditions that it must meet.
+        For example: ``["power cut", "worker-1", "5 s", *extra_cells, "when=2 s"]``. ``extra_cells`` holds the cells
+        that name the workload and the conditions that the workload must meet.
         """
         trigger = self.trigger if self.concurrent_operation or self.trigger != Moment() else ""
         named_arguments: dict[str, object] = {

@@ -28,8 +28,9 @@ def need_spare(lab: Lab, given: Iterable[object]) -> None:
 def need_nodes(lab: Lab, expected: Iterable[str], given: Iterable[object]) -> None:
     """Skip the test if a keyword needs a node that the lab lacks.
 
-    ``given`` holds the keyword's arguments, which may name nodes as ``host`` or ``host:port``. Only the node names in
-    ``expected`` are checked. A target such as ``two workers`` also skips the test if the lab has too few workers.
+    ``given`` holds the keyword's arguments, which may name nodes as ``host`` or ``host:port``. A missing node causes a
+    skip only if its name is also in ``expected``. The test is also skipped if the lab has too few workers for a target
+    such as ``two workers``.
     """
     arguments = list(given)
     for argument in arguments:

@@ -59,8 +59,8 @@ def _find_node_with_named_item(
 ) -> Machine:
     """Return the first node that has an item (such as an actor, replica or label) named ``required_name``.
 
-    ``list_names(node)`` returns the names of a node's items. If ``required_name`` is empty, any item matches. Raises
-    NoSuchNodeError if no node matches.
+    ``list_item_names(node)`` returns the names of a node's items. If ``required_name`` is empty, any item matches.
+    Raises NoSuchNodeError if no node matches.
     """
     all_names: set[str] = set()
     for node in nodes:

@@ -26,7 +26,7 @@ Robot's own parser is too lenient: it drops all spaces, and reads ``1 30 s`` as 
 def parse_timedelta(text: str | float) -> timedelta:
     """Parse a duration such as ``30 s``, ``1 minute``, ``1 min 30 s`` or ``500 ms``. A bare number means seconds.
 
-    Raises ValueError for anything else, with the cause or the closest valid unit.
+    Raises ValueError for any other text. The message explains the mistake or suggests the closest valid unit.
     """
     normalised_text = " ".join(to_half_width(str(text)).lower().split())
     try:

@@ -1,4 +1,4 @@
-"""Arguments with a fixed set of values, and suggestions for misspelt ones."""
+"""Parses arguments that have a fixed set of valid values, and suggests corrections for misspelt values."""
 
 from __future__ import annotations
 

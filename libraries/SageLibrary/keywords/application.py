@@ -1,4 +1,4 @@
-"""Keywords for an application's packages, dependencies, worker resources, logs and metrics."""
+"""Keywords for an application's packages, backing services, worker resources, logs and metrics."""
 
 from __future__ import annotations
 
@@ -92,9 +92,10 @@ class ApplicationKeywords(Component):
         """Runs a server on a spare node until the test ends. In a suite setup, the server runs until the suite ends.
 
         ``postgresql`` and ``redis`` are built in; any other server needs a shell ``command`` and its ``port``. Fails if
-        the program is missing or the port is not ready within ``timeout``. Later jobs and services get the address in
-        variables such as ``REDIS_HOST``, ``REDIS_PORT`` and ``REDIS_URL``. To inject a fault into the server, use a
-        target such as ``dependency redis``. A server that a fault kills is restarted with its data.
+        the program is missing or the port is not ready within ``timeout``. Jobs and services that start later get the
+        server's address in environment variables such as ``REDIS_HOST``, ``REDIS_PORT`` and ``REDIS_URL``. To inject a
+        fault into the server, use a target such as ``dependency redis``. If a fault kills the server, the server is
+        restarted and keeps its data.
 
         | Start Dependency | postgresql | init=orders/schema.sql |
         | Start Dependency | cache | command=memcached -l $HOST -p $PORT | port=11211 |

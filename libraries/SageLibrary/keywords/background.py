@@ -84,8 +84,8 @@ class BackgroundKeywords(Component):
     def kill_the_background_operation(self) -> None:
         """Sends SIGKILL to the last operation started by `Start Background Operation`.
 
-        To simulate a crash, it also leaves a stale lock and a partial line in the journal. Fails if no operation was
-        started. The test is inconclusive if the operation had already ended.
+        To simulate a crash, the keyword also leaves a stale lock file and appends an incomplete line to the journal.
+        Fails if no operation was started. The test is inconclusive if the operation had already ended.
 
         | Kill The Background Operation |
         """
@@ -102,7 +102,7 @@ class BackgroundKeywords(Component):
     def interrupt_the_background_operation(self) -> None:
         """Sends Ctrl-C to the last operation started by `Start Background Operation`, unless it has already ended.
 
-        Fails unless it exits with status 130 within a minute. Check its last output with
+        Fails unless the interrupted operation exits with status 130 within a minute. Check its final output with
         `Background Operation Should Print`.
 
         | Interrupt The Background Operation |
@@ -126,7 +126,7 @@ class BackgroundKeywords(Component):
         self._operations.kill_all()
 
     def _simulate_crash_leftovers(self, pid: int) -> None:
-        """Damage the state files in the way that a crashed operation could.
+        """Corrupt the cluster manager's state files to simulate a crash in the middle of an operation.
 
         The journal gets an incomplete last line. The lock file gets the PID of a live process, as if the PID had been
         reused.

@@ -22,7 +22,7 @@ class ClusterKeywords(Component):
     """Cluster operations.
 
     These keywords pass even if the operation fails on a node. Check the result with `The Operation Should Succeed` or
-    `The Operation Should Fail`. The cluster is busy while another operation is running.
+    `The Operation Should Fail`. They do fail if the cluster is busy, which means that another operation is running.
     """
 
     @keyword(tags=[OPERATION_TAG])
@@ -40,8 +40,8 @@ class ClusterKeywords(Component):
     def ensure_the_cluster_is_running(self) -> None:
         """Starts every node that is not running, as a precondition. Fails if the start fails on any node.
 
-        Does nothing if the cluster is already healthy and has no supervisor, because the start command of some cluster
-        managers restarts a running cluster.
+        Some cluster managers restart a running cluster when asked to start it. The start is therefore skipped if the
+        cluster is already healthy and has no supervisor.
 
         | Ensure The Cluster Is Running |
         """
@@ -51,8 +51,8 @@ class ClusterKeywords(Component):
     def ensure_the_cluster_is_stopped(self) -> None:
         """Stops the cluster, as a precondition. Fails if any node cannot be stopped.
 
-        If the cluster manager under test is an external command, ``sage-cluster`` stops the cluster instead. The
-        external command might leave processes or files behind that break later tests.
+        An external cluster manager, such as ``ray up``, might leave behind processes or files that break later tests.
+        When such a manager is under test, ``sage-cluster`` is used to stop the cluster.
 
         | Ensure The Cluster Is Stopped |
         """

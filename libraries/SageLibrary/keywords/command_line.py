@@ -49,10 +49,10 @@ class CommandLineKeywords(Component):
     def command_should_affect_only_these_nodes(self, command: str, touched: str, *running: NodeName) -> None:
         """Runs a ``sage-cluster`` operation and checks which raylets it started, stopped or replaced.
 
-        ``touched`` lists the nodes whose raylet must be started, stopped or replaced. The operation's result must name
-        them too. ``running`` lists the nodes that must run Ray afterwards. Give both lists in the lab's node order.
-        Fails if the operation fails or either list does not match. With ``--rolling``, each node must be drained before
-        it is stopped.
+        ``touched`` lists, separated by spaces, the nodes whose raylets the operation is expected to change. These nodes
+        must also appear in the operation's result. ``running`` lists the nodes that must run Ray afterwards. Give both
+        lists in the lab's node order. Fails if the operation fails or either list does not match. With ``--rolling``,
+        each node must be drained before it is stopped.
 
         | Command Should Affect Only These Nodes | worker restart worker-1 | worker-1 | head | worker-1 | worker-2 |
         """

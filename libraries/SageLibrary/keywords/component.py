@@ -77,7 +77,7 @@ class Component:
     def run_on(
         self, node: str, argv: Sequence[str], user: str = "root", timeout: float = 30.0, stdin: str | None = None
     ) -> Completed:
-        """Run a command on a node without using the cluster's network, and log its output.
+        """Run a command on a node and log its output. The lab reaches the node outside the cluster's network.
 
         ``timeout`` is in seconds. Long output is written to a file, and the log links to that file.
         """

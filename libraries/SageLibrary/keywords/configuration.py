@@ -157,7 +157,7 @@ class ConfigurationKeywords(Component):
 
     @keyword
     def limit_the_number_of_configured_workers_to(self, most: int) -> None:
-        """Shortens the list of workers in the configuration file to the length ``most``. Stops no worker.
+        """Keeps up to ``most`` workers in the configuration file and removes the rest. Stops no worker.
 
         The first workers are kept. Does not fail if the list is already shorter.
 
@@ -170,7 +170,8 @@ class ConfigurationKeywords(Component):
 class ConfigFileKeywords(Component):
     """Configuration files.
 
-    These keywords work on a new file and need no lab. In the file's text, ``\\n`` starts a new line.
+    Each of these keywords creates its own configuration file and needs no lab. In the file's text, ``\\n`` starts a new
+    line.
     """
 
     @keyword
@@ -383,7 +384,9 @@ class ConfigFileKeywords(Component):
 
     @keyword
     def imported_config_should_equal(self, text: str, expected: str) -> None:
-        """Imports ``text`` as another tool's cluster file. Fails unless the result equals ``expected``, given as YAML.
+        """Imports another tool's cluster file, whose content is ``text``.
+
+        Fails unless the resulting configuration equals ``expected``, given as YAML.
 
         | Imported Config Should Equal | pool: {hosts: [a, b]} | {head: {host: a}, workers_ssh_hosts: [{host: b}]} |
         """
@@ -403,7 +406,9 @@ class ConfigFileKeywords(Component):
 
     @keyword
     def first_listed_config_file_should_be_used(self, *paths: str) -> None:
-        """Creates these files in a temporary home directory. Fails unless ``sage-cluster`` uses the first one.
+        """Checks which configuration file ``sage-cluster`` prefers when several exist.
+
+        Creates a configuration file at each of ``paths`` in a temporary home directory. Fails unless the first is used.
 
         If the first path is not under ``.sage``, it is passed in ``$SAGE_CONFIG``.
 

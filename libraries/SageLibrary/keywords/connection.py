@@ -154,7 +154,9 @@ class ConnectionKeywords(Component):
 
     @keyword
     def command_should_not_rerun_after_a_disconnect(self, node: NodeName) -> None:
-        """Breaks the SSH connection during a command. Fails unless the break is reported and the command ran once.
+        """Drops the SSH connection while a command is running.
+
+        Fails unless the SSH client reports the lost connection and the command ran exactly once.
 
         | Command Should Not Rerun After A Disconnect | worker-1 |
         """
@@ -257,8 +259,9 @@ class ConnectionKeywords(Component):
     def new_host_key_should_be_accepted_and_kept(self, node: NodeName, known_hosts: Path) -> None:
         """Checks that a login with ``host_keys: accept-new`` saves the node's host key for later logins.
 
-        Logs in with that setting and then without it. Fails if either login fails. The file ``known_hosts`` is first
-        overwritten with a comment that lacks a final newline, to check that the key gets its own line.
+        Logs in with that setting and then without it. Fails if either login fails. Beforehand, the file ``known_hosts``
+        is overwritten with a comment that has no trailing newline. This checks that the key is saved on a new line and
+        not appended to the comment.
 
         | New Host Key Should Be Accepted And Kept | worker-1 | ${OUTPUT DIR}/known_hosts |
         """
@@ -337,8 +340,8 @@ class ConnectionKeywords(Component):
         """Fails unless ``sage-cluster setup-ssh`` can log in using only ``~/.ssh/config`` and an SSH agent.
 
         The keyword writes a temporary SSH config and starts the agent. The config sets a user name, a jump host and a
-        hashed known hosts file. The agent holds the correct key, which has a passphrase. Before that key, the agent
-        lists enough wrong keys to exceed the server's limit on login attempts.
+        hashed known hosts file. The agent holds the correct key, which has a passphrase. The agent lists several wrong
+        keys first, so a client that tries every key in order exceeds the server's ``MaxAuthTries``.
 
         | Login Should Use The Ssh Config And Agent | worker-1 |
         """
@@ -377,7 +380,9 @@ class ConnectionKeywords(Component):
 
     @keyword
     def use_a_key_with_a_passphrase(self) -> None:
-        """Makes the cluster use a passphrase-protected copy of its SSH key. The copy is unlocked for this run only.
+        """Makes the cluster use a passphrase-protected copy of its SSH key.
+
+        The copy is decrypted in memory, for this test run only.
 
         Fails if ``ssh-keygen`` cannot protect the copy. `Restore The Configuration` undoes the change.
 

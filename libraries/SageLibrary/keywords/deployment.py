@@ -59,7 +59,9 @@ class DeploymentKeywords(Component):
 
     @keyword
     def use_a_wheel_as_the_project(self, name: str) -> None:
-        """Selects a package's wheel as the project to deploy. Fails unless `Fetch Wheels` fetched exactly one match.
+        """Selects the wheel of the package ``name`` as the project to deploy.
+
+        Fails unless `Fetch Wheels` downloaded exactly one wheel of that package.
 
         | Use A Wheel As The Project | isage |
         """
@@ -196,7 +198,7 @@ class DeploymentKeywords(Component):
     def number_of_files_sent_should_be_less_than(self, node: NodeName, than: int) -> None:
         """Checks how many files the last deployment sent to the node.
 
-        Fails unless the number is at least one and below the limit, which is given as ``than``.
+        Fails if no file was sent, or if the number of files is not below the limit given in the ``than`` argument.
 
         | Number Of Files Sent Should Be Less Than | worker-1 | than=121 |
         """

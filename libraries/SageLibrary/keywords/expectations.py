@@ -27,7 +27,9 @@ class ExpectationKeywords(Component):
 
     @keyword
     def the_operation_should_succeed(self, within: timedelta | None = None) -> None:
-        """Fails unless the last operation succeeded on every node and, if ``within`` is given, took no longer.
+        """Fails unless the last operation succeeded on every node.
+
+        If ``within`` is given, also fails if the operation took longer than that.
 
         | Start The Cluster |
         | The Operation Should Succeed | within=45 s |
@@ -79,7 +81,7 @@ class ExpectationKeywords(Component):
 
     @keyword
     def workers_should_have_started_in_parallel(self) -> None:
-        """Fails unless the last operation began to start a second worker before the first one was running.
+        """Fails unless the last operation's first two worker starts overlapped in time.
 
         Always passes if there are fewer than two workers. Also passes if the cluster manager is an external command,
         which does not report when each node starts.
@@ -124,7 +126,7 @@ class ExpectationKeywords(Component):
     def no_process_should_have_been_killed(self) -> None:
         """Fails if the last operation had to kill Ray processes that did not exit by themselves.
 
-        One killed process is allowed on the head, because its GCS can wait forever for raylets.
+        One killed process is allowed on the head, because the GCS can hang during shutdown while it waits for raylets.
 
         | No Process Should Have Been Killed |
         """

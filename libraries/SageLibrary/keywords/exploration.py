@@ -30,7 +30,7 @@ EXPLORED_SCHEDULES_FILE_NAME = "explored.jsonl"
 
 
 class ExplorationKeywords(Component):
-    """Exploration."""
+    """Searching for fault combinations that break a workload."""
 
     @keyword(tags=make_fault_tags("faults at random"))
     def work_should_survive_random_faults(self, lasting: timedelta, seed: str = "", *should: Promise) -> None:
@@ -125,7 +125,7 @@ class ExplorationKeywords(Component):
     def _run_schedule(self, schedule: Schedule, promises: tuple[Promise, ...]) -> str:
         """Run the workloads and inject the faults that ``schedule`` lists. Return a description of any failed checks.
 
-        ``promises`` holds the conditions to check. The result is empty if they all held.
+        ``promises`` lists the conditions to check. An empty string means that every check passed.
         """
         workload = Workload.parse(", ".join(schedule.work))
         evaluation = WorkloadRunner(self.context).run_under_faults(
@@ -145,7 +145,7 @@ class ExplorationKeywords(Component):
         return self._run_schedule(replace(schedule, faults=()), promises)
 
     def _inject_planned_faults(self, schedule: Schedule) -> None:
-        """Inject each fault at its planned time. Remove all faults when the last one is due to end."""
+        """Inject each fault at its scheduled time, wait until the schedule ends, and then heal all faults."""
         start_time = time.monotonic()
         try:
             for fault in schedule.faults_by_start_time:

@@ -54,7 +54,7 @@ processes first, so that none can start a new one. Processes that have already e
 class FaultKeywords(Component):
     """Fault injection.
 
-    A test is skipped if the lab does not support its fault, and inconclusive if the fault has no effect. The
+    A test is skipped if the lab cannot inject the requested fault. It is inconclusive if the fault has no effect. The
     ``options`` argument takes the fault's own settings, such as ``percent=30``.
     """
 
@@ -72,11 +72,12 @@ class FaultKeywords(Component):
         """Injects a fault, heals it after ``lasting``, and expects the supervisor to repair the cluster.
 
         ``noticed`` is the time limit for detecting the fault. ``repaired`` is the time limit for all nodes to run again
-        after the fault ends. Fails if a limit is exceeded or nothing is repaired. Every repair must start a new raylet
-        on its node, except a repair of the dashboard. Without a supervisor, only ``repaired`` is checked.
+        after the fault ends. Fails if a limit is exceeded or nothing is repaired. Each repaired node must have a new
+        raylet, unless only its dashboard was repaired. Without a supervisor, only the ``repaired`` time limit is
+        checked.
 
-        ``lasting`` starts when the fault reaches its full effect, for example once the disk has filled up. The same
-        applies to the other keywords that inject a fault for a given time.
+        The duration ``lasting`` is counted from the moment when the fault takes full effect, for example once the disk
+        has filled up. The same applies to the other keywords that inject a fault for a given time.
 
         | Fault Should Be Repaired | raylet killed | one worker | 0 s | noticed=2 s | repaired=60 s |
         """
@@ -158,8 +159,8 @@ class FaultKeywords(Component):
     def fault_should_raise_no_alarm(self, kind: FaultKind, target: Target, lasting: timedelta, **options: str) -> None:
         """Injects a fault and heals it after ``lasting``. Fails if the supervisor raises an alarm about any node.
 
-        The fault lasts at least as long as the supervisor needs to detect a dead node. Also fails unless all nodes run
-        afterwards. Without a supervisor, fails if a raylet was restarted.
+        If ``lasting`` is shorter than the time that the supervisor needs to detect a dead node, it is extended to that
+        time. Also fails unless all nodes run afterwards. Without a supervisor, fails if a raylet was restarted.
 
         | Fault Should Raise No Alarm | lossy | all workers | 4 s | percent=10 |
         """
@@ -224,7 +225,9 @@ class FaultKeywords(Component):
     @keyword(tags=make_fault_tags(leaves_fault_active=True))
     @with_argument_check(check_fault_arguments)
     def inject_fault(self, kind: FaultKind, target: Target, **options: str) -> None:
-        """Injects a fault and verifies its effect. It lasts until `Heal Every Fault`, or five minutes at most.
+        """Injects a fault and verifies that it took effect.
+
+        The fault stays active until `Heal Every Fault` is called, but for five minutes at most.
 
         Fails if no node matches ``target``. The test is inconclusive if the fault has no effect, and skipped if the lab
         does not support it. ``sage-lab vocabulary fault`` lists the faults and their ``options``.
@@ -256,7 +259,7 @@ class FaultKeywords(Component):
 
     @keyword(tags=make_fault_tags("unplugged"))
     def flap_the_network_link(self, node: NodeName, times: int, down: timedelta, up: timedelta) -> None:
-        """Repeatedly disconnects and reconnects the node's cluster link. The node ends up connected.
+        """Repeatedly disconnects the node from the cluster network and reconnects it. The node ends up connected.
 
         ``times`` is the number of outages, ``down`` is their duration, and ``up`` is the pause between them.
 
@@ -322,7 +325,7 @@ class FaultKeywords(Component):
         return [f"{event['node']}: {event['action']}" for event in self.events("decided", since=start_time)]
 
     def _check_incidents_reported(self, kind: FaultKind, start_time: float) -> None:
-        """Check that the cluster status lists a new incident for every node that this fault made unhealthy."""
+        """Check that the cluster status has a new incident for each node seen unhealthy since ``start_time``."""
         alarm_times: dict[str, str] = {}
         for event in self.events("observed", since=start_time):
             if event["state"] in UNHEALTHY_STATES:

@@ -77,8 +77,8 @@ class DriverScriptKeywords(Component):
     def start_driver_script(self, script: str, *arguments: str) -> None:
         """Starts a driver script from ``resources/jobs`` on the head and waits until it prints ``running``.
 
-        The script gets the GCS address, then ``arguments``. Fails unless the script prints ``running`` within 60
-        seconds. Check its result with `Driver Script Output Should Be`.
+        The script's first argument is the GCS address, followed by ``arguments``. Fails unless the script prints
+        ``running`` within 60 seconds. Check its result with `Driver Script Output Should Be`.
 
         | Start Driver Script | sum_with_retries.py |
         """
@@ -150,7 +150,7 @@ class DriverScriptKeywords(Component):
 
 
 def _find_last_answer_line(driver_progress: ProgramProgress) -> str:
-    """Return the script's last output line that starts with "answer", or its final line if there is no such line.
+    """Return the script's most recent "answer ..." line. If there is none, return its last line of output.
 
     The answer is not always the final line, because Ray may print a warning about a dead raylet after it.
     """

@@ -59,8 +59,8 @@ class LabKeywords(Component):
         - ``RAY_ENVIRONMENT``: ``NAME=value``, added to Ray's environment on all nodes.
 
         The environment variables ``SAGE_LAB_TOPOLOGY``, ``SAGE_LAB_PROVIDER``, ``SAGE_LAB_INVENTORY`` and
-        ``SAGE_LAB_RAY`` select the nodes, the kind of machine, existing machines and the Ray release; see
-        ``docs/labs.md``.
+        ``SAGE_LAB_RAY`` select, in that order, the topology file, the kind of machine, an inventory of existing
+        machines and the Ray release. See ``docs/labs.md``.
 
         | Bring The Lab Up | workers=3 |
         """
@@ -93,8 +93,8 @@ class LabKeywords(Component):
         """Stops the cluster and removes the lab.
 
         The lab stays up if an outer suite still uses it, if this run did not build it, or if the environment has
-        ``KEEP_LAB=1``. ``KEEP_LAB=on-fail`` keeps the lab only if a test failed. It then stops the supervisor but not
-        the cluster, so that you can inspect the failure.
+        ``KEEP_LAB=1``. ``KEEP_LAB=on-fail`` keeps the lab only if a test failed. In that case the supervisor is stopped
+        and the cluster is left running, so that you can inspect the failure.
 
         Fails if the lab cannot be removed. If the cluster cannot be stopped, only a warning is logged.
 

@@ -56,9 +56,10 @@ class NodeKeywords(Component):
     def node_should_run_only_these_ray_processes(
         self, node: NodeName, *programs: Literal["raylet", "gcs_server"]
     ) -> None:
-        """Checks whether ``raylet`` and ``gcs_server`` run on the node. Fails unless exactly the named ones run.
+        """Checks which of ``raylet`` and ``gcs_server`` are running on the node.
 
-        If no program is named, neither may be running.
+        Fails unless the running ones are exactly those listed in ``programs``. List none to check that neither is
+        running.
 
         | Node Should Run Only These Ray Processes | head | gcs_server | raylet |
         """
@@ -98,7 +99,7 @@ class NodeKeywords(Component):
 
     @keyword
     def every_node_should_be_as_configured(self) -> None:
-        """Fails unless each node has the configured CPUs and object store memory in Ray.
+        """Fails unless each node's raylet was started with the configured CPU count and object store memory.
 
         Also fails unless the head listens on the configured ports. Settings that the cluster manager does not support
         are not checked.

@@ -58,10 +58,10 @@ class OwnJobKeywords(Component):
     ) -> str:
         """Runs a job without faults, as ``ray job submit`` does, and returns its output.
 
-        Fails unless the job exits with ``status`` within ``timeout``, has ``expect`` in its output or result files, and
-        writes all files listed in ``results``. This run is the baseline for `Job Should Survive`. Without
-        ``working_dir`` only the command's script is uploaded. ``$SHARED_DIR`` is a directory that all nodes share,
-        empty at the start of each run.
+        The job must exit with ``status`` within ``timeout`` and write all files listed in ``results``. The text
+        ``expect`` must appear in its output or in those files. Otherwise, the keyword fails. This run is the baseline
+        for `Job Should Survive`. Without ``working_dir`` only the command's script is uploaded. ``$SHARED_DIR`` is a
+        directory that all nodes share, empty at the start of each run.
 
         | Submit Job | python sums.py --tasks 24 | working_dir=sums | expect=total 276 |
         """
@@ -93,7 +93,7 @@ class OwnJobKeywords(Component):
         check_during: str = "",
         **options: str,
     ) -> None:
-        """Reruns the job submitted with `Submit Job`, and injects a fault while the job is running work on the target.
+        """Reruns the job from `Submit Job`, and injects a fault while it has tasks or actors on the target.
 
         Fails unless the job passes the checks of `Submit Job` and writes the same result files as without faults.
         ``should`` lists further promises to check, such as ``same output`` or ``finish within 60 s``. A failure message

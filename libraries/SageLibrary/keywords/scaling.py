@@ -53,7 +53,9 @@ class ScalingKeywords(Component):
 
     @keyword
     def worker_should_have_been_drained(self, *workers: str) -> None:
-        """Fails unless the last operation drained these workers, letting their work finish before it stopped them.
+        """Fails unless the last operation drained these workers.
+
+        Draining lets a worker finish its running work before the worker is stopped.
 
         | Worker Should Have Been Drained | worker-2 |
         """
@@ -68,7 +70,7 @@ class ScalingKeywords(Component):
 
     @keyword
     def at_most_one_worker_should_be_down(self, *workers: str, within: timedelta) -> None:
-        """Monitors a rolling restart that was started with `Start Background Operation`, until it ends.
+        """Monitors a rolling restart until it ends. Start the restart with `Start Background Operation`.
 
         Fails if two workers are down at once, according to Ray or the cluster's journal. Also fails if the restart
         exceeds the time limit ``within``. The test is inconclusive if a listed worker is never seen to go down.
@@ -128,7 +130,10 @@ class ScalingKeywords(Component):
         logger.info(f"Ray was queried {len(down_workers_per_poll)} times")
 
     def _read_down_workers_from_journal(self, start_time: float) -> list[set[str]]:
-        """Replay a rolling restart from the journal, and return the set of workers that were down after each event."""
+        """Return which workers were down at each step of a rolling restart, according to the journal.
+
+        The result has one set of workers for each event in which a worker went down or came back.
+        """
         down_workers: set[str] = set()
         down_worker_sets = []
         for event in self.events("away", "back", since=start_time):

@@ -49,10 +49,11 @@ class SearchKeywords(Component):
     ) -> None:
         """Injects random faults into the most recent job or service. ``lasting`` is how long to keep trying.
 
-        Each run picks a fault, a target and a start time, and is checked as in `Job Should Survive` or
-        `Service Should Survive`. The first failing run is minimised and replayed. The keyword then fails, showing a
-        test row that reproduces the failure and listing the untested faults. A pass does not prove that the application
-        survives faults that were not tried. ``sage-test explore`` runs this keyword without a suite.
+        Each run picks a fault, a target and a start time, and is checked as in `Job Should Survive` or `Service Should
+        Survive`. The first failing run is minimised and replayed. The keyword then fails. Its message shows a row for a
+        Robot test template that reproduces the failure, and lists the faults that were not tried. A pass does not prove
+        that the application survives faults that were not tried. ``sage-test explore`` runs this keyword without a
+        suite.
 
         | Application Should Survive Random Faults | 10 minutes | lose no write | seed=1 |
         """

@@ -78,14 +78,14 @@ class ServiceKeywords(Component):
         request. The response must have the HTTP status ``status`` and contain ``expect``, either in its body or in the
         JSON field named by ``field``. `Service Should Survive` sends this request ``rate`` times a second.
 
-        ``ray[serve]`` and the config's ``pip`` packages are installed automatically. This needs pip's package index,
-        even if the nodes have them. The service is deleted when the test ends. If a suite setup deployed it, it stays
-        until the suite ends.
+        ``ray[serve]`` and the config's ``pip`` packages are installed automatically. pip must be able to reach its
+        package index, even if the nodes already have these packages. The service is deleted when the test ends. If a
+        suite setup deployed it, it stays until the suite ends.
 
-        ``requests`` is a CSV file of several weighted requests. In a request, ``{{column}}`` becomes a value from the
-        CSV file ``data``, and ``{{unique}}`` becomes a new number each time. In ``headers``, ``{{env.NAME}}`` becomes a
-        secret from the environment. If the request writes data, ``read_back`` is a second request that reads the data
-        after each recovery. See ``docs/real-services.md``.
+        ``requests`` is a CSV file that lists several requests, each with a weight that sets its share of the traffic.
+        In a request, ``{{column}}`` becomes a value from the CSV file ``data``, and ``{{unique}}`` becomes a new number
+        each time. In ``headers``, ``{{env.NAME}}`` becomes a secret from the environment. If the request writes data,
+        ``read_back`` is a second request that reads the data after each recovery. See ``docs/real-services.md``.
 
         | Serve Application | shop/serve.yaml | ask=GET /price?item=3 | field=price | expect=42 |
         | Serve Application | orders/serve.yaml | requests=requests.csv |
@@ -130,10 +130,10 @@ class ServiceKeywords(Component):
         """Sends requests to the service deployed by `Serve Application` while a fault is injected and healed.
 
         Fails if a response is wrong, a lost replica does not recover, or a promise in ``should`` is broken. Promises
-        include ``answer at least 99 %``, ``stall at most 5 s`` (the longest gap between answers),
-        ``p99 at most 500 ms``, ``replicas return within 60 s``, ``lose no write``, ``duplicate no write``. The test is
-        inconclusive if the target had no replica, or is a dependency that the service was not using. Requests go from
-        this machine to a proxy that the fault does not hit.
+        include ``answer at least 99 %``, ``stall at most 5 s`` (the longest gap between answers), ``p99 at most 500
+        ms``, ``replicas return within 60 s``, ``lose no write``, ``duplicate no write``. The test is inconclusive if
+        the target node had no replica. It is also inconclusive if the target is a dependency, such as a database, that
+        the service was not using. Requests go from this machine to a proxy that the fault does not hit.
 
         ``check_during`` is a shell command that must succeed during the fault, and ``check`` is one that must succeed
         after the recovery. ``upgrade`` is another version of the service to deploy while the requests are being sent.

@@ -39,10 +39,10 @@ class SoakKeywords(Component):
     def soak_test_should_find_no_leak(self, lasting: timedelta, seed: str = "") -> None:
         """Injects random faults into a running, supervised cluster, and looks for resource leaks.
 
-        ``lasting`` is the duration of the test. One cluster operation runs after each fault, always in the same cluster
-        manager process, so that leaks add up. Fails if the cluster does not recover within five minutes, or if resource
-        usage keeps growing. Threads, file descriptors, connections and memory are measured for the manager and the
-        supervisor. Processes and files are counted on the nodes.
+        ``lasting`` is the duration of the test. A cluster operation runs after each fault. All operations run in one
+        long-lived cluster manager process, so that its leaks accumulate and become measurable. Fails if the cluster
+        does not recover within five minutes, or if resource usage keeps growing. Threads, file descriptors, connections
+        and memory are measured for the manager and the supervisor. Processes and files are counted on the nodes.
 
         | Soak Test Should Find No Leak | 2 hours | seed=4711 |
         """
@@ -119,7 +119,7 @@ class SoakKeywords(Component):
         return "succeeded" if outcome.success else "failed"
 
     def _find_unhealthy_nodes(self) -> dict[str, str]:
-        """Map each unhealthy node to a pair of states, such as "running, lost".
+        """Map each unhealthy node to a string with two reports of its state, such as "running, lost".
 
         The first state comes from the cluster status. The second comes from the supervisor, and may be out of date.
         """

@@ -86,10 +86,10 @@ class StressKeywords(Component):
     ) -> None:
         """Runs random operations on a running cluster from several threads and processes at once.
 
-        ``callers`` is the total number of threads and processes, and ``rounds`` is how often they run. In odd rounds,
-        callers do not wait for the cluster's lock: each must succeed or get an error that names the lock's holder. In
-        even rounds, all callers wait and must succeed. Also fails if the cluster is not in the expected state after a
-        round.
+        ``callers`` is the total number of threads and processes, and each of them runs one operation in each of the
+        ``rounds``. In odd-numbered rounds, callers do not wait for the cluster's lock: each must succeed or get an
+        error that names the lock's holder. In even-numbered rounds, all callers wait for the lock and must succeed.
+        Also fails if the cluster is not in the expected state after a round.
 
         | Concurrent Operations Should Keep The Cluster Consistent | 8 | 4 | seed=4711 |
         """
@@ -125,9 +125,9 @@ class StressKeywords(Component):
     def cluster_should_stay_consistent_when_two_operators_manage_it(self, number: int, seed: str = "") -> None:
         """Manages one cluster from two machines, called controllers, for the given number of random steps.
 
-        A step may run an operation, add or remove a worker or job, or kill or disconnect a controller. Fails if a stop,
-        an addition or a removal is later undone, or if two heads stay up. Needs a stopped cluster and five workers, two
-        of which act as the controllers.
+        A step may run an operation, add or remove a worker or job, or kill or disconnect a controller. Fails if a
+        controller's stop, addition or removal of a node is later reverted, or if two head nodes keep running at the
+        same time. Needs a stopped cluster and five workers, two of which act as the controllers.
 
         | Cluster Should Stay Consistent When Two Operators Manage It | 20 |
         """

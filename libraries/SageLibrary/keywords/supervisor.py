@@ -43,7 +43,9 @@ class SupervisorKeywords(Component):
 
     @keyword(tags=make_fault_tags("supervisor killed"))
     def kill_the_supervisor(self) -> None:
-        """Kills the supervisor with SIGKILL. Fails if none is running, or if one still runs after five seconds.
+        """Kills the supervisor with SIGKILL.
+
+        Fails if no supervisor was running beforehand, or if a supervisor is still running five seconds later.
 
         | Kill The Supervisor |
         """
@@ -188,7 +190,7 @@ class SupervisorKeywords(Component):
 
     @keyword
     def worker_should_recover_automatically(self, worker: NodeName, within: timedelta) -> None:
-        """Waits, without starting anything, until the worker is running. Fails after ``within``.
+        """Waits until the worker is running again. Does not start the worker. Fails after ``within``.
 
         | Worker Should Recover Automatically | worker-1 | within=60 s |
         """

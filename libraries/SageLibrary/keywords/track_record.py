@@ -1,4 +1,4 @@
-"""A keyword that checks whether the nodes' Ray release has a published bug."""
+"""A keyword that checks whether a bug from Ray's issue tracker occurs in the lab's Ray release."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ class KnownRayBugKeywords(Component):
 def _read_ray_version(lab: Lab) -> str:
     """Return the Ray version that is installed on the lab's head node.
 
-    A virtual machine gets Ray from its image, so its version may differ from the local one.
+    A virtual machine gets Ray from its image, so the version may differ from the Ray that is installed on this machine.
     """
     program = "from importlib.metadata import version; print(version('ray'))"
     return lab.run("head", [f"{_get_ray_bin_directory(lab)}/python", "-c", program], user="sage").stdout.strip()

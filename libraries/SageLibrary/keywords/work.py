@@ -1,4 +1,4 @@
-"""Keywords that run workloads during faults and check their answers and delays."""
+"""Keywords that run workloads during faults and check their results and latency."""
 
 from __future__ import annotations
 
@@ -82,11 +82,12 @@ class WorkloadKeywords(Component):
     def workload_should_keep_its_promises(self, *should: Promise) -> None:
         """Stops the workload started by `Start Workload`, and checks it against promises such as ``lose nothing``.
 
-        Fails if a promise is broken; ``sage-lab vocabulary promise`` lists them. Always fails if an answer is wrong, a
-        request runs twice when it must not, an actor has two live copies, or a node runs more work than its CPUs allow.
+        Fails if a promise is broken. ``sage-lab vocabulary promise`` lists the available promises. Regardless of the
+        promises, it also fails if an answer is wrong, a request runs twice when it must not, an actor has two live
+        copies, or a node runs more work than its CPUs allow.
 
-        The test is inconclusive if no request was answered, a promise applies to no request, or a fault did not hit the
-        workload.
+        The test is inconclusive if no request was answered or a fault did not hit the workload. It is also inconclusive
+        if a promise could not be checked because no request was relevant to it.
 
         | Workload Should Keep Its Promises | lose nothing | stall at most 10 s |
         """

@@ -1,4 +1,4 @@
-"""Finds file encodings and look-alike characters that Robot cannot parse.
+"""Finds suite files that Robot cannot parse because of a wrong encoding or a look-alike character.
 
 Such problems typically come from Windows editors and Chinese input methods.
 """

@@ -23,9 +23,9 @@ INVALID_STEP_ERROR_PATTERN = re.compile(r"No keyword with name |Keyword '.*' exp
 class ErrorLocationListener:
     """Adds the file name and line number to each error message in a dry run.
 
-    In a real run, the log already shows the location, so most messages stay unchanged. The exception is an error that a
-    look-alike character, such as a full-width space, has probably caused. Its message gets the location and an
-    explanation.
+    In a real run, the log already shows the location, so most messages stay unchanged. However, if a look-alike
+    character such as a full-width space probably caused the error, the location and an explanation are added to the
+    message.
     """
 
     ROBOT_LISTENER_API_VERSION = 3

@@ -118,7 +118,7 @@ class EvidenceListener:
             self._record_test(test.name, test, None)
 
     def _update_run_metadata(self, suite: result.TestSuite) -> None:
-        """Update the test run's start time, duration and application name from the top-level suite.
+        """Copy the start time, duration and application name of the top-level suite into the run's record.
 
         The duration includes all setups and teardowns, so that it matches the time shown on the console.
         """
@@ -145,7 +145,7 @@ class EvidenceListener:
         )
 
     def _get_failed_setup_start_time(self, test: result.TestCase) -> float | None:
-        """Return the start time of the enclosing suite whose setup failed, or None if no setup failed."""
+        """Find the test's nearest parent suite with a failed setup, and return its start time, or None."""
         suite = test.parent
         while suite is not None and not (suite.has_setup and suite.setup.failed):
             suite = suite.parent

@@ -1,4 +1,4 @@
-"""A listener that finds tests that pass even when the action under test does nothing.
+"""A listener for finding ineffective tests: those that pass even if the tested action does nothing.
 
 During each `When` step, cluster operations do nothing but still report success. A good test should then fail.
 """

@@ -12,7 +12,8 @@ KEYWORD_NOT_FOUND_PATTERN = re.compile(r"No keyword with name '(.*?)' found\.")
 def add_keyword_suggestions(message: str) -> str:
     """Add suggestions of similar keywords to Robot's "No keyword with name" error message.
 
-    Any Given, When or Then prefix is ignored. Robot's own suggestions treat the prefix as part of the name.
+    Robot's own suggestions treat a Given, When or Then prefix as part of the keyword's name. This function looks for
+    similar keywords without that prefix.
     """
     error_match, context = KEYWORD_NOT_FOUND_PATTERN.match(message), running.EXECUTION_CONTEXTS.current
     if not (error_match and context and (prefix := context.languages.bdd_prefix_regexp.match(error_match[1]))):

@@ -44,7 +44,7 @@ class OperationVerifier:
         self._operation_start_time = time.monotonic()
 
     def verify_after_keyword(self, *, injects_fault: bool = False, may_change_nodes: bool) -> None:
-        """Check any operation result or cluster status from the last keyword against the actual state of the nodes.
+        """If the last keyword produced an operation result or a cluster status, verify it against the nodes.
 
         Set ``may_change_nodes`` if the keyword may have modified the nodes directly. The cached snapshot of the nodes
         is then discarded, and the cluster status is not verified.

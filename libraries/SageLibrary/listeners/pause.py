@@ -48,7 +48,7 @@ class PauseListener:
 
     @contextmanager
     def _suspend_supervisor(self) -> Iterator[None]:
-        """Suspend the supervisor while the run is paused, so that it does not repair what is being inspected."""
+        """Suspend the supervisor during the pause, so that it cannot repair nodes while the user inspects them."""
         supervision = getattr(self._context.cluster, "supervision", None) if self._context.has_lab else None
         if not (supervision and supervision.is_running()):
             yield

@@ -63,8 +63,8 @@ class RunRecorder:
         """Stop recording the current test, and return its record. The record is also added to ``self.run``.
 
         ``status`` is the Robot status, such as "PASS". ``event_logs`` holds the paths of the lab's event logs, or is
-        None if the test used no lab. If a suite setup failed, pass its monotonic start time as ``failed_setup_time``,
-        so that the record includes the application output from that setup.
+        None if the test used no lab. If a suite setup failed, pass the setup's monotonic start time as
+        ``failed_setup_start_time``. The record then includes the application output from that setup.
 
         Raises RuntimeError if no test was started.
         """

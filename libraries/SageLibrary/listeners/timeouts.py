@@ -56,8 +56,8 @@ class TimeoutScalingListener:
     def end_library_keyword(self, data: running.Keyword, keyword: running.LibraryKeyword, _: result.Keyword) -> None:
         """Restore the original timeout of `Wait Until Keyword Succeeds`, so that a rerun does not scale it twice.
 
-        This hook also multiplies the timeouts of all tests by the lab's slowdown factor. It does so only once, as soon
-        as a lab is up.
+        This hook also multiplies the timeouts of all tests by the lab's slowdown factor. That happens once, after the
+        first keyword that ends with a lab up, because the factor is unknown until then.
         """
         if keyword.full_name == RETRY_KEYWORD:  # the same step may run again
             data.args = self._unscaled_retry_arguments.pop()

@@ -101,7 +101,8 @@ class VerdictListener:
     def _reclassify_timeout(self, result: result.TestCase) -> None:
         """Report a Robot timeout as an infrastructure error if the lab was removed or starved of CPU.
 
-        `SageLibrary.run_keyword` does this for other errors, but it never sees Robot's own timeouts.
+        `SageLibrary.run_keyword` reclassifies other errors in the same way. Robot's own timeouts never reach that
+        method, so they are handled here.
         """
         if result.failed and ROBOT_TIMEOUT_PATTERN.fullmatch(result.message):
             error = AssertionError(result.message)

@@ -1,7 +1,7 @@
 """A cluster manager that runs external commands, such as `ray up` or a script. A YAML file lists the commands.
 
-After each command, its exit status and the state of the nodes are checked. The node states come from `sage_cluster`,
-which reads process tables and therefore works no matter which tool started Ray.
+After each command, its exit status and the state of the nodes are checked. The node states are queried with
+`sage_cluster`. It reads each node's process table, so it sees Ray no matter which tool started it.
 """
 
 from __future__ import annotations
@@ -49,8 +49,9 @@ class ManagerDefinition(BaseModel):
     ``files`` holds templates of the files that the commands read. If ``commands`` has no ``restart`` entry, a restart
     runs ``stop`` and then ``start``.
 
-    ``timeout`` is a command's time limit in seconds. ``settle_timeout`` is the additional time that the nodes get to
-    reach the expected state. ``ignores`` lists the configuration keys that this manager does not support.
+    ``timeout`` is a command's time limit in seconds. ``settle_timeout`` is how many seconds to wait, after a command
+    succeeds, for the nodes to reach the expected state. ``ignores`` lists the configuration keys that this manager does
+    not support.
     """
 
     model_config = ConfigDict(extra="forbid", frozen=True)

@@ -111,8 +111,8 @@ def _require_methods(manager: object, class_name: str, method_names: tuple[str, 
 def read_last_events(operations: OperationRunner, count: int) -> list[JournalEvent]:
     """Return the last ``count`` events from the cluster's journal.
 
-    ``operations.journal`` is normally an object. In cluster managers written for this project's first release, it is a
-    method. Both forms are supported.
+    The events normally come from ``operations.journal.last(count)``. Cluster managers written for this project's first
+    release offer ``operations.journal(count)`` instead. Both forms are supported.
     """
     events: list[JournalEvent] = getattr(operations.journal, "last", operations.journal)(count)  # type: ignore[assignment]
     return events

@@ -56,7 +56,9 @@ class EventLogPaths:
 def collect(
     lab: Lab, directory: Path, start_time: float, file_names: Collection[str] = tuple(COMMAND_BY_EVIDENCE_FILE)
 ) -> None:
-    """Write the state of every node into ``directory``. For an unreachable node, write the error instead.
+    """Save each node's processes, network and disk state, and logs as files under ``directory``.
+
+    If a node is unreachable, its files contain the error message instead.
 
     ``start_time`` is the local monotonic time at which the test began. Ray logs that have not changed since then are
     left out.

@@ -1,4 +1,4 @@
-"""Measure how much time the lab loses because the host stalls or other programs occupy its CPUs."""
+"""Measure how long the lab could not run because the host machine froze or its CPUs were busy."""
 
 from __future__ import annotations
 
@@ -15,7 +15,9 @@ STALL_THRESHOLD_SECONDS = 0.5
 
 
 class StallMonitor(threading.Thread):
-    """A thread that detects stalls (pauses of this machine) by waking every 0.1 s and measuring how late it woke.
+    """A thread that detects stalls, which are pauses of the whole host machine.
+
+    The thread sleeps for 0.1 s at a time and measures how late it wakes up.
 
     ``get_starved_seconds`` is a function that returns the total time that the lab has spent waiting for a CPU.
     """
@@ -52,8 +54,8 @@ class StallMonitor(threading.Thread):
     def subtract_stall_and_starvation_time(self, start_time: float, seconds: float) -> float:
         """Return the length of an interval in seconds, minus the time lost to host stalls and CPU starvation.
 
-        The interval begins at the monotonic time ``start_time`` and lasts ``seconds``. The result may be too low,
-        because lost time is only sampled periodically.
+        The interval begins at the monotonic time ``start_time`` and lasts ``seconds``. Lost time is sampled
+        periodically, so some time lost just outside the interval may be subtracted too.
         """
         end_time = start_time + seconds + 2 * SAMPLE_INTERVAL_SECONDS
         return (

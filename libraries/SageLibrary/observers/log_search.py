@@ -48,7 +48,7 @@ class LogOffsets:
     def search_new_lines(self, node: Machine, ray_directory: str, text: str) -> str:
         """Search a node's logs for ``text``, skipping the lines that were written before `save_log_sizes` was called.
 
-        Return the first matching line prefixed with its file name, or an empty string if no line matches.
+        Return the first matching line as ``file name: line``, or an empty string if no line matches.
         """
         if node.role == "head":
             for line in self.job_output.splitlines():

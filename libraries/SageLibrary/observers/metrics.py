@@ -20,8 +20,8 @@ SCRAPE_TIMEOUT_SECONDS = 5.0
 def scrape_metrics(node: Machine, ray_directory: str, token: str = "") -> list[Sample]:
     """Fetch all Prometheus samples from a node. Return an empty list if Ray does not respond there.
 
-    The calling thread must be in the lab's network. Since Ray 2.61, a cluster with authentication requires ``token``
-    for metrics too.
+    The calling thread must have entered the lab's network namespace. Since Ray 2.61, a cluster with authentication
+    requires ``token`` for metrics too.
     """
     port = read_raylet_option(node, "metrics-export-port")
     if not port.isdigit() or not int(port):  # the agent chose a port and wrote it to a file

@@ -96,7 +96,7 @@ def find_node_mismatches(
 
 
 def _received_new_release(node: NodeResult) -> bool:
-    """Return whether an operation deployed new code to a node, so that Ray needs a restart to use it."""
+    """Return whether an operation deployed new code to a node. Ray must be restarted to use that code."""
     return node.phase == "deployed" and not node.details.get("unchanged")
 
 
@@ -252,7 +252,8 @@ def find_supervisor_pids(config_path: Path) -> list[int]:
 def find_leftover_files(config_path: Path) -> list[str]:
     """Return the names of temporary files that were left next to the configuration file.
 
-    These are all files that are named after the configuration file, except the known state and lock files.
+    A file counts as temporary if its name starts with the stem of the configuration file, ignoring leading dots. The
+    configuration file itself and the known state and lock files are excluded.
     """
     state_files = {config_path, *StatePaths.for_config(config_path).list_all_paths()}
     expected_names = {path.name for path in state_files | {get_lock_path(path) for path in state_files}}

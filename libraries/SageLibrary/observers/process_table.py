@@ -32,11 +32,13 @@ _NODE_ID_PATTERN = re.compile(r"--node[-_]id=(\w+)")
 class NodeRayState:
     """A snapshot of Ray's processes and files on one node.
 
-    ``raylets`` holds the Ray node IDs of the raylets. ``sessions`` names the running Ray sessions, and ``directories``
-    names the session directories. ``is_writable_by_others`` is true if other users can write to Ray's temp directory.
+    ``raylets`` holds the Ray node IDs of the raylets. ``sessions`` names the running Ray sessions, and
+    ``directories`` names those that have a directory on disk. ``has_insecure_temp_dir`` is true if other users
+    can write to Ray's temp directory.
 
-    ``files`` lists the files in Ray's temp directory that must be removed when Ray stops. These files contain the
-    cluster address that `ray.init()` would use, the authentication token and the GCS tables.
+    ``files`` lists the files that Ray keeps in its temp directory while it runs. They must be removed when Ray
+    stops. These files contain the cluster address that `ray.init()` would use, the authentication token and the GCS
+    tables.
     """
 
     raylets: tuple[str, ...] = ()

@@ -1,4 +1,6 @@
-"""Query Ray for the state of its nodes, to compare how quickly Ray and the cluster's supervisor detect failures.
+"""Query Ray for the state of its nodes.
+
+The results show how quickly Ray detects a failure, compared with the cluster's supervisor.
 
 The queries use the lab's management network, which is separate from the cluster's network.
 """

@@ -11,7 +11,10 @@ POLL_SECONDS = 0.2
 
 
 class ResidueCheck:
-    """Takes a snapshot of all nodes before a suite's first test and after each test."""
+    """Detects resources that a test leaks, by comparing snapshots of the nodes.
+
+    A snapshot of all nodes is taken before a suite's first test and after each test.
+    """
 
     def __init__(self) -> None:
         self._snapshot_lab_and_suite = ("", "")

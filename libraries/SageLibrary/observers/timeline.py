@@ -23,7 +23,10 @@ PLANNED_STOP_STATES = {"stopping", "restarting", "removing", "draining"}
 
 
 class Timeline:
-    """Collects observations from any thread. It needs no lock, because appending to a list is atomic."""
+    """Records node states, durations and application output during a test run.
+
+    Any thread may add records. No lock is needed, because appending to a list is atomic.
+    """
 
     def __init__(self) -> None:
         self._observations: list[Observation] = []
@@ -106,9 +109,9 @@ class Timeline:
         )
 
     def record_table_row_failure(self, start_time: float) -> None:
-        """Record that one row of a table-driven test has failed.
+        """Mark the records of a failed keyword call, such as one row of a templated test.
 
-        ``start_time`` is the monotonic time at which the row started. The ``failed`` flag is set on every
+        ``start_time`` is the monotonic time at which the call started. The ``failed`` flag is set on every
         `ApplicationOutput` and `FaultTimeLimits` object recorded since then.
         """
         for index, output in enumerate(self._outputs):

@@ -43,8 +43,8 @@ def check_command_result(
 ) -> None:
     """Run a `sage-cluster` command, and check its exit status and output.
 
-    Raises AssertionError unless the command exits with ``expected_status`` and every string in ``expected_texts``
-    appears in its output or warnings.
+    The command must exit with ``expected_status``. Every string in ``expected_texts`` must appear in its output or in a
+    Python warning that it emits. Raises AssertionError otherwise.
     """
     with warnings.catch_warnings(record=True) as caught_warnings:
         warnings.simplefilter("always")

@@ -50,7 +50,7 @@ def get_dependency_environ(context: Context) -> dict[str, str]:
 
 
 def get_targeted_dependencies(context: Context, target: Target) -> list[DependencyServer]:
-    """Return the dependency servers that a fault target refers to, either by server name or by node.
+    """Return the dependency servers that ``target`` names, or that run on a node that it names.
 
     Raises ValueError if the target names an unknown server.
     """
@@ -68,7 +68,7 @@ def get_targeted_dependencies(context: Context, target: Target) -> list[Dependen
 def restore_dependencies(context: Context) -> None:
     """Restart the dependency servers that a fault has killed, as a service manager would.
 
-    A server is skipped while a fault is still active on its node.
+    A server is not restarted while a fault is still active on its node.
     """
     for server in context.dependencies.values():
         if not any(server.node.name in fault.targets for fault in active(context.lab)):

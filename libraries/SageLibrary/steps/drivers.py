@@ -22,8 +22,8 @@ def get_driver_python_path(context: Context) -> str:
 def get_driver_environ(context: Context) -> dict[str, str]:
     """Return the environment variables for running a Ray driver.
 
-    The variables hold the authentication settings and the lab's timeout multiplier. Authentication is disabled if the
-    cluster has no token.
+    The variables hold the authentication settings and the lab's slowdown factor, by which timeouts are multiplied.
+    Authentication is disabled if the cluster has no token.
     """
     has_token = context.cluster.config.get("cluster.auth_token_path")
     auth_environ = context.cluster.head.client_environ() if has_token else NO_AUTH_ENVIRON

@@ -71,10 +71,10 @@ def inject_and_heal(
     options: FaultOptions,
     run_during_fault: Callable[[], object] = lambda: None,
 ) -> list[recording.Fault]:
-    """Inject faults in parallel, wait for ``duration``, and heal them. Return a record of each fault.
+    """Inject faults in parallel, keep them active for ``duration``, heal them, and return their records.
 
-    ``run_during_fault`` is called while the faults are active, and they are not healed until it returns. A rolling
-    restart ignores ``duration`` and runs to completion.
+    ``run_during_fault`` is called while the faults are active. The faults are not healed until that call returns.
+    ``faults`` may also include a rolling restart, which ignores ``duration`` and runs to completion.
 
     Raises SkipExecution if a fault is not supported, and AssertionError if a rolling restart fails.
     """

@@ -18,7 +18,8 @@ HEALTH_TIMEOUT = timedelta(seconds=120)
 def query_status(context: Context) -> ClusterStatus:
     """Query the cluster status, and record each node's state in the timeline.
 
-    Raises AssertionError if the status wrongly reports a configured node as unknown.
+    Raises AssertionError if a configured node also appears in the status's ``unknown_nodes``, the list of Ray nodes
+    that are not in the configuration.
     """
     context.last_status = status = context.cluster.status_cluster()
     for node in status.nodes:

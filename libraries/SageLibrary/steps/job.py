@@ -73,8 +73,8 @@ TASK_KILLING_FAULTS = (FaultKind.POWER_CUT.value, FaultKind.RAYLET_KILLED.value)
 class _FaultInjection:
     """Specifies where and when to inject faults during one run of a job, and records what was injected.
 
-    ``find_target`` returns the target once the job is running work on it, and None before that. The faults are injected
-    ``delay_seconds`` seconds after the target is found.
+    ``find_target`` returns None until the job has a task or actor running on the fault's target. It then returns that
+    target. The faults are injected ``delay_seconds`` seconds after the target is found.
     """
 
     find_target: Callable[[RunningJob], Target | None]
@@ -87,8 +87,8 @@ class _FaultInjection:
 def _took_effect_too_late(fault: recording.Fault, run: JobRun) -> bool:
     """Return whether a gradual fault, such as a filling disk, reached its full effect after the job's work ended.
 
-    The work on all nodes is considered, not only on the target, because Ray moves work away from a node that is running
-    out of memory.
+    Ray moves work away from a node that is running out of memory, so an idle target does not mean that the job is done.
+    The work on all nodes is therefore considered.
     """
     if fault.kind not in GRADUAL_FAULTS or fault.effective is None:
         return False
@@ -332,8 +332,9 @@ class SubmittedJob:
     def _inject_faults_when_target_busy(self, row: ScenarioRow, injection: _FaultInjection, job: RunningJob) -> None:
         """Wait until the job is running work on the target nodes, and then inject the faults.
 
-        If ``row`` has a trigger or a concurrent operation, the injection first waits for ``row.trigger``. If it has
-        neither, the job first gets ``injection.delay_seconds`` to work on the target undisturbed.
+        By default, the job runs on the target for ``injection.delay_seconds`` before the faults are injected. If
+        ``row`` has a trigger or a concurrent operation, that delay is skipped, and the injection waits for
+        ``row.trigger`` instead.
         """
 
         def run_check_during_fault() -> None:
@@ -379,7 +380,7 @@ class SubmittedJob:
     def _get_target_if_busy(
         self, row: ScenarioRow, has_dependency_traffic: Callable[[], bool], job: RunningJob
     ) -> Target | None:
-        """Return the fault target in ``row`` if the job is running work on it now. Otherwise, return None."""
+        """Return ``row.target``, resolved to nodes, if the job is using it right now. Otherwise, return None."""
         nodes = self._context.lab.nodes
         try:
             target = row.target.resolved(nodes)

@@ -56,7 +56,7 @@ class RunningJob:
     preexisting_pids_by_node: dict[str, set[str]]
 
     def read_process_titles(self, node: str) -> dict[str, str]:
-        """Return the process titles of the job's busy Ray workers on a node, keyed by PID."""
+        """Return ``{pid: process title}`` for the node's Ray processes that run this job's tasks or actors."""
         titles = find_application_processes(self.context.lab.node(node))
         return {pid: title for pid, title in titles.items() if pid not in self.preexisting_pids_by_node.get(node, ())}
 
@@ -64,7 +64,8 @@ class RunningJob:
         """Return the nodes on which the job's tasks or actors are running now.
 
         ``kind`` selects what to look for. Tasks (`TASK_KIND`) are found in the workers' process tables, and actors in
-        the GCS. Querying both would delay the fault that the caller is about to inject.
+        the GCS. Only one kind is queried, because a second query would delay the fault that the caller is about to
+        inject.
         """
         if kind != TASK_KIND:
             return PlacementHistory.from_events(

@@ -98,8 +98,8 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
 def _adapt_to_ray_release(requirements: Requirements, release: str) -> Requirements:
     """Check that the requirements allow the Ray release on the nodes, and return the requirements to install.
 
-    A conflict raises InconclusiveError. If the user chose the release with SAGE_LAB_RAY, the conflicting version
-    constraint is removed instead.
+    Raises InconclusiveError if they exclude that release. However, if the user chose the release with SAGE_LAB_RAY,
+    their constraint on Ray's version is dropped and no error is raised.
     """
     if not release or (allowed_versions := get_allowed_ray_versions(requirements)).contains(release, prereleases=True):
         return requirements
@@ -162,7 +162,8 @@ def _resolve_and_download_wheels(context: Context, specifiers: list[str], platfo
 def make_requirements_error(problem: str, python_version: str) -> ApplicationError:
     """Convert the package resolver's error message to an ApplicationError that suggests a fix.
 
-    If two requirements conflict, the first line names them. uv's own message names them only after a long explanation.
+    If two requirements conflict, the new error names them in its first line. The resolver (uv) names them only after a
+    long explanation.
     """
     if conflict := REQUIREMENTS_CONFLICT_PATTERN.search(" ".join(problem.split())):
         problem = f"{conflict[1]} conflicts with {conflict[2]}\n{problem}"

@@ -35,8 +35,8 @@ The file holds the ``seed`` and the ``attempts``. Its key ``found`` holds the ar
 class FaultSearch:
     """Injects random faults into an application to find one that breaks it.
 
-    ``template_row`` holds the settings that all attempts share: the check commands and the version to upgrade to. It
-    specifies no fault.
+    ``template_row`` is a test scenario without a fault, and each attempt adds a fault to a copy of it. It holds the
+    settings that all attempts share: the user's check commands and the version to upgrade the application to.
     """
 
     def __init__(
@@ -52,8 +52,8 @@ class FaultSearch:
     def run(self, time_limit: timedelta, seed: int, faults: Sequence[str]) -> str:
         """Run the search, and return a report if the application survived every fault.
 
-        Raises WrongResultError if a fault broke the application, or InconclusiveError if no fault is supported or the
-        last runs neither passed nor failed.
+        Raises WrongResultError if a fault broke the application. Raises InconclusiveError if none of ``faults`` applies
+        to this application and lab, or if the most recent attempts were all inconclusive.
         """
         search = ScenarioSearch(self._run_attempt, Deadline(time_limit.total_seconds()))
         search_space = self._application.get_search_space()

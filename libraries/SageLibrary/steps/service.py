@@ -99,7 +99,7 @@ LOST_REQUESTS_ADVICE = (
 
 
 class ServedApplication:
-    """A service that runs until the current test or suite ends."""
+    """A user's Ray Serve application, which stays deployed until the current test or suite ends."""
 
     def __init__(self, context: Context, service: Service, request_mix: RequestMix, timeout: timedelta) -> None:
         """Deploy the service, and wait for its first correct response. Raises ApplicationError if it fails."""
@@ -123,8 +123,8 @@ class ServedApplication:
     def get_search_space(self) -> SearchSpace:
         """Return where and when random faults can be injected into this service.
 
-        A fault can target any deployment that has a replica on a worker. It starts within the first few seconds: the
-        traffic is constant, so a later start would test nothing new.
+        A fault can target any Serve deployment that has a replica on a worker. Faults are injected within the first few
+        seconds of traffic. The request rate is constant, so a later fault would test nothing new.
         """
         deployment_names = sorted(
             name for name, nodes in self._count_replicas_by_deployment().items() if nodes.keys() - {HEAD_NODE_NAME}
@@ -506,7 +506,7 @@ class ServedApplication:
     def _count_max_replicas_per_node(self, nodes: Sequence[str]) -> Counter[str]:
         """Map each Serve deployment to the largest number of its replicas on any single node.
 
-        Only deployments whose replicas all run on ``nodes`` are included.
+        Only deployments whose replicas all run on ``target_nodes`` are included.
         """
         replica_counts = self._count_replicas_by_deployment()
         return Counter(

@@ -137,7 +137,7 @@ class StagedApplication:
         return f"file://{self._archive_path}"
 
     def expand_variables(self, text: str) -> str:
-        """Expand $SHARED_DIR in ``text``, and the variables that hold a dependency's address, such as $REDIS_URL.
+        """Expand $SHARED_DIR and dependency addresses, such as $REDIS_URL, in ``text``.
 
         Other variables are left unchanged.
         """

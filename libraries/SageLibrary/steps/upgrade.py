@@ -21,7 +21,8 @@ MAX_FAILURE_REASON_LINES = 12
 class Upgrade:
     """An upgrade of a running service to a new version.
 
-    Creating this object copies the new version to the nodes. If that installs new packages, the cluster is restarted.
+    The constructor copies the new version to the nodes. If the new version requires additional packages, the
+    constructor also installs them and restarts the cluster.
     """
 
     def __init__(self, context: Context, new_version: Service, running_application: StagedApplication) -> None:

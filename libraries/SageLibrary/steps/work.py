@@ -69,7 +69,7 @@ class WorkloadRunner:
         self.start_request_source(lambda: self._launch_workload(workload))
 
     def start_request_source(self, start_source: Callable[[], RequestSource]) -> None:
-        """Call ``start_source`` to start sending requests, and keep its return value as the running workload.
+        """Start a request source by calling ``source_factory``, and track it as the running workload.
 
         Raises AssertionError if another workload is already running.
         """
@@ -169,8 +169,9 @@ class WorkloadRunner:
     ) -> None:
         """Run one row of a table-driven test: wait for the row's trigger, inject its faults, and heal them.
 
-        To make the run reproducible, the row is saved in the workload's history with the actual target and start time.
-        ``extra_robot_arguments`` are more Robot arguments to save with the row, such as the workload's name.
+        The row is saved in the workload's history so that the run can be reproduced. The saved row names the nodes that
+        were actually chosen and the delay that was actually waited. ``extra_robot_arguments``, such as the workload's
+        name, are saved with it.
         """
         with self._trigger_waiter.wait_for_trigger(row.concurrent_operation, row.trigger) as elapsed_seconds:
             target = row.target.resolved(self._context.lab.nodes)

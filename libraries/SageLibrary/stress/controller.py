@@ -68,8 +68,8 @@ class ControllerNode:
     def start_command(self, command: str, lock_wait_seconds: float) -> None:
         """Start a `sage-cluster` command in the background.
 
-        If another controller is running an operation, the command waits up to ``lock_wait_seconds`` seconds for it to
-        finish.
+        If another controller is running an operation, the command waits up to ``lock_wait_seconds`` seconds for the
+        cluster lock.
         """
         script = f"PYTHONPATH={INSTALL_DIR}/site {self._cli_command} --json --wait {lock_wait_seconds:g} {command}"
         script += " & echo $! > pid; wait; rm pid"

@@ -50,7 +50,7 @@ class Operation:
 class ClusterModel:
     """The expected state of a cluster. Initially, no node is running.
 
-    ``candidate_workers`` lists all nodes that can become workers. ``configured_workers`` lists the workers in the
+    ``potential_workers`` lists all nodes that can become workers. ``configured_workers`` lists the workers in the
     configuration file, in order. A worker is added to ``killed_workers`` when its raylet is killed, and stays there
     until it is started, stopped or removed. ``detection_deadlines`` maps each killed worker to the time by which Ray
     must report it dead. The deadlines use the same clock as the ``now`` argument of `apply`.

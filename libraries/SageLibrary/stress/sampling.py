@@ -1,6 +1,7 @@
 """Detects leaks by sampling the resource use of the nodes and of the local processes that manage them.
 
-Growth is measured as the slope over many samples, because two noisy points prove nothing.
+Growth is estimated from the slope across many samples. The measurements are noisy, so comparing only the first and last
+sample would be unreliable.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """A stress test in which two controllers run random operations on the same cluster.
 
-A controller is a lab node that runs `sage-cluster`. During the operations, controllers and Ray processes are killed or
-disconnected from the network.
+A controller is a lab node that runs `sage-cluster`. While operations run, the test kills controllers and Ray processes,
+and disconnects nodes from the network.
 """
 
 from __future__ import annotations
@@ -33,8 +33,9 @@ LEASE_ACQUIRED_OUTPUT_PATTERN = re.compile(r": (starting|stopping)")
 class SharedClusterModel:
     """The expected state of a cluster that is managed from two machines, called controllers.
 
-    ``stopped_nodes`` holds the nodes that were stopped and must stay stopped. Every command except a stop empties this
-    set. Each controller may configure one job; ``job_command_by_controller`` holds the commands of these jobs.
+    ``stopped_nodes`` holds the nodes that were stopped and must stay stopped. Starting any `sage-cluster` command other
+    than a stop clears this set, because that command may start them again. Each controller may configure one job;
+    ``job_command_by_controller`` holds the commands of these jobs.
     """
 
     stopped_nodes: set[str] = field(default_factory=set)

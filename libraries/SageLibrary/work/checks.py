@@ -33,7 +33,7 @@ class Stall:
 class Violation:
     """A failed check, together with the requests that demonstrate the failure.
 
-    ``is_timing_only`` is true if the only problem is a missed time limit.
+    ``is_time_limit_violation`` is true if the only problem is a missed time limit.
     """
 
     message: str
@@ -99,7 +99,7 @@ def is_answered_by_counter_actor(request: Request) -> bool:
 
 
 def find_lost_increments(history: History) -> Iterator[Violation]:
-    """Check that no process of a counter actor returned the same count twice.
+    """Check that a counter actor never returned the same count twice from the same process.
 
     A repeated count means that an increment was lost.
     """

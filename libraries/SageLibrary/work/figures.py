@@ -99,9 +99,9 @@ def _find_longest_stall(
 ) -> tuple[float, float]:
     """Return the start time and the duration of a workload's longest wait for an answer, ignoring the warm-up.
 
-    A wait begins when a request is sent, and normally ends with that request's answer. For an unanswered request, it
-    ends with the next answer from the same recipient, such as an actor. For an HTTP workload (``is_service``), every
-    wait ends with the recipient's next answer to any request.
+    A wait begins when a request is sent, and normally ends with that request's answer. If the request is never
+    answered, the wait ends when its recipient, such as an actor, next answers another request. For an HTTP workload
+    (``is_service``), the recipient's next answer always ends the wait, whichever request it belongs to.
     """
     answer_times_by_recipient: dict[str, list[float]] = defaultdict(list)
     for request in sorted(requests, key=lambda request: request.ended_at):
@@ -122,7 +122,7 @@ def _find_longest_stall(
 def _compute_recovery_seconds(
     answers_per_second: Sequence[int], fault_start_second: int, baseline_rate: float | None, fault_offset_seconds: float
 ) -> float | None:
-    """Return the number of seconds from the start of the fault until the throughput was back to normal for good.
+    """Return the seconds from the start of the fault until the throughput recovered and stayed normal.
 
     Return None if it never recovered, or if the throughput before the fault is unknown.
     """

@@ -48,8 +48,9 @@ class Request:
     """One request that a workload sent to the cluster. Times are in seconds on the monotonic clock.
 
     ``recipient`` identifies what the request was sent to, such as an actor. ``expected_answer`` is the correct answer,
-    if known. ``is_retryable`` is true if Ray may retry the request. A retryable request must not be lost.
-    ``error_type`` is the name of the exception type, and ``is_ray_error`` is true if Ray itself raised the exception.
+    if known. ``is_retryable`` is true if Ray may retry the request; the promise ``lose nothing`` requires an answer to
+    every such request. ``error_type`` is the name of the exception type, and ``is_ray_error`` is true if Ray itself
+    raised the exception.
     """
 
     id: str
@@ -76,7 +77,7 @@ class Request:
 
 @dataclass(frozen=True)
 class WriteRecord:
-    """A request that stored a unique value, and the result of reading that value back.
+    """A write request with a unique value, and the result of reading that value back later.
 
     ``copy_count`` is the number of stored copies. If the read failed, ``copy_count`` is None and ``error`` gives the
     reason.

@@ -121,7 +121,7 @@ def _describe_fault_that_missed_workload(history: History) -> str:
 
 
 def _find_nodes_used_by_workload(history: History, end_time: float) -> set[str]:
-    """Return the nodes that had run part of the workload by ``end_time``.
+    """Return the nodes that had run part of the workload by ``cutoff_time``.
 
     The head is always included, because it runs the workload's driver.
     """

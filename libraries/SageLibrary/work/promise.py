@@ -29,8 +29,8 @@ HistoryCheck = Callable[[History], Iterable[Violation]]
 def noop_check(_: History) -> Iterable[Violation]:
     """Return no violations.
 
-    This is the check for the requirement ``be right``. Wrong answers are already detected by `checks.INVARIANT_CHECKS`,
-    which run for every workload.
+    The promise ``be right`` (no wrong answers) uses this check. It needs no check of its own, because
+    `checks.INVARIANT_CHECKS` already detect wrong answers in every workload.
     """
     return ()
 

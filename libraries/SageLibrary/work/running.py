@@ -40,9 +40,9 @@ class RunningWorkloads:
     ) -> None:
         """Start the workloads, and return once all of them are sending requests.
 
-        The workloads run in one Ray driver on the head, which connects to ``gcs_address``. ``python`` is the driver's
-        interpreter, and must have Ray installed. Ray distributes ``wheels`` to all nodes. If the driver exits early,
-        AssertionError is raised with its output.
+        The workloads run in one Ray driver on the head, which connects to ``gcs_address``. ``python_path`` is the
+        driver's interpreter, and must have Ray installed. Ray distributes ``wheels`` to all nodes. If the driver exits
+        early, AssertionError is raised with its output.
         """
         self._lab = lab
         self._run_id = secrets.token_hex(4)

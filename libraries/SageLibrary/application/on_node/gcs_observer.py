@@ -1,8 +1,8 @@
 """Poll Ray's GCS for the state of an application, and print it as JSON lines.
 
-Usage: gcs_observer.py HELPERS SCOPE
+Usage: gcs_observer.py IGNORE_PATTERN SCOPE
 
-HELPERS is a pattern for the names of Ray's internal actors and tasks, which are ignored. SCOPE is ``all`` to observe
+IGNORE_PATTERN matches the names of Ray's internal actors and tasks, which are ignored. SCOPE is ``all`` to observe
 every job, or ``new`` to observe only jobs that start later. The script exits when a file named ``enough`` appears.
 
 Ray's public state API is not used, because it needs the dashboard, which a fault may kill.
@@ -96,8 +96,8 @@ class GcsReader:
     def count_task_and_actor_outcomes(self) -> dict[str, Any]:
         """Count the application's finished and failed tasks, and its dead and restarted actors, by name.
 
-        ``raised`` counts the failed tasks that ended with an exception of their own.
-        ``interrupted`` counts the task attempts whose process or node died, even if Ray then retried them.
+        In the result, ``raised`` counts the tasks that failed because their code raised an exception. ``interrupted``
+        counts the task attempts whose process or node died, even if Ray then retried them.
         """
         actors = [
             actor_data

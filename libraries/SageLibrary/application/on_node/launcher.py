@@ -1,4 +1,4 @@
-"""Run an application's command on the head node like ``ray job submit``, but without needing the dashboard.
+"""Run an application's command on the head node, as ``ray job submit`` does, but without the dashboard.
 
 The settings are read from the environment variable SAGE_LAUNCH, a JSON object with these keys:
 
@@ -28,7 +28,8 @@ INHERITED_VARIABLES = ("PATH", "PYTHONPATH", "LD_LIBRARY_PATH")
 def read_raylet_environment(ray_directory: str) -> dict[str, str]:
     """Read PATH, PYTHONPATH and LD_LIBRARY_PATH from the environment of the running raylet.
 
-    Ray's workers use these variables to find deployed packages, and a submitted job inherits them too.
+    Ray's workers inherit these variables and use them to find deployed packages. A job started by ``ray job submit``
+    inherits them too, so this launcher passes them to the application's command.
     """
     for process_directory in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):

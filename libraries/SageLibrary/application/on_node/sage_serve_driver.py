@@ -2,8 +2,9 @@
 
 Usage: sage_serve_driver.py [SCRIPT ARGUMENT... | IMPORT_PATH]
 
-Without arguments, the config in SAGE_SERVE_CONFIG is deployed. Files in this script's directory control it: creating
-``enough`` shuts Serve down, and creating ``upgrade.json`` deploys the config in that file.
+Without arguments, the config in SAGE_SERVE_CONFIG is deployed. This driver also watches its own directory for two
+control files. If ``enough`` appears, it shuts Serve down. If ``upgrade.json`` appears, it deploys the config in that
+file.
 """
 
 from __future__ import annotations
@@ -57,7 +58,7 @@ def extract_serve_status(details: dict[str, Any]) -> dict[str, Any]:
 class ServeRunner:
     """Runs a Serve application, and makes it reachable from other machines.
 
-    The application stays up even if the user's script exits or tries to shut it down.
+    The application stays up even if the user's script exits or calls ``serve.shutdown``.
     """
 
     def __init__(self) -> None:

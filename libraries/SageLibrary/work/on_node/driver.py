@@ -2,8 +2,9 @@
 
 Usage: driver.py GCS_ADDRESS RUN SLOWDOWN WORKLOAD...
 
-SLOWDOWN multiplies the request intervals and the timeouts. Each WORKLOAD is a module in this script's directory. It
-must define ``EVERY_SECONDS`` and ``answer``, and may define ``begin`` and ``end`` for setup and cleanup. To stop the
+RUN is a unique ID for this run. SLOWDOWN multiplies the request intervals and the timeouts. Each WORKLOAD is a module
+in this script's directory. The module must define the request interval ``EVERY_SECONDS`` and the coroutine ``answer``,
+which sends one request and returns its result. It may define ``begin`` and ``end`` for setup and cleanup. To stop the
 workloads, create a file named ``enough`` in the same directory.
 """
 
@@ -24,7 +25,7 @@ STABLE_PERIOD_SECONDS = 2.0
 MAX_DRAIN_SECONDS = 60.0
 """The maximum time for which a workload continues after it is asked to stop.
 
-It stops sooner once no answer has been late for STABLE_PERIOD_SECONDS.
+It stops sooner if MIN_STABLE_LATENCY_SECONDS pass without a late answer.
 """
 MAX_ERROR_CHARACTERS = 500
 """The maximum length of a logged error message."""
@@ -93,7 +94,7 @@ class RunningWorkload:
     async def send_requests(self) -> None:
         """Send requests at a steady rate until asked to stop.
 
-        Once asked to stop, keep sending until the latency is back to normal or a timeout expires.
+        Stopping is not immediate: requests continue until the latency is back to normal or a grace period expires.
         """
         await self._call_hook("begin")
         print_event("begun", work=self.name)

@@ -78,7 +78,7 @@ def start_program(directory: Path, request: dict[str, Any]) -> dict[str, Any]:
 
 
 def poll_program_progress(directory: Path, seconds: float, known_output_length: int | None) -> dict[str, Any]:
-    """Wait up to ``seconds`` for the program to exit, and return its state and output.
+    """Wait up to ``timeout_seconds`` for the program to exit, and return its state and output.
 
     If ``known_output_length`` is given, return as soon as the output is longer than that many characters.
     """
@@ -124,7 +124,8 @@ def _is_program_running(directory: Path) -> bool:
 def _read_matching_files(directory: Path, pattern: str) -> dict[str, str]:
     """Return the base64-encoded contents of the files that match a glob pattern, keyed by path.
 
-    Once the total size exceeds MAX_RESULT_BYTES, a checksum is returned instead of each file's contents.
+    Once the total size exceeds MAX_TOTAL_RESULT_BYTES, each remaining file is represented by its SHA-256 checksum
+    instead of its contents.
     """
     files, bytes_left = {}, MAX_RESULT_BYTES
     for name in sorted(glob.glob(str(Path(glob.escape(str(directory)), pattern)), recursive=True)):  # noqa: PTH207 - it may be absolute

@@ -84,7 +84,7 @@ class Counter:
 
 
 def start_heartbeat_thread(run: str, key: str) -> str:
-    """Start a thread that logs heartbeats for the actor ``key`` until this process exits.
+    """Start a thread that logs an actor's heartbeats until this process exits. ``key`` names the actor.
 
     Return a unique ID for this process.
     """
