@@ -50,7 +50,8 @@ class StatusPageServer(ThreadingHTTPServer):
     def is_valid_host_header(self, host: str) -> bool:
         """Return whether a request's Host header names this server.
 
-        This check rejects requests from the pages of other websites, which carry a different host name.
+        This check prevents DNS rebinding: a request that another website's page sends has that website's name in its
+        Host header.
         """
         return host in {f"{name}:{self.server_address[1]}" for name in ("127.0.0.1", "localhost")}
 

@@ -94,8 +94,8 @@ class LabStatusCollector:
     def _describe_faults(self) -> list[dict[str, object]]:
         """Return a description of each active fault.
 
-        A description includes how long the fault has been active, how long it may still last, and how long it took to
-        detect. All times are in seconds.
+        A description includes the fault's age, the time until its lease expires, and how long the supervisor took to
+        detect it. All times are in seconds.
         """
         try:
             faults = active(self._lab)

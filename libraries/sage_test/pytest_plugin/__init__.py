@@ -66,7 +66,7 @@ def lab_network(lab: Lab) -> Iterator[None]:
 def config_manager(lab: Lab) -> Iterator[ConfigManager]:
     """Provide the cluster's configuration.
 
-    Afterwards, any workers that the test added are stopped, and the configuration file is restored.
+    After the test, any workers that it added are stopped, and the configuration file is restored.
     """
     from sage_test.pytest_plugin.managers import preserve_configuration
 
@@ -76,7 +76,7 @@ def config_manager(lab: Lab) -> Iterator[ConfigManager]:
 
 @pytest.fixture
 def cluster_manager(lab: Lab, config_manager: ConfigManager) -> Iterator[ClusterManager]:
-    """Provide a ClusterManager for the lab. The cluster keeps its state from the previous test."""
+    """Provide a ClusterManager for the lab. The cluster is not reset between tests."""
     from sage_test.pytest_plugin.managers import open_cluster_manager
 
     with open_cluster_manager(lab, config_manager) as manager:

@@ -37,7 +37,8 @@ def open_cluster_manager(lab: Lab, config: ConfigManager) -> Iterator[ClusterMan
 def preserve_configuration(lab: Lab) -> Iterator[ConfigManager]:
     """Yield the lab's configuration, and restore the configuration file on exit.
 
-    If the ``with`` block ends without an exception, any workers that it added are stopped before the file is restored.
+    Before the file is restored, any workers that were added inside the ``with`` block are stopped. This step is skipped
+    if the block raises an exception.
     """
     config = ConfigManager(lab.config_path)
     original_config_bytes, original_workers = lab.config_path.read_bytes(), config.get_workers_ssh_hosts()

@@ -31,8 +31,8 @@ NAME_MATCH_WEIGHT, DESCRIPTION_MATCH_WEIGHT = (
 def vocabulary(query: tuple[str, ...], *, chinese: bool) -> None:
     """List or search the keywords and values that suites can use.
 
-    The values include faults, targets, nodes, states, SSH problems and times.
-    SEARCH may be misspelt or in Chinese. An argument with '=' is optional, one with '*' may be repeated.
+    The values include faults, targets, nodes, states, SSH problems and times. SEARCH may be misspelt or in Chinese. In
+    the output, '=' marks an optional argument, '*' a repeatable one.
 
     \b
     Examples:
@@ -101,7 +101,7 @@ def _score_entry_match(search_terms: list[str], name: str, description: str) -> 
 def _score_search_term_match(term: str, text: str) -> float:
     """Return a score from 0 to 1 for how well a search term matches a text.
 
-    From the highest score to the lowest, the term can match a whole word, the start of a word, any substring, or a
+    A whole-word match scores highest. It is followed by a match at the start of a word, a substring match, and a
     similarly spelled word.
     """
     import difflib

@@ -78,7 +78,8 @@ class Keyword:
 def load_keywords() -> list[Keyword]:
     """Return all keywords of SageLibrary and the resource files, except deprecated ones.
 
-    The keywords are sorted by group. The groups in `SELF_TEST_GROUPS` come last.
+    The keywords are sorted by group. The groups in `SELF_TEST_KEYWORD_GROUPS`, which only test `sage_cluster` itself,
+    come last.
     """
     group_by_keyword = map_keywords_to_groups()
     chinese_names = {english_name: name for english_name, (name, _) in load_translations().keywords.items()}
@@ -110,7 +111,8 @@ def map_keywords_to_groups() -> dict[str, str]:
 def load_keyword_group_introductions() -> dict[str, str]:
     """Map each keyword group and resource file to its introduction.
 
-    An introduction is written in Robot's markup, and may be empty.
+    An introduction is the text above a group's keywords in the reference. It is written in Robot's markup, and may be
+    empty.
     """
     resource_docs = {
         str(path.relative_to(BUNDLED_DATA_DIRECTORY)): LibraryDocumentation(str(path)).doc

@@ -1,4 +1,4 @@
-"""Reference entries for keyword arguments and for the values they take, such as faults, targets and node states."""
+"""Reference entries for the arguments of Robot keywords, and for values such as faults and node states."""
 
 from __future__ import annotations
 

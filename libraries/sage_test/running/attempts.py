@@ -43,7 +43,7 @@ ATTEMPT_DIRECTORY_PATTERN = re.compile(r"attempt-(\d+)")
 class Attempt:
     """The result of one attempt to run a test.
 
-    ``log`` is the path of the attempt's log file, relative to the directory of the merged results.
+    ``log`` is the attempt's log file, relative to the directory of the merged results.
     """
 
     number: int
@@ -68,11 +68,11 @@ class Attempt:
 def set_aside_old_results(directory: Path) -> Iterator[Callable[[], None]]:
     """Hide the result files of an earlier run during a ``with`` block, so that they are not mistaken for new ones.
 
-    The files are moved to a backup directory on entry, and deleted on exit. The context manager yields a function that
-    moves them back. Call that function if no tests were run.
+    The old files are moved to a backup directory on entry, and deleted on exit. To keep them, for example because no
+    tests were run, call the yielded function, which moves them back.
 
-    If the block raises an exception before writing new results, the old files are moved back. If it raises one later,
-    they stay in the backup directory.
+    If the block raises an exception before writing new results, the old files are moved back. If the block raises after
+    writing new results, the old files stay in the backup directory.
     """
     backup_directory = directory / BACKUP_DIRECTORY_NAME
     _remove_path(backup_directory)
@@ -118,7 +118,8 @@ def rerun_failed_tests(directory: Path, options: Sequence[str], suites: Sequence
     ``directory``. Tests that pass on a rerun are tagged ``flaky``. If a test fails several times, its most severe
     failure is reported.
 
-    Returns robot's exit status. After a complete rerun, this is the number of tests that still fail.
+    Returns the exit status of the last ``robot`` process. If that process finished normally, the status is the number
+    of tests that still fail.
     """
     exit_status = 0
     for _ in range(max_reruns):

@@ -30,8 +30,8 @@ IMPORT_ERROR_PREFIX = "Error in file"
 class DefectVerdict(StrEnum):
     """The result of running tests against code with a deliberately added defect.
 
-    If the tests of a run have different verdicts, the one listed first here wins. For example, one CAUGHT test makes
-    the whole run CAUGHT.
+    The members are listed in order of precedence. If the tests of a run have different verdicts, the run gets the one
+    with the highest precedence. For example, one CAUGHT test makes the whole run CAUGHT.
     """
 
     CAUGHT = "caught"
@@ -98,7 +98,8 @@ def _list_steps(parent: object) -> list[StatusMixin]:
 def _count_setup_steps(steps: list[StatusMixin]) -> int:
     """Count the setup steps at the start of a test.
 
-    Setup steps are variable assignments, and all steps from a Given step up to the first When or Then step.
+    A variable assignment counts as setup. So does a Given step, and every step after it until the first When or Then
+    step.
     """
     is_in_given_section = False
     for step_index, step in enumerate(steps):

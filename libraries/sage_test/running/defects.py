@@ -114,7 +114,7 @@ def run_test_with_defect(
 ) -> DefectResult:
     """Apply a defect and run the test that should detect it. The lab named ``lab_name`` is removed afterwards.
 
-    If ``run_whole_suite`` is true, all tests in that test's suite are run.
+    If ``run_whole_suite`` is true, the whole suite that contains the test is run.
     """
     suite, _, test = defect.caught_by.partition(" / ")
     test_filter_options = [] if run_whole_suite else ["--test", test]
@@ -158,8 +158,8 @@ def run_test_with_defect(
 def run_mutation_tests(defects: dict[int, Defect], max_parallel_runs: int, directory: Path) -> list[DefectResult]:
     """Apply each defect separately, and run the test that should detect it. Return the results.
 
-    If the test does not detect the defect, its whole suite is run as well. Tests that fail are run once without any
-    defect, to confirm that the defect caused the failure.
+    If the test does not detect the defect, its whole suite is run as well. A test or suite that detects a defect is
+    also run once without it, as a control. This confirms that the defect caused the failure.
 
     Each result is printed as soon as it is known. All results are written to trials.json in ``directory``, even after
     an interrupt.

@@ -130,9 +130,10 @@ def _find_script_index(argv: Sequence[str]) -> int | None:
 def _choose_working_directory(script: Path, arguments: Sequence[str]) -> Path:
     """Choose the working directory for a script.
 
-    Use the current directory if it contains the script and its input files. Otherwise, use the script's nearest parent
-    directory that has a dependency file, such as requirements.txt. If there is none, use the current directory if it
-    contains the script and the script imports local modules. The last resort is the script's own directory.
+    A script outside the current directory gets its own directory. For any other script, the first matching rule
+    applies. If the script's input files are in the current directory, use the current directory. If one of the script's
+    ancestors, up to the current directory, has a dependency file such as requirements.txt, use the nearest one. If the
+    script imports local modules, use the current directory. Otherwise, use the script's own directory.
     """
     cwd = Path.cwd().resolve()
     parents_within_cwd = [folder for folder in script.parents if folder.is_relative_to(cwd)]
@@ -199,7 +200,8 @@ def _find_dependency_file(root: Path, entry_points: Sequence[Path]) -> list[str]
 def _is_app_dependency_file(path: Path) -> bool:
     """Return whether a dependency file exists and lists the dependencies of the application under test.
 
-    The file is rejected if it belongs to sage-cluster-lab itself, or to a project that contains only test suites.
+    A file that mentions sage-cluster-lab and lies next to a ``resources/applications`` directory is rejected. It
+    belongs to sage-cluster-lab itself or to a test project, not to the application.
     """
     return path.is_file() and not (
         DISTRIBUTION.encode() in path.read_bytes() and (path.parent / "resources/applications").is_dir()
@@ -207,7 +209,10 @@ def _is_app_dependency_file(path: Path) -> bool:
 
 
 def _build_shell_command(argv: Sequence[str]) -> str:
-    """Join arguments into a shell command for the head node. Everything except $SHARED_DIR is quoted."""
+    """Join arguments into a shell command for the head node.
+
+    Everything is escaped except $SHARED_DIR, which the head's shell must still expand.
+    """
 
     def quote_argument(argument: str) -> str:
         return '"$SHARED_DIR"'.join(part and shlex.quote(part) for part in argument.split("$SHARED_DIR")) or "''"

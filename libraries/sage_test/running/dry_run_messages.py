@@ -19,7 +19,7 @@ class MessagePrinter:
         self._suites_parsed_at = datetime.min
 
     def mark_suites_parsed(self) -> None:
-        """Record that Robot has finished parsing the suites, so that earlier messages are not printed.
+        """Record that Robot has finished parsing the suites. Earlier messages will not be printed.
 
         This avoids duplicates: Robot prints parsing errors itself, and later also sends them to this listener.
         """

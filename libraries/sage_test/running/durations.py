@@ -1,7 +1,7 @@
 """Estimate how long tests will take.
 
-An estimate uses the first available source: an earlier local run, the measurements bundled with the package, or the
-test's tags.
+An estimate comes from an earlier local run if there is one, or else from the measurements bundled with the package.
+Without either, it is guessed from the test's tags.
 
 `python -m sage_test.running.durations results` copies the local measurements into the bundled file.
 """
@@ -41,7 +41,7 @@ class DurationEstimate:
 
 
 def find_recording_files(directory: Path) -> list[Path]:
-    """Find the recordings of earlier runs in a directory, its subdirectories and its sibling directories."""
+    """Find the recordings.json files of earlier runs in a directory, its subdirectories and its siblings."""
     return [*directory.rglob(RECORDINGS_FILE_NAME), *directory.resolve().parent.glob(f"*/{RECORDINGS_FILE_NAME}")]
 
 

@@ -29,7 +29,7 @@ CLUSTER_PACKAGE_PATH = "libraries/sage_cluster"
 
 @dataclass(frozen=True)
 class RerunVariant:
-    """A setup for rerunning a failed test. For example, a variant may use an older Ray release.
+    """The conditions under which a failed test is rerun, for example with an older Ray release.
 
     ``project_root`` is the directory that contains the suites, and ``extra_environment`` holds additional environment
     variables.
@@ -54,10 +54,12 @@ class FailureRate:
 def investigate_failure(
     test: FinishedTest, last_passing_run: PassingRun, repetitions: int, project_root: Path, results_directory: Path
 ) -> dict[str, FailureRate]:
-    """Rerun a failed test in several setups to find out which change broke it. Print and return the failure counts.
+    """Rerun a failed test under different conditions to find out which change broke it.
+
+    The failure rate of each variant is printed and returned.
 
     The test first runs unchanged. Then the suites, the `sage_cluster` code and Ray are reverted, one at a time, to
-    their versions in ``last_passing_run``. ``project_root`` is the project's directory.
+    their versions in ``last_passing_run``. ``project_root`` is the Git checkout that contains the suites.
     """
     failure_rate_by_variant = {}
     with TemporaryDirectory(prefix="sage-green-") as directory:

@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 REFRESHES_PER_SECOND = 2
 MAX_MESSAGE_LINES = 12
 SLOWEST_TESTS_LIST_THRESHOLD, MAX_SLOW_TESTS_SHOWN = 10, 5
-"""If a run has more than SLOWEST_TESTS_LIST_THRESHOLD tests, its slowest tests are listed at the end."""
+"""If a run has more than LARGE_RUN_TEST_COUNT tests, its slowest tests are listed at the end."""
 STYLES_BY_STATUS = {"PASS": "green", "FAIL": "bold red", "SKIP": "yellow"}
 
 
@@ -122,7 +122,7 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
         self._test_durations: list[tuple[float, str]] = []
 
     def start_suite(self, data: running.TestSuite, result: result.TestSuite) -> None:
-        """Print a heading if the suite directly contains tests. For the root suite, also start tracking progress."""
+        """Print a heading if the suite has tests of its own. For the root suite, start tracking progress."""
         if result.parent is None:
             results_directory = str(BuiltIn().get_variable_value("${OUTPUT DIR}", "results"))
             startup_seconds = time.time() - result.start_time.timestamp() if result.start_time else 0.0
@@ -204,7 +204,7 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
                 self._print(Text(f"slowest: {'; '.join(slowest_tests)}", style="dim"))
 
     def message(self, msg: Message) -> None:
-        """Print warnings and errors on separate lines."""
+        """Print a warning or error without disturbing the live status display."""
         if self._live_display and msg.level in {"WARN", "ERROR"} and msg.console and msg.message is not None:
             self._print(Text(f"[ {msg.level} ] {msg.message}", style="yellow"))
         else:

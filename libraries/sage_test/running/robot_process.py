@@ -39,11 +39,11 @@ def run_robot(
 
     Returns 253, Robot's status for an interrupted run, if a signal was forwarded. Call this only from the main thread.
 
-    Robot runs in its own process group. Otherwise it would receive each Ctrl-C twice, and the second signal would make
-    it exit without cleaning up.
+    Robot runs in its own process group. Otherwise it would receive each Ctrl-C twice, from the terminal and from this
+    process. The second signal would make it exit without cleaning up.
 
-    If ``forward_stdin`` is true, this process passes keyboard input on to Robot. Robot cannot read the terminal itself,
-    because a process in a background group is suspended when it tries to.
+    If ``forward_stdin`` is true, this process passes keyboard input on to Robot. Robot cannot read the terminal itself:
+    its process group is in the background, so a read would suspend it.
     """
     command = [sys.executable, "-m", runner_module, *arguments]
     with subprocess.Popen(

@@ -61,7 +61,10 @@ class RepeatModifier(SuiteVisitor):  # type: ignore[misc]  # it has no type hint
 
 
 def make_row_and_repeat_options(test_names: Sequence[str], repetitions: int = 1) -> list[str]:
-    """Return the robot options that turn the named table rows into separate tests, and that repeat tests."""
+    """Return the robot options that add the pre-run modifiers needed for ``test_names`` and ``repetitions``.
+
+    One modifier turns the named table rows into separate tests. The other repeats tests.
+    """
     modifiers = []
     if row_selectors := dict.fromkeys(name.partition(REPETITION_SEPARATOR)[0] for name in test_names if ": " in name):
         modifiers.append(";".join([f"{__name__}.{TemplateRowSelector.__name__}", *row_selectors]))

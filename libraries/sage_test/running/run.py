@@ -39,8 +39,9 @@ def run_suites(directory: Path, options: Sequence[str], suites: Sequence[str], p
 def _make_suite_name_option(suites: Sequence[str]) -> list[str]:
     """Return a ``--name`` option that gives the top-level suite the same name in every shard of a run.
 
-    Results can be merged only if their names match. By default, Robot would name each shard after the suites in it.
-    Returns an empty list if there is only one suite, or if ROBOT_OPTIONS already sets a name.
+    The shards' results can be merged only if their top-level suites have the same name. By default, Robot would derive
+    that name from the suites in each shard. Returns an empty list if there is only one suite, or if ROBOT_OPTIONS
+    already sets a name.
     """
     names = [TestSuite.name_from_source(Path(suite).absolute()) for suite in suites]
     name_option_match = re.search(r"(^|\s)(--name|-N)", os.environ.get("ROBOT_OPTIONS", ""))
@@ -79,5 +80,5 @@ def read_finished_tests(directory: Path) -> list[FinishedTest]:
 
 
 def make_robot_options(**options: Sequence[str]) -> list[str]:
-    """Convert options to robot's command-line form: ``--name value`` for each value."""
+    """Convert keyword arguments to robot options: ``test=["A", "B"]`` becomes ``--test A --test B``."""
     return [argument for option, values in options.items() for value in values for argument in (f"--{option}", value)]

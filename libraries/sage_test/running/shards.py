@@ -73,7 +73,7 @@ def parse_shard(text: str) -> tuple[int, int]:
 def merge_shards(shard_directories: Sequence[Path], directory: Path) -> None:
     """Merge the results of several shards into one output.xml, log, report and summary page in ``directory``.
 
-    Raises click.UsageError if a shard has no results, or if ``directory`` belongs to one of the shards.
+    Raises click.UsageError if a shard has no results, or if ``directory`` is one of ``shard_directories``.
     """
     output_paths = [find_output_file(path) for path in shard_directories]
     if directory.resolve() in {path.resolve() for path in shard_directories}:  # its results would be deleted

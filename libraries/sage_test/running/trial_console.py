@@ -73,7 +73,8 @@ class TrialProgress(Progress):
 def format_findings(findings: Sequence[Finding]) -> Iterator[str]:
     """Yield the lines of the final summary.
 
-    For each fault, the summary gives the outcome, the effect, the targets and any advice.
+    For each fault, the summary gives the test's outcome, the fault's effect, the components that it hit, and any
+    advice.
     """
     for finding in findings:
         yield f"  {finding.name}: {finding.outcome.value}. {finding.effect}"

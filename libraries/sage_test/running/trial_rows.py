@@ -36,8 +36,8 @@ class FaultTestRow:
     ) -> list[str]:
         """Return the cells of this row for a Robot test table.
 
-        The row checks both ``requested_guarantees`` and ``availability_guarantees``. Availability is left out if the
-        fault targets a dependency such as a database, because an outage is then expected.
+        The row checks both ``requested_guarantees`` and ``availability_guarantees``. ``availability_guarantees`` are
+        left out if the fault targets a dependency such as a database, because an outage is then expected.
         """
         guarantees = [*(() if Target(self.target).dependencies else availability_guarantees), *requested_guarantees]
         return [

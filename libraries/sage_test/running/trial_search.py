@@ -24,8 +24,8 @@ REPRODUCER_FILE_NAME = "found.robot"
 class RandomFaultSearch:
     """A random search for a fault that an application does not survive.
 
-    The results are written to ``results_directory``. If ``save_path`` is set, the suite that reproduces a failure is
-    also written to that path.
+    The results are written to ``results_directory``. If ``save_path`` is set, the suite that reproduces a
+    failure is also written to that path.
     """
 
     duration_minutes: float

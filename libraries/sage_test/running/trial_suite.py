@@ -46,7 +46,7 @@ def render_trial_suite(
 ) -> str:
     """Return the text of a Robot suite that starts an application and tests it under faults.
 
-    ``start_keyword_arguments`` are passed by name to the keyword that starts the application. ``cells_by_test_name``
+    ``app_start_arguments`` are passed by name to the Robot keyword that starts the application. ``cells_by_test_name``
     maps the name of each test to the cells of its table row.
     """
     start_keyword, template_keyword = (

@@ -25,8 +25,8 @@ def compare(runs: tuple[str, ...], releases: tuple[str, ...], managers: tuple[st
     """Compare runs in a Markdown table: each test's duration, or its outcome and reason.
 
     RUN is the output directory of a run; its name heads the column. With --ray or --managers (both repeatable), the
-    arguments are suites, which first run once per value, each time into a directory of that name. Failed tests do not
-    affect the exit status.
+    arguments are suites instead. They are run once per option value, and each run is saved in a directory named after
+    that value. Failed tests do not affect the exit status.
 
     \b
     Examples:
@@ -150,10 +150,10 @@ def defects(
 ) -> None:
     """Plant defects in a copy of the managers: each must make its test fail.
 
-    A defect is caught only when one of the test's own checks fails, and the test passes without the defect; a failed
-    setup, Given step or teardown does not count. If the test misses the defect, its whole suite is run. Each defect
-    gets its own lab. The exit status is 1 if any defect was not caught. The verdicts are saved in trials.json, and each
-    log in a directory named after the defect's number.
+    A defect is caught only if its test fails with the defect and passes without it. The failure must come from one of
+    the test's own checks, not from a setup, Given step or teardown. If the test misses the defect, its whole suite is
+    run. Each defect gets its own lab. The exit status is 1 if any defect was not caught. The verdicts are saved in
+    trials.json, and each log in a directory named after the defect's number.
 
     \b
     Examples:

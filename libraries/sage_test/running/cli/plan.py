@@ -26,8 +26,8 @@ def check(suites: tuple[str, ...], **robot_options: tuple[str, ...]) -> None:
     """Check suites for mistakes without running them.
 
     Finds misspelt keywords, arguments, faults, nodes and durations, and missing files. Needs no lab and writes no
-    results. Given the work history of a run (results/work/*.jsonl), checks that history again. Exits with 1 on errors,
-    and with 4 if a history is inconclusive.
+    results. Given a recorded workload history (results/work/*.jsonl) instead, checks it for broken promises. Exits with
+    1 on errors, and with 4 if a history is inconclusive.
 
     \b
     Examples:
