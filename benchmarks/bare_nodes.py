@@ -1,6 +1,7 @@
 """Measures the time to install Python and Ray on empty nodes, start a cluster and run a first task.
 
-The cluster manager is compared with the same steps run in parallel over OpenSSH. All downloads are already cached.
+sage-cluster is compared with a script that runs the same steps on the nodes in parallel, using OpenSSH. All downloads
+are already cached.
 """
 
 from __future__ import annotations
@@ -36,7 +37,10 @@ INSTALL_COMMAND = (
 
 
 def measure_bare_nodes(lab_name: str, workers: int, repeat: int) -> dict[str, Any]:
-    """Install Ray, start the cluster and run a task on every node, ``repeat`` times for each variant."""
+    """Time installing Ray, starting the cluster and running a task on every node.
+
+    This is done ``repeat`` times with sage-cluster, and ``repeat`` times with plain OpenSSH commands.
+    """
     package_cache = PackageCache(DeployConfig(), log)
     package_files = list(
         package_cache.fetch_files(package_cache.resolve_lockfile(PYTHON_VERSION, RAY_VERSION, PLATFORM), PLATFORM)

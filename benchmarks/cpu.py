@@ -1,4 +1,4 @@
-"""Attributes CPU time to the lab, this process, or other programs on the machine."""
+"""Measures how much CPU time is used by the lab, by this process and by other programs on the machine."""
 
 from __future__ import annotations
 
@@ -51,8 +51,8 @@ class CpuUsage:
     def background_cores_since(self, start_usage: CpuUsage) -> float:
         """Return the average number of cores that other programs have used since ``start_usage`` was read.
 
-        "Other programs" means everything except the lab and this process, including kernel threads. CPU time is counted
-        in ticks of 10 ms, so intervals under a second give mostly rounding noise.
+        "Other programs" means everything except the lab and this process. Kernel threads count as other programs. CPU
+        time is counted in ticks of 10 ms, so intervals under a second give mostly rounding noise.
         """
         background_cpu_seconds = (
             (self.machine_cpu_seconds - start_usage.machine_cpu_seconds)

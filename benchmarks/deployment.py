@@ -136,7 +136,10 @@ def _run_python(*arguments: str) -> str:
 
 
 def _make_project(directory: Path, version: int) -> Path:
-    """Build a wheel of version 1 or 2 of a package of random files. The two versions differ in one source file."""
+    """Generate a package of random source files in ``directory``, and build its wheel.
+
+    ``version`` is 1 or 2. The two versions differ in one source file.
+    """
     package = directory / "tree" / "bench_payload"
     package.mkdir(parents=True)
     for file_index in range(FILE_COUNT):

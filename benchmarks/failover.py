@@ -1,4 +1,4 @@
-"""Compares task failover with sage-cluster's recommended gRPC keepalive interval and with Ray's default interval.
+"""Compares task failover under two gRPC keepalive intervals: the recommended one and Ray's default.
 
 sage-cluster writes the recommended interval to new configuration files. The benchmark measures how long a power cut
 delays a task, and the task throughput when there are no faults.

@@ -18,9 +18,9 @@ IDLE_MEASUREMENT_SECONDS = 5.0
 def measure_machine_boots(lab_name: str, machine_counts: Sequence[int]) -> list[dict[str, Any]]:
     """Boot a User Mode Linux lab for each machine count, and return one result row per lab. Raises LabError.
 
-    ``seconds`` is the time from power-on until all machines accept SSH logins. ``cpu`` is their CPU time in that
-    period. ``idle cores`` is their load after booting. ``memory`` is their total usage in MiB, including the page
-    cache.
+    In each row, ``seconds`` is the time from power-on until all machines accept SSH logins, and ``cpu`` is their CPU
+    time in that period. ``idle cores`` is the number of cores that they use when idle after booting. ``memory`` is
+    their total memory usage in MiB, including the page cache.
     """
     rows = []
     for machine_count in machine_counts:

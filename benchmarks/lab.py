@@ -29,7 +29,7 @@ def temporary_lab(name: str, workers: int) -> Iterator[Lab]:
 
 
 def run_in_subprocess(*arguments: str, timeout_seconds: float, module: str = "benchmarks") -> dict[str, Any]:
-    """Run ``python -m module`` with these arguments, and return its JSON output. Raises BenchmarkError."""
+    """Run ``python -m <module> <arguments>``, and return its JSON output. Raises BenchmarkError."""
     command = wrap_to_die_with_parent([sys.executable, "-m", module, *arguments])
     result = subprocess.run(command, capture_output=True, text=True, timeout=timeout_seconds, check=False)
     if result.returncode:

@@ -120,7 +120,7 @@ def generate_mutants(module: Path, seed: int) -> list[MutationSpec]:
 
 
 def mutant_survives(mutant: MutationSpec) -> bool:
-    """Return whether all tests pass with this mutant. A test run that hangs counts as a failure."""
+    """Return whether all tests pass with this mutant. If the tests hang, the mutant counts as killed."""
     with use_mutation(mutant.module_path, get_operator(mutant.operator_name)(), mutant.occurrence) as (
         original_source,
         mutated_source,
@@ -140,7 +140,7 @@ def mutant_survives(mutant: MutationSpec) -> bool:
 
 
 def _copy_project() -> None:
-    """Copy the project, and make the copy the working directory and import path."""
+    """Copy the project to WORK_DIRECTORY, change into it, and put its libraries on the import path."""
     for name in ("libraries", "tests", "docs"):
         rmtree(WORK_DIRECTORY / name, ignore_errors=True)
         copytree(REPOSITORY_ROOT / name, WORK_DIRECTORY / name)

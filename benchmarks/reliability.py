@@ -1,4 +1,4 @@
-"""Repeats acceptance suites and reports the pass rate, the flaky tests and the distribution of times.
+"""Repeats acceptance suites and reports the pass rate, the flaky tests and timing statistics.
 
     python -m benchmarks.reliability --runs 20
 

@@ -16,7 +16,7 @@ MAX_REPAIR_TO_START_TIME_RATIO = 1.2
 
 @dataclass(frozen=True)
 class TimeBudget:
-    """Time limits for detection and repair, in seconds after injection. None means no limit."""
+    """Time limits for detecting and repairing a fault, in seconds after its injection. None means no limit."""
 
     detection_seconds: float | None = None
     repair_seconds: float | None = None
@@ -63,7 +63,7 @@ def format_pass_rate(results: dict[str, Any]) -> str:
 
 
 def format_markdown(results: dict[str, Any]) -> str:
-    """Format the pass rate, the failed tests and the times per fault as Markdown."""
+    """Format the pass rate, the failed tests and each fault's detection and repair times as Markdown."""
     lines = [format_pass_rate(results), ""]
     lines += [
         f"- {name}: not passed in runs {', '.join(str(test['run']) for test in tests)}"

@@ -59,9 +59,9 @@ def measure_call(
 ) -> Sample:
     """Call ``function`` once, and return its timing as a Sample.
 
-    The function's result is stored in `Sample.details`. If it raises BenchmarkError, SageError or LabError, the message
-    is stored in `Sample.error`. If ``include_children`` is true, the CPU time of child processes does not count as
-    background load.
+    The function's result is stored in `Sample.details`. If the function raises BenchmarkError, SageError or LabError,
+    the message is stored in `Sample.error`. If ``include_children`` is true, the CPU time of child processes does not
+    count as background load.
     """
     load_average = os.getloadavg()[0]
     details: dict[str, Any] = {}
@@ -145,7 +145,8 @@ def format_sample_times(samples: Sequence[Sample], variant: str) -> str:
 def format_ratio(samples: Sequence[Sample], variant: str, baseline_variant: str) -> str:
     """Format how long ``variant`` took relative to ``baseline_variant``, as in ``1.20 x (1.10 to 1.30, n=6)``.
 
-    The median ratio comes first. The range and the number of rounds show how reliable it is.
+    The text gives the median ratio, then the min and max ratios and the number of rounds. These show how reliable the
+    median is.
     """
     values = compute_time_ratios(samples, variant, baseline_variant)
     if not values:
@@ -160,5 +161,8 @@ def count_rounds_without_background_load(samples: Sequence[Sample]) -> int:
 
 
 def order_variants_for_round(variants: Sequence[str], round_index: int) -> list[str]:
-    """Order the variants for a round. Every second round is reversed, so that no variant always runs first."""
+    """Return the variants in the order in which this round should run them.
+
+    The order is reversed in odd-numbered rounds, so that no variant always runs first.
+    """
     return list(variants) if round_index % 2 == 0 else list(reversed(variants))

@@ -136,7 +136,7 @@ class _NodeStateTracker:
     def wait_for_state(self, names: list[str], state: str, *, until_state_is_left: bool = False) -> None:
         """Wait until all named nodes are in ``state``. Raises BenchmarkError on timeout.
 
-        If ``until_state_is_left`` is true, wait instead until all named nodes have left ``state``.
+        If ``negate`` is true, wait instead until none of the named nodes is in ``state``.
         """
 
         def list_pending_nodes() -> list[str]:

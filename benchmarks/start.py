@@ -147,8 +147,8 @@ class ClusterStarter:
     def _start_manually(self) -> dict[str, Any]:
         """Run `ray start` on the head, then on the workers in parallel.
 
-        At most ``cluster.start_concurrency`` workers start at once, as with sage-cluster, because raylets abort when
-        too many compete for the CPU.
+        At most ``cluster.start_concurrency`` workers start at once, because raylets abort when too many compete for the
+        CPU. sage-cluster applies the same limit.
         """
         seconds_by_node = {self._head.name: self.run_ray_start(self._head)}
         with ThreadPoolExecutor(max_workers=self.config.cluster.start_concurrency) as executor:
@@ -196,9 +196,11 @@ class ClusterStarter:
 
 
 def _pin_nodes_to_cores(lab: Lab) -> dict[str, list[str]]:
-    """Pin each node's processes to one CPU core, including sshd and its future children.
+    """Give each node its own CPU core, and pin all of the node's processes to that core.
 
-    Return a `taskset` prefix for each node, which runs further commands on the same core.
+    This includes sshd, so processes that are later started over SSH are pinned too.
+
+    Return a `taskset` command prefix for each node. A command run with this prefix uses the node's core.
     """
     cores = sorted(os.sched_getaffinity(0))
     if len(cores) < len(lab.nodes):
@@ -227,8 +229,8 @@ def measure_start(
 ) -> dict[str, Any]:
     """Time each way of starting a cluster ``repeat`` times, in alternating order.
 
-    Rounds affected by background load are repeated, up to a total of ``MAX_ATTEMPTS_PER_REQUESTED_ROUND * repeat``
-    rounds. The result includes the samples of all rounds.
+    Rounds affected by background load are repeated, up to a total of ``MAX_ROUNDS_FACTOR * repeat`` rounds. The result
+    includes the samples of all rounds.
     """
     variants = (
         [MANAGER_VARIANT, BASELINE_VARIANT, SAGE_SEQUENTIAL_VARIANT]

@@ -24,7 +24,7 @@ CALLS_PER_ROUND = 20
 def measure_status(lab_name: str, workers: int, repeat: int) -> dict[str, Any]:
     """Time status queries on a running cluster.
 
-    Each round creates a new ClusterManager, and times its first query and CALLS_PER_ROUND further queries. As a
+    Each round creates a new ClusterManager, and times its first query and LATER_CALLS_PER_ROUND further queries. As a
     baseline, the round also times `true` and an empty Python program over open SSH connections.
     """
     samples: list[Sample] = []

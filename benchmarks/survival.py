@@ -89,7 +89,7 @@ def format_stall_table(result: dict[str, Any]) -> str:
     """Return a Markdown table of how long each fault (row) stalled each workload (column).
 
     A cell such as ``1.0 (2.0) / 3.0 (4.0)`` gives the longest stall in seconds, first with a supervisor and then
-    without. The numbers are the median and, in parentheses, the maximum over all rounds.
+    without. Each round has one longest stall. The cell shows their median and, in parentheses, their maximum.
     """
     rows = {(row["fault"], row["way"], row["work"]): row for row in result["rows"]}
     workloads = list(dict.fromkeys(workload_name for _, _, workload_name in rows))

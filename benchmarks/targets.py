@@ -1,4 +1,4 @@
-"""Compares a run's results with the speed targets for starts, repairs and the supervisor."""
+"""Compares benchmark results with the performance targets for cluster start, repair and supervision."""
 
 from __future__ import annotations
 

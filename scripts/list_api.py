@@ -1,7 +1,7 @@
 """Print the public Python API as a page in Markdown, from its signatures and docstrings.
 
-Signatures are read from the source, because at run time they also accept deprecated arguments.
-usage: python scripts/list_api.py >docs/python-api.md
+Signatures are read from the source code, because at run time the functions also accept deprecated arguments, which the
+page must not show. usage: python scripts/list_api.py >docs/python-api.md
 """
 
 from __future__ import annotations

@@ -138,8 +138,8 @@ def _format_messages_with_fixes(
 ) -> Iterator[str]:
     """Yield Markdown that lists the messages of one error class and how to fix them.
 
-    Messages without a specific fix come first, as a list below the text ``default_fix``. Messages with a specific fix
-    follow in a table. ``fixes_and_causes`` is the content of docs/fixes.yaml.
+    ``default_fix`` comes first, followed by a list of the messages that have no specific fix. Messages with a specific
+    fix follow in a table. ``fixes_and_causes`` is the content of docs/fixes.yaml.
     """
     message_fix_pairs = sorted(
         {(entry.text, entry.fix or fixes_and_causes["fix"].get(entry.text, "")) for entry in error_messages}

@@ -121,7 +121,8 @@ def find_journal_events(source_texts: Iterable[str]) -> dict[str, set[str]]:
 def _build_description_rows(descriptions: dict[str, str], expected_names: Iterable[str]) -> list[tuple[list[str], str]]:
     """Convert a mapping such as ``{"a, b": "text"}`` into table rows such as ``(["a", "b"], "text")``.
 
-    Raises ValueError if the names in the keys differ from ``expected_names``.
+    Each key of ``descriptions`` is a comma-separated list of names. Raises ValueError unless these names, taken
+    together, are exactly ``expected_names``.
     """
     rows = [(names.split(", "), text) for names, text in descriptions.items()]
     if mismatched_names := {name for names, _ in rows for name in names} ^ set(expected_names):

@@ -83,7 +83,7 @@ class CommandInsteadOfKeywordRule(Rule):
 
 
 class TableWithoutColumnNamesRule(Rule):
-    """A table needs a comment above its rows that names the columns, so that others can add rows."""
+    """A templated test needs a comment above its rows that names the columns, so that others can add rows."""
 
     name = "table-without-column-names"
     rule_id = "LAB03"
@@ -134,7 +134,7 @@ class NodeScriptChecker(VisitorChecker):
         self.generic_visit(node)
 
     def visit_TestCase(self, node: Block) -> None:  # noqa: N802 - robocop calls it by this name
-        """Check a test or keyword in its own scope, so that its variables and template do not affect the next one."""
+        """Check a test or keyword, then discard its variables and template so that they do not affect later ones."""
         enclosing_scope_state = dict(self._variables), self._has_run_on_node_template
         self.generic_visit(node)
         self._variables, self._has_run_on_node_template = enclosing_scope_state

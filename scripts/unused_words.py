@@ -1,6 +1,7 @@
 """Finds keywords and argument values (faults, states, targets and so on) that no Robot suite uses.
 
-``python scripts/unused_words.py [SUITES]`` exits with 1 if the unused terms differ from `ALLOWED_UNUSED_TERMS`.
+``python scripts/unused_words.py [SUITES]`` exits with 1 if the unused keywords and values differ from
+`EXPECTED_UNUSED_TERMS`.
 """
 
 from __future__ import annotations
@@ -81,7 +82,7 @@ def find_unused_terms(*suites: Path) -> set[str]:
 
 
 def main(*suites: str) -> int:
-    """Compare the unused terms with `ALLOWED_UNUSED_TERMS`, print the differences, and return the exit status."""
+    """Print how the unused terms differ from `EXPECTED_UNUSED_TERMS`, and return the exit status."""
     unused_terms = find_unused_terms(
         *(
             map(Path, suites)

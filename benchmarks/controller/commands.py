@@ -54,7 +54,7 @@ class ControllerHarness:
     def start_command(self, *argv: str) -> ForkProcess:
         """Start a sage-cluster command in a forked process.
 
-        Forking avoids Python's start-up time, which adds up over a thousand runs.
+        Forking avoids Python's start-up time. That matters because the benchmark runs thousands of commands.
         """
         process = multiprocessing.get_context("fork").Process(target=self._run_in_child, args=(argv,))
         process.start()
@@ -92,7 +92,7 @@ class ControllerHarness:
         return {node["name"]: node["state"] for node in (status["head"], *status["workers"])}
 
     def wait_for_node_states(self, *states: str, timeout: float = 30.0) -> None:
-        """Wait until all nodes are in one of these states."""
+        """Wait until every node's state is one of ``states``."""
         self.wait_for(
             lambda: set(self.query_node_states().values()) <= set(states), f"all nodes {' or '.join(states)}", timeout
         )

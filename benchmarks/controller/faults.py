@@ -81,7 +81,7 @@ def inject_supervisor_kill(controller: ControllerHarness, _: Random) -> None:
 
 
 def inject_suspend(controller: ControllerHarness, rng: Random) -> None:
-    """Pause a rolling restart and the supervisor, as if the machine were suspended.
+    """Simulate a machine suspend: pause the supervisor and a running `restart --rolling` with SIGSTOP.
 
     The pause must not cause any node to be reported as lost.
     """
@@ -104,8 +104,9 @@ def inject_suspend(controller: ControllerHarness, rng: Random) -> None:
 def inject_clock_jump(controller: ControllerHarness, rng: Random) -> None:
     """Simulate a clock jump of up to a day, and check that sage-cluster still recognises its running supervisor.
 
-    Process start times are computed from the boot time in /proc/stat, so a clock jump can make a process look like a
-    different one. This function fakes only the boot time, and leaves the system clock unchanged.
+    A process's start time is computed from the boot time in /proc/stat, which changes when the clock jumps. A check
+    that compares start times could then mistake the supervisor for another process. This function fakes only the boot
+    time, and leaves the system clock unchanged.
     """
     lines = Path("/proc/stat").read_text().splitlines()
     jump_seconds = rng.randint(-SECONDS_PER_DAY, SECONDS_PER_DAY)

@@ -1,4 +1,4 @@
-"""Simulates the replies of nodes to the commands of `sage_cluster.on_node.main`, without running Ray."""
+"""Simulates the replies that `sage_cluster.on_node.main` would send from a node, without running Ray."""
 
 from __future__ import annotations
 

@@ -71,7 +71,10 @@ async def serve(directory: Path, node_count: int) -> None:
 
 
 def _find_free_port() -> int:
-    """Return a free port for all nodes to share. If each node bound to port 0, they would get different ports."""
+    """Return a free port number on which all simulated nodes can listen, each at its own address.
+
+    Binding each node to port 0 would give the nodes different ports.
+    """
     with socket.create_server((make_loopback_addresses(1)[0], 0)) as probe_socket:
         return int(probe_socket.getsockname()[1])
 
