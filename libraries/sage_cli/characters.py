@@ -13,7 +13,7 @@ ZERO_WIDTH_CHARACTERS = "\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060\ufeff"
 """Zero-width characters, for use in a regex character class."""
 
 _FULL_WIDTH_TO_ASCII = {code: code - 0xFEE0 for code in range(0xFF01, 0xFF5F)} | {0x3000: 0x20, 0xA0: 0x20}
-_ASCII_REPLACEMENTS = {
+_ASCII_BY_LOOKALIKE = {
     **dict.fromkeys("\u201c\u201d", '"'),
     **dict.fromkeys("\u2018\u2019", "'"),
     **dict.fromkeys("\u2013\u2014\u2212", "-"),
@@ -39,5 +39,5 @@ def suggest_correction(character: str) -> str:
     """Return advice on how to fix a non-ASCII character that was typed by mistake."""
     if character.isspace():
         return "replace it with ordinary spaces"
-    replacement = _ASCII_REPLACEMENTS.get(character, to_half_width(character))
+    replacement = _ASCII_BY_LOOKALIKE.get(character, to_half_width(character))
     return f"replace it with the ASCII {replacement}" if replacement.isascii() else "delete it"

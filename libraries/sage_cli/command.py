@@ -18,7 +18,7 @@ VERSION = "0.3.0"
 INTERRUPTED_EXIT_STATUS = 130
 """The exit status after Ctrl-C. By shell convention, it is 128 + SIGINT."""
 MAX_HELP_WIDTH = 110
-DEFAULT_SECTION_HEADING = "Other"
+UNLISTED_COMMANDS_HEADING = "Other"
 """The help heading for commands that are not assigned to a section."""
 
 CommandFunction = Callable[..., Any]
@@ -91,7 +91,10 @@ class Group(click.Group):
         if not self.sections:
             return {"Commands": names}
         names_in_sections = {name for section in self.sections.values() for name in section}
-        sections = {**self.sections, DEFAULT_SECTION_HEADING: [name for name in names if name not in names_in_sections]}
+        sections = {
+            **self.sections,
+            UNLISTED_COMMANDS_HEADING: [name for name in names if name not in names_in_sections],
+        }
         return {f"{heading} Commands": section for heading, section in sections.items()}
 
 

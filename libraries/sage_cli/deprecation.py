@@ -38,7 +38,7 @@ def accept_deprecated_positional(
         positional_parameters = [
             parameter for parameter in parameters.values() if parameter.kind is parameter.POSITIONAL_OR_KEYWORD
         ]
-        deprecated_positional_params = [
+        formerly_positional_parameters = [
             parameters[name].replace(kind=inspect.Parameter.POSITIONAL_OR_KEYWORD) for name in parameter_names
         ]
         keyword_only_parameters = [
@@ -47,7 +47,7 @@ def accept_deprecated_positional(
             if parameter.kind is parameter.KEYWORD_ONLY and parameter.name not in parameter_names
         ]
         legacy_signature = signature.replace(
-            parameters=[*positional_parameters, *deprecated_positional_params, *keyword_only_parameters]
+            parameters=[*positional_parameters, *formerly_positional_parameters, *keyword_only_parameters]
         )
 
         @functools.wraps(function)
@@ -91,14 +91,14 @@ def accept_deprecated_arguments(
             original_init(self, *positional_args, **kwargs)
 
         signature = inspect.signature(original_init)
-        kwargs_parameter = inspect.Parameter("former", inspect.Parameter.VAR_KEYWORD)
+        var_keyword_parameter = inspect.Parameter("former", inspect.Parameter.VAR_KEYWORD)
         parameters = [
             parameter.replace(default=None) if parameter.name == optional_parameter else parameter
             for parameter in signature.parameters.values()
         ]
         # A signature may have only one **parameter.
-        if all(parameter.kind is not kwargs_parameter.kind for parameter in parameters):
-            parameters.append(kwargs_parameter)
+        if all(parameter.kind is not var_keyword_parameter.kind for parameter in parameters):
+            parameters.append(var_keyword_parameter)
         wrapper.__signature__ = signature.replace(parameters=parameters)  # type: ignore[attr-defined]
         cls.__init__ = wrapper  # type: ignore[misc]
         return cls

@@ -10,7 +10,7 @@ from datetime import date
 
 from sage_cli.characters import to_half_width
 
-MAX_NUMBER_LENGTH = 100
+MAX_NUMERIC_STRING_LENGTH = 100
 """The maximum length of a numeric string. Without a limit, parsing a million digits would take minutes."""
 
 _DIGITS_PATTERN = "[0-9]+(?:_[0-9]+)*"
@@ -24,7 +24,7 @@ def is_octal_or_sexagesimal(text: str) -> bool:
 
 def coerce_to_number(value: object) -> object:
     """Convert a decimal or ``0x`` hexadecimal string to a number. Return any other value unchanged."""
-    if not isinstance(value, str) or len(value) > MAX_NUMBER_LENGTH:
+    if not isinstance(value, str) or len(value) > MAX_NUMERIC_STRING_LENGTH:
         return value
     text = to_half_width(value).strip()
     if re.fullmatch(f"[-+]?{_DIGITS_PATTERN}", text):

@@ -18,7 +18,7 @@ from yaml.constructor import SafeConstructor
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from sage_cli.errors import ExplainedError
-from sage_cli.scalars import MAX_NUMBER_LENGTH
+from sage_cli.scalars import MAX_NUMERIC_STRING_LENGTH
 from sage_cli.yaml_typos import find_typo
 
 MAX_YAML_BYTES = 1 << 20
@@ -43,7 +43,7 @@ class YamlReader:
     """
 
     error_class: type[ExplainedError] = YamlError
-    constructor: type[SafeConstructor] = SafeConstructor
+    constructor_class: type[SafeConstructor] = SafeConstructor
     max_depth: int = 50
     max_nodes: int = 100_000
     location_format: str = "{}:{}"
@@ -92,7 +92,7 @@ class YamlReader:
                 raise YamlError(f"has more than {self.max_nodes} nodes once its aliases are expanded", 1)
             if depth > self.max_depth:
                 raise YamlError(f"has more than {self.max_depth} levels once its aliases are expanded", 1)
-            return root, self.constructor().construct_document(root)
+            return root, self.constructor_class().construct_document(root)
         except yaml.MarkedYAMLError as error:
             error_position = error.problem_mark or error.context_mark
             problem = " ".join(filter(None, (error.context, error.problem)))
@@ -163,21 +163,19 @@ class _SizeLimitedLoader(yaml.SafeLoader):
             raise yaml.MarkedYAMLError(problem=f"more than {limit} {unit}", problem_mark=self.get_mark())
 
 
-def _validate_and_measure_tree(
-    node: Node, count_and_depth_by_node: dict[Node, tuple[int, int] | None]
-) -> tuple[int, int]:
+def _validate_and_measure_tree(node: Node, size_cache: dict[Node, tuple[int, int] | None]) -> tuple[int, int]:
     """Check that a YAML tree contains only plain data, and return its number of nodes and its depth.
 
     Aliases count as if they were expanded. ``size_cache`` holds the result for each node, so that a node with many
     aliases is measured only once. To detect cycles, a node's entry is None while its children are being checked.
     """
-    if count_and_depth := count_and_depth_by_node.get(node):
+    if count_and_depth := size_cache.get(node):
         return count_and_depth
-    if node in count_and_depth_by_node:
+    if node in size_cache:
         raise YamlError("has an alias inside the value that it stands for", node.start_mark.line + 1)
     if get_short_tag(node) not in _ALLOWED_YAML_TAGS:
         raise YamlError(f"has the tag {get_short_tag(node)}; expected plain values only", node.start_mark.line + 1)
-    count_and_depth_by_node[node] = None
+    size_cache[node] = None
     children: list[Node] = []
     if isinstance(node, MappingNode):
         _reject_duplicate_or_complex_keys(node)
@@ -188,8 +186,8 @@ def _validate_and_measure_tree(
         children = node.value
     elif get_short_tag(node) != "!!str":
         _check_scalar_matches_tag(node)
-    child_sizes = [_validate_and_measure_tree(child, count_and_depth_by_node) for child in children]
-    count_and_depth_by_node[node] = count_and_depth = (
+    child_sizes = [_validate_and_measure_tree(child, size_cache) for child in children]
+    size_cache[node] = count_and_depth = (
         1 + sum(child_node_count for child_node_count, _ in child_sizes),
         1 + max((child_depth for _, child_depth in child_sizes), default=0),
     )
@@ -214,12 +212,12 @@ def _check_scalar_matches_tag(node: Node) -> None:
 
     PyYAML itself raises many different exception types for such values.
     """
-    if len(node.value) <= MAX_NUMBER_LENGTH:
+    if len(node.value) <= MAX_NUMERIC_STRING_LENGTH:
         with suppress(ValueError, LookupError, AttributeError, OverflowError, yaml.YAMLError):
             SafeConstructor().construct_object(node)
             return
     raise YamlError(
-        f"has {node.value[:MAX_NUMBER_LENGTH]!r}, which cannot be read as {get_short_tag(node)}; "
+        f"has {node.value[:MAX_NUMERIC_STRING_LENGTH]!r}, which cannot be read as {get_short_tag(node)}; "
         "expected a value of that kind, or quotes around a text",
         node.start_mark.line + 1,
     )

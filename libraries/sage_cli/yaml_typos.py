@@ -15,7 +15,7 @@ from sage_cli.characters import NON_ASCII_SPACES, ZERO_WIDTH_CHARACTERS, describ
 _SPECIAL_SPACE_PATTERN = f"[{NON_ASCII_SPACES}{ZERO_WIDTH_CHARACTERS}]"
 _ASCII_LOOKALIKE_PATTERN = re.compile(f"[{NON_ASCII_SPACES}{ZERO_WIDTH_CHARACTERS}\uff1a\uff0c\u201c\u2018]")
 _COMMENT_PATTERN = re.compile(r"(?<![^ \t\n\ufeff])#.*")
-_SYNTAX_TYPO_PATTERN = re.compile(
+_LOOKALIKE_IN_SYNTAX_PATTERN = re.compile(
     rf"^[ -]*({_SPECIAL_SPACE_PATTERN})"
     rf"|:({_SPECIAL_SPACE_PATTERN})"
     rf"|({_SPECIAL_SPACE_PATTERN})(?:#|[\w.-]* *:(?:\s|$))"
@@ -24,7 +24,7 @@ _SYNTAX_TYPO_PATTERN = re.compile(
     rf"|(?!\A)([{ZERO_WIDTH_CHARACTERS}])",
     re.MULTILINE,
 )
-_UNQUOTED_VALUE_TYPO_PATTERN = re.compile(
+_LOOKALIKE_IN_VALUE_PATTERN = re.compile(
     rf"\A({_SPECIAL_SPACE_PATTERN})|({_SPECIAL_SPACE_PATTERN})\Z|\A([\u201c\u2018]).*[\u201d\u2019]\Z"
 )
 
@@ -38,7 +38,7 @@ class Typo:
     fix: str
 
 
-def needs_quotes(text: str) -> bool:
+def contains_ascii_lookalike(text: str) -> bool:
     """Return whether ``text`` contains an invisible character or one that imitates YAML's ASCII syntax.
 
     Quote such text when writing it to YAML, or `find_typo` may report it as a typo.
@@ -53,7 +53,7 @@ def find_typo(text: str, make_loader: Callable[[str], yaml.SafeLoader]) -> Typo 
     comma in a value, as in ``{CARDS: 0,1}``. Syntax errors are left to the parser. ``make_loader`` creates the YAML
     loader that tokenises the text and enforces the caller's size limits.
     """
-    if not needs_quotes(text) and not ("{" in text and "," in text):
+    if not contains_ascii_lookalike(text) and not ("{" in text and "," in text):
         return None
     tokens: list[yaml.Token] = []
     with suppress(yaml.YAMLError):
@@ -77,9 +77,9 @@ def _find_lookalike_positions(text: str, tokens: list[yaml.Token]) -> Iterator[i
         start, end = token.start_mark.index, token.end_mark.index
         if not token.plain:
             masked_characters[start:end] = re.sub(".", "'", text[start:end])
-        elif match := _UNQUOTED_VALUE_TYPO_PATTERN.search(text[start:end]):
+        elif match := _LOOKALIKE_IN_VALUE_PATTERN.search(text[start:end]):
             yield start + match.start(match.lastindex or 0)
-    if match := _SYNTAX_TYPO_PATTERN.search(
+    if match := _LOOKALIKE_IN_SYNTAX_PATTERN.search(
         _COMMENT_PATTERN.sub(lambda comment: " " * len(comment[0]), "".join(masked_characters))
     ):
         yield match.start(match.lastindex or 0)

@@ -30,7 +30,7 @@ def read_ray_service_config(file: Path) -> Any:  # noqa: ANN401 - the caller val
 
 
 def _extract_serve_config(spec: dict[str, Any], file: Path) -> Any:  # noqa: ANN401 - as above
-    _, config = YamlReader(constructor=RayYamlConstructor).parse(f"{file}, serveConfigV2", spec["serveConfigV2"])
+    _, config = YamlReader(constructor_class=RayYamlConstructor).parse(f"{file}, serveConfigV2", spec["serveConfigV2"])
     cluster_config = spec.get("rayClusterConfig") or {}
     container_env_vars = {
         entry["name"]: str(entry["value"])

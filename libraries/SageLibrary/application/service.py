@@ -167,7 +167,10 @@ def resolve_module_path(directory: Path, import_path: str) -> Path:
 
 def _read_config(config_path: Path) -> dict[str, Any]:
     try:
-        config = read_ray_service_config(config_path) or YamlReader(constructor=RayYamlConstructor).read(config_path)[1]
+        config = (
+            read_ray_service_config(config_path)
+            or YamlReader(constructor_class=RayYamlConstructor).read(config_path)[1]
+        )
     except OSError as error:
         raise ValueError(f"{config_path} cannot be read: {error.strerror}") from error
     applications = config.get("applications") if isinstance(config, dict) else None

@@ -153,7 +153,7 @@ def _read_runtime_env(yaml_path: str | None, json_text: str | None) -> dict[str,
     if yaml_path and json_text:
         raise click.UsageError("--runtime-env and --runtime-env-json conflict; use only one")
     content = (
-        YamlReader(constructor=RayYamlConstructor).read(Path(yaml_path))[1]
+        YamlReader(constructor_class=RayYamlConstructor).read(Path(yaml_path))[1]
         if yaml_path
         else json.loads(json_text or "{}")
     )

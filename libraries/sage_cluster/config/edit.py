@@ -16,7 +16,7 @@ from typing import Any
 import yaml
 from yaml.nodes import CollectionNode, MappingNode, Node, ScalarNode, SequenceNode
 
-from sage_cli.yaml_typos import needs_quotes
+from sage_cli.yaml_typos import contains_ascii_lookalike
 from sage_cluster.errors import ConfigError
 
 _MERGE_TAG = "tag:yaml.org,2002:merge"
@@ -290,7 +290,7 @@ class _QuotingDumper(yaml.SafeDumper):
     """
 
     def represent_scalar(self, tag: str, value: Any, style: str | None = None) -> ScalarNode:  # noqa: ANN401 - PyYAML's
-        return super().represent_scalar(tag, value, style or ('"' if needs_quotes(value) else None))
+        return super().represent_scalar(tag, value, style or ('"' if contains_ascii_lookalike(value) else None))
 
 
 def _key_node_to_dict_key(key: Node, data: dict[Any, Any]) -> object:

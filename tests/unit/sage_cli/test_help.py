@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from sage_cli import CommandLine
-from sage_cli.command import DEFAULT_SECTION_HEADING
+from sage_cli.command import UNLISTED_COMMANDS_HEADING
 from sage_cluster.cli.main import main as sage_cluster
 from sage_lab.cli.main import main as sage_lab
 from sage_test.running.cli import main as sage_test
@@ -47,7 +47,7 @@ def test_every_command_is_in_exactly_one_section(program: CommandLine) -> None:
 def test_a_command_without_a_section_is_still_listed() -> None:
     commands = [click.Command("start"), click.Command("extra"), click.Command("alias", hidden=True)]
     program = CommandLine("tool", commands, sections={"Run": ("start", "alias"), "Plug-in": ("missing",)})
-    assert listed(program) == {"Run": ["start"], DEFAULT_SECTION_HEADING: ["completion", "extra"]}
+    assert listed(program) == {"Run": ["start"], UNLISTED_COMMANDS_HEADING: ["completion", "extra"]}
 
 
 @each_program
