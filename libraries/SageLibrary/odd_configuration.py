@@ -14,7 +14,7 @@ from robot.api import logger
 from sage_cluster import ConfigManager
 from sage_cluster.config.schema import FAST_KEEPALIVE_SECONDS
 from sage_cluster.coordination.membership import Membership
-from sage_results.report.baseline import SPECIAL_CHARACTER_DIRECTORY_NAMES
+from sage_results.report.baseline import RANDOMIZED_RAY_DIRECTORY_NAMES
 from SageLibrary.waiting import scale_seconds
 
 SEED_THAT_DISABLES_RANDOMIZATION = "documented"
@@ -61,11 +61,11 @@ def generate_random_settings(seed: int) -> dict[str, dict[str, object]]:
         "head_port": head_port,
         "dashboard_port": dashboard_port,
         "ray_client_server_port": client_port,
-        "temp_dir": f"/tmp/ray/{rng.choice(SPECIAL_CHARACTER_DIRECTORY_NAMES)}",
-        "log_dir": f"~/.sage/logs/{rng.choice((*SPECIAL_CHARACTER_DIRECTORY_NAMES, 'é 雷'))}",
+        "temp_dir": f"/tmp/ray/{rng.choice(RANDOMIZED_RAY_DIRECTORY_NAMES)}",
+        "log_dir": f"~/.sage/logs/{rng.choice((*RANDOMIZED_RAY_DIRECTORY_NAMES, 'é 雷'))}",
     }
     worker_settings = {
-        "temp_dir": f"/tmp/ray/{rng.choice(SPECIAL_CHARACTER_DIRECTORY_NAMES)}",
+        "temp_dir": f"/tmp/ray/{rng.choice(RANDOMIZED_RAY_DIRECTORY_NAMES)}",
         "object_store_memory": rng.randrange(80_000_000, 90_000_000),
     }
     # The command timeout is shorter than most operations, which must use their own timeouts.

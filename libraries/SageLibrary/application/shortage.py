@@ -8,7 +8,7 @@ from itertools import takewhile
 from typing import Any
 
 from sage_results.recording.events import Event
-from sage_results.recording.findings import WORKER_RESOURCES_HINT, append_advice
+from sage_results.recording.findings import ROBOT_ONLY_ADVICE_PHRASE, append_advice
 from SageLibrary.waiting import scale_seconds
 
 ResourceShape = Mapping[str, float]
@@ -233,4 +233,4 @@ def _format_worker_resource_advice(required_resources: ResourceShape) -> str:
         else f"{WORKER_OPTION_BY_RAY_RESOURCE[name]}={math.ceil(amount)}"
         for name, amount in sorted(required_resources.items())
     )
-    return f"give the workers more{WORKER_RESOURCES_HINT}: {' '.join(options)}"
+    return f"give the workers more{ROBOT_ONLY_ADVICE_PHRASE}: {' '.join(options)}"

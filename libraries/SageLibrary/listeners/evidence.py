@@ -17,10 +17,10 @@ from robot.libraries.BuiltIn import BuiltIn
 
 from sage_cluster import SageError
 from sage_lab import Lab
-from sage_results.recording.findings import APPLICATION_METADATA_KEY, SETUP_FAILURE_PREFIX
+from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY, SETUP_FAILURE_PREFIX
 from sage_results.recording.rows import format_row_label
-from sage_results.recording.run import EVIDENCE_HEADING, RecordedTest
-from sage_results.recording.verdict import NOT_RUN_MESSAGE_PATTERN
+from sage_results.recording.run import EVIDENCE_PATH_PREFIX, RecordedTest
+from sage_results.recording.verdict import TEST_NOT_RUN_PATTERN
 from sage_results.report import baseline
 from sage_results.report.failures import RAY_LOGS_FILE_NAME, get_evidence_path, write_evidence_page
 from sage_results.report.lanes import render_timeline
@@ -84,12 +84,12 @@ class EvidenceListener:
             logger.info(timeline_html, html=True)
         if (
             result.message.startswith(SETUP_FAILURE_PREFIX)
-            and APPLICATION_METADATA_KEY in data.parent.metadata
+            and APPLICATION_NAME_METADATA_KEY in data.parent.metadata
             and self._context.failures
         ):
             return  # the first test has the evidence
         # Skip tests that never ran. Otherwise, Ctrl-C would wait while evidence is collected for each remaining test.
-        if result.failed and not NOT_RUN_MESSAGE_PATTERN.match(result.message):
+        if result.failed and not TEST_NOT_RUN_PATTERN.match(result.message):
             self._context.failures.append(result.message)
             self._write_evidence_bundle(
                 lab, self._results_directory / get_evidence_path(result.full_name), test, result
@@ -127,8 +127,8 @@ class EvidenceListener:
         if (run := self._recorder.run) and suite.start_time:
             run.time = suite.start_time.astimezone(UTC).isoformat(timespec="seconds")
             run.lasted = time.time() - suite.start_time.timestamp()
-            if APPLICATION_METADATA_KEY in suite.metadata:
-                run.about[APPLICATION_METADATA_KEY] = suite.metadata[APPLICATION_METADATA_KEY]
+            if APPLICATION_NAME_METADATA_KEY in suite.metadata:
+                run.about[APPLICATION_NAME_METADATA_KEY] = suite.metadata[APPLICATION_NAME_METADATA_KEY]
 
     def _record_test(
         self, name: str, test: result.TestCase, event_logs: EventLogPaths | None, failed_step: str = ""
@@ -172,7 +172,7 @@ class EvidenceListener:
             test_start_time=_monotonic_to_datetime(start_time),
             report_path=run_report_path,
         )
-        result.message += f"{EVIDENCE_HEADING} {directory}"
+        result.message += f"{EVIDENCE_PATH_PREFIX} {directory}"
 
     def close(self) -> None:
         """Write the run's report page when the run ends."""

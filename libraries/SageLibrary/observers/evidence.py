@@ -14,14 +14,14 @@ from sage_cluster.supervision.process import SupervisorProcess
 from sage_lab import Lab, LabError
 from sage_lab.faults import events as fault_events
 from sage_results.report.failures import LOG_HEADER_PREFIX, TEST_START_MARKER, UNIX_TIME_HEADER_PREFIX
-from sage_results.report.levels import HEALTH_POLL_PATTERN
+from sage_results.report.levels import HEALTH_POLL_REGEX
 from SageLibrary.redaction import redact
 
 MAX_FILE_BYTES = 500_000
 EVIDENCE_COMMAND_TIMEOUT_SECONDS = 10.0
 TAIL_AWK_PROGRAM = shlex.quote("$0 ~ poll { if (++polls <= 20) print; next } { print; if (++others == 200) exit }")
 LOG_TAIL_COMMAND = (
-    f"""tail -n 20000 "$log" | awk 1 | tac | awk -v poll={shlex.quote(HEALTH_POLL_PATTERN)} {TAIL_AWK_PROGRAM} | tac"""
+    f"""tail -n 20000 "$log" | awk 1 | tac | awk -v poll={shlex.quote(HEALTH_POLL_REGEX)} {TAIL_AWK_PROGRAM} | tac"""
 )
 """A shell command that prints the last 200 lines of a log.
 

@@ -9,7 +9,7 @@ from robot.api import logger
 
 from sage_lab.faults import active
 from sage_results.recording.findings import append_advice
-from sage_results.recording.progress import STEP_MESSAGE_PREFIX
+from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.application.connections import ByteCountsByClient, has_traffic
 from SageLibrary.application.dependency import Dependency
@@ -32,7 +32,7 @@ def start_dependency(context: Context, dependency: Dependency, node: str, timeou
         raise ValueError(f"{node} belongs to the cluster; run the dependency on a spare, such as new-worker")
     if dependency.name in context.dependencies:
         raise ValueError(f"the dependency {dependency.name} runs already; start it once, or use another name")
-    logger.info(f"{STEP_MESSAGE_PREFIX}starting {dependency.name}")
+    logger.info(f"{KEYWORD_PROGRESS_PREFIX}starting {dependency.name}")
     server = DependencyServer(context.lab, machine, dependency, timeout.total_seconds())
     context.allow_disk_growth()
     context.cleanups.add(server.remove)

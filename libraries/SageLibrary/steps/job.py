@@ -14,7 +14,7 @@ from sage_cli.waiting import Deadline, poll
 from sage_lab.faults import FaultKind
 from sage_results.recording import recording
 from sage_results.recording.findings import append_advice
-from sage_results.recording.progress import STEP_MESSAGE_PREFIX
+from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, InfraError, WrongResultError
 from SageLibrary.application.advice import DEFAULT_KEEPALIVE_MS, KEEPALIVE_ENV_VAR, LOST_ACTOR_ADVICE, RunConditions
 from SageLibrary.application.command_check import AFTER_RECOVERY_LABEL, DURING_FAULT_LABEL, run_check_command
@@ -360,7 +360,7 @@ class SubmittedJob:
         ):
             if target := self._await_busy_target(job, injection):
                 fault_target_text = "" if row.faults == NO_FAULT else f", with the fault on {target}"
-                logger.info(f"{STEP_MESSAGE_PREFIX}running the job{fault_target_text}")
+                logger.info(f"{KEYWORD_PROGRESS_PREFIX}running the job{fault_target_text}")
                 injection.faults += inject_and_heal(
                     self._context, row.faults, target, row.fault_duration, row.options, run_check_during_fault
                 )

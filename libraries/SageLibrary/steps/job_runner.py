@@ -14,7 +14,7 @@ from robot.api import logger
 
 from sage_cli.waiting import Deadline
 from sage_results.recording.events import Event
-from sage_results.recording.progress import STEP_MESSAGE_PREFIX
+from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.report.log import render_links
 from SageLibrary.application.activity import ActivityMonitor, NodeActivity
 from SageLibrary.application.components import HEAD_NODE_NAME, TASK_KIND, Placement, PlacementHistory
@@ -100,7 +100,7 @@ class JobRunner:
         preexisting_pids_by_node = {
             node.name: set(find_application_processes(node)) for node in list_cluster_nodes(context)
         }
-        logger.info(f"{STEP_MESSAGE_PREFIX}running the job")
+        logger.info(f"{KEYWORD_PROGRESS_PREFIX}running the job")
         activity_monitor, gcs_monitor = (
             ActivityMonitor(context.lab, list(preexisting_pids_by_node)),
             start_gcs_monitor(context),

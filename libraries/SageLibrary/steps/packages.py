@@ -13,7 +13,7 @@ from sage_cluster.deployment.platform import NodePlatform
 from sage_cluster.deployment.requirements import Requirements, read_requirements
 from sage_cluster.errors import DeploymentError
 from sage_results.recording.findings import append_advice
-from sage_results.recording.progress import STEP_MESSAGE_PREFIX
+from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.verdict import ApplicationError, InconclusiveError
 from SageLibrary.application.versions import (
     LAB_RAY_VERSION_ENV_VAR,
@@ -58,7 +58,7 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
         return
     old_sage_home_settings = {key: context.cluster.config.get(key) for key in ("head.sage_home", "worker.sage_home")}
     old_replaceable_packages = context.cluster.config.get(REPLACEABLE_PACKAGES_KEY) or None
-    logger.info(f"{STEP_MESSAGE_PREFIX}installing the requirements")
+    logger.info(f"{KEYWORD_PROGRESS_PREFIX}installing the requirements")
     deployment = context.deployment
     context.allow_disk_growth()
     context.configure_for_suite(

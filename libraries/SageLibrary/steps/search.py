@@ -14,7 +14,7 @@ from robot.api import SkipExecution, logger
 from sage_cli.waiting import Deadline
 from sage_lab import LabError
 from sage_lab.faults import heal_all
-from sage_results.recording.findings import SEARCH_SUMMARY_PREFIX
+from sage_results.recording.findings import FAULT_SEARCH_LINE_PREFIX
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, WrongResultError
 from SageLibrary.application.search import ScenarioAttempt, ScenarioSearch
 from SageLibrary.application.search_space import FaultTargetPair, SupportsFaultSearch, generate_random_scenarios
@@ -80,7 +80,7 @@ class FaultSearch:
         coverage_summary = _describe_coverage(search, fault_target_pairs, seed)
         if failure:
             raise WrongResultError(
-                f"{failure.error}\n{SEARCH_SUMMARY_PREFIX}{search.describe_failure_rate(failure.row)}: "
+                f"{failure.error}\n{FAULT_SEARCH_LINE_PREFIX}{search.describe_failure_rate(failure.row)}: "
                 f"{'    '.join(failing_row_cells)}{coverage_summary}"
             )
         if search.recent_attempts_lack_verdict:
@@ -120,4 +120,4 @@ def _describe_coverage(search: ScenarioSearch, fault_target_pairs: Sequence[Faul
             f"not tested on {target}: "
             f"{', '.join(fault for fault, fault_target in untested_pairs if fault_target == target)}"
         )
-    return "".join(f"\n{SEARCH_SUMMARY_PREFIX}{line}" for line in lines)
+    return "".join(f"\n{FAULT_SEARCH_LINE_PREFIX}{line}" for line in lines)

@@ -16,7 +16,7 @@ from robot.api import logger
 from sage_cli.waiting import Deadline, wait_while
 from sage_results.recording.events import Event, parse_events
 from sage_results.recording.findings import append_advice
-from sage_results.recording.progress import STEP_MESSAGE_PREFIX
+from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, WrongResultError
 from SageLibrary.application.access_log import strip_successful_requests
 from SageLibrary.application.advice import LOST_ACTOR_ADVICE, RunConditions, get_error_advice
@@ -238,7 +238,7 @@ class ServedApplication:
     @cached_property
     def _baseline_history(self) -> history.History:
         """The requests and responses recorded during a few seconds without faults, at the full request rate."""
-        logger.info(f"{STEP_MESSAGE_PREFIX}measuring the service without faults")
+        logger.info(f"{KEYWORD_PROGRESS_PREFIX}measuring the service without faults")
         deadline = Deadline(
             scale_seconds(
                 SCALE_UP_TIMEOUT_SECONDS if self._latest_ray_serve_status.uses_autoscaling else WARM_UP_SECONDS
@@ -294,7 +294,9 @@ class ServedApplication:
             **get_dependency_environ(context),
             "SERVICE_URL": f"http://{endpoint[0]}:{endpoint[1]}",
         }
-        logger.info(f"{STEP_MESSAGE_PREFIX}sending requests" + (f", with the fault on {row.target}" if targets else ""))
+        logger.info(
+            f"{KEYWORD_PROGRESS_PREFIX}sending requests" + (f", with the fault on {row.target}" if targets else "")
+        )
         replica_timeouts = [
             scale_seconds(promise.max_replica_recovery_time)
             for promise in promises
@@ -387,7 +389,7 @@ class ServedApplication:
         self.shut_down()
         ensure_cluster_ready(self._context)
         self._is_upgraded = False
-        logger.info(f"{STEP_MESSAGE_PREFIX}deploying the service")
+        logger.info(f"{KEYWORD_PROGRESS_PREFIX}deploying the service")
         config = json.dumps(
             self._service.build_serve_config(
                 self._staged_application.archive_uri, self._staged_application.environment

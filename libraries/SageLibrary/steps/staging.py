@@ -20,7 +20,7 @@ from sage_lab.errors import NodeStateError
 from sage_lab.faults.families import shared_directory
 from sage_lab.files import SHARED_DIRECTORY
 from sage_lab.providers import Machine
-from sage_results.recording.progress import STEP_MESSAGE_PREFIX
+from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.verdict import InconclusiveError, InfraError
 from SageLibrary.application.files import create_archive, log_omitted_files
 from SageLibrary.application.gcs_watch import GcsMonitor
@@ -71,7 +71,7 @@ def _get_cluster_environ(context: Context) -> dict[str, str]:
 def ensure_cluster_ready(context: Context) -> None:
     """Wait until the supervisor has repaired all nodes. If no supervisor is running, start the cluster."""
     if not context.is_supervised or not context.supervision.is_running():
-        logger.info(f"{STEP_MESSAGE_PREFIX}starting the cluster")
+        logger.info(f"{KEYWORD_PROGRESS_PREFIX}starting the cluster")
         # Do not store the start's result: it would be compared with the nodes when the keyword ends, and by then the
         # application has changed them.
         last_result = context.last_result

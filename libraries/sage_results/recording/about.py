@@ -14,7 +14,7 @@ from pathlib import Path
 
 import psutil
 
-CREDENTIAL_PATTERN = re.compile(r"((?:password|passwd|secret|token|credential)[^:=]*[:=]).*", re.IGNORECASE)
+CREDENTIAL_ARGUMENT_PATTERN = re.compile(r"((?:password|passwd|secret|token|credential)[^:=]*[:=]).*", re.IGNORECASE)
 
 
 def collect_run_metadata() -> dict[str, str]:
@@ -22,7 +22,7 @@ def collect_run_metadata() -> dict[str, str]:
 
     The keys are the labels that the report shows. Unknown values are omitted.
     """
-    program = Path(sys.argv[0])
+    program_path = Path(sys.argv[0])
     memory_gib = psutil.virtual_memory().total / 2**30
     branch = _run_git("branch", "--show-current")
     metadata = {
@@ -32,8 +32,8 @@ def collect_run_metadata() -> dict[str, str]:
         "Machine": f"{platform.node()}: {os.cpu_count()} CPUs, {memory_gib:.0f} GiB, Linux {platform.release()}",
         "Command": " ".join(
             [
-                program.parent.name if program.stem == "__main__" else program.name,
-                *(shlex.quote(CREDENTIAL_PATTERN.sub(r"\1...", argument)) for argument in sys.argv[1:]),
+                program_path.parent.name if program_path.stem == "__main__" else program_path.name,
+                *(shlex.quote(CREDENTIAL_ARGUMENT_PATTERN.sub(r"\1...", argument)) for argument in sys.argv[1:]),
             ]
         ),
         "Run by": _get_user_name(),

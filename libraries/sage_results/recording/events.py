@@ -50,8 +50,8 @@ def read_events(path: Path) -> ParsedEventFile:
     Unreadable lines are skipped and counted. A line is unreadable if it has no time or event name, or if a killed
     process left it incomplete.
     """
-    files = (file for file in (path.with_suffix(".old.jsonl"), path) if file.exists())
-    return parse_events("\n".join(file.read_text(encoding="utf-8", errors="replace") for file in files))
+    existing_paths = (file for file in (path.with_suffix(".old.jsonl"), path) if file.exists())
+    return parse_events("\n".join(file.read_text(encoding="utf-8", errors="replace") for file in existing_paths))
 
 
 def parse_events(text: str) -> ParsedEventFile:

@@ -100,11 +100,11 @@ class FaultTimings:
         The limit is measured from the end of the fault.
         """
         return self._compare_with_limit(
-            self.repaired_after, self.repaired_limit, self.watched - self._fault_duration_seconds
+            self.repair_seconds_after_heal, self.repaired_limit, self.watched - self._fault_duration_seconds
         )
 
     @property
-    def repaired_after(self) -> float | None:
+    def repair_seconds_after_heal(self) -> float | None:
         """Return the seconds from the end of the fault until all affected nodes had recovered.
 
         This is the value to compare with `repaired_limit`. The result is 0 if the nodes recovered before the
@@ -123,7 +123,7 @@ class FaultTimings:
         return self.fault.limits.repaired if self.fault.limits else None
 
     @property
-    def row_failed(self) -> bool:
+    def test_step_failed(self) -> bool:
         return self.fault.limits is not None and self.fault.limits.failed
 
     def to_dict(self) -> dict[str, Any]:
@@ -163,14 +163,14 @@ class FaultTimings:
         return 0.0 if self.fault.healed is None else self.fault.healed - self.fault.injected
 
     def _compare_with_limit(
-        self, measured_seconds: float | None, limit_seconds: float | None, observation_window_seconds: float
+        self, measured_seconds: float | None, limit_seconds: float | None, watched_seconds: float
     ) -> BudgetVerdict:
         if limit_seconds is None:
             return BudgetVerdict.NO_BUDGET
-        if not self.row_failed:
+        if not self.test_step_failed:
             return BudgetVerdict.WITHIN_BUDGET  # the test step passed, so it has already checked this limit
         if measured_seconds is None:
-            return BudgetVerdict.OVER_BUDGET if observation_window_seconds > limit_seconds else BudgetVerdict.UNDECIDED
+            return BudgetVerdict.OVER_BUDGET if watched_seconds > limit_seconds else BudgetVerdict.UNDECIDED
         return BudgetVerdict.WITHIN_BUDGET if measured_seconds <= limit_seconds else BudgetVerdict.OVER_BUDGET
 
 
@@ -216,7 +216,7 @@ def _find_state_before_fault(node: str, fault: Fault, recording: Recording) -> s
 def _measure_timings_with_supervisor(
     node: str, initial_state: str, fault: Fault, journal: Iterable[Event], end_time: float
 ) -> NodeTimings:
-    detection_time = decision_time = repair_time = quarantine_time = None
+    seconds_to_detection = seconds_to_decision = seconds_to_repair = seconds_to_quarantine = None
     state, injection_time = initial_state, fault.get_injection_time(node)
     for event in journal:
         if event.node != node or not injection_time <= event.at < end_time:
@@ -226,19 +226,21 @@ def _measure_timings_with_supervisor(
             previous_state, state = state, event.details["state"]
             # If the node was already lost, its change from lost to recovering does not count as a detection.
             if (
-                detection_time is None
+                seconds_to_detection is None
                 and state != RUNNING_STATE
                 and previous_state in {UNSUPERVISED_STATE, RUNNING_STATE}
             ):
-                detection_time = seconds_since_injection
+                seconds_to_detection = seconds_since_injection
         has_recovered = event.name == "repaired" or (event.name == "observed" and state == RUNNING_STATE)
-        if event.name == "decided" and decision_time is None:
-            decision_time = seconds_since_injection
-        elif event.name == "quarantined" and quarantine_time is None:
-            quarantine_time = seconds_since_injection
-        elif detection_time is not None and repair_time is None and has_recovered:
-            repair_time = seconds_since_injection
-    return NodeTimings(initial_state, detection_time, decision_time, repair_time, quarantine_time)
+        if event.name == "decided" and seconds_to_decision is None:
+            seconds_to_decision = seconds_since_injection
+        elif event.name == "quarantined" and seconds_to_quarantine is None:
+            seconds_to_quarantine = seconds_since_injection
+        elif seconds_to_detection is not None and seconds_to_repair is None and has_recovered:
+            seconds_to_repair = seconds_since_injection
+    return NodeTimings(
+        initial_state, seconds_to_detection, seconds_to_decision, seconds_to_repair, seconds_to_quarantine
+    )
 
 
 def _measure_timings_without_supervisor(
@@ -277,11 +279,13 @@ def measure_ray_detection_time(
     """
     if fault.ineffective:
         return None
-    other_faults = [other_fault for other_fault in faults if other_fault.id != fault.id and not other_fault.ineffective]
-    detection_times = [
-        _measure_ray_detection_on_node(fault, node, other_faults, observations) for node in fault.targets
+    other_effective_faults = [
+        other_fault for other_fault in faults if other_fault.id != fault.id and not other_fault.ineffective
     ]
-    return min((time for time in detection_times if time is not None), default=None)
+    detection_delays = [
+        _measure_ray_detection_on_node(fault, node, other_effective_faults, observations) for node in fault.targets
+    ]
+    return min((delay for delay in detection_delays if delay is not None), default=None)
 
 
 def _measure_ray_detection_on_node(
@@ -298,22 +302,23 @@ def _measure_ray_detection_on_node(
     ]
     if not alive_raylet_ids:
         return None
-    stop_times = [
+    deliberate_stop_times = [
         observation.at
         for observation in node_observations
         if observation.state == STOPPED and observation.at > injection_time
     ]
-    death_times = [
+    raylet_death_times = [
         observation.at
         for observation in node_observations
         if observation.ident == alive_raylet_ids[-1] and observation.state == DEAD
     ]
-    if not death_times or any(stop_time <= death_times[0] for stop_time in stop_times):
+    if not raylet_death_times or any(stop_time <= raylet_death_times[0] for stop_time in deliberate_stop_times):
         return None
-    later_faults_before_death = (
+    intervening_faults = (
         other_fault
         for other_fault in other_faults
-        if node in other_fault.targets and injection_time < other_fault.get_injection_time(node) <= death_times[0]
+        if node in other_fault.targets
+        and injection_time < other_fault.get_injection_time(node) <= raylet_death_times[0]
     )
     # A raylet that was already replaced cannot die of a later fault.
     raylet_replacement_times = [
@@ -323,7 +328,7 @@ def _measure_ray_detection_on_node(
     ]
     if any(
         not raylet_replacement_times or other_fault.get_injection_time(node) < raylet_replacement_times[0]
-        for other_fault in later_faults_before_death
+        for other_fault in intervening_faults
     ):
         return None
-    return round(death_times[0] - injection_time, 3)
+    return round(raylet_death_times[0] - injection_time, 3)

@@ -12,22 +12,22 @@ from dataclasses import dataclass, replace
 from typing import Self
 
 from sage_results.recording.rows import ROW_LABEL_REGEX, split_failures
-from sage_results.recording.run import EVIDENCE_HEADING
+from sage_results.recording.run import EVIDENCE_PATH_PREFIX
 from sage_results.recording.text import to_plain_text_lines
-from sage_results.recording.verdict import INTERRUPTED_MESSAGE, NOT_RUN_MESSAGE_PATTERN, Outcome
+from sage_results.recording.verdict import INTERRUPTED_MESSAGE, TEST_NOT_RUN_PATTERN, Outcome
 
-APPLICATION_METADATA_KEY = "Application"
+APPLICATION_NAME_METADATA_KEY = "Application"
 """The suite metadata key that names the user's application. It is set only for suites that test one application."""
 ADVICE_PREFIX, HIT_COMPONENTS_PREFIX, MISSED_COMPONENTS_PREFIX = "  -> ", "hit: ", "not hit: "
-SEARCH_SUMMARY_PREFIX = "search: "
-WORKER_RESOURCES_HINT = " with 'Set Worker Resources And Labels'"
-SETUP_FAILURE_FINDING_NAME = "Without Faults"
+FAULT_SEARCH_LINE_PREFIX = "search: "
+ROBOT_ONLY_ADVICE_PHRASE = " with 'Set Worker Resources And Labels'"
+SETUP_FAILURE_TITLE = "Without Faults"
 SETUP_FAILURE_PREFIX = "Parent suite setup failed:"
 MAX_DETAIL_LINES = 16
 _ERROR_PREFIX_PATTERN = re.compile(
     rf"(?:{SETUP_FAILURE_PREFIX}\s*)?(?:{ROW_LABEL_REGEX})?(?:(?:Application|Inconclusive|Infra)Error: )?"
 )
-_CLI_OPTIONS_BY_ARGUMENT = {
+_CLI_OPTION_BY_ARGUMENT_NAME = {
     **{name: f"--{name}" for name in ("cpus", "expect", "gpus", "memory", "rate", "requirements", "results")},
     **{name: f"--{name}" for name in ("ask", "body", "data", "requests", "timeout", "workers")},
     "body_file": "--body-file",
@@ -37,7 +37,7 @@ _CLI_OPTIONS_BY_ARGUMENT = {
     "head.num_cpus": "--head-cpus",
     "working_dir": "--working-dir",
 }
-_KEYWORD_ARGUMENT_PATTERN = re.compile(rf"(?<![\w.(-])({'|'.join(map(re.escape, _CLI_OPTIONS_BY_ARGUMENT))})=(\w?)")
+_KEYWORD_ARGUMENT_PATTERN = re.compile(rf"(?<![\w.(-])({'|'.join(map(re.escape, _CLI_OPTION_BY_ARGUMENT_NAME))})=(\w?)")
 
 
 def append_advice(message: str, *advice: str) -> str:
@@ -60,11 +60,11 @@ class Finding:
     @classmethod
     def from_test_result(cls, test_index: int, name: str, outcome: Outcome, message: str) -> Self:
         is_setup_failure = message.startswith(SETUP_FAILURE_PREFIX)
-        name = SETUP_FAILURE_FINDING_NAME if is_setup_failure else name
-        if INTERRUPTED_MESSAGE in message or NOT_RUN_MESSAGE_PATTERN.match(message):
+        name = SETUP_FAILURE_TITLE if is_setup_failure else name
+        if INTERRUPTED_MESSAGE in message or TEST_NOT_RUN_PATTERN.match(message):
             return cls(test_index, name, outcome, "The run was interrupted.")
         first_failure = _ERROR_PREFIX_PATTERN.sub(
-            "", split_failures(message.partition(EVIDENCE_HEADING)[0])[0], count=1
+            "", split_failures(message.partition(EVIDENCE_PATH_PREFIX)[0])[0], count=1
         )
         fault_effect, *remaining_lines = to_plain_text_lines(first_failure) if first_failure else ["no message"]
         if outcome is Outcome.PASSED:
@@ -75,15 +75,15 @@ class Finding:
             if line.lstrip().startswith(ADVICE_PREFIX.lstrip())
         ]
         fault_coverage_lines = [
-            line.strip().removeprefix(SEARCH_SUMMARY_PREFIX)
+            line.strip().removeprefix(FAULT_SEARCH_LINE_PREFIX)
             for line in remaining_lines
-            if line.lstrip().startswith((HIT_COMPONENTS_PREFIX, MISSED_COMPONENTS_PREFIX, SEARCH_SUMMARY_PREFIX))
+            if line.lstrip().startswith((HIT_COMPONENTS_PREFIX, MISSED_COMPONENTS_PREFIX, FAULT_SEARCH_LINE_PREFIX))
         ]
         details = [
             line
             for line in remaining_lines
             if not line.lstrip().startswith(
-                (HIT_COMPONENTS_PREFIX, MISSED_COMPONENTS_PREFIX, SEARCH_SUMMARY_PREFIX, ADVICE_PREFIX.lstrip())
+                (HIT_COMPONENTS_PREFIX, MISSED_COMPONENTS_PREFIX, FAULT_SEARCH_LINE_PREFIX, ADVICE_PREFIX.lstrip())
             )
         ]
         return cls(
@@ -97,13 +97,15 @@ class Finding:
         )
 
 
-def build_findings(tests: Iterable[tuple[str, Outcome, str]]) -> list[Finding]:
+def build_findings(test_results: Iterable[tuple[str, Outcome, str]]) -> list[Finding]:
     """Build a finding from each test's name, outcome and message.
 
     If the setup failed, or all tests are inconclusive for the same reason, a single finding is returned.
     """
-    findings = [Finding.from_test_result(number, *test) for number, test in enumerate(tests)]
-    if findings and findings[0].name == SETUP_FAILURE_FINDING_NAME:
+    findings = [
+        Finding.from_test_result(test_index, *test_result) for test_index, test_result in enumerate(test_results)
+    ]
+    if findings and findings[0].name == SETUP_FAILURE_TITLE:
         return findings[:1]
     if len(findings) > 1 and all(
         (finding.outcome, finding.effect) == (Outcome.INCONCLUSIVE, findings[0].effect) for finding in findings
@@ -115,8 +117,8 @@ def build_findings(tests: Iterable[tuple[str, Outcome, str]]) -> list[Finding]:
 def rewrite_arguments_as_cli_options(text: str) -> str:
     """Replace keyword arguments such as ``cpus=2`` with `sage-test try` options such as ``--cpus 2``."""
     return _KEYWORD_ARGUMENT_PATTERN.sub(
-        lambda match: f"{_CLI_OPTIONS_BY_ARGUMENT[match[1]]} {match[2]}".strip(),
-        text.replace(WORKER_RESOURCES_HINT, ""),
+        lambda match: f"{_CLI_OPTION_BY_ARGUMENT_NAME[match[1]]} {match[2]}".strip(),
+        text.replace(ROBOT_ONLY_ADVICE_PHRASE, ""),
     )
 
 

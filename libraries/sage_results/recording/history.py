@@ -55,11 +55,16 @@ def is_count_or_duration(value: object) -> bool:
     return isinstance(value, int | float) and not isinstance(value, bool) and 0 <= value < math.ldexp(1, 63)
 
 
-def _is_valid_run_summary(run: dict[str, Any]) -> bool:
-    if not run.keys() >= REQUIRED_RUN_SUMMARY_KEYS or describe_unsupported_format(run):
+def _is_valid_run_summary(run_summary: dict[str, Any]) -> bool:
+    if not run_summary.keys() >= REQUIRED_RUN_SUMMARY_KEYS or describe_unsupported_format(run_summary):
         return False
-    median_fault_timings = [run[key] for key in ("noticed", "repaired") if run.get(key) is not None]
-    return all(map(is_count_or_duration, [run["tests"], run["passed"], run["skipped"], *median_fault_timings]))
+    median_durations = [run_summary[key] for key in ("noticed", "repaired") if run_summary.get(key) is not None]
+    return all(
+        map(
+            is_count_or_duration,
+            [run_summary["tests"], run_summary["passed"], run_summary["skipped"], *median_durations],
+        )
+    )
 
 
 def _read_run_summaries(path: Path) -> list[dict[str, Any]]:

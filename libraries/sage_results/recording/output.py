@@ -8,7 +8,7 @@ from sage_results.recording.text import to_plain_text_lines, to_single_line
 
 MAX_OUTPUT_LINES = 200
 MAX_LINE_CHARACTERS = 1000
-MAX_OUTPUT_CHARACTERS = 1_000_000
+MAX_SCANNED_CHARACTERS = 1_000_000
 
 
 @dataclass(frozen=True)
@@ -34,11 +34,11 @@ class ApplicationOutput:
         text = text.rstrip()
         if not text:
             return cls(to_single_line(name), timestamp, ())
-        last_lines = text[-MAX_OUTPUT_CHARACTERS:].rsplit("\n", MAX_OUTPUT_LINES)[-MAX_OUTPUT_LINES:]
+        last_lines = text[-MAX_SCANNED_CHARACTERS:].rsplit("\n", MAX_OUTPUT_LINES)[-MAX_OUTPUT_LINES:]
         lines = tuple(map(_shorten_line, to_plain_text_lines("\n".join(last_lines))))
         return cls(to_single_line(name), timestamp, lines, text.count("\n") + 1 - len(lines))
 
 
 def _shorten_line(line: str) -> str:
-    half_length = MAX_LINE_CHARACTERS // 2
-    return line if len(line) <= MAX_LINE_CHARACTERS else f"{line[:half_length]} [...] {line[-half_length:]}"
+    half_max_length = MAX_LINE_CHARACTERS // 2
+    return line if len(line) <= MAX_LINE_CHARACTERS else f"{line[:half_max_length]} [...] {line[-half_max_length:]}"

@@ -157,14 +157,14 @@ def build_recording(
     parsed_journal = read_events(journal_path) if journal_path else None
     parsed_fault_log = read_events(fault_log_path) if fault_log_path else None
     journal_events = parsed_journal.events if parsed_journal else ()
-    active_faults = [
+    faults_in_period = [
         replace(fault, limits=limits_by_fault_id.get(fault.id))
         for fault in _extract_faults(parsed_fault_log.events if parsed_fault_log else ())
         if fault.injected <= end_time
         and (fault.healed is None or fault.healed >= start_time)
         and not _is_earlier_ineffective_fault(fault, start_time)
     ]
-    journal_start_time = min([start_time, *(fault.injected for fault in active_faults)])
+    journal_start_time = min([start_time, *(fault.injected for fault in faults_in_period)])
     return Recording(
         start_time,
         end_time,
@@ -177,7 +177,7 @@ def build_recording(
             for operation in _extract_operations(journal_events)
             if operation.begin <= end_time and (operation.end is None or operation.end >= start_time)
         ),
-        faults=tuple(active_faults),
+        faults=tuple(faults_in_period),
         journal=tuple(event for event in journal_events if journal_start_time <= event.at <= end_time),
         work=tuple(
             workload for workload in workload_statistics if workload.begin <= end_time and workload.end >= start_time

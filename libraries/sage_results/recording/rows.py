@@ -13,7 +13,7 @@ ROW_LABEL_REGEX = r"(?:(?!: ).)+?\.robot:\d+(?: (?:(?!: ).)*)?: "
 
 The label consists of the row's file, line number and arguments. It ends at the first ": ".
 """
-MAX_LABEL_CHARACTERS = 120
+MAX_ROW_ARGUMENTS_LENGTH = 120
 
 
 def split_failures(message: str) -> list[str]:
@@ -29,7 +29,7 @@ def split_failures(message: str) -> list[str]:
 def format_row_label(suite_path: str, line_number: int, arguments: Sequence[str]) -> str:
     """Format a label for a row of a test table, such as "robot/failure.robot:37 raylet killed, worker-2, 0 s"."""
     arguments_text = ", ".join(" ".join(argument.replace(": ", ":").split()) for argument in arguments)
-    return f"{suite_path}:{line_number} {arguments_text[:MAX_LABEL_CHARACTERS]}".strip()
+    return f"{suite_path}:{line_number} {arguments_text[:MAX_ROW_ARGUMENTS_LENGTH]}".strip()
 
 
 def add_row_labels(message: str, failed_rows: Sequence[tuple[str, str]]) -> str:
@@ -39,12 +39,12 @@ def add_row_labels(message: str, failed_rows: Sequence[tuple[str, str]]) -> str:
     those in ``message``, no labels are added.
     """
     row_failures = [(row_label, failure) for row_label, message in failed_rows for failure in split_failures(message)]
-    test_message, separator, teardown_message = message.partition(TEARDOWN_FAILURE_HEADING)
+    test_message, teardown_heading, teardown_message = message.partition(TEARDOWN_FAILURE_HEADING)
     if test_message.strip() != _join_failures([failure for _, failure in row_failures]):
         return message
     return (
         _join_failures([f"{row_label}: {failure}" for row_label, failure in row_failures])
-        + separator
+        + teardown_heading
         + teardown_message
     )
 

@@ -24,7 +24,7 @@ RUN_FILE_NAME = "run.json"
 
 The file allows one report to be rebuilt from several reruns or parallel suites.
 """
-EVIDENCE_HEADING = "\n\nEvidence of every node:"
+EVIDENCE_PATH_PREFIX = "\n\nEvidence of every node:"
 
 
 @dataclass(frozen=True)
@@ -68,7 +68,7 @@ class RecordedTest:
     @property
     def message_without_evidence_path(self) -> str:
         """Return the test's message without the path of the evidence directory. Reports show that path as a link."""
-        return self.message.partition(EVIDENCE_HEADING)[0].strip()
+        return self.message.partition(EVIDENCE_PATH_PREFIX)[0].strip()
 
     @property
     def seconds(self) -> float:
@@ -106,7 +106,7 @@ class Run:
         return sum(1 for test in self.tests if test.outcome is outcome)
 
     @property
-    def fault_timings_with_tests(self) -> list[tuple[RecordedTest, FaultTimings]]:
+    def test_and_timings_pairs(self) -> list[tuple[RecordedTest, FaultTimings]]:
         return [(test, timings) for test in self.tests for timings in test.figures]
 
     def add_ray_detection_times(self, observations: Sequence[RayObservation]) -> None:
@@ -114,7 +114,7 @@ class Run:
 
         ``observations`` must cover the whole run, oldest first.
         """
-        faults = list({timings.fault.id: timings.fault for _, timings in self.fault_timings_with_tests}.values())
+        faults = list({timings.fault.id: timings.fault for _, timings in self.test_and_timings_pairs}.values())
         self.tests = [
             replace(
                 test,
@@ -132,7 +132,7 @@ class Run:
         The summary has the test counts and the median detection and repair times in seconds. A median is None if
         nothing was measured.
         """
-        fault_timings = [timings for _, timings in self.fault_timings_with_tests]
+        fault_timings = [timings for _, timings in self.test_and_timings_pairs]
         return {
             **FORMAT_VERSION_ENTRY,
             "time": self.time,
@@ -248,5 +248,5 @@ def _test_as_dict(test: RecordedTest) -> dict[str, Any]:
 
 
 def _median_or_none(values: list[float | None]) -> float | None:
-    numbers = [value for value in values if value is not None]
-    return round(median(numbers), 3) if numbers else None
+    known_values = [value for value in values if value is not None]
+    return round(median(known_values), 3) if known_values else None

@@ -13,9 +13,7 @@ ERROR_TYPE_PATTERN = re.compile(
     re.IGNORECASE,
 )
 """Matches the error type in Robot's failure message, between the location and the error's text."""
-NOT_RUN_MESSAGE_PATTERN = re.compile(
-    "Test execution stopped due to a fatal error|(?:Failure|Error) occurred and exit-on-"
-)
+TEST_NOT_RUN_PATTERN = re.compile("Test execution stopped due to a fatal error|(?:Failure|Error) occurred and exit-on-")
 """Matches the message of a test that never ran because the run was stopped. Robot counts such a test as failed."""
 INTERRUPTED_MESSAGE = "Execution terminated by signal"
 """Robot's message for a test interrupted by Ctrl-C."""
@@ -48,7 +46,7 @@ class WrongResultError(AssertionError):
     ROBOT_SUPPRESS_NAME = True
 
 
-OUTCOME_BY_ERROR = {InfraError.__name__: Outcome.INFRA, InconclusiveError.__name__: Outcome.INCONCLUSIVE}
+OUTCOME_BY_ERROR_TYPE = {InfraError.__name__: Outcome.INFRA, InconclusiveError.__name__: Outcome.INCONCLUSIVE}
 UNSUCCESSFUL_OUTCOMES = (Outcome.FAILED, Outcome.INFRA, Outcome.INCONCLUSIVE)
 """The unsuccessful outcomes, most severe first."""
 OUTCOMES_BY_SEVERITY = (*UNSUCCESSFUL_OUTCOMES, Outcome.FLAKY, Outcome.PASSED)
@@ -121,7 +119,7 @@ def determine_test_outcome(status: str, message: str, tags: Collection[str] = ()
         return Outcome.FLAKY if FLAKY_TAG in tags else Outcome.PASSED
     if status != "FAIL":
         return Outcome.SKIPPED
-    if NOT_RUN_MESSAGE_PATTERN.match(message):
+    if TEST_NOT_RUN_PATTERN.match(message):
         return Outcome.INCONCLUSIVE
     # The error type is read from the start of each failure message, because nothing else about an error is preserved
     # through test templates, setups, teardowns, merged results and `rebot`.
@@ -132,4 +130,4 @@ def _classify_failure(failure: str) -> Outcome:
     if INTERRUPTED_MESSAGE in failure:
         return Outcome.INCONCLUSIVE
     match = ERROR_TYPE_PATTERN.match(failure)
-    return OUTCOME_BY_ERROR.get(match[1], Outcome.FAILED) if match else Outcome.FAILED
+    return OUTCOME_BY_ERROR_TYPE.get(match[1], Outcome.FAILED) if match else Outcome.FAILED

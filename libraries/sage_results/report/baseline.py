@@ -10,17 +10,17 @@ from pathlib import Path
 from sage_results.report.failures import NON_WORD_PATTERN
 from sage_results.report.moments import LogMessage
 
-BASELINES_DIRECTORY = "baselines"
-RUN_SUBDIRECTORY_PATTERN = re.compile(r"/(attempt-\d+|pabot_results/[^/]+)$")
+BASELINES_DIRECTORY_NAME = "baselines"
+NESTED_OUTPUT_DIR_PATTERN = re.compile(r"/(attempt-\d+|pabot_results/[^/]+)$")
 """Matches the output subdirectory of a rerun or a parallel suite. These use the baselines of the parent directory."""
-SPECIAL_CHARACTER_DIRECTORY_NAMES = ("a b", "A+b=c,d@e~f", "a-b_c.d")
+RANDOMIZED_RAY_DIRECTORY_NAMES = ("a b", "A+b=c,d@e~f", "a-b_c.d")
 """The directory names that randomized configurations use for Ray's files.
 
 They contain characters that are special in shells and regular expressions. Changing the names invalidates stored
 baselines.
 """
 RUN_SPECIFIC_TEXT_PATTERN = re.compile(
-    "|".join([*map(re.escape, SPECIAL_CHARACTER_DIRECTORY_NAMES), r"\b(?=[a-f]*\d)[0-9a-f]{8,}\b", r"\d+"])
+    "|".join([*map(re.escape, RANDOMIZED_RAY_DIRECTORY_NAMES), r"\b(?=[a-f]*\d)[0-9a-f]{8,}\b", r"\d+"])
 )
 """Matches the parts of a log message that vary between runs: directory names, hexadecimal IDs and numbers."""
 
@@ -53,11 +53,13 @@ def get_run_directory(results_directory: Path) -> Path:
     For example, the result is ``results`` for ``results`` itself, for a rerun's ``results/attempt-2``, and for a
     parallel suite's ``results/pabot_results/0``.
     """
-    return Path(RUN_SUBDIRECTORY_PATTERN.sub("", str(results_directory)))
+    return Path(NESTED_OUTPUT_DIR_PATTERN.sub("", str(results_directory)))
 
 
 def _get_baseline_path(results_directory: Path, test_name: str) -> Path:
-    return get_run_directory(results_directory) / BASELINES_DIRECTORY / f"{NON_WORD_PATTERN.sub('_', test_name)}.txt"
+    return (
+        get_run_directory(results_directory) / BASELINES_DIRECTORY_NAME / f"{NON_WORD_PATTERN.sub('_', test_name)}.txt"
+    )
 
 
 def _compute_checksum(message: LogMessage) -> str:

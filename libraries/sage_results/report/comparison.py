@@ -19,18 +19,18 @@ def format_comparison_table(runs: Mapping[str, Sequence[FinishedTest]]) -> str:
     A cell shows the test's duration if it passed, and its outcome otherwise. The reasons for all failures are listed
     below the table.
     """
-    tests_by_run = {run_name: {test.name: test for test in tests} for run_name, tests in runs.items()}
-    test_names = dict.fromkeys(name for tests in tests_by_run.values() for name in tests)
+    tests_by_run_name = {run_name: {test.name: test for test in tests} for run_name, tests in runs.items()}
+    test_names = dict.fromkeys(name for tests in tests_by_run_name.values() for name in tests)
     lines = [_format_row(FIRST_COLUMN_TITLE, *map(escape_markdown, runs)), _format_row("---", *["---"] * len(runs))]
     lines += [
-        _format_row(escape_markdown(name), *(_format_cell(tests.get(name)) for tests in tests_by_run.values()))
+        _format_row(escape_markdown(name), *(_format_cell(tests.get(name)) for tests in tests_by_run_name.values()))
         for name in test_names
     ]
     failure_reasons = [
         f"- {escape_markdown(run_name)}, {escape_markdown(name)}: "
         f"{escape_markdown(test.failure_summary[:MAX_REASON_LENGTH])}"
         for name in test_names
-        for run_name, tests in tests_by_run.items()
+        for run_name, tests in tests_by_run_name.items()
         if (test := tests.get(name)) and test.outcome in UNSUCCESSFUL_OUTCOMES
     ]
     return "\n".join([*lines, "", *failure_reasons])
@@ -41,12 +41,14 @@ def compute_wilson_interval(passed_count: int, total_count: int) -> tuple[float,
     if not total_count:
         return 0.0, 1.0
     pass_rate, z_squared = passed_count / total_count, Z_SCORE_95_PERCENT**2
-    centre = pass_rate + z_squared / (2 * total_count)
-    half_width = Z_SCORE_95_PERCENT * math.sqrt(
+    unscaled_centre = pass_rate + z_squared / (2 * total_count)
+    unscaled_half_width = Z_SCORE_95_PERCENT * math.sqrt(
         pass_rate * (1 - pass_rate) / total_count + z_squared / (4 * total_count**2)
     )
     denominator = 1 + z_squared / total_count
-    return max(0.0, (centre - half_width) / denominator), min(1.0, (centre + half_width) / denominator)
+    return max(0.0, (unscaled_centre - unscaled_half_width) / denominator), min(
+        1.0, (unscaled_centre + unscaled_half_width) / denominator
+    )
 
 
 def format_pass_rate(tests: Sequence[FinishedTest]) -> str:

@@ -9,8 +9,8 @@ from typing import NamedTuple
 from sage_results.recording.text import to_plain_text_lines
 from sage_results.report.tracebacks import STACK_FRAME_PATTERN, find_exception_line_indexes
 
-MESSAGE_HEAD_LINES, MESSAGE_TAIL_LINES = 12, 4
-OUTPUT_TAIL_LINES = 20
+VISIBLE_MESSAGE_HEAD_LINES, VISIBLE_MESSAGE_TAIL_LINES = 12, 4
+VISIBLE_OUTPUT_TAIL_LINES = 20
 LINES_BEFORE_EXCEPTION, LINES_AFTER_EXCEPTION = 4, 2
 MIN_LINES_TO_COLLAPSE = 3
 """The minimum number of lines to collapse. Hiding fewer lines would save no space, because of the expand button."""
@@ -32,8 +32,8 @@ def split_message_into_excerpts(message: str) -> list[Excerpt]:
     first_frame_index = next(
         (index for index, line in enumerate(lines) if STACK_FRAME_PATTERN.search(line)), len(lines)
     )
-    head_line_count = max(1, min(MESSAGE_HEAD_LINES, first_frame_index))
-    return _split_into_excerpts(lines, head_line_count, MESSAGE_TAIL_LINES, find_exception_line_indexes(lines))
+    head_line_count = max(1, min(VISIBLE_MESSAGE_HEAD_LINES, first_frame_index))
+    return _split_into_excerpts(lines, head_line_count, VISIBLE_MESSAGE_TAIL_LINES, find_exception_line_indexes(lines))
 
 
 def split_output_into_excerpts(lines: Sequence[str]) -> list[Excerpt]:
@@ -41,7 +41,7 @@ def split_output_into_excerpts(lines: Sequence[str]) -> list[Excerpt]:
 
     The last lines and the end of the last traceback stay visible.
     """
-    return _split_into_excerpts(lines, 0, OUTPUT_TAIL_LINES, find_exception_line_indexes(lines)[-1:])
+    return _split_into_excerpts(lines, 0, VISIBLE_OUTPUT_TAIL_LINES, find_exception_line_indexes(lines)[-1:])
 
 
 def _split_into_excerpts(

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import quote
 
-from sage_results.recording.about import CREDENTIAL_PATTERN
+from sage_results.recording.about import CREDENTIAL_ARGUMENT_PATTERN
 from sage_results.recording.run import RecordedTest
 from sage_results.recording.text import to_plain_text_lines
 from sage_results.report import wording
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from sage_results.report.moments import LogMessage
 
 NON_WORD_PATTERN = re.compile(r"\W+")
-EVIDENCE_DIRECTORY = "evidence"
+EVIDENCE_DIRECTORY_NAME = "evidence"
 EVIDENCE_PAGE_NAME = "index.html"
 RAY_LOGS_FILE_NAME = "ray_logs.txt"
 LOG_HEADER_PREFIX = "=== "
@@ -38,8 +38,8 @@ A header line gives either the test's start time or the modification time of a l
 TEST_START_MARKER = "the test began"
 UNIX_TIME_HEADER_PREFIX = f"{LOG_HEADER_PREFIX}Unix time "
 """The prefix of the header line that repeats the test's start as a Unix time, the format of Ray's event logs."""
-EVENT_LOG_PREFIX = "event_"
-EVENT_TIME_PATTERN = re.compile(r'"timestamp": ?"?(\d{10})')
+RAY_EVENT_LOG_NAME_PREFIX = "event_"
+RAY_EVENT_TIME_PATTERN = re.compile(r'"timestamp": ?"?(\d{10})')
 TIMESTAMP_PATTERN = re.compile(r"\[?(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d)(?:[,.](\d{3}))?")
 STATE_DUMP_MARKER = "[state-dump]"
 MAX_ERROR_CHARACTERS = 300
@@ -62,7 +62,7 @@ RERUN_ENVIRONMENT_VARIABLES = (
 
 def get_evidence_path(full_test_name: str) -> str:
     """Return the path of a failed test's evidence directory, relative to the results directory."""
-    return f"{EVIDENCE_DIRECTORY}/{NON_WORD_PATTERN.sub('_', full_test_name)}"
+    return f"{EVIDENCE_DIRECTORY_NAME}/{NON_WORD_PATTERN.sub('_', full_test_name)}"
 
 
 def find_first_error_per_node(evidence_directory: Path) -> dict[str, str]:
@@ -78,20 +78,20 @@ def find_first_error_per_node(evidence_directory: Path) -> dict[str, str]:
     return error_by_node
 
 
-def _find_first_error(log_lines: Iterator[tuple[str, str]]) -> str:
+def _find_first_error(log_name_line_pairs: Iterator[tuple[str, str]]) -> str:
     """Return the first error in these log lines, prefixed with the name of its log file.
 
     For a traceback, the result gives the exception line. For an entry in one of Ray's JSON event logs, it gives the
     ``message`` field. Return an empty string if there is no error.
     """
-    log_name, line = next((entry for entry in log_lines if ERROR_PATTERN.search(entry[1])), ("", ""))
+    log_name, line = next((entry for entry in log_name_line_pairs if ERROR_PATTERN.search(entry[1])), ("", ""))
     if not line:
         return ""
-    if log_name.startswith(EVENT_LOG_PREFIX):
+    if log_name.startswith(RAY_EVENT_LOG_NAME_PREFIX):
         with suppress(ValueError, LookupError, TypeError):  # an incomplete or unknown event is quoted as it is
             return " ".join([f"{log_name}:", *str(json.loads(line)["message"]).split()])
     continuation_lines = takewhile(
-        lambda entry: entry[0] == log_name and not TIMESTAMP_PATTERN.match(entry[1]), log_lines
+        lambda entry: entry[0] == log_name and not TIMESTAMP_PATTERN.match(entry[1]), log_name_line_pairs
     )
     lines = to_plain_text_lines("\n".join([line, *(text for _, text in continuation_lines)]))
     exception_indexes = find_exception_line_indexes(lines)
@@ -109,21 +109,23 @@ def read_logs_since_test_start(ray_logs_path: Path) -> Iterator[tuple[str, str]]
     All times are on the node's clock. A line without a timestamp is assumed to be as old as the previous line. Lines
     before a log's first timestamp are dated by the log file's modification time.
     """
-    test_start_time = test_start_unix_time = timestamp = log_name = ""
+    test_start_time = test_start_unix_time = current_line_time = log_name = ""
     for line in ray_logs_path.read_text(encoding="utf-8", errors="replace").splitlines():
         text = line.removeprefix(LOG_HEADER_PREFIX)
         if match := TIMESTAMP_PATTERN.match(text):
-            timestamp = match[1]
-        if text == f"{timestamp} {TEST_START_MARKER}":
-            test_start_time = timestamp
+            current_line_time = match[1]
+        if text == f"{current_line_time} {TEST_START_MARKER}":
+            test_start_time = current_line_time
         elif line.startswith(UNIX_TIME_HEADER_PREFIX):
             test_start_unix_time = line.removeprefix(UNIX_TIME_HEADER_PREFIX)
         elif line.startswith(LOG_HEADER_PREFIX):
             log_name = text.rpartition("/")[2]
-        elif log_name.startswith(EVENT_LOG_PREFIX) and (event_time_match := EVENT_TIME_PATTERN.search(line)):
+        elif log_name.startswith(RAY_EVENT_LOG_NAME_PREFIX) and (
+            event_time_match := RAY_EVENT_TIME_PATTERN.search(line)
+        ):
             if event_time_match[1] >= test_start_unix_time:
                 yield log_name, line
-        elif timestamp >= test_start_time and STATE_DUMP_MARKER not in line:
+        elif current_line_time >= test_start_time and STATE_DUMP_MARKER not in line:
             yield log_name, line
 
 
@@ -208,11 +210,11 @@ def build_rerun_command(test: RecordedTest) -> str:
     ]
     runner_command = ["sage-test", "run"] if GENERATED_TEST_NAME_PATTERN.search(test.name) else ["robot"]
     variable_assignments = [value for option, value in pairwise(sys.argv) if option in {"--variable", "-v"}]
-    variable_options = [
+    variable_arguments = [
         argument
         for value in variable_assignments
-        for argument in ("--variable", CREDENTIAL_PATTERN.sub(r"\1...", value))
+        for argument in ("--variable", CREDENTIAL_ARGUMENT_PATTERN.sub(r"\1...", value))
     ]
     return " ".join(
-        [*env_assignments, shlex.join([*runner_command, *variable_options, "--test", test.name, test.source])]
+        [*env_assignments, shlex.join([*runner_command, *variable_arguments, "--test", test.name, test.source])]
     )

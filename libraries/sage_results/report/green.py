@@ -14,8 +14,8 @@ from sage_results.recording.run import RecordedTest, Run
 from sage_results.recording.verdict import UNSUCCESSFUL_OUTCOMES, Outcome, compute_overall_verdict
 
 LAST_PASSING_RUN_FILE_NAME = "last-green.json"
-MIN_SLOWDOWN_FACTOR = 1.5
-MIN_SLOWDOWN_SECONDS = 5.0
+SLOWER_TEST_MIN_RATIO = 1.5
+SLOWER_TEST_MIN_EXTRA_SECONDS = 5.0
 """A test is reported as slower only if its growth in duration exceeds both of these thresholds."""
 MAX_LISTED_TESTS = 8
 log = logging.getLogger(__name__)
@@ -84,8 +84,8 @@ def describe_run_differences(run: Run, passing_run: PassingRun) -> list[str]:
         old_seconds = old_durations.get(key, 0.0)
         if (
             old_seconds
-            and test.seconds > MIN_SLOWDOWN_FACTOR * old_seconds
-            and test.seconds - old_seconds > MIN_SLOWDOWN_SECONDS
+            and test.seconds > SLOWER_TEST_MIN_RATIO * old_seconds
+            and test.seconds - old_seconds > SLOWER_TEST_MIN_EXTRA_SECONDS
         ):
             difference_descriptions.append(
                 f"{_shorten_test_key(key)}: took {test.seconds:.0f} s, {old_seconds:.0f} s then"
@@ -93,7 +93,7 @@ def describe_run_differences(run: Run, passing_run: PassingRun) -> list[str]:
     return difference_descriptions
 
 
-def compute_speedup_seconds(run: Run, passing_run: PassingRun) -> float:
+def compute_seconds_saved(run: Run, passing_run: PassingRun) -> float:
     """Return how many seconds faster this run was than the last run in which all tests passed.
 
     Return 0 if the two runs have different tests.

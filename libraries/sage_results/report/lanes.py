@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from sage_results.recording.figures import FaultTimings, measure_fault_timings
-from sage_results.recording.progress import FINAL_STEP_PATTERN, is_progress_message
+from sage_results.recording.progress import FINAL_PROGRESS_PATTERN, is_progress_message
 from sage_results.recording.recording import UNSUPERVISED_STATE, Observation, Recording
 from sage_results.recording.work import WorkloadStatistics
 from sage_results.report import wording
@@ -19,7 +19,7 @@ from sage_results.report.frame import render_template
 
 TICK_INTERVALS_SECONDS = (0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1200, 3600)
 MAX_TICKS = 6
-REMOVED_STATES = ("removed", "drained")
+REMOVED_NODE_STATES = ("removed", "drained")
 
 
 @dataclass(frozen=True)
@@ -45,8 +45,11 @@ class TimeAxis:
             (tick_interval for tick_interval in TICK_INTERVALS_SECONDS if span_seconds / tick_interval <= MAX_TICKS),
             span_seconds / MAX_TICKS,
         )
-        tick_times = [number * tick_interval for number in range(int(span_seconds / tick_interval + 1e-9) + 1)]
-        return [(self.get_position_percent(self.start_time + time), f"{time:g} s") for time in tick_times]
+        tick_times = [tick_index * tick_interval for tick_index in range(int(span_seconds / tick_interval + 1e-9) + 1)]
+        return [
+            (self.get_position_percent(self.start_time + tick_seconds), f"{tick_seconds:g} s")
+            for tick_seconds in tick_times
+        ]
 
 
 @dataclass(frozen=True)
@@ -104,7 +107,7 @@ class TimelineLayout:
     marks: list[tuple[float, str]]
     states: dict[str, str]
     faults: Sequence[FaultTimings]
-    curves: list[ThroughputChart]
+    throughput_charts: list[ThroughputChart]
 
     @property
     def marker_kinds(self) -> list[str]:
@@ -183,7 +186,7 @@ def _build_lane(node: str, recording: Recording, fault_timings: Sequence[FaultTi
 
 def _is_node_absent(lane: NodeLane) -> bool:
     """Return whether the node in a timeline row was never observed, or left the cluster before the recording began."""
-    return all(bar.label in REMOVED_STATES for bar in lane.states)
+    return all(bar.label in REMOVED_NODE_STATES for bar in lane.states)
 
 
 def _build_step_bars(node: str, recording: Recording, axis: TimeAxis) -> list[TimeSpanBar]:
@@ -193,26 +196,26 @@ def _build_step_bars(node: str, recording: Recording, axis: TimeAxis) -> list[Ti
     """
     node_observations = [observation for observation in recording.observations if observation.node == node]
     bars = []
-    for step, next_observation_time in zip(
+    for step_observation, next_observation_time in zip(
         node_observations, [*(observation.at for observation in node_observations), recording.end][1:], strict=True
     ):
-        if not is_progress_message(step.state):
+        if not is_progress_message(step_observation.state):
             continue
-        end_time = _find_operation_end_time(step.at, recording)
+        end_time = _find_operation_end_time(step_observation.at, recording)
         if end_time is None:
             end_time = (
-                step.at
-                if FINAL_STEP_PATTERN.fullmatch(step.state) or step is node_observations[-1]
+                step_observation.at
+                if FINAL_PROGRESS_PATTERN.fullmatch(step_observation.state) or step_observation is node_observations[-1]
                 else next_observation_time
             )
-        colour_category = "bad" if step.state.endswith(" failed") else "step"
+        colour_category = "bad" if step_observation.state.endswith(" failed") else "step"
         bars.append(
             _build_bar(
                 axis,
-                step.at,
+                step_observation.at,
                 min(end_time, next_observation_time),
-                step.state,
-                f"{node}: {step.state}",
+                step_observation.state,
+                f"{node}: {step_observation.state}",
                 colour_category,
             )
         )
@@ -265,14 +268,14 @@ def _compute_throughput_polygon(
 
     The outline is a step curve, because each rate covers a whole second.
     """
-    corners = [(axis.get_position_percent(workload.begin), 100.0)]
+    vertices = [(axis.get_position_percent(workload.begin), 100.0)]
     for elapsed_seconds, rate in enumerate(workload.rates):
         y_percent = 100 - 100 * rate / max_rate
-        corners += [
+        vertices += [
             (axis.get_position_percent(workload.begin + elapsed_seconds), y_percent),
             (axis.get_position_percent(workload.begin + elapsed_seconds + 1), y_percent),
         ]
-    return [*corners, (corners[-1][0], 100.0)]
+    return [*vertices, (vertices[-1][0], 100.0)]
 
 
 def _merge_node_observations(node: str, recording: Recording) -> list[tuple[Observation, str]]:
@@ -330,7 +333,7 @@ def _build_fault_bar(timings: FaultTimings, axis: TimeAxis) -> TimeSpanBar:
 
 def _build_event_markers(timings: FaultTimings, node: str, axis: TimeAxis) -> list[tuple[str, float, str]]:
     injection_time, node_timings = timings.fault.get_injection_time(node), timings.nodes[node]
-    delays_since_injection = (
+    kind_delay_pairs = (
         ("detected", node_timings.noticed),
         ("decided", node_timings.decided),
         ("repaired", node_timings.repaired),
@@ -342,6 +345,6 @@ def _build_event_markers(timings: FaultTimings, node: str, axis: TimeAxis) -> li
             axis.get_position_percent(injection_time + delay_seconds),
             f"fault {timings.number} {kind} after {wording.format_seconds(delay_seconds)}",
         )
-        for kind, delay_seconds in delays_since_injection
+        for kind, delay_seconds in kind_delay_pairs
         if delay_seconds is not None and injection_time + delay_seconds >= axis.start_time
     ]

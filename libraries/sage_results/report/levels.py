@@ -8,9 +8,9 @@ from enum import StrEnum
 
 ERROR_PATTERN = re.compile(r"^(?:\[[^\]]* )?[EF] \d+ \d+\]|\b(?:ERROR|FATAL|CRITICAL)\b|^Traceback ", re.MULTILINE)
 WARNING_PATTERN = re.compile(r"^(?:\[[^\]]* )?W \d+ \d+\]|\bWARN(?:ING)?\b")
-FAILED_EVENT_PATTERN = re.compile(r"  (?:success: False|error: )")
+JOURNAL_FAILURE_PATTERN = re.compile(r"  (?:success: False|error: )")
 """Matches the text of a journal event that reports a failure. The `moments` module produces that text."""
-HEALTH_POLL_PATTERN = (
+HEALTH_POLL_REGEX = (
     "GET /api/[^ ]* HTTP/1[.][01]. 200 .* .sage-cluster.$"
     "|GET /api/v0/nodes[?]detail=1&limit=10000 HTTP/1[.]1. 200 .* .Python-urllib/[0-9.]*.$"
 )
@@ -30,11 +30,11 @@ class LogLevel(StrEnum):
 
 def detect_log_level(message: str) -> LogLevel:
     """Return the level of a message, which may have several lines. The default is INFO."""
-    if ERROR_PATTERN.search(message) or FAILED_EVENT_PATTERN.search(message):
+    if ERROR_PATTERN.search(message) or JOURNAL_FAILURE_PATTERN.search(message):
         return LogLevel.ERROR
     if WARNING_PATTERN.search(message):
         return LogLevel.WARNING
-    return LogLevel.HEALTH_POLL if re.search(HEALTH_POLL_PATTERN, message) else LogLevel.INFO
+    return LogLevel.HEALTH_POLL if re.search(HEALTH_POLL_REGEX, message) else LogLevel.INFO
 
 
 def pair_lines_with_levels(lines: Iterable[str]) -> list[tuple[str, LogLevel]]:

@@ -6,7 +6,7 @@ import re
 
 from sage_results.recording.text import to_single_line
 
-MARKUP_PATTERN = re.compile(
+SYNTAX_TO_ESCAPE_PATTERN = re.compile(
     r"[\\`*\[\]|~$]"
     r"|(?<![^\W_])_|_(?![^\W_])"  # an underscore inside a word does not mark emphasis
     r"|&(?=#?\w+;)"
@@ -14,10 +14,10 @@ MARKUP_PATTERN = re.compile(
     r"|^[-+#>]",
     re.IGNORECASE,
 )
-NUMBERED_ITEM_PATTERN = re.compile(r"^(\d+)([.)] )")
+ORDERED_LIST_MARKER_PATTERN = re.compile(r"^(\d+)([.)] )")
 
 
 def escape_markdown(text: str) -> str:
     """Escape text for Markdown and collapse it into one line. The result is safe in headings, lists and tables."""
-    escaped_text = MARKUP_PATTERN.sub(r"\\\g<0>", to_single_line(text)).replace("<", "&lt;")
-    return NUMBERED_ITEM_PATTERN.sub(r"\1\\\2", escaped_text)
+    escaped_text = SYNTAX_TO_ESCAPE_PATTERN.sub(r"\\\g<0>", to_single_line(text)).replace("<", "&lt;")
+    return ORDERED_LIST_MARKER_PATTERN.sub(r"\1\\\2", escaped_text)

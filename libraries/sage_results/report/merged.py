@@ -11,7 +11,7 @@ from pathlib import Path
 from robot.api import ExecutionResult
 
 from sage_results.recording.about import collect_run_metadata
-from sage_results.recording.findings import APPLICATION_METADATA_KEY
+from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY
 from sage_results.recording.recording import Recording
 from sage_results.recording.run import RECORDINGS_FILE_NAME, RUN_FILE_NAME, RecordedTest, Run
 from sage_results.report.page import save_run_and_write_report, write_report_html
@@ -50,37 +50,37 @@ def write_report_with_reruns(merged_output_path: Path, attempt_output_paths: Seq
     write_report_html(_merge_runs(merged_output_path, output_paths_and_runs), merged_output_path.parent)
 
 
-def _merge_runs(merged_output_path: Path, attempts: Iterable[tuple[Path, list[Run]]]) -> Run:
+def _merge_runs(merged_output_path: Path, output_paths_and_runs: Iterable[tuple[Path, list[Run]]]) -> Run:
     attempts_by_test: dict[str, list[RecordedTest]] = {}
     runs_to_merge: list[Run] = []
-    for attempt_output_path, runs in attempts:
+    for attempt_output_path, runs in output_paths_and_runs:
         runs_to_merge += runs
-        recorded_tests = {test.full_name: test for run in runs for test in run.tests}
+        recorded_test_by_name = {test.full_name: test for run in runs for test in run.tests}
         log_path = os.path.relpath(attempt_output_path.with_name(ROBOT_LOG_FILE_NAME), merged_output_path.parent)
         for test in ExecutionResult(attempt_output_path).suite.all_tests:
-            attempt = recorded_tests.get(test.full_name) or _build_placeholder_test(
+            attempt = recorded_test_by_name.get(test.full_name) or _build_placeholder_test(
                 FinishedTest.from_robot_test(test), test.parent.full_name
             )
             attempts_by_test.setdefault(test.full_name, []).append(replace(attempt, log=f"{log_path}#{test.id}"))
     suite = ExecutionResult(merged_output_path).suite
     tests = []
-    for result in map(FinishedTest.from_robot_test, suite.all_tests):
-        test_attempts = attempts_by_test[result.name]
+    for finished_test in map(FinishedTest.from_robot_test, suite.all_tests):
+        test_attempts = attempts_by_test[finished_test.name]
         tests.append(
             replace(
                 test_attempts[-1],
-                outcome=result.outcome,
+                outcome=finished_test.outcome,
                 attempts=tuple(test_attempts) if len(test_attempts) > 1 else (),
             )
         )
     metadata_values_by_key = {
         key: dict.fromkeys(run.about[key] for run in runs_to_merge if key in run.about)
-        for key in ("Lab", APPLICATION_METADATA_KEY)
+        for key in ("Lab", APPLICATION_NAME_METADATA_KEY)
     }
     durations_by_label: dict[str, list[float]] = {}
     for run in runs_to_merge:
-        for name, durations in run.measures.items():
-            durations_by_label.setdefault(name, []).extend(durations)
+        for label, durations in run.measures.items():
+            durations_by_label.setdefault(label, []).extend(durations)
     return Run(
         suite.name,
         min((run.time for run in runs_to_merge if run.time), default=""),

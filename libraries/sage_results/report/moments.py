@@ -17,7 +17,7 @@ from sage_results.report.failures import (
     read_logs_since_test_start,
 )
 
-MAX_IGNORED_CLOCK_OFFSET = timedelta(seconds=1.5)
+CLOCK_OFFSET_TOLERANCE = timedelta(seconds=1.5)
 """The largest clock offset to ignore. A test's start is logged in whole seconds, so small offsets mean nothing."""
 RAY_STATISTICS_DUMP_MARKER = "Event stats:"
 """The ending of a Ray log line that introduces a long statistics dump."""
@@ -116,4 +116,4 @@ def _compute_clock_offset(log_path: Path, test_start_time: datetime) -> timedelt
         if test_start_match
         else timedelta()
     )
-    return offset if abs(offset) > MAX_IGNORED_CLOCK_OFFSET else timedelta()
+    return offset if abs(offset) > CLOCK_OFFSET_TOLERANCE else timedelta()

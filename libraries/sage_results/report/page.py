@@ -10,7 +10,7 @@ from typing import Any
 
 from sage_results.recording import history
 from sage_results.recording.figures import BudgetVerdict
-from sage_results.recording.findings import APPLICATION_METADATA_KEY, SETUP_FAILURE_FINDING_NAME, build_findings
+from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY, SETUP_FAILURE_TITLE, build_findings
 from sage_results.recording.run import RECORDINGS_FILE_NAME as RECORDINGS
 from sage_results.recording.run import RecordedTest, Run
 from sage_results.recording.verdict import (
@@ -26,7 +26,7 @@ from sage_results.report.frame import render_template
 from sage_results.report.lanes import TimelineLayout, compute_timeline_layout
 
 REPORT_FILE_NAME = "run.html"
-SUITE_FAILURE_PREFIX = "Parent suite "
+PARENT_SUITE_FAILURE_PREFIX = "Parent suite "
 """The prefix of Robot's message when the suite failed rather than the test itself."""
 
 
@@ -121,21 +121,21 @@ def render_report(
         )
         for number, test in enumerate(run.tests)
     ]
-    fault_timings_with_tests = [(timings, entry) for entry in entries for timings in entry.test.figures]
+    timings_and_entry_pairs = [(timings, entry) for entry in entries for timings in entry.test.figures]
     executed_entries = [entry for entry in entries if entry.test.outcome is not Outcome.SKIPPED]
     skipped_entries = [entry for entry in entries if entry.test.outcome is Outcome.SKIPPED]
-    application_name = run.about.get(APPLICATION_METADATA_KEY, "")
+    application_name = run.about.get(APPLICATION_NAME_METADATA_KEY, "")
     findings = build_findings((test.name, test.outcome, test.message) for test in run.tests) if application_name else []
-    has_application_setup_failed = bool(findings) and findings[0].name == SETUP_FAILURE_FINDING_NAME
+    failed_without_faults = bool(findings) and findings[0].name == SETUP_FAILURE_TITLE
     return render_template(
         "run",
         run=run,
         verdict=(verdict := compute_overall_verdict(test.outcome for test in run.tests)),
         meaning=explain_verdict(verdict, [test.message for test in run.tests if test.outcome is Outcome.FAILED]),
-        headline="no fault was injected" if has_application_setup_failed else format_headline(run, last_passing_run),
+        headline="no fault was injected" if failed_without_faults else format_headline(run, last_passing_run),
         application=application_name,
         findings=findings,
-        never_started=has_application_setup_failed,
+        never_started=failed_without_faults,
         entries=entries,
         anchors=_build_anchors(entries),
         wrong=_group_failed_and_flaky_tests(entries),
@@ -144,7 +144,7 @@ def render_report(
         tags=sorted({tag for test in run.tests for tag in test.tags}),
         speeds=summarise_fault_timings(run),
         faults=sorted(
-            fault_timings_with_tests,
+            timings_and_entry_pairs,
             key=lambda timings_and_test: wording.describe_fault_verdict(timings_and_test[0])[1],
         ),
         works=[(workload, entry) for entry in entries for workload in entry.test.recording.work],
@@ -160,40 +160,44 @@ def format_headline(run: Run, last_passing_run: green.PassingRun | None = None) 
 
     If ``last_passing_run`` is given, the duration is compared with that earlier successful run.
     """
-    outcomes = [outcome for outcome in (*OUTCOMES_BY_SEVERITY, Outcome.SKIPPED) if run.count_tests(outcome)]
-    if set(outcomes) <= {Outcome.SKIPPED}:
+    occurring_outcomes = [outcome for outcome in (*OUTCOMES_BY_SEVERITY, Outcome.SKIPPED) if run.count_tests(outcome)]
+    if set(occurring_outcomes) <= {Outcome.SKIPPED}:
         return "no test was run"
-    counts_text = ", ".join(f"{run.count_tests(outcome)} {outcome.value}" for outcome in outcomes)
-    seconds_saved = green.compute_speedup_seconds(run, last_passing_run) if last_passing_run else 0.0
-    duration_comparison = (
+    counts_text = ", ".join(f"{run.count_tests(outcome)} {outcome.value}" for outcome in occurring_outcomes)
+    seconds_saved = green.compute_seconds_saved(run, last_passing_run) if last_passing_run else 0.0
+    speed_comparison_text = (
         f", {wording.format_duration(abs(seconds_saved))} "
         f"{'faster' if seconds_saved > 0 else 'slower'} than the last green run"
     )
-    return f"{counts_text} in {wording.format_duration(run.seconds)}{duration_comparison * (abs(seconds_saved) >= 1)}"
+    return f"{counts_text} in {wording.format_duration(run.seconds)}{speed_comparison_text * (abs(seconds_saved) >= 1)}"
 
 
 def summarise_fault_timings(run: Run) -> list[TimingSummary]:
     """Return statistics on the detection and repair times of all faults that have a time limit."""
     timings_with_limits = [
-        fault_timings for _, fault_timings in run.fault_timings_with_tests if fault_timings.fault.limits
+        fault_timings for _, fault_timings in run.test_and_timings_pairs if fault_timings.fault.limits
     ]
-    detection_results = [
+    detection_measurements = [
         (timings.noticed, timings.noticed_limit, timings.noticed_kept) for timings in timings_with_limits
     ]
-    repair_results = [
-        (timings.repaired_after, timings.repaired_limit, timings.repaired_kept) for timings in timings_with_limits
+    repair_measurements = [
+        (timings.repair_seconds_after_heal, timings.repaired_limit, timings.repaired_kept)
+        for timings in timings_with_limits
     ]
-    return [*_build_timing_summary("Detected", detection_results), *_build_timing_summary("Repaired", repair_results)]
+    return [
+        *_build_timing_summary("Detected", detection_measurements),
+        *_build_timing_summary("Repaired", repair_measurements),
+    ]
 
 
 def _build_timing_summary(
-    label: str, durations_limits_verdicts: Sequence[tuple[float | None, float | None, BudgetVerdict]]
+    label: str, measurements: Sequence[tuple[float | None, float | None, BudgetVerdict]]
 ) -> list[TimingSummary]:
-    durations = [seconds for seconds, _, _ in durations_limits_verdicts if seconds is not None]
-    limits = [limit for _, limit, _ in durations_limits_verdicts if limit is not None]
+    durations = [seconds for seconds, _, _ in measurements if seconds is not None]
+    limits = [limit for _, limit, _ in measurements if limit is not None]
     if not durations:
         return []
-    over_budget_count = sum(verdict is BudgetVerdict.OVER_BUDGET for _, _, verdict in durations_limits_verdicts)
+    over_budget_count = sum(verdict is BudgetVerdict.OVER_BUDGET for _, _, verdict in measurements)
     return [TimingSummary(label, median(durations), max(durations), (min(limits), max(limits)), over_budget_count)]
 
 
@@ -218,7 +222,7 @@ def _group_failed_and_flaky_tests(entries: Sequence[ReportEntry]) -> list[list[R
 
     def get_group_key(entry: ReportEntry) -> str:
         reason = entry.attempts[-1].reason
-        return reason if reason.startswith(SUITE_FAILURE_PREFIX) else str(entry.number)
+        return reason if reason.startswith(PARENT_SUITE_FAILURE_PREFIX) else str(entry.number)
 
     failed_or_flaky_entries = [
         entry

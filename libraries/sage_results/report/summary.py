@@ -78,11 +78,13 @@ class FinishedTest:
         traceback and the first line ends with a colon, the second line is added.
         """
         first_failure, *other_failures = split_failures(self.message)
-        summary, *lines = to_plain_text_lines(first_failure) if first_failure else ["no message"]
-        if exception := find_last_exception_line([summary, *lines]):
-            summary = f"{summary.replace(TRACEBACK_HEADER, '')[: MAX_REASON_LENGTH // 2].strip()} {exception}".strip()
-        elif summary.endswith(":") and lines:
-            summary += f" {lines[0].strip()}"
+        summary, *remaining_lines = to_plain_text_lines(first_failure) if first_failure else ["no message"]
+        if exception_line := find_last_exception_line([summary, *remaining_lines]):
+            summary = (
+                f"{summary.replace(TRACEBACK_HEADER, '')[: MAX_REASON_LENGTH // 2].strip()} {exception_line}".strip()
+            )
+        elif summary.endswith(":") and remaining_lines:
+            summary += f" {remaining_lines[0].strip()}"
         return f"{summary} (and {len(other_failures)} more)" if other_failures else summary
 
 
@@ -168,9 +170,9 @@ def format_github_annotations(tests: Sequence[FinishedTest]) -> Iterator[str]:
     for test in tests:
         for failure in split_failures(test.message) if test.outcome in UNSUCCESSFUL_OUTCOMES else ():
             row_label_match = re.match(ROW_LABEL_REGEX, failure)
-            row_location = FILE_AND_LINE_PATTERN.match(row_label_match[0]) if row_label_match else None
-            file, line = row_location.groups() if row_location else test.place.rpartition(":")[::2]
-            properties = {"file": file, "line": line, "title": test.name}
+            row_location_match = FILE_AND_LINE_PATTERN.match(row_label_match[0]) if row_label_match else None
+            file, line_number = row_location_match.groups() if row_location_match else test.place.rpartition(":")[::2]
+            properties = {"file": file, "line": line_number, "title": test.name}
             formatted_properties = ",".join(
                 f"{name}={_escape_annotation_property(value)}" for name, value in properties.items() if value
             )

@@ -19,17 +19,21 @@ def find_exception_line_indexes(lines: Sequence[str]) -> list[int]:
     """
     indexes: list[int] = []
     frame_line_prefix = None
-    is_new_traceback = True
-    is_chained_exception = False
+    follows_traceback_header = True
+    follows_chaining_phrase = False
     for index, line in enumerate(lines):
         if frame_match := STACK_FRAME_PATTERN.search(line):
-            if frame_line_prefix is None and indexes and (is_chained_exception or not is_new_traceback):
+            if frame_line_prefix is None and indexes and (follows_chaining_phrase or not follows_traceback_header):
                 indexes.pop()
-            frame_line_prefix, is_new_traceback, is_chained_exception = line[: frame_match.start()], False, False
+            frame_line_prefix, follows_traceback_header, follows_chaining_phrase = (
+                line[: frame_match.start()],
+                False,
+                False,
+            )
         elif TRACEBACK_HEADER in line:
-            frame_line_prefix, is_new_traceback = None, True
+            frame_line_prefix, follows_traceback_header = None, True
         elif any(phrase in line for phrase in CHAINED_EXCEPTION_PHRASES):
-            is_chained_exception = True
+            follows_chaining_phrase = True
         elif frame_line_prefix is not None and len(line[: len(frame_line_prefix)].rstrip()) > len(
             frame_line_prefix.rstrip()
         ):

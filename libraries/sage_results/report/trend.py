@@ -21,16 +21,16 @@ class TrendChart:
     """
 
     title: str
-    top: str
-    zero: str
+    axis_max_label: str
+    axis_zero_label: str
     dots: list[tuple[float, float, str]]
     last: str
     width: ClassVar = CHART_WIDTH
     height: ClassVar = CHART_HEIGHT
     left: ClassVar = LEFT_MARGIN
     right: ClassVar = CHART_WIDTH - RIGHT_MARGIN
-    highest: ClassVar = TOP_MARGIN
-    base: ClassVar = CHART_HEIGHT - BOTTOM_MARGIN
+    plot_top_y: ClassVar = TOP_MARGIN
+    plot_bottom_y: ClassVar = CHART_HEIGHT - BOTTOM_MARGIN
 
     @classmethod
     def from_points(

@@ -21,7 +21,7 @@ from robot.rebot import rebot  # type: ignore[import-untyped]  # it has no type 
 from sage_results.recording.run import RUN_FILE_NAME
 from sage_results.recording.verdict import (
     FLAKY_TAG,
-    NOT_RUN_MESSAGE_PATTERN,
+    TEST_NOT_RUN_PATTERN,
     Outcome,
     compute_overall_verdict,
     determine_test_outcome,
@@ -213,7 +213,7 @@ class _AttemptSummarizer(ResultVisitor):  # type: ignore[misc]  # it has no type
         summary = ", ".join(map(str, attempts))
         if last_attempt.outcome is Outcome.PASSED:
             if not all(
-                NOT_RUN_MESSAGE_PATTERN.match(item.message) for item in earlier_attempts
+                TEST_NOT_RUN_PATTERN.match(item.message) for item in earlier_attempts
             ):  # a test that never ran has not failed
                 test.tags.add(FLAKY_TAG)
             test.message = "\n\n".join([summary, *(item.detailed_description for item in earlier_attempts)])

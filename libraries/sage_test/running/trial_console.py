@@ -9,8 +9,8 @@ from rich.text import Text
 from robot import result, running
 
 from sage_results.recording.findings import ADVICE_PREFIX, SETUP_FAILURE_PREFIX, Finding
-from sage_results.recording.progress import STEP_MESSAGE_PREFIX
-from sage_results.recording.verdict import NOT_RUN_MESSAGE_PATTERN, determine_test_outcome
+from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
+from sage_results.recording.verdict import TEST_NOT_RUN_PATTERN, determine_test_outcome
 from sage_test.running.progress import STYLES_BY_STATUS, Progress
 
 HEARTBEAT_INTERVAL_SECONDS = 10.0
@@ -41,13 +41,13 @@ class TrialProgress(Progress):
             self._current_test, self._current_step = "", "cleaning up"
 
     def log_message(self, message: result.Message) -> None:
-        if (text := message.message or "").startswith(STEP_MESSAGE_PREFIX):
-            self._current_step = self._live_step_text = text.removeprefix(STEP_MESSAGE_PREFIX)
+        if (text := message.message or "").startswith(KEYWORD_PROGRESS_PREFIX):
+            self._current_step = self._live_step_text = text.removeprefix(KEYWORD_PROGRESS_PREFIX)
 
     def end_test(self, data: running.TestCase, result: result.TestCase) -> None:
         self._current_test, self._current_step = "", "cleaning up"
         self._tracker.record_test_end(has_failed=result.failed)
-        if not result.message.startswith(SETUP_FAILURE_PREFIX) and not NOT_RUN_MESSAGE_PATTERN.match(result.message):
+        if not result.message.startswith(SETUP_FAILURE_PREFIX) and not TEST_NOT_RUN_PATTERN.match(result.message):
             outcome = determine_test_outcome(result.status, result.message)
             self._print(Text.assemble(f"{data.name}: ", (outcome.value, STYLES_BY_STATUS.get(result.status, ""))))
 

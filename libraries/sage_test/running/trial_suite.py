@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from sage_cluster.config import schema
-from sage_results.recording.findings import APPLICATION_METADATA_KEY
+from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY
 from SageLibrary.application.advice import KEEPALIVE_ENV_VAR
 from SageLibrary.arguments.cell import escape_robot_cell
 
@@ -63,7 +63,7 @@ def render_trial_suite(
     lines = [
         "*** Settings ***",
         "Documentation     The application runs without faults, and then under each fault of the table.",
-        f"Metadata          {APPLICATION_METADATA_KEY}    {escape_robot_cell(application)}",
+        f"Metadata          {APPLICATION_NAME_METADATA_KEY}    {escape_robot_cell(application)}",
         "",
         "Resource          SageLibrary/cluster.resource",
         "",

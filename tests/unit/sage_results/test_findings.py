@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from sage_cli.data import get_bundled_path
-from sage_results.recording.findings import APPLICATION_METADATA_KEY, build_findings
+from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY, build_findings
 from sage_results.recording.run import Run
 from sage_results.recording.verdict import Outcome
 from sage_results.report.page import render_report
@@ -18,7 +18,7 @@ def page_of(message, tmp_path):
         stored.tests[0], name="Job Survives A Frozen Worker", outcome=Outcome.FAILED, message=message, figures=[]
     )
     return render_report(
-        replace(stored, tests=[test, test], about={APPLICATION_METADATA_KEY: "<job>.py"}), [], tmp_path
+        replace(stored, tests=[test, test], about={APPLICATION_NAME_METADATA_KEY: "<job>.py"}), [], tmp_path
     )
 
 
