@@ -46,10 +46,12 @@ class _RelayHandler(socketserver.BaseRequestHandler):
         except OSError:
             return
         with upstream_socket:
-            reply_thread = threading.Thread(target=_relay_bytes, args=(upstream_socket, self.request), daemon=True)
-            reply_thread.start()
+            response_relay_thread = threading.Thread(
+                target=_relay_bytes, args=(upstream_socket, self.request), daemon=True
+            )
+            response_relay_thread.start()
             _relay_bytes(self.request, upstream_socket)
-            reply_thread.join()
+            response_relay_thread.join()
 
 
 def _relay_bytes(source: socket.socket, target: socket.socket) -> None:

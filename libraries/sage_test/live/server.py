@@ -25,7 +25,7 @@ CONTENT_SECURITY_POLICY = (
     "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; connect-src 'self'; img-src data:"
 )
 
-DASHBOARD_PORT = 8265
+DEFAULT_RAY_DASHBOARD_PORT = 8265
 """Ray's default dashboard port. If this port is in use locally, the dashboard is forwarded from any free port."""
 
 
@@ -119,6 +119,6 @@ def _create_dashboard_proxy(lab: Lab) -> PortForwarder:
         return connection
 
     try:
-        return PortForwarder(DASHBOARD_PORT, open_dashboard_socket)
+        return PortForwarder(DEFAULT_RAY_DASHBOARD_PORT, open_dashboard_socket)
     except OSError:
         return PortForwarder(0, open_dashboard_socket)

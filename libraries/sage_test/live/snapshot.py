@@ -30,15 +30,15 @@ TEMPLATE_BY_JOURNAL_EVENT = {
     "interrupted": "{operation} was interrupted",
 }
 """Message templates for the events in the cluster's journal. An event without a template is shown by its name."""
-MESSAGE_BY_FAULT_EVENT = {
+PHRASE_BY_FAULT_EVENT = {
     "inject": "is injected",
     "effective": "is in effect",
     "heal": "is being healed",
     "ineffective": "has no effect",
 }
 LAB_GONE_MESSAGE = "The lab was taken down. Its last known state is shown below."
-POLL_SECONDS = 2.0
-MAX_EVENTS = 40
+NODE_POLL_INTERVAL_SECONDS = 2.0
+MAX_DISPLAYED_EVENTS = 40
 
 
 class LabStatusCollector:
@@ -131,17 +131,19 @@ class LabStatusCollector:
         """Return the time, node and text of the latest cluster events and fault events, newest first."""
         events = [
             {"time": entry["time"], "node": entry.get("node", ""), "text": _format_event(entry)}
-            for entry in self._journal.last(MAX_EVENTS)
+            for entry in self._journal.last(MAX_DISPLAYED_EVENTS)
         ]
         events += [
             {
                 "time": entry.details["time"],
                 "node": ", ".join(entry.details["targets"]),
-                "text": f"{entry.details['kind']} {MESSAGE_BY_FAULT_EVENT.get(entry.name, entry.name)}",
+                "text": f"{entry.details['kind']} {PHRASE_BY_FAULT_EVENT.get(entry.name, entry.name)}",
             }
-            for entry in read_events(self._lab.directory / fault_events.EVENT_LOG_FILE_NAME).events[-MAX_EVENTS:]
+            for entry in read_events(self._lab.directory / fault_events.EVENT_LOG_FILE_NAME).events[
+                -MAX_DISPLAYED_EVENTS:
+            ]
         ]
-        return sorted(events, key=lambda event: event["time"], reverse=True)[:MAX_EVENTS]
+        return sorted(events, key=lambda event: event["time"], reverse=True)[:MAX_DISPLAYED_EVENTS]
 
     def _poll_nodes_until_stopped(self) -> None:
         while True:
@@ -149,7 +151,7 @@ class LabStatusCollector:
                 self._node_statuses, self._poll_error_message = [asdict(node) for node in self._lab.status()], ""
             except (LabError, OSError) as error:
                 self._poll_error_message = str(error)
-            if self._stop_requested.wait(POLL_SECONDS):
+            if self._stop_requested.wait(NODE_POLL_INTERVAL_SECONDS):
                 return
 
 
@@ -169,9 +171,9 @@ def _read_run_progress(directory: Path) -> dict[str, Any]:
     )
 
 
-def _is_process_running(pid: int, start_time: float) -> bool:
+def _is_process_running(pid: int, expected_start_time: float) -> bool:
     try:
-        return abs(psutil.Process(pid).create_time() - start_time) < 1
+        return abs(psutil.Process(pid).create_time() - expected_start_time) < 1
     except psutil.NoSuchProcess:
         return False
 

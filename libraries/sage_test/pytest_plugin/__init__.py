@@ -98,18 +98,18 @@ def worker_manager(cluster_manager: ClusterManager) -> WorkerManager:
 @pytest.fixture
 def running_cluster(lab: Lab, cluster_manager: ClusterManager) -> ClusterManager:
     """Start Ray on every node, and return the cluster manager."""
-    from sage_test.pytest_plugin.managers import REPAIR_TIMEOUT_SECONDS, assert_success
+    from sage_test.pytest_plugin.managers import ONGOING_REPAIR_WAIT_SECONDS, assert_success
 
-    assert_success(cluster_manager.start_cluster(wait=REPAIR_TIMEOUT_SECONDS * lab.slowdown))
+    assert_success(cluster_manager.start_cluster(wait=ONGOING_REPAIR_WAIT_SECONDS * lab.slowdown))
     return cluster_manager
 
 
 @pytest.fixture
 def stopped_cluster(lab: Lab, cluster_manager: ClusterManager) -> ClusterManager:
     """Stop Ray on every node, and return the cluster manager."""
-    from sage_test.pytest_plugin.managers import REPAIR_TIMEOUT_SECONDS, assert_success
+    from sage_test.pytest_plugin.managers import ONGOING_REPAIR_WAIT_SECONDS, assert_success
 
-    assert_success(cluster_manager.stop_cluster(wait=REPAIR_TIMEOUT_SECONDS * lab.slowdown))
+    assert_success(cluster_manager.stop_cluster(wait=ONGOING_REPAIR_WAIT_SECONDS * lab.slowdown))
     return cluster_manager
 
 
@@ -130,7 +130,7 @@ def pytest_runtest_call(item: pytest.Item) -> None:
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     """Save the nodes' logs and state when a test fails, before the test's faults are healed."""
     report = yield
-    if report.failed and report.when == "call" and (lab := _get_lab_of_test(item)):
+    if report.failed and report.when == "call" and (lab := _get_lab_used_by_test(item)):
         from sage_test.pytest_plugin.evidence import save_evidence
 
         results_directory = item.config.invocation_params.dir / os.environ.get("SAGE_RESULTS", "results")
@@ -144,7 +144,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
 def pytest_runtest_teardown(item: pytest.Item) -> Generator[None, None, None]:
     """Heal all faults before the fixtures are torn down, because their teardown may need working nodes."""
     try:
-        if lab := _get_lab_of_test(item):
+        if lab := _get_lab_used_by_test(item):
             from sage_lab.faults import heal_all
 
             heal_all(lab)
@@ -152,7 +152,7 @@ def pytest_runtest_teardown(item: pytest.Item) -> Generator[None, None, None]:
         yield
 
 
-def _get_lab_of_test(item: pytest.Item) -> Lab | None:
+def _get_lab_used_by_test(item: pytest.Item) -> Lab | None:
     """Return this plugin's lab if the test uses it, or None otherwise.
 
     A project may define an unrelated fixture named ``lab``, so the fixture's value is checked as well as its name.

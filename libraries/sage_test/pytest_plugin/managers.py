@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from sage_cluster import ClusterManager, ConfigManager, OperationResult
 from sage_lab import Lab
 
-REPAIR_TIMEOUT_SECONDS = 120.0
+ONGOING_REPAIR_WAIT_SECONDS = 120.0
 """The maximum time that a fixture waits for an ongoing cluster repair to finish."""
 
 
@@ -53,7 +53,7 @@ def preserve_configuration(lab: Lab) -> Iterator[ConfigManager]:
         if added_workers:
             with open_cluster_manager(lab, config) as cluster:
                 assert_success(
-                    cluster.workers.stop_workers(names=added_workers, wait=REPAIR_TIMEOUT_SECONDS * lab.slowdown)
+                    cluster.workers.stop_workers(names=added_workers, wait=ONGOING_REPAIR_WAIT_SECONDS * lab.slowdown)
                 )
     finally:
         lab.config_path.write_bytes(original_config_bytes)

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 from sage_cluster import ConfigManager
 from sage_lab import Lab, Topology
-from sage_test.pytest_plugin.managers import REPAIR_TIMEOUT_SECONDS, assert_success, open_cluster_manager
+from sage_test.pytest_plugin.managers import ONGOING_REPAIR_WAIT_SECONDS, assert_success, open_cluster_manager
 from SageLibrary import keep_lab, lab_choice
 
 
@@ -31,7 +31,7 @@ def open_session_lab(
         if not keep_lab.should_keep_lab(has_failed=has_any_test_failed()):
             try:
                 with open_cluster_manager(lab, ConfigManager(lab.config_path)) as cluster:
-                    assert_success(cluster.stop_cluster(wait=REPAIR_TIMEOUT_SECONDS * lab.slowdown))
+                    assert_success(cluster.stop_cluster(wait=ONGOING_REPAIR_WAIT_SECONDS * lab.slowdown))
             finally:
                 if owns_lab:
                     lab.down()

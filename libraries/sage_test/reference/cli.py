@@ -16,8 +16,8 @@ from sage_cli import json_option, print_json, wants_json
 if TYPE_CHECKING:
     from sage_test.reference.values import ReferenceEntry
 
-PIPED_OUTPUT_WIDTH = 240
-FUZZY_MATCH_CUTOFF = 0.75
+NON_TTY_OUTPUT_COLUMNS = 240
+MIN_FUZZY_MATCH_SIMILARITY = 0.75
 NAME_MATCH_WEIGHT, DESCRIPTION_MATCH_WEIGHT = (
     1.0,
     0.4,
@@ -113,7 +113,7 @@ def _score_search_term_match(term: str, text: str) -> float:
         return 0.9
     if term in text:
         return 0.7
-    return 0.35 if difflib.get_close_matches(term, tokens, n=1, cutoff=FUZZY_MATCH_CUTOFF) else 0.0
+    return 0.35 if difflib.get_close_matches(term, tokens, n=1, cutoff=MIN_FUZZY_MATCH_SIMILARITY) else 0.0
 
 
 def _print_entries(entries: list[ReferenceEntry], *, show_chinese: bool) -> None:
@@ -130,4 +130,4 @@ def _print_entries(entries: list[ReferenceEntry], *, show_chinese: bool) -> None
     for entry in entries:
         signature = "    ".join([entry.word, *entry.arguments])  # separated like the cells of a Robot table
         table.add_row(entry.kind, signature, *([entry.chinese] if show_chinese else []), entry.meaning)
-    Console(file=sys.stdout, width=None if sys.stdout.isatty() else PIPED_OUTPUT_WIDTH, markup=False).print(table)
+    Console(file=sys.stdout, width=None if sys.stdout.isatty() else NON_TTY_OUTPUT_COLUMNS, markup=False).print(table)

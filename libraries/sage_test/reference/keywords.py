@@ -17,7 +17,7 @@ from SageLibrary.library import SageLibrary
 
 BUNDLED_DATA_DIRECTORY = get_bundled_path()
 RESOURCE_DIRECTORY = BUNDLED_DATA_DIRECTORY / "resources"
-BASIC_KEYWORDS = (
+BEGINNER_KEYWORDS = (
     "Bring The Lab Up With A Running Cluster",
     "Bring The Lab Up Without A Supervisor",
     "Show The Timeline And Tear Down The Lab",
@@ -40,7 +40,7 @@ BASIC_KEYWORDS = (
     "Work Should Survive",
 )
 """The keywords that a newcomer needs first: setups, operations, checks, then faults."""
-SELF_TEST_GROUPS = (
+SELF_TEST_KEYWORD_GROUPS = (
     "Command line",
     "Configuration files",
     "SSH connections",
@@ -91,7 +91,7 @@ def load_keywords() -> list[Keyword]:
         group, chinese_names = str(path.relative_to(BUNDLED_DATA_DIRECTORY)), load_resource_translations(path.name)
         resource_keywords = [_make_keyword(doc, group, chinese_names) for doc in _load_keyword_docs(path)]
         all_keywords += sorted(resource_keywords, key=lambda keyword: keyword.name)
-    return sorted(all_keywords, key=lambda keyword: keyword.group in SELF_TEST_GROUPS)
+    return sorted(all_keywords, key=lambda keyword: keyword.group in SELF_TEST_KEYWORD_GROUPS)
 
 
 def load_ssh_library_keywords() -> list[Keyword]:
@@ -114,11 +114,11 @@ def load_keyword_group_introductions() -> dict[str, str]:
     An introduction is the text above a group's keywords in the reference. It is written in Robot's markup, and may be
     empty.
     """
-    resource_docs = {
+    introduction_by_resource = {
         str(path.relative_to(BUNDLED_DATA_DIRECTORY)): LibraryDocumentation(str(path)).doc
         for path in list_resource_files()
     }
-    return dict(_read_keyword_group_docs().values()) | resource_docs
+    return dict(_read_keyword_group_docs().values()) | introduction_by_resource
 
 
 def _read_keyword_group_docs() -> dict[str, tuple[str, str]]:
@@ -161,9 +161,11 @@ def _load_keyword_docs(library_or_resource: str | Path) -> list[Any]:
     return [keyword for keyword in LibraryDocumentation(str(library_or_resource)).keywords if not keyword.deprecated]
 
 
-def _make_keyword(doc: Any, group: str, chinese_names: dict[str, str]) -> Keyword:  # noqa: ANN401 - libdoc has no type hints
-    arguments = tuple(_format_argument(argument) for argument in doc.args if argument.name)
-    return Keyword(doc.name, arguments, doc.doc, group, chinese_names.get(doc.name, ""))
+def _make_keyword(libdoc_keyword: Any, group: str, chinese_names: dict[str, str]) -> Keyword:  # noqa: ANN401 - libdoc has no type hints
+    arguments = tuple(_format_argument(argument) for argument in libdoc_keyword.args if argument.name)
+    return Keyword(
+        libdoc_keyword.name, arguments, libdoc_keyword.doc, group, chinese_names.get(libdoc_keyword.name, "")
+    )
 
 
 def _format_argument(argument: Any) -> str:  # noqa: ANN401 - libdoc has no type hints

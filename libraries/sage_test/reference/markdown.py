@@ -10,8 +10,8 @@ from collections.abc import Collection, Sequence
 from itertools import groupby
 
 from sage_test.reference.keywords import (
-    BASIC_KEYWORDS,
-    SELF_TEST_GROUPS,
+    BEGINNER_KEYWORDS,
+    SELF_TEST_KEYWORD_GROUPS,
     Keyword,
     load_keyword_group_introductions,
     load_keywords,
@@ -37,12 +37,12 @@ Each entry gives the keyword's arguments and Chinese name, what it does, when it
 - A keyword that needs a lab fails if none is up. [running-tests.md](running-tests.md) explains *inconclusive* and the
   other verdicts.
 """
-SELF_TESTS_INTRODUCTION = """## Testing sage-cluster itself
+SELF_TEST_SECTION_HEADER = """## Testing sage-cluster itself
 
 The remaining groups test only `sage-cluster`. Tests of Ray or of your application do not need them.
 """
 FAULTS_SECTION_TITLE = "Faults"
-SECTION_TITLES_BY_KIND = {
+SECTION_TITLE_BY_ENTRY_KIND = {
     "target": "Targets",
     "workload": "Workloads",
     "promise": "Promises",
@@ -64,25 +64,25 @@ def render_markdown_page() -> str:
     value_entries_by_section = {
         title: list(entries) for title, entries in groupby(list_argument_value_entries(), key=_get_section_title)
     }
-    basic_keyword_rows = [
+    beginner_keyword_rows = [
         [
             _render_link_if_known(name, keywords_by_name),
             _convert_doc_to_markdown(keywords_by_name[name].summary, keywords_by_name),
         ]
-        for name in BASIC_KEYWORDS
+        for name in BEGINNER_KEYWORDS
     ]
     page_parts = [
         PAGE_HEADER,
         "## Start with these",
-        _render_table(["keyword", "what it does"], basic_keyword_rows),
+        _render_table(["keyword", "what it does"], beginner_keyword_rows),
         CONVENTIONS_SECTION,
         "## Contents",
     ]
-    general_keyword_groups = [group for group in keywords_by_group if group not in SELF_TEST_GROUPS]
+    general_keyword_groups = [group for group in keywords_by_group if group not in SELF_TEST_KEYWORD_GROUPS]
     for label, titles in (
         ("Keywords", general_keyword_groups),
         ("Values", value_entries_by_section),
-        ("Testing sage-cluster itself", SELF_TEST_GROUPS),
+        ("Testing sage-cluster itself", SELF_TEST_KEYWORD_GROUPS),
     ):
         page_parts.append(f"{label}: {' · '.join(_render_link_if_known(title, titles) for title in titles)}")
     introductions_by_group = load_keyword_group_introductions()
@@ -96,7 +96,10 @@ def render_markdown_page() -> str:
 
     page_parts += [part for group in general_keyword_groups for part in render_section(group)]
     page_parts += [_render_value_section(title, entries) for title, entries in value_entries_by_section.items()]
-    page_parts += [SELF_TESTS_INTRODUCTION, *(part for group in SELF_TEST_GROUPS for part in render_section(group))]
+    page_parts += [
+        SELF_TEST_SECTION_HEADER,
+        *(part for group in SELF_TEST_KEYWORD_GROUPS for part in render_section(group)),
+    ]
     return "\n\n".join(part.strip("\n") for part in page_parts if part) + "\n"
 
 
@@ -113,7 +116,7 @@ def _render_keyword(keyword: Keyword, keyword_names: Collection[str]) -> str:
 
 
 def _get_section_title(entry: ReferenceEntry) -> str:
-    return SECTION_TITLES_BY_KIND.get(entry.kind, FAULTS_SECTION_TITLE)
+    return SECTION_TITLE_BY_ENTRY_KIND.get(entry.kind, FAULTS_SECTION_TITLE)
 
 
 def _render_value_section(title: str, entries: list[ReferenceEntry]) -> str:

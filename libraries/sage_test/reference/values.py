@@ -70,7 +70,7 @@ NODE_STATE_DESCRIPTIONS = {
     NodeState.HUNG: "The raylet, or the head's GCS, exists but does not answer.",
     NodeState.INCOMPLETE: "Some processes run, but the raylet, its sockets or the head's GCS are gone.",
 }
-HEALTH_DESCRIPTIONS = {
+SUPERVISOR_STATE_DESCRIPTIONS = {
     Health.RUNNING: "The node is healthy.",
     Health.SUSPECT: "The node has a problem that may be transient, or that is only reported.",
     Health.LOST: "The node is down. The supervisor repairs it, or waits while it is unreachable.",
@@ -87,13 +87,13 @@ SSH_PROBLEM_DESCRIPTIONS = {
     SshProblem.COMMAND_TOO_SLOW: "The command exceeded its timeout.",
     SshProblem.BROKEN: "The connection was lost during a command.",
 }
-NODE_DESCRIPTIONS = {
+NODE_NAME_DESCRIPTIONS = {
     "head": "The head node.",
     "worker-1": "The first worker; the others are worker-2 and so on.",
     "new-worker": "The spare: up and reachable, but not in the cluster.",
 }
-_CLUSTER_DEPENDENT_DEFAULTS = {"gcs port": "the cluster's GCS port", "temp dir": "the cluster's temp dir"}
-_MACHINE_DEPENDENT_DEFAULTS = {("cpu hog", "processes"): "this machine's CPU count"}
+_CLUSTER_DEFAULT_DESCRIPTIONS = {"gcs port": "the cluster's GCS port", "temp dir": "the cluster's temp dir"}
+_MACHINE_DEFAULT_DESCRIPTIONS = {("cpu hog", "processes"): "this machine's CPU count"}
 """Descriptions of option defaults that depend on the machine, keyed by fault and option.
 
 The reference shows these instead of the real values, so that the page is the same on every machine.
@@ -145,7 +145,7 @@ def list_argument_value_entries() -> list[ReferenceEntry]:
         ReferenceEntry("target", term, explanation, chinese_translations.targets.get(term, ""))
         for term, explanation in TARGET_DESCRIPTIONS.items()
     ]
-    entries += [ReferenceEntry("node", term, explanation) for term, explanation in NODE_DESCRIPTIONS.items()]
+    entries += [ReferenceEntry("node", term, explanation) for term, explanation in NODE_NAME_DESCRIPTIONS.items()]
     for workload_path in Workload.parse(", ".join(list_workload_names())).programs:
         docstring = ast.get_docstring(ast.parse(workload_path.read_text(encoding="utf-8"))) or ""
         term = workload_path.stem.replace("_", " ")
@@ -160,15 +160,18 @@ def list_argument_value_entries() -> list[ReferenceEntry]:
         ReferenceEntry("moment", term, explanation, chinese_translations.moments.get(term, ""))
         for term, explanation in FAULT_TRIGGER_DESCRIPTIONS.items()
     ]
-    for name, description_by_member, translations in (
+    for name, description_by_enum_member, translations in (
         ("state", NODE_STATE_DESCRIPTIONS, chinese_translations.states),
-        ("supervised state", HEALTH_DESCRIPTIONS, chinese_translations.supervised_states),
+        ("supervised state", SUPERVISOR_STATE_DESCRIPTIONS, chinese_translations.supervised_states),
         ("problem of SSH", SSH_PROBLEM_DESCRIPTIONS, chinese_translations.problems),
     ):
-        for member, explanation in description_by_member.items():
+        for enum_member, explanation in description_by_enum_member.items():
             entries.append(
                 ReferenceEntry(
-                    name, format_enum_member(member), explanation, translations.get(format_enum_member(member), "")
+                    name,
+                    format_enum_member(enum_member),
+                    explanation,
+                    translations.get(format_enum_member(enum_member), ""),
                 )
             )
     entries += [
@@ -184,8 +187,8 @@ def list_argument_value_entries() -> list[ReferenceEntry]:
 def _describe_option(kind: Kind, option: Option) -> str:
     """Return a sentence that describes one option of a fault, including the option's default value in suites."""
     default = (
-        _CLUSTER_DEPENDENT_DEFAULTS.get(option.of_cluster)
-        or _MACHINE_DEPENDENT_DEFAULTS.get((kind.name, option.name))
+        _CLUSTER_DEFAULT_DESCRIPTIONS.get(option.of_cluster)
+        or _MACHINE_DEFAULT_DESCRIPTIONS.get((kind.name, option.name))
         or option.default
     )
     return f" Option {option.name}: {option.meaning} (default: {default})."

@@ -28,14 +28,14 @@ from sage_results.recording.verdict import (
 )
 from sage_results.report.merged import write_report_with_reruns
 from sage_results.report.page import REPORT_FILE_NAME as PAGE
-from sage_test.running.robot_process import CONSOLE_OPTIONS, USAGE_ERROR_EXIT_CODE, run_robot
+from sage_test.running.robot_process import PROGRESS_CONSOLE_OPTIONS, USAGE_ERROR_EXIT_CODE, run_robot
 from sage_test.running.rows import make_row_and_repeat_options
 
-OUTPUT_FILE_NAME, LOG_FILE_NAME, REPORT_FILE_NAME = "output.xml", "log.html", "report.html"
-PABOT_RESULTS_DIRECTORY = "pabot_results"
+OUTPUT_FILE_NAME, LOG_FILE_NAME, ROBOT_REPORT_FILE_NAME = "output.xml", "log.html", "report.html"
+PABOT_RESULTS_DIRECTORY_NAME = "pabot_results"
 """The directory for the results of parallel suites."""
-BACKUP_DIRECTORY_NAME = ".earlier"
-RESULT_FILE_NAMES = (OUTPUT_FILE_NAME, PAGE, RUN_FILE_NAME, PABOT_RESULTS_DIRECTORY)
+OLD_RESULTS_DIRECTORY_NAME = ".earlier"
+RESULT_FILE_AND_DIR_NAMES = (OUTPUT_FILE_NAME, PAGE, RUN_FILE_NAME, PABOT_RESULTS_DIRECTORY_NAME)
 ATTEMPT_DIRECTORY_PATTERN = re.compile(r"attempt-(\d+)")
 
 
@@ -52,8 +52,8 @@ class Attempt:
     log: str
 
     def __str__(self) -> str:
-        outcome_prefix = "" if self.outcome in {Outcome.PASSED, Outcome.FAILED} else "was "
-        return f"attempt {self.number} {outcome_prefix}{self.outcome.value}"
+        linking_verb = "" if self.outcome in {Outcome.PASSED, Outcome.FAILED} else "was "
+        return f"attempt {self.number} {linking_verb}{self.outcome.value}"
 
     @property
     def detailed_description(self) -> str:
@@ -74,7 +74,7 @@ def set_aside_old_results(directory: Path) -> Iterator[Callable[[], None]]:
     If the block raises an exception before writing new results, the old files are moved back. If the block raises after
     writing new results, the old files stay in the backup directory.
     """
-    backup_directory = directory / BACKUP_DIRECTORY_NAME
+    backup_directory = directory / OLD_RESULTS_DIRECTORY_NAME
     _remove_path(backup_directory)
     old_result_paths = _find_result_paths(directory)
     for path in old_result_paths:
@@ -100,7 +100,7 @@ def _find_result_paths(directory: Path) -> list[Path]:
     return [
         path
         for path in directory.glob("*")
-        if path.name in RESULT_FILE_NAMES or ATTEMPT_DIRECTORY_PATTERN.fullmatch(path.name)
+        if path.name in RESULT_FILE_AND_DIR_NAMES or ATTEMPT_DIRECTORY_PATTERN.fullmatch(path.name)
     ]
 
 
@@ -135,7 +135,7 @@ def rerun_failed_tests(directory: Path, options: Sequence[str], suites: Sequence
             [
                 "--outputdir",
                 str(attempt_directory),
-                *CONSOLE_OPTIONS,
+                *PROGRESS_CONSOLE_OPTIONS,
                 *options,
                 *make_row_and_repeat_options(failed_test_names),
                 *rerun_options,
@@ -180,7 +180,7 @@ def _find_attempt_outputs(directory: Path) -> list[Path]:
 def _archive_first_attempt(directory: Path) -> None:
     archive_directory = directory / "attempt-1"
     archive_directory.mkdir(exist_ok=True)
-    for name in (LOG_FILE_NAME, REPORT_FILE_NAME, OUTPUT_FILE_NAME):
+    for name in (LOG_FILE_NAME, ROBOT_REPORT_FILE_NAME, OUTPUT_FILE_NAME):
         if (directory / name).exists():
             (directory / name).replace(archive_directory / name)
 
@@ -210,13 +210,13 @@ class _AttemptSummarizer(ResultVisitor):  # type: ignore[misc]  # it has no type
             test.message = attempts[0].message  # rebot prepends HTML if the test is missing from the first output
             return
         *earlier_attempts, last_attempt = attempts
-        summary = ", ".join(map(str, attempts))
+        attempts_summary = ", ".join(map(str, attempts))
         if last_attempt.outcome is Outcome.PASSED:
             if not all(
                 TEST_NOT_RUN_PATTERN.match(item.message) for item in earlier_attempts
             ):  # a test that never ran has not failed
                 test.tags.add(FLAKY_TAG)
-            test.message = "\n\n".join([summary, *(item.detailed_description for item in earlier_attempts)])
+            test.message = "\n\n".join([attempts_summary, *(item.detailed_description for item in earlier_attempts)])
             return
         test.status = test.FAIL  # a final skip does not prove that the failure is gone
         outcome = compute_overall_verdict(attempt.outcome for attempt in attempts)
@@ -227,4 +227,4 @@ class _AttemptSummarizer(ResultVisitor):  # type: ignore[misc]  # it has no type
         test.tags.remove([f"verdict-{item.value}" for item in Outcome])
         if outcome is not Outcome.FAILED:
             test.tags.add(f"verdict-{outcome.value}")
-        test.message = "\n\n".join([worst_attempt.message, summary, *other_attempt_descriptions])
+        test.message = "\n\n".join([worst_attempt.message, attempts_summary, *other_attempt_descriptions])

@@ -23,7 +23,7 @@ WHEN_THEN_STEP_PREFIXES = {
     for language in SUITE_LANGUAGES
     for step_prefix in (*language.when_prefixes, *language.then_prefixes)
 }
-IMPORT_ERROR_PREFIX = "Error in file"
+ROBOT_IMPORT_ERROR_PREFIX = "Error in file"
 """The prefix of Robot's error for a library or resource that cannot be imported."""
 
 
@@ -51,7 +51,7 @@ def determine_defect_verdict(output_path: Path) -> tuple[DefectVerdict, str]:
     except DataError:
         return DefectVerdict.NOT_RUN, f"robot wrote no results, see {output_path.parent}"
     if import_errors := [
-        error.message for error in result.errors.messages if error.message.startswith(IMPORT_ERROR_PREFIX)
+        error.message for error in result.errors.messages if error.message.startswith(ROBOT_IMPORT_ERROR_PREFIX)
     ]:
         return DefectVerdict.NOT_RUN, import_errors[0]
     verdicts_with_messages = [(_classify_test(test), test.message) for test in result.suite.all_tests]
@@ -103,10 +103,10 @@ def _count_setup_steps(steps: list[StatusMixin]) -> int:
     """
     is_in_given_section = False
     for step_index, step in enumerate(steps):
-        prefix = (step.name or "").partition(" ")[0].lower() if isinstance(step, Keyword) else ""
-        is_in_given_section |= prefix in GIVEN_STEP_PREFIXES
+        first_word = (step.name or "").partition(" ")[0].lower() if isinstance(step, Keyword) else ""
+        is_in_given_section |= first_word in GIVEN_STEP_PREFIXES
         is_assignment = isinstance(step, Var) or (isinstance(step, Keyword) and bool(step.assign))
-        if prefix in WHEN_THEN_STEP_PREFIXES or not (is_in_given_section or is_assignment):
+        if first_word in WHEN_THEN_STEP_PREFIXES or not (is_in_given_section or is_assignment):
             return step_index
     return len(steps)
 

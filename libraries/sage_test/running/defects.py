@@ -26,8 +26,8 @@ from sage_lab import sweep
 from sage_test.running.defect_verdict import DefectVerdict, determine_defect_verdict
 
 PROJECT_ROOT = get_bundled_path()
-DEFECTS_DIRECTORY = PROJECT_ROOT / "tests/defects"
-CLUSTER_PACKAGE_DIRECTORY = Path(sage_cluster.__file__).parent
+DEFECT_DEFINITIONS_DIRECTORY = PROJECT_ROOT / "tests/defects"
+SAGE_CLUSTER_DIRECTORY = Path(sage_cluster.__file__).parent
 ROBOT_RUN_TIMEOUT_SECONDS = 900
 
 
@@ -91,7 +91,7 @@ def read_defects() -> list[Defect]:
         raise DefectsError("the planted defects are not installed; run this command in a clone of sage-cluster-lab")
     return [
         Defect(**fields)
-        for file in sorted(DEFECTS_DIRECTORY.glob("*.yaml"))
+        for file in sorted(DEFECT_DEFINITIONS_DIRECTORY.glob("*.yaml"))
         for fields in yaml.safe_load(file.read_text("utf-8"))
     ]
 
@@ -100,9 +100,9 @@ def read_defects() -> list[Defect]:
 def environment_with_defect(defect: Defect) -> Iterator[dict[str, str]]:
     """Copy `sage_cluster`, apply a defect to the copy, and yield an environment in which Python imports the copy."""
     with tempfile.TemporaryDirectory(prefix="sage-defect-") as directory:
-        package_copy = Path(directory) / CLUSTER_PACKAGE_DIRECTORY.name
+        package_copy = Path(directory) / SAGE_CLUSTER_DIRECTORY.name
         shutil.copytree(
-            CLUSTER_PACKAGE_DIRECTORY, package_copy, ignore=shutil.ignore_patterns("*.pyc.*")
+            SAGE_CLUSTER_DIRECTORY, package_copy, ignore=shutil.ignore_patterns("*.pyc.*")
         )  # skip Python's temporary bytecode files
         defect.apply_to(package_copy)
         import_paths = filter(None, [directory, os.environ.get("PYTHONPATH")])
@@ -122,7 +122,7 @@ def run_test_with_defect(
     with environment_with_defect(defect) as environ:
         environ |= {"SAGE_LAB": lab_name}
         environ.pop("ROBOT_OPTIONS", None)
-        argv = [
+        argv_without_suite = [
             sys.executable,
             "-m",
             "robot",
@@ -136,7 +136,7 @@ def run_test_with_defect(
         (results_directory / "output.xml").unlink(missing_ok=True)  # remove the result of an earlier run
         try:
             with (results_directory / "robot.txt").open("wb") as console_log:
-                command = [*argv, str(PROJECT_ROOT / f"robot/{suite}.robot")]
+                command = [*argv_without_suite, str(PROJECT_ROOT / f"robot/{suite}.robot")]
                 subprocess.run(
                     command,
                     cwd=PROJECT_ROOT,
@@ -164,8 +164,8 @@ def run_mutation_tests(defects: dict[int, Defect], max_parallel_runs: int, direc
     Each result is printed as soon as it is known. All results are written to trials.json in ``directory``, even after
     an interrupt.
     """
-    results_by_number: dict[int, DefectResult] = {}
-    results_without_defect: dict[str, DefectResult] = {}
+    result_by_defect_number: dict[int, DefectResult] = {}
+    control_result_by_name: dict[str, DefectResult] = {}
 
     def run_mutation_test(number: int, run_whole_suite: bool) -> None:
         results_directory = directory.absolute() / f"{number:03}{'-whole-suite' if run_whole_suite else ''}"
@@ -173,18 +173,18 @@ def run_mutation_tests(defects: dict[int, Defect], max_parallel_runs: int, direc
         defect_result = run_test_with_defect(defect, lab_name, results_directory, run_whole_suite=run_whole_suite)
         if defect_result.verdict is DefectVerdict.CAUGHT:
             suite_or_test_name = defect.caught_by.partition(" / ")[0] if run_whole_suite else defect.caught_by
-            if suite_or_test_name not in results_without_defect:
+            if suite_or_test_name not in control_result_by_name:
                 no_op_defect = replace(defect, put=defect.find)
-                results_without_defect[suite_or_test_name] = run_test_with_defect(
+                control_result_by_name[suite_or_test_name] = run_test_with_defect(
                     no_op_defect, lab_name, Path(f"{results_directory}-control"), run_whole_suite=run_whole_suite
                 )
-            if results_without_defect[suite_or_test_name].verdict is not DefectVerdict.SURVIVED:
+            if control_result_by_name[suite_or_test_name].verdict is not DefectVerdict.SURVIVED:
                 defect_result = replace(
                     defect_result,
                     verdict=DefectVerdict.CONTROL_RUN_FAILED,
-                    message=results_without_defect[suite_or_test_name].message,
+                    message=control_result_by_name[suite_or_test_name].message,
                 )
-        results_by_number[number] = defect_result
+        result_by_defect_number[number] = defect_result
         click.echo(f"{number:4}  {defect_result.verdict:17}  {defect_result.seconds:6.1f} s  {defect_result.defect}")
 
     try:
@@ -192,12 +192,12 @@ def run_mutation_tests(defects: dict[int, Defect], max_parallel_runs: int, direc
             pending_defect_numbers = [
                 defect_number
                 for defect_number in defects
-                if not run_whole_suite or results_by_number[defect_number].verdict is DefectVerdict.SURVIVED
+                if not run_whole_suite or result_by_defect_number[defect_number].verdict is DefectVerdict.SURVIVED
             ]
             with ThreadPoolExecutor(max_workers=max_parallel_runs) as pool:
                 list(pool.map(run_mutation_test, pending_defect_numbers, repeat(run_whole_suite)))
     finally:
-        ordered_results = [results_by_number[number] for number in defects if number in results_by_number]
+        ordered_results = [result_by_defect_number[number] for number in defects if number in result_by_defect_number]
         results_json = json.dumps([asdict(result) for result in ordered_results], indent=2, ensure_ascii=False)
         (directory / "trials.json").write_text(results_json, encoding="utf-8")
     return ordered_results

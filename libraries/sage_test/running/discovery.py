@@ -17,7 +17,7 @@ from SageLibrary.application.script import Script
 from SageLibrary.application.service import CONFIG_SUFFIXES, Service, is_config_or_import_path, resolve_module_path
 from SageLibrary.application.sources import locate_working_directory, resolve_requirements
 
-DEPENDENCY_FILES = ("uv.lock", "poetry.lock", "pyproject.toml", "requirements.txt")
+DEPENDENCY_FILE_NAMES = ("uv.lock", "poetry.lock", "pyproject.toml", "requirements.txt")
 PACKAGE_BY_IMPORT_NAME = {
     **{name: name for name in ("fastapi", "httpx", "joblib", "lightgbm", "matplotlib", "networkx", "numpy")},
     **{name: name for name in ("optuna", "pandas", "polars", "pyarrow", "scipy", "tqdm", "xgboost")},
@@ -78,21 +78,21 @@ def discover_application(
         entry_points = [script_path]
         script = Script(script_path)
         may_be_service = is_service or (is_service is None and script_index == 0)
-        app_variable_name = "" if script.calls_serve_run or not may_be_service else script.serve_app_variable_name
+        serve_app_variable = "" if script.calls_serve_run or not may_be_service else script.serve_app_variable_name
         is_service = bool(
             may_be_service
             and (
-                app_variable_name or any(item.calls_serve_run for item in _collect_scripts(project_root, entry_points))
+                serve_app_variable or any(item.calls_serve_run for item in _collect_scripts(project_root, entry_points))
             )
         )
         if not working_dir and (
-            app_variable_name or _script_needs_local_files(project_root, script_path, argv[script_index + 1 :])
+            serve_app_variable or _script_needs_local_files(project_root, script_path, argv[script_index + 1 :])
         ):
             working_dir, argv[script_index] = os.path.relpath(project_root), os.path.relpath(script_path, project_root)
         module = ".".join(Path(argv[script_index]).with_suffix("").parts)
         name = (
-            f"{module}:{app_variable_name}"
-            if app_variable_name
+            f"{module}:{serve_app_variable}"
+            if serve_app_variable
             else _build_shell_command(argv[script_index:] if is_service else argv)
         )
     else:
@@ -136,15 +136,15 @@ def _choose_working_directory(script: Path, arguments: Sequence[str]) -> Path:
     script imports local modules, use the current directory. Otherwise, use the script's own directory.
     """
     cwd = Path.cwd().resolve()
-    parents_within_cwd = [folder for folder in script.parents if folder.is_relative_to(cwd)]
+    script_ancestors_within_cwd = [folder for folder in script.parents if folder.is_relative_to(cwd)]
     folders_with_dependency_file = [
         folder
-        for folder in parents_within_cwd
-        if any(_is_app_dependency_file(folder / name) for name in DEPENDENCY_FILES)
+        for folder in script_ancestors_within_cwd
+        if any(_is_app_dependency_file(folder / name) for name in DEPENDENCY_FILE_NAMES)
     ]
-    if parents_within_cwd and _contains_script_input_files(cwd, script, arguments):
+    if script_ancestors_within_cwd and _contains_script_input_files(cwd, script, arguments):
         return cwd
-    has_local_imports = parents_within_cwd and len(_collect_scripts(cwd, [script])) > 1
+    has_local_imports = script_ancestors_within_cwd and len(_collect_scripts(cwd, [script])) > 1
     return next(iter(folders_with_dependency_file), cwd if has_local_imports else script.parent)
 
 
@@ -159,9 +159,9 @@ def _contains_script_input_files(directory: Path, script: Path, arguments: Seque
     # A path may be put together from pieces: dirname(__file__) + "/data/", "*.csv", f"{day}.csv".
     first_path_components = {re.sub(r"^[./]*/", "", text).partition("/")[0] for text in possible_paths}
     file_name_globs = {
-        f"*{fragment}" if fragment.startswith(".") else fragment
-        for fragment in first_path_components
-        if re.fullmatch(r"[\w*-]*\.\w+", fragment)
+        f"*{path_component}" if path_component.startswith(".") else path_component
+        for path_component in first_path_components
+        if re.fullmatch(r"[\w*-]*\.\w+", path_component)
     }
     return bool(first_path_components & file_names) or any(
         fnmatch.filter(file_names, pattern) for pattern in file_name_globs
@@ -191,7 +191,7 @@ def _find_dependency_file(root: Path, entry_points: Sequence[Path]) -> list[str]
     folders = [
         folder for entry_point in entry_points[:1] for folder in entry_point.parents if folder.is_relative_to(root)
     ] or [root]
-    for path in (folder / name for folder in folders for name in DEPENDENCY_FILES):
+    for path in (folder / name for folder in folders for name in DEPENDENCY_FILE_NAMES):
         if _is_app_dependency_file(path) and read_requirements(resolve_requirements([str(path)])).specifiers:
             return [os.path.relpath(path)]
     return []

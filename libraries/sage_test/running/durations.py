@@ -22,7 +22,7 @@ from sage_results.recording.verdict import Outcome
 
 BUNDLED_DURATIONS_FILE = Path(__file__).with_name("measured-seconds.json")
 ESTIMATED_SECONDS_BY_TAG = {"quick": 5.0, "slow": 600.0}
-DEFAULT_TEST_SECONDS = 40.0
+DEFAULT_ESTIMATE_SECONDS = 40.0
 DurationsByTest = dict[tuple[str, str], float]
 """Test durations in seconds. Each key consists of the suite's short name and the test's name."""
 
@@ -50,18 +50,18 @@ def read_recorded_durations(files: Iterable[Path]) -> DurationsByTest:
 
     If a test has ever passed, only its passing runs count. Malformed files are skipped.
     """
-    passed_test_durations: DurationsByTest = {}
-    non_passing_test_durations: DurationsByTest = {}
+    durations_when_passed: DurationsByTest = {}
+    durations_when_not_passed: DurationsByTest = {}
     for path in sorted(set(files), key=lambda path: path.stat().st_mtime):
         try:
             for test in json.loads(path.read_text(encoding="utf-8"))["results"]:
                 durations = (
-                    passed_test_durations if test["outcome"] == Outcome.PASSED.value else non_passing_test_durations
+                    durations_when_passed if test["outcome"] == Outcome.PASSED.value else durations_when_not_passed
                 )
                 durations[test["suite"].rpartition(".")[2], test["name"]] = float(test["seconds"])
         except (ValueError, KeyError, TypeError, AttributeError):
             continue
-    return non_passing_test_durations | passed_test_durations
+    return durations_when_not_passed | durations_when_passed
 
 
 def estimate_duration(durations: DurationsByTest, test: TestCase) -> DurationEstimate:
@@ -73,7 +73,7 @@ def estimate_duration(durations: DurationsByTest, test: TestCase) -> DurationEst
     return DurationEstimate(
         next(
             (ESTIMATED_SECONDS_BY_TAG[tag] for tag in ESTIMATED_SECONDS_BY_TAG if tag in test.tags),
-            DEFAULT_TEST_SECONDS,
+            DEFAULT_ESTIMATE_SECONDS,
         ),
         known=False,
         measured=False,

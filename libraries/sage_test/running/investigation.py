@@ -21,10 +21,10 @@ from sage_results.report.green import PassingRun
 from sage_results.report.summary import FinishedTest
 from sage_test.running.robot_process import INTERRUPTED_EXIT_CODE, USAGE_ERROR_EXIT_CODE, run_robot
 from sage_test.running.run import read_finished_tests
-from sage_test.running.side_by_side import RAY_RELEASE_ENV_VAR, make_repeat_options
+from sage_test.running.side_by_side import RAY_RELEASE_ENV_VAR, make_repeated_test_options
 
-BASELINE_VARIANT_NAME = "as it is"
-CLUSTER_PACKAGE_PATH = "libraries/sage_cluster"
+UNCHANGED_VARIANT_NAME = "as it is"
+SAGE_CLUSTER_PATH_IN_REPO = "libraries/sage_cluster"
 
 
 @dataclass(frozen=True)
@@ -76,9 +76,9 @@ def describe_likely_cause(failure_rate_by_variant: Mapping[str, FailureRate]) ->
 
     For example, if the test passes only with the older Ray release, the sentence points to Ray.
     """
-    baseline_failure_rate = failure_rate_by_variant[BASELINE_VARIANT_NAME]
-    if baseline_failure_rate.failure_count < baseline_failure_rate.run_count:
-        return f"intermittent, or this machine was busy at the time: it {baseline_failure_rate}"
+    unchanged_failure_rate = failure_rate_by_variant[UNCHANGED_VARIANT_NAME]
+    if unchanged_failure_rate.failure_count < unchanged_failure_rate.run_count:
+        return f"intermittent, or this machine was busy at the time: it {unchanged_failure_rate}"
     passing_variants = [
         name
         for name, failure_rate in failure_rate_by_variant.items()
@@ -92,7 +92,7 @@ def describe_likely_cause(failure_rate_by_variant: Mapping[str, FailureRate]) ->
 def _generate_rerun_variants(
     last_passing_run: PassingRun, project_root: Path, temporary_directory: Path
 ) -> Iterator[RerunVariant]:
-    yield RerunVariant(BASELINE_VARIANT_NAME, project_root)
+    yield RerunVariant(UNCHANGED_VARIANT_NAME, project_root)
     commit = last_passing_run.get("commit", "").removesuffix("-dirty")
     if commit:
         old_checkout = temporary_directory / "project"
@@ -109,7 +109,7 @@ def _generate_rerun_variants(
         )
         yield RerunVariant(f"the suites of {commit}", old_checkout)
         (temporary_directory / "managers").mkdir()
-        (temporary_directory / "managers/sage_cluster").symlink_to(old_checkout / CLUSTER_PACKAGE_PATH)
+        (temporary_directory / "managers/sage_cluster").symlink_to(old_checkout / SAGE_CLUSTER_PATH_IN_REPO)
         yield RerunVariant(
             f"the managers of {commit}", project_root, {"PYTHONPATH": str(temporary_directory / "managers")}
         )
@@ -128,7 +128,7 @@ def _run_variant(test: FinishedTest, variant: RerunVariant, repetitions: int, re
         str(results_directory.absolute()),
         "--console",
         "none",
-        *make_repeat_options(name, repetitions),
+        *make_repeated_test_options(name, repetitions),
         str(suite),
     ]
     exit_status = run_robot(argv, {**os.environ, **variant.extra_environment})
@@ -137,6 +137,10 @@ def _run_variant(test: FinishedTest, variant: RerunVariant, repetitions: int, re
     if exit_status >= USAGE_ERROR_EXIT_CODE:
         return FailureRate(0, 0)
     conclusive_results = [
-        run for run in read_finished_tests(results_directory) if run.outcome in {Outcome.PASSED, Outcome.FAILED}
+        test_result
+        for test_result in read_finished_tests(results_directory)
+        if test_result.outcome in {Outcome.PASSED, Outcome.FAILED}
     ]
-    return FailureRate(sum(run.outcome is Outcome.FAILED for run in conclusive_results), len(conclusive_results))
+    return FailureRate(
+        sum(test_result.outcome is Outcome.FAILED for test_result in conclusive_results), len(conclusive_results)
+    )

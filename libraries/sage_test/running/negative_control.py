@@ -7,7 +7,7 @@ from pathlib import Path
 
 from sage_results.report.summary import FinishedTest
 from sage_test.running.defects import Defect, environment_with_defect
-from sage_test.running.robot_process import CONSOLE_OPTIONS, run_robot
+from sage_test.running.robot_process import PROGRESS_CONSOLE_OPTIONS, run_robot
 from sage_test.running.run import read_finished_tests
 from SageLibrary.listeners.idle_at_when import NO_OP_MODE_ENV_VAR, NoOpWhenStepListener
 
@@ -29,6 +29,7 @@ def run_with_cluster_operations_disabled(suites: Sequence[str], directory: Path)
     listener_import_path = f"{NoOpWhenStepListener.__module__}.{NoOpWhenStepListener.__name__}"
     with environment_with_defect(DISABLED_OPERATIONS_DEFECT) as environ:
         run_robot(
-            [*CONSOLE_OPTIONS, "--listener", listener_import_path, "--outputdir", str(directory), *suites], environ
+            [*PROGRESS_CONSOLE_OPTIONS, "--listener", listener_import_path, "--outputdir", str(directory), *suites],
+            environ,
         )
     return read_finished_tests(directory)

@@ -11,12 +11,12 @@ from typing import NoReturn
 
 from sage_lab import default_name, sweep
 from sage_results.report.merged import write_parallel_run_report
-from sage_test.running.attempts import OUTPUT_FILE_NAME, PABOT_RESULTS_DIRECTORY
+from sage_test.running.attempts import OUTPUT_FILE_NAME, PABOT_RESULTS_DIRECTORY_NAME
 from sage_test.running.robot_process import run_robot
 from SageLibrary import keep_lab
 
 LAB_NAME_PREFIX_ENV_VAR = "SAGE_PARALLEL_LABS"
-PABOT_CACHE_FILE = Path(".pabotsuitenames")
+PABOT_SUITE_CACHE_PATH = Path(".pabotsuitenames")
 PABOT_WORKER_ID_PATTERN = re.compile(r"PABOTEXECUTIONPOOLID:(\d+)")
 
 
@@ -37,10 +37,14 @@ def run_suites_in_parallel(directory: Path, options: Sequence[str], suites: Sequ
             argv, {**os.environ, LAB_NAME_PREFIX_ENV_VAR: lab_name_prefix}, runner_module="pabot.pabot"
         )
         if (directory / OUTPUT_FILE_NAME).exists():
-            write_parallel_run_report(directory / OUTPUT_FILE_NAME, (directory / PABOT_RESULTS_DIRECTORY).glob("*/"))
+            write_parallel_run_report(
+                directory / OUTPUT_FILE_NAME, (directory / PABOT_RESULTS_DIRECTORY_NAME).glob("*/")
+            )
         return exit_status
     finally:
-        PABOT_CACHE_FILE.unlink(missing_ok=True)  # pabot's cache of suite names, which goes stale when suites change
+        PABOT_SUITE_CACHE_PATH.unlink(
+            missing_ok=True
+        )  # pabot's cache of suite names, which goes stale when suites change
         if not keep_lab_mode:
             for process_number in range(process_count):
                 sweep(f"{lab_name_prefix}-{process_number}")

@@ -82,7 +82,7 @@ def plan_tests(
     return [_make_planned_test(test, argument_collector, durations) for test in dry_run_result.suite.all_tests]
 
 
-def list_invalid_character_errors(paths: Sequence[str | Path]) -> list[str]:
+def list_character_problems(paths: Sequence[str | Path]) -> list[str]:
     """Check the suites for text that Robot would misread, and return a message for each problem.
 
     The check finds wrong file encodings, and Unicode characters that look like ASCII ones.
@@ -129,10 +129,10 @@ class _ArgumentCollector:
             argument_values += map(str, value) if isinstance(value, list) else [str(value)]
         self.arguments_by_test[self._current_test] += argument_values
         workload_names = [
-            workload
+            workload_name
             for text in argument_values
-            for workload in map(normalise_name, text.split(","))
-            if workload in self._workload_names
+            for workload_name in map(normalise_name, text.split(","))
+            if workload_name in self._workload_names
         ]
         faults = [
             fault
@@ -141,7 +141,7 @@ class _ArgumentCollector:
             if fault in FAULT_NAMES
         ]
         self.fault_workload_pairs[self._current_test] += [
-            (fault, workload) for fault in faults for workload in workload_names
+            (fault, workload_name) for fault in faults for workload_name in workload_names
         ]
 
 
@@ -200,9 +200,9 @@ def format_plan_as_text(planned_tests: Sequence[PlannedTest]) -> str:
         if test.problem:
             lines += textwrap.indent(f"CANNOT RUN: {test.problem}", " " * 11).splitlines()
     total_seconds = sum(test.expected.seconds for test in planned_tests)
-    unmeasured_test_count = sum(1 for test in planned_tests if not test.expected.known)
-    unmeasured_tests_note = (
-        f"; {unmeasured_test_count} never ran here, their times (~) are a guess" if unmeasured_test_count else ""
+    never_run_here_count = sum(1 for test in planned_tests if not test.expected.known)
+    never_run_here_note = (
+        f"; {never_run_here_count} never ran here, their times (~) are a guess" if never_run_here_count else ""
     )
     lines += _format_coverage_table(planned_tests)
     return "\n".join(
@@ -211,8 +211,8 @@ def format_plan_as_text(planned_tests: Sequence[PlannedTest]) -> str:
             "",
             (
                 f"{format_test_count(len(planned_tests))}, "
-                f"{_format_duration_estimate(total_seconds, is_measured_locally=not unmeasured_test_count)} "
-                f"minutes{unmeasured_tests_note}"
+                f"{_format_duration_estimate(total_seconds, is_measured_locally=not never_run_here_count)} "
+                f"minutes{never_run_here_note}"
             ),
         ]
     )

@@ -33,11 +33,11 @@ if TYPE_CHECKING:
     from SageLibrary.library import SageLibrary
     from SageLibrary.observers.timeline import Timeline
 
-REFRESHES_PER_SECOND = 2
-MAX_MESSAGE_LINES = 12
-SLOWEST_TESTS_LIST_THRESHOLD, MAX_SLOW_TESTS_SHOWN = 10, 5
+STATUS_REFRESHES_PER_SECOND = 2
+MAX_TEST_MESSAGE_LINES = 12
+LARGE_RUN_TEST_COUNT, SLOWEST_TESTS_TO_LIST = 10, 5
 """If a run has more than LARGE_RUN_TEST_COUNT tests, its slowest tests are listed at the end."""
-STYLES_BY_STATUS = {"PASS": "green", "FAIL": "bold red", "SKIP": "yellow"}
+TEXT_STYLE_BY_TEST_STATUS = {"PASS": "green", "FAIL": "bold red", "SKIP": "yellow"}
 
 
 class ProgressTracker:
@@ -54,9 +54,9 @@ class ProgressTracker:
         estimates = {test.full_name: estimate_duration(durations, test) for test in tests}
         self._pending_test_durations = {name: estimate.seconds for name, estimate in estimates.items()}
         """The estimated duration of each test that has not started yet."""
-        unmeasured_test_count = sum(not estimate.known for estimate in estimates.values())
+        never_run_here_count = sum(not estimate.known for estimate in estimates.values())
         self._unmeasured_tests_note = (
-            f" ({unmeasured_test_count} of them never ran here, a guess)" if unmeasured_test_count else ""
+            f" ({never_run_here_count} of them never ran here, a guess)" if never_run_here_count else ""
         )
         self._has_measurements = any(estimate.measured for estimate in estimates.values())
         self._test_count = len(self._pending_test_durations)
@@ -135,7 +135,7 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
                 self._live_display = Live(
                     get_renderable=self._render_status,
                     console=self._rich_console,
-                    refresh_per_second=REFRESHES_PER_SECOND,
+                    refresh_per_second=STATUS_REFRESHES_PER_SECOND,
                     transient=True,
                     redirect_stdout=False,
                     redirect_stderr=False,
@@ -157,18 +157,23 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
         duration_seconds = time.monotonic() - self._test_start_time
         self._test_durations.append((duration_seconds, data.name))
         line = Text.assemble(
-            (f"{result.status:4}", STYLES_BY_STATUS.get(result.status, "")), f" {duration_seconds:6.1f} s  {data.name}"
+            (f"{result.status:4}", TEXT_STYLE_BY_TEST_STATUS.get(result.status, "")),
+            f" {duration_seconds:6.1f} s  {data.name}",
         )
         self._print(line)
         if result.status != "PASS":
-            lines = result.message.strip().splitlines()
+            message_lines = result.message.strip().splitlines()
             truncation_note = (
-                [f"... {len(lines) - MAX_MESSAGE_LINES} lines more in the log"]
-                if len(lines) > MAX_MESSAGE_LINES
+                [f"... {len(message_lines) - MAX_TEST_MESSAGE_LINES} lines more in the log"]
+                if len(message_lines) > MAX_TEST_MESSAGE_LINES
                 else []
             )
             self._print(
-                Text("\n".join(f"               {line}" for line in [*lines[:MAX_MESSAGE_LINES], *truncation_note]))
+                Text(
+                    "\n".join(
+                        f"               {line}" for line in [*message_lines[:MAX_TEST_MESSAGE_LINES], *truncation_note]
+                    )
+                )
             )
 
     def start_keyword(self, data: running.Keyword, result: result.Keyword) -> None:
@@ -196,12 +201,12 @@ class Progress(BaseConsole):  # type: ignore[misc]  # it has no type hints
             counts = result.statistics
             totals_text = f"{counts.passed} passed, {counts.failed} failed, {counts.skipped} skipped"
             self._print(Text(f"\n{totals_text}, in {self._tracker.elapsed_time_text}"))
-            if len(self._test_durations) > SLOWEST_TESTS_LIST_THRESHOLD:
-                slowest_tests = (
+            if len(self._test_durations) > LARGE_RUN_TEST_COUNT:
+                slowest_test_labels = (
                     f"{seconds:.0f} s {name}"
-                    for seconds, name in sorted(self._test_durations, reverse=True)[:MAX_SLOW_TESTS_SHOWN]
+                    for seconds, name in sorted(self._test_durations, reverse=True)[:SLOWEST_TESTS_TO_LIST]
                 )
-                self._print(Text(f"slowest: {'; '.join(slowest_tests)}", style="dim"))
+                self._print(Text(f"slowest: {'; '.join(slowest_test_labels)}", style="dim"))
 
     def message(self, msg: Message) -> None:
         """Print a warning or error without disturbing the live status display."""

@@ -16,7 +16,7 @@ from contextlib import suppress
 from types import FrameType
 from typing import IO
 
-CONSOLE_OPTIONS = ("--console", "sage_test.running.progress.Progress")
+PROGRESS_CONSOLE_OPTIONS = ("--console", "sage_test.running.progress.Progress")
 FORWARDED_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 USAGE_ERROR_EXIT_CODE = 252
 """Robot's exit status for invalid options or suites. The statuses 254 and 255 are crashes."""

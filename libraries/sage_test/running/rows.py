@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from robot.api import SuiteVisitor
 from robot.running import Keyword, TestCase, TestSuite  # type: ignore[import-untyped]  # it has no type hints
 
-REPETITION_SEPARATOR = " #"
+REPETITION_NUMBER_PREFIX = " #"
 """The separator between a test's name and its repetition number."""
 
 
@@ -28,19 +28,18 @@ class TemplateRowSelector(SuiteVisitor):  # type: ignore[misc]  # it has no type
 
     def start_suite(self, suite: TestSuite) -> None:
         suite.tests = [
-            original_or_row_test
-            for test in suite.tests
-            for original_or_row_test in (test, *self._generate_row_tests(test))
+            resulting_test for test in suite.tests for resulting_test in (test, *self._generate_row_tests(test))
         ]
 
     def _generate_row_tests(self, templated_test: TestCase) -> Iterator[TestCase]:
         for row_selector in self._row_selectors:
             test_name, _, row_prefix = row_selector.partition(": ")
-            prefix_words = _split_into_words([row_prefix])
+            row_prefix_words = _split_into_words([row_prefix])
             matching_rows = [
                 step
                 for step in templated_test.body
-                if isinstance(step, Keyword) and _split_into_words(step.args)[: len(prefix_words)] == prefix_words
+                if isinstance(step, Keyword)
+                and _split_into_words(step.args)[: len(row_prefix_words)] == row_prefix_words
             ]
             if templated_test.template and test_name.lower() == templated_test.name.lower() and matching_rows:
                 yield templated_test.deepcopy(name=row_selector, body=matching_rows)
@@ -54,7 +53,7 @@ class RepeatModifier(SuiteVisitor):  # type: ignore[misc]  # it has no type hint
 
     def start_suite(self, suite: TestSuite) -> None:
         suite.tests = [
-            test if repetition == 1 else test.deepcopy(name=f"{test.name}{REPETITION_SEPARATOR}{repetition}")
+            test if repetition == 1 else test.deepcopy(name=f"{test.name}{REPETITION_NUMBER_PREFIX}{repetition}")
             for test in suite.tests
             for repetition in range(1, self._repeat_count + 1)
         ]
@@ -66,12 +65,14 @@ def make_row_and_repeat_options(test_names: Sequence[str], repetitions: int = 1)
     One modifier turns the named table rows into separate tests. The other repeats tests.
     """
     modifiers = []
-    if row_selectors := dict.fromkeys(name.partition(REPETITION_SEPARATOR)[0] for name in test_names if ": " in name):
+    if row_selectors := dict.fromkeys(
+        name.partition(REPETITION_NUMBER_PREFIX)[0] for name in test_names if ": " in name
+    ):
         modifiers.append(";".join([f"{__name__}.{TemplateRowSelector.__name__}", *row_selectors]))
     repeat_count = max(
         [
             repetitions,
-            *(int(match[1]) for name in test_names if (match := re.search(rf"{REPETITION_SEPARATOR}(\d+)$", name))),
+            *(int(match[1]) for name in test_names if (match := re.search(rf"{REPETITION_NUMBER_PREFIX}(\d+)$", name))),
         ]
     )
     if repeat_count > 1:

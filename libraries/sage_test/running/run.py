@@ -14,7 +14,7 @@ from robot.running import TestSuite  # type: ignore[import-untyped]  # it has no
 from sage_results.report.summary import FinishedTest, read_robot_output
 from sage_test.running.attempts import OUTPUT_FILE_NAME, set_aside_old_results
 from sage_test.running.parallel import run_suites_in_parallel
-from sage_test.running.robot_process import CONSOLE_OPTIONS, USAGE_ERROR_EXIT_CODE, run_robot
+from sage_test.running.robot_process import PROGRESS_CONSOLE_OPTIONS, USAGE_ERROR_EXIT_CODE, run_robot
 from SageLibrary.keep_lab import PAUSE_ON_FAIL_VARIABLE
 
 
@@ -23,7 +23,7 @@ def run_suites(directory: Path, options: Sequence[str], suites: Sequence[str], p
 
     The results of an earlier run in the directory are removed. Exits the program if robot leaves no complete results.
     """
-    options = [*CONSOLE_OPTIONS, *_make_suite_name_option(suites), *options]
+    options = [*PROGRESS_CONSOLE_OPTIONS, *_make_suite_name_option(suites), *options]
     with set_aside_old_results(directory) as restore_results:
         if process_count > 1:
             exit_status = run_suites_in_parallel(directory, options, suites, process_count)

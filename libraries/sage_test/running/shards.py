@@ -16,7 +16,7 @@ from sage_test.running.attempts import OUTPUT_FILE_NAME, merge_output_files, set
 from sage_test.running.durations import estimate_duration
 from sage_test.running.run import find_output_file
 
-FILTER_ARGUMENT_BY_OPTION = {"include": "include_tags", "exclude": "exclude_tags", "test": "include_tests"}
+CONFIGURE_KWARG_BY_CLI_OPTION = {"include": "include_tags", "exclude": "exclude_tags", "test": "include_tests"}
 """Maps robot's test selection options to the arguments of `TestSuite.configure`."""
 
 
@@ -36,15 +36,18 @@ class ShardSelector(SuiteVisitor):  # type: ignore[misc]  # it has no type hints
         self._filters: dict[str, list[str]] = {}
         for test_filter in filters:
             option, _, value = test_filter.partition("=")
-            self._filters.setdefault(FILTER_ARGUMENT_BY_OPTION[option], []).append(value)
+            self._filters.setdefault(CONFIGURE_KWARG_BY_CLI_OPTION[option], []).append(value)
 
     def visit_suite(self, suite: TestSuite) -> None:
         suite.configure(**self._filters)
         tests = list(suite.all_tests)
         estimated_durations = [max(1.0, estimate_duration({}, test).seconds) for test in tests]
         cumulative_seconds = list(accumulate(estimated_durations))
-        for test, duration, end_time in zip(tests, estimated_durations, cumulative_seconds, strict=True):
-            if int((end_time - duration / 2) / cumulative_seconds[-1] * self._shard_count) != self._shard_number - 1:
+        for test, duration, seconds_until_test_end in zip(tests, estimated_durations, cumulative_seconds, strict=True):
+            if (
+                int((seconds_until_test_end - duration / 2) / cumulative_seconds[-1] * self._shard_count)
+                != self._shard_number - 1
+            ):
                 test.parent.tests.remove(test)
         suite.remove_empty_suites()
 
@@ -58,8 +61,8 @@ def make_shard_options(shard_spec: str | None, filters: Mapping[str, Sequence[st
     if not shard_spec:
         return []
     shard_arguments = map(str, parse_shard(shard_spec))
-    options = [f"{option}={value}" for option, values in filters.items() for value in values]
-    return ["--prerunmodifier", ";".join([f"{__name__}.{ShardSelector.__name__}", *shard_arguments, *options])]
+    filter_arguments = [f"{option}={value}" for option, values in filters.items() for value in values]
+    return ["--prerunmodifier", ";".join([f"{__name__}.{ShardSelector.__name__}", *shard_arguments, *filter_arguments])]
 
 
 def parse_shard(text: str) -> tuple[int, int]:

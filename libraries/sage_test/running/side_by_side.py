@@ -16,10 +16,10 @@ from packaging.version import Version
 from sage_results.recording.verdict import Outcome
 from sage_results.report.summary import FinishedTest
 from sage_test.running.robot_process import INTERRUPTED_EXIT_CODE
-from sage_test.running.rows import REPETITION_SEPARATOR, make_row_and_repeat_options
+from sage_test.running.rows import REPETITION_NUMBER_PREFIX, make_row_and_repeat_options
 from sage_test.running.run import make_robot_options, read_finished_tests, run_suites
 
-RAY_ENVIRONMENT_ROBOT_VARIABLE = "RAY_ENVIRONMENT"
+ROBOT_VARIABLE_FOR_RAY_ENV = "RAY_ENVIRONMENT"
 """The Robot variable that tells `Bring The Lab Up` to set an environment variable for Ray."""
 RAY_RELEASE_ENV_VAR = "SAGE_LAB_RAY"
 """The environment variable that selects the nodes' Ray release."""
@@ -48,17 +48,17 @@ def run_with_env_variable(
     ``env_assignment`` has the form ``NAME=value``.
     """
     options = [
-        *make_repeat_options(test, repetitions),
-        *make_robot_options(variable=[f"{RAY_ENVIRONMENT_ROBOT_VARIABLE}:{env_assignment}"]),
+        *make_repeated_test_options(test, repetitions),
+        *make_robot_options(variable=[f"{ROBOT_VARIABLE_FOR_RAY_ENV}:{env_assignment}"]),
     ]
     return read_finished_tests(_run_suites_or_abort(outputdir / env_assignment, options, [suite]))
 
 
-def make_repeat_options(test_name: str, repetitions: int) -> list[str]:
+def make_repeated_test_options(test_name: str, repetitions: int) -> list[str]:
     """Return the robot options that run one test or table row the given number of times."""
     return [
         *make_row_and_repeat_options([test_name], repetitions),
-        *make_robot_options(test=[test_name, f"{test_name}{REPETITION_SEPARATOR}*"]),
+        *make_robot_options(test=[test_name, f"{test_name}{REPETITION_NUMBER_PREFIX}*"]),
     ]
 
 
@@ -76,7 +76,7 @@ def find_first_failing_release(
     The result for each release is printed. Raises click.ClickException unless the test passes on ``good_release`` and
     fails on ``bad_release``.
     """
-    options = make_repeat_options(test, runs_per_release)
+    options = make_repeated_test_options(test, runs_per_release)
 
     def fails_on_release(release: str) -> bool:
         results = read_finished_tests(run_with_ray_release(release, outputdir, [suite], options))

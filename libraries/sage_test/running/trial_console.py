@@ -11,9 +11,9 @@ from robot import result, running
 from sage_results.recording.findings import ADVICE_PREFIX, SETUP_FAILURE_PREFIX, Finding
 from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.verdict import TEST_NOT_RUN_PATTERN, determine_test_outcome
-from sage_test.running.progress import STYLES_BY_STATUS, Progress
+from sage_test.running.progress import TEXT_STYLE_BY_TEST_STATUS, Progress
 
-HEARTBEAT_INTERVAL_SECONDS = 10.0
+PROGRESS_LINE_INTERVAL_SECONDS = 10.0
 
 
 class TrialProgress(Progress):
@@ -49,7 +49,9 @@ class TrialProgress(Progress):
         self._tracker.record_test_end(has_failed=result.failed)
         if not result.message.startswith(SETUP_FAILURE_PREFIX) and not TEST_NOT_RUN_PATTERN.match(result.message):
             outcome = determine_test_outcome(result.status, result.message)
-            self._print(Text.assemble(f"{data.name}: ", (outcome.value, STYLES_BY_STATUS.get(result.status, ""))))
+            self._print(
+                Text.assemble(f"{data.name}: ", (outcome.value, TEXT_STYLE_BY_TEST_STATUS.get(result.status, "")))
+            )
 
     def end_suite(self, data: running.TestSuite, result: result.TestSuite) -> None:
         del data
@@ -61,7 +63,7 @@ class TrialProgress(Progress):
         self._print(Text(f"\nfinished in {self._tracker.elapsed_time_text}"))
 
     def _print_progress_periodically(self) -> None:
-        while not self._suite_ended.wait(HEARTBEAT_INTERVAL_SECONDS):
+        while not self._suite_ended.wait(PROGRESS_LINE_INTERVAL_SECONDS):
             self._print(
                 Text(
                     f"  [{self._tracker.elapsed_time_text}] "

@@ -14,7 +14,7 @@ from SageLibrary.arguments.faults import NO_FAULT, Faults
 from SageLibrary.arguments.target import DEPENDENCY_TARGET_PREFIX, EACH_COMPONENT, Target
 
 DEFAULT_SERVICE_GUARANTEES = ("answer at least 95 %", "stall at most 5 s")
-DEFAULT_DEPENDENCY_FAULTS = ("dependency killed", "power cut", "frozen", "isolated")
+DEFAULT_FAULTS_PER_DEPENDENCY = ("dependency killed", "power cut", "frozen", "isolated")
 DEFAULT_FAULT_DURATION = "5 s"
 
 
@@ -87,7 +87,7 @@ def make_fault_rows(
             *(
                 _make_row(fault, dependency_target)
                 for dependency_target in dependency_targets
-                for fault in DEFAULT_DEPENDENCY_FAULTS
+                for fault in DEFAULT_FAULTS_PER_DEPENDENCY
             ),
         ]
         rows += [FaultTestRow("The Service Is Upgraded", NO_FAULT, "every node", "0 s", upgraded_application)] * bool(

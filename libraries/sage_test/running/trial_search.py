@@ -32,7 +32,7 @@ class RandomFaultSearch:
     seed: int | None
     results_directory: Path
     save_path: Path | None
-    template_keyword = "Application Should Survive Random Faults"
+    test_template_keyword = "Application Should Survive Random Faults"
 
     def build_robot_test_cases(
         self, faults: Sequence[str], guarantees: Sequence[str], extra_keyword_arguments: Mapping[str, str]

@@ -9,8 +9,8 @@ from sage_results.recording.findings import APPLICATION_NAME_METADATA_KEY
 from SageLibrary.application.advice import KEEPALIVE_ENV_VAR
 from SageLibrary.arguments.cell import escape_robot_cell
 
-FAST_KEEPALIVE_MS = str(1000 * schema.FAST_KEEPALIVE_SECONDS)
-OBJECT_STORE_BYTES = 400_000_000
+FAST_KEEPALIVE_MS_TEXT = str(1000 * schema.FAST_KEEPALIVE_SECONDS)
+TRIAL_OBJECT_STORE_BYTES = 400_000_000
 """The object store size in bytes. The lab's default is only large enough for the built-in workloads."""
 ROBOT_CELL_SEPARATOR = "    "
 
@@ -23,19 +23,19 @@ def make_cluster_settings(
     The result includes each entry of ``resource_settings`` whose value is not None.
     """
     settings: dict[str, object] = {"recovery.enabled": "${SUPERVISED}", "recovery.stable_after": 2}
-    if keepalive_ms == FAST_KEEPALIVE_MS:
+    if keepalive_ms == FAST_KEEPALIVE_MS_TEXT:
         settings["cluster.keepalive"] = schema.FAST_KEEPALIVE_SECONDS
     for role in ("head", "worker"):
-        if keepalive_ms != FAST_KEEPALIVE_MS:
+        if keepalive_ms != FAST_KEEPALIVE_MS_TEXT:
             settings[f"{role}.env.{KEEPALIVE_ENV_VAR}"] = escape_robot_cell(keepalive_ms)
         if uses_default_node_size:
-            settings[f"{role}.object_store_memory"] = OBJECT_STORE_BYTES
+            settings[f"{role}.object_store_memory"] = TRIAL_OBJECT_STORE_BYTES
     return settings | {key: value for key, value in resource_settings.items() if value is not None}
 
 
 def render_trial_suite(
     application: str,
-    start_keyword_arguments: Mapping[str, str],
+    app_start_arguments: Mapping[str, str],
     cells_by_test_name: Mapping[str, Sequence[str]],
     *,
     is_service: bool,
@@ -49,7 +49,7 @@ def render_trial_suite(
     ``app_start_arguments`` are passed by name to the Robot keyword that starts the application. ``cells_by_test_name``
     maps the name of each test to the cells of its table row.
     """
-    start_keyword, template_keyword = (
+    app_start_keyword, template_keyword = (
         ("Serve Application", "Service Should Survive") if is_service else ("Submit Job", "Job Should Survive")
     )
     setup_steps = [
@@ -57,8 +57,8 @@ def render_trial_suite(
         *(("Configure", key, str(value)) for key, value in settings.items()),
         ("Save The Configuration",),
         *(("Start Dependency", *map(escape_robot_cell, cells)) for cells in dependencies),
-        (start_keyword, escape_robot_cell(application).replace("=", "\\=")),
-        *(("...", f"{name}={escape_robot_cell(value)}") for name, value in start_keyword_arguments.items() if value),
+        (app_start_keyword, escape_robot_cell(application).replace("=", "\\=")),
+        *(("...", f"{name}={escape_robot_cell(value)}") for name, value in app_start_arguments.items() if value),
     ]
     lines = [
         "*** Settings ***",

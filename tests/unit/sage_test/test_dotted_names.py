@@ -8,7 +8,7 @@ from robot import run
 
 from sage_results.report.summary import format_results_as_json
 from sage_test.running.cli.try_application import _print_findings_and_exit
-from sage_test.running.investigation import BASELINE_VARIANT_NAME, FailureRate, investigate_failure
+from sage_test.running.investigation import UNCHANGED_VARIANT_NAME, FailureRate, investigate_failure
 from sage_test.running.run import read_finished_tests
 
 
@@ -23,7 +23,7 @@ def results(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 @pytest.mark.slow
 def test_an_investigation_reruns_the_test(results: Path) -> None:
     (test,) = read_finished_tests(results)
-    assert investigate_failure(test, {}, 1, results, results) == {BASELINE_VARIANT_NAME: FailureRate(1, 1)}
+    assert investigate_failure(test, {}, 1, results, results) == {UNCHANGED_VARIANT_NAME: FailureRate(1, 1)}
 
 
 def test_a_finding_has_the_whole_name(results: Path, capsys: pytest.CaptureFixture[str]) -> None:

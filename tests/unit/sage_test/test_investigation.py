@@ -11,7 +11,7 @@ import pytest
 from sage_results.recording.verdict import Outcome
 from sage_results.report.summary import FinishedTest
 from sage_test.running.investigation import (
-    BASELINE_VARIANT_NAME,
+    UNCHANGED_VARIANT_NAME,
     FailureRate,
     describe_likely_cause,
     investigate_failure,
@@ -29,11 +29,11 @@ ALL, NONE = FailureRate(3, 3), FailureRate(0, 3)
 @pytest.mark.parametrize(
     ("found", "expected"),
     [
-        ({BASELINE_VARIANT_NAME: FailureRate(1, 3), "Ray 1": NONE}, "intermittent"),
-        ({BASELINE_VARIANT_NAME: NONE, "Ray 1": NONE}, "intermittent"),
-        ({BASELINE_VARIANT_NAME: ALL, "the managers of a": NONE, "Ray 1": ALL}, "it passes with the managers of a:"),
+        ({UNCHANGED_VARIANT_NAME: FailureRate(1, 3), "Ray 1": NONE}, "intermittent"),
+        ({UNCHANGED_VARIANT_NAME: NONE, "Ray 1": NONE}, "intermittent"),
+        ({UNCHANGED_VARIANT_NAME: ALL, "the managers of a": NONE, "Ray 1": ALL}, "it passes with the managers of a:"),
         (
-            {BASELINE_VARIANT_NAME: ALL, "the managers of a": FailureRate(0, 0), "Ray 1": FailureRate(1, 3)},
+            {UNCHANGED_VARIANT_NAME: ALL, "the managers of a": FailureRate(0, 0), "Ray 1": FailureRate(1, 3)},
             "the suites, managers and Ray of the last green run do not",
         ),
     ],

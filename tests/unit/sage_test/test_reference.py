@@ -16,8 +16,8 @@ from sage_lab.faults import FaultKind
 from sage_test.reference.arguments import ARGUMENT_DESCRIPTIONS
 from sage_test.reference.cli import search_entries
 from sage_test.reference.keywords import (
-    BASIC_KEYWORDS,
-    SELF_TEST_GROUPS,
+    BEGINNER_KEYWORDS,
+    SELF_TEST_KEYWORD_GROUPS,
     Keyword,
     load_keyword_group_introductions,
     load_keywords,
@@ -62,13 +62,13 @@ def test_every_keyword_is_on_the_page_and_documented(keyword: Keyword) -> None:
 
 def test_the_page_begins_with_twenty_keywords() -> None:
     first_section = PAGE.split("\n## ")[1]
-    assert re.findall(r"^\| \[(.+?)\]", first_section, re.MULTILINE) == list(BASIC_KEYWORDS)
-    assert len(set(BASIC_KEYWORDS) & {one.name for one in load_keywords()}) == len(BASIC_KEYWORDS) == 20
+    assert re.findall(r"^\| \[(.+?)\]", first_section, re.MULTILINE) == list(BEGINNER_KEYWORDS)
+    assert len(set(BEGINNER_KEYWORDS) & {one.name for one in load_keywords()}) == len(BEGINNER_KEYWORDS) == 20
 
 
 def test_the_page_ends_with_the_keywords_that_test_only_sage_cluster() -> None:
     last_section = PAGE.partition("\n## Testing sage-cluster itself\n")[2]
-    assert tuple(re.findall(r"^## (.+)", last_section, re.MULTILINE)) == SELF_TEST_GROUPS
+    assert tuple(re.findall(r"^## (.+)", last_section, re.MULTILINE)) == SELF_TEST_KEYWORD_GROUPS
 
 
 def test_the_page_hides_aliases() -> None:
@@ -79,7 +79,7 @@ def test_the_first_keywords_cover_the_suite_of_a_new_project() -> None:
     template = (ROOT / "libraries/sage_test/project/templates/faults.robot").read_text(encoding="utf-8")
     used = {one.name for one in load_keywords() if f"  {one.name}\n" in template}
     assert used
-    assert used <= set(BASIC_KEYWORDS)
+    assert used <= set(BEGINNER_KEYWORDS)
 
 
 @pytest.mark.slow

@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 from sage_test.running.cli.plan import check
-from sage_test.running.plan import list_invalid_character_errors
+from sage_test.running.plan import list_character_problems
 from tests.support.robot_runs import ROOT, dry_run, run_module
 
 SUITE = """\
@@ -30,12 +30,12 @@ def write(directory: Path, text: str, encoding: str = "utf-8") -> Path:
 @pytest.mark.slow
 def test_what_notepad_saves_as_utf_8_works(tmp_path: Path) -> None:
     suite = write(tmp_path, SUITE.replace("\n", "\r\n").replace("    ", "\u3000\u3000"), "utf-8-sig")
-    assert list_invalid_character_errors([suite]) == []
+    assert list_character_problems([suite]) == []
     assert dry_run(suite.name, cwd=tmp_path).returncode == 0
 
 
 def test_the_shipped_suites_have_no_such_mistake() -> None:
-    assert list_invalid_character_errors([ROOT / "robot"]) == []
+    assert list_character_problems([ROOT / "robot"]) == []
 
 
 @pytest.mark.parametrize(("encoding", "message"), [("utf-16", ":1: the file is UTF-16"), ("gbk", ":4: the byte 0xbd")])
@@ -49,9 +49,7 @@ def test_another_encoding_is_named(tmp_path: Path, encoding: str, message: str) 
 
 def test_an_imported_resource_is_checked_too(tmp_path: Path) -> None:
     (tmp_path / "mine.resource").write_bytes("*** Keywords ***\n启动\n    No Operation\n".encode("gbk"))
-    (found,) = list_invalid_character_errors(
-        [write(tmp_path, "*** Settings ***\nResource    ${CURDIR}/mine.resource\n")]
-    )
+    (found,) = list_character_problems([write(tmp_path, "*** Settings ***\nResource    ${CURDIR}/mine.resource\n")])
     assert "mine.resource:2: the byte" in found
 
 
@@ -70,7 +68,7 @@ def test_an_imported_resource_is_checked_too(tmp_path: Path) -> None:
 def test_a_character_that_changes_the_structure_is_named(
     tmp_path: Path, right: str, typed: str, line: int, code: str
 ) -> None:
-    (found,) = list_invalid_character_errors([write(tmp_path, SUITE.replace(right, typed))])
+    (found,) = list_character_problems([write(tmp_path, SUITE.replace(right, typed))])
     assert f"a.robot:{line}: the line has the character U+{code}" in found
 
 

@@ -26,7 +26,7 @@ def listener():
 def lab(tmp_path, listener, monkeypatch):
     """Its head is this machine, where the dashboard's port is therefore taken."""
     port = listener.getsockname()[1]
-    monkeypatch.setattr(server, "DASHBOARD_PORT", port)
+    monkeypatch.setattr(server, "DEFAULT_RAY_DASHBOARD_PORT", port)
     config_path = tmp_path / "config.yaml"
     config_path.write_text(f"head: {{host: 127.0.0.1, dashboard_port: {port}}}\n")
     return SimpleNamespace(

@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from sage_test.running.cli.options import (
-    SUITE_PATH_TYPE,
+    SUITE_PARAM_TYPE,
     integer_option,
     outputdir_option,
     run_directory_argument,
@@ -17,7 +17,7 @@ from sage_test.running.cli.options import (
 
 
 @click.command("compare")
-@click.argument("runs", nargs=-1, required=True, type=SUITE_PATH_TYPE, metavar="RUN|SUITE...")
+@click.argument("runs", nargs=-1, required=True, type=SUITE_PARAM_TYPE, metavar="RUN|SUITE...")
 @click.option("--ray", "releases", multiple=True, metavar="RELEASE", help="Run the suites on this Ray release.")
 @click.option("--managers", multiple=True, metavar="FILE|MODULE", help="Run the suites with these managers.")
 @outputdir_option("results/compare")
@@ -50,7 +50,7 @@ def compare(runs: tuple[str, ...], releases: tuple[str, ...], managers: tuple[st
 
 
 @click.command("bisect")
-@click.argument("suite", type=SUITE_PATH_TYPE)
+@click.argument("suite", type=SUITE_PARAM_TYPE)
 @click.option("--good", required=True, metavar="RELEASE", help="A Ray release on which the test passes.")
 @click.option("--bad", required=True, metavar="RELEASE", help="A later release on which it fails.")
 @test_name_option
@@ -73,7 +73,7 @@ def bisect(suite: str, good: str, bad: str, test: str, tries: int, outputdir: Pa
 
 
 @click.command("vary")
-@click.argument("suite", type=SUITE_PATH_TYPE)
+@click.argument("suite", type=SUITE_PARAM_TYPE)
 @click.option("--env", "setting", required=True, metavar="NAME=VALUE,...", help="Variable and the values to try.")
 @test_name_option
 @integer_option("--times", 20, "Runs per value.")
@@ -91,10 +91,10 @@ def vary(suite: str, setting: str, test: str, times: int, outputdir: Path) -> No
     from sage_results.report.comparison import format_pass_rate
     from sage_test.running.side_by_side import run_with_env_variable
 
-    name, separator, values = setting.partition("=")
+    name, separator, values_text = setting.partition("=")
     if not (name and separator):
         raise click.UsageError(f"--env is {setting}, expected a name and values, such as RAY_x=5,60")
-    env_assignments = [f"{name}={value}" for value in values.split(",")]
+    env_assignments = [f"{name}={value}" for value in values_text.split(",")]
     pass_rates = [
         format_pass_rate(run_with_env_variable(assignment, test, suite, times, outputdir))
         for assignment in env_assignments
@@ -190,7 +190,7 @@ def defects(
 
 
 @click.command("negative-control")
-@click.argument("suites", nargs=-1, required=True, type=SUITE_PATH_TYPE)
+@click.argument("suites", nargs=-1, required=True, type=SUITE_PARAM_TYPE)
 @outputdir_option("results/negative-control")
 def negative_control(suites: tuple[str, ...], outputdir: Path) -> None:
     """Check that tests fail when the managers do nothing.

@@ -13,7 +13,7 @@ from sage_cli.named_file import PathOrDataFileName
 CommandFunction = Callable[..., Any]
 
 
-SUITE_PATH_TYPE = PathOrDataFileName("robot", ".robot", dir_okay=True)
+SUITE_PARAM_TYPE = PathOrDataFileName("robot", ".robot", dir_okay=True)
 
 
 def add_selection_options(command: CommandFunction) -> CommandFunction:
@@ -22,7 +22,7 @@ def add_selection_options(command: CommandFunction) -> CommandFunction:
         click.option("--include", "-i", multiple=True, metavar="TAG", help="Select tests with this tag."),
         click.option("--exclude", "-e", multiple=True, metavar="TAG", help="Exclude tests with this tag."),
         click.option("--test", "-t", "tests", multiple=True, metavar="NAME", help="Select tests by name."),
-        click.argument("suites", nargs=-1, required=True, type=SUITE_PATH_TYPE),
+        click.argument("suites", nargs=-1, required=True, type=SUITE_PARAM_TYPE),
     ):
         command = option(command)
     return command

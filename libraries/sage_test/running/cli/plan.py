@@ -78,11 +78,11 @@ def plan(suites: tuple[str, ...], results: Path, **robot_options: tuple[str, ...
     from sage_test.running.durations import find_recording_files, read_recorded_durations
     from sage_test.running.plan import format_plan_as_json, format_plan_as_text
 
-    tests, has_file_errors = _plan_tests_and_print_errors(
+    tests, has_robot_errors = _plan_tests_and_print_errors(
         suites, read_recorded_durations(find_recording_files(results)), **robot_options
     )
     click.echo(format_plan_as_json(tests) if wants_json() else format_plan_as_text(tests))
-    sys.exit(1 if has_file_errors or any(test.problem for test in tests) else 0)
+    sys.exit(1 if has_robot_errors or any(test.problem for test in tests) else 0)
 
 
 def _plan_tests_and_print_errors(
@@ -92,9 +92,9 @@ def _plan_tests_and_print_errors(
     from robot.errors import DataError  # type: ignore[import-untyped]  # it has no type hints
 
     from sage_test.running.dry_run_messages import MessagePrinter
-    from sage_test.running.plan import list_invalid_character_errors, plan_tests
+    from sage_test.running.plan import list_character_problems, plan_tests
 
-    if character_errors := list_invalid_character_errors(suites):
+    if character_errors := list_character_problems(suites):
         raise click.ClickException(
             "\n".join(["the suites have encoding errors or look-alike characters:", *character_errors])
         )

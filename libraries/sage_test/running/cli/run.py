@@ -22,7 +22,7 @@ from sage_test.running.cli.options import (
 )
 from sage_test.running.cli.try_application import try_job
 
-RESOURCES_DIRECTORY = get_bundled_path("resources")
+BUILT_IN_SUITES_DIRECTORY = get_bundled_path("resources")
 """The directory of the suites that commands run internally."""
 
 
@@ -71,13 +71,13 @@ def run(
     """
     from sage_test.running.attempts import rerun_failed_tests
     from sage_test.running.robot_process import USAGE_ERROR_EXIT_CODE
-    from sage_test.running.rows import REPETITION_SEPARATOR, make_row_and_repeat_options
+    from sage_test.running.rows import REPETITION_NUMBER_PREFIX, make_row_and_repeat_options
     from sage_test.running.run import exit_if_no_results, make_robot_options, run_suites
     from sage_test.running.shards import make_shard_options
     from SageLibrary.keep_lab import PAUSE_ON_FAIL_VARIABLE
 
-    repeated_test_patterns = [f"{name}{REPETITION_SEPARATOR}*" for name in tests] if repeat > 1 else []
-    test_filters = {"include": include, "exclude": exclude, "test": (*tests, *repeated_test_patterns)}
+    repetition_name_patterns = [f"{name}{REPETITION_NUMBER_PREFIX}*" for name in tests] if repeat > 1 else []
+    test_filters = {"include": include, "exclude": exclude, "test": (*tests, *repetition_name_patterns)}
     options = [*(["--exitonfailure"] if exitonfailure else []), *make_robot_options(variable=variables)]
     if pause_on_fail:
         if processes > 1 or not sys.stdin.isatty():
@@ -189,15 +189,15 @@ def explore(
 def _run_built_in_suite(name: str, directory: Path, *variables: str) -> None:
     from sage_test.running.run import make_robot_options, run_suites
 
-    run_suites(directory, make_robot_options(variable=variables), [str(RESOURCES_DIRECTORY / f"{name}.robot")])
+    run_suites(directory, make_robot_options(variable=variables), [str(BUILT_IN_SUITES_DIRECTORY / f"{name}.robot")])
 
 
 def _print_verdict(directory: Path) -> None:
     from sage_results.report.page import REPORT_FILE_NAME as PAGE
-    from sage_test.running.attempts import OUTPUT_FILE_NAME, REPORT_FILE_NAME
+    from sage_test.running.attempts import OUTPUT_FILE_NAME, ROBOT_REPORT_FILE_NAME
 
     report_path = next(
-        (report_path for report_path in (directory / PAGE, directory / REPORT_FILE_NAME) if report_path.exists()),
+        (report_path for report_path in (directory / PAGE, directory / ROBOT_REPORT_FILE_NAME) if report_path.exists()),
         directory,
     )
     click.echo(f"\nopen: {report_path.resolve()}")

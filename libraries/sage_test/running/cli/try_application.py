@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     from sage_test.running.discovery import Application
     from sage_test.running.trial_search import RandomFaultSearch
 
-CONSOLE_OPTIONS = ("--console", "sage_test.running.trial_console.TrialProgress")
-SUITE_FILE_NAME = "try.robot"
+TRIAL_CONSOLE_OPTIONS = ("--console", "sage_test.running.trial_console.TrialProgress")
+GENERATED_SUITE_FILE_NAME = "try.robot"
 JOB_ONLY_OPTIONS = ("results",)
 SERVICE_ONLY_OPTIONS = (
     *("ask", "body", "body_file", "headers", "data", "field", "rate"),
@@ -140,57 +140,61 @@ def try_job(
     from sage_test.running.discovery import discover_application
     from sage_test.running.run import run_suites
     from sage_test.running.trial_rows import DEFAULT_SERVICE_GUARANTEES, make_fault_rows
-    from sage_test.running.trial_suite import FAST_KEEPALIVE_MS, make_cluster_settings, render_trial_suite
+    from sage_test.running.trial_suite import FAST_KEEPALIVE_MS_TEXT, make_cluster_settings, render_trial_suite
     from SageLibrary.application.advice import KEEPALIVE_ENV_VAR
 
     if save and save.exists():
         raise click.UsageError(f"{save} exists already; name a new file for --save")
-    keyword_arguments = {name: "" if value is None else str(value) for name, value in options.items()}
-    keyword_arguments["headers"] = "; ".join(header)
-    is_service_hint = True if any(map(keyword_arguments.get, SERVICE_ONLY_OPTIONS)) else False if results else None
+    robot_keyword_arguments = {name: "" if value is None else str(value) for name, value in options.items()}
+    robot_keyword_arguments["headers"] = "; ".join(header)
+    options_imply_service = (
+        True if any(map(robot_keyword_arguments.get, SERVICE_ONLY_OPTIONS)) else False if results else None
+    )
     try:
-        dependency_arguments = [
+        cells_per_dependency = [
             shlex.split(dependency_spec) for dependency_spec in dependency if dependency_spec.strip()
         ]
         fault_rows = make_fault_rows(
             faults,
-            [cells[0] for cells in dependency_arguments],
-            target=keyword_arguments.pop("target"),
-            duration=keyword_arguments.pop("lasting"),
-            upgraded_application=keyword_arguments["upgrade"],
+            [cells[0] for cells in cells_per_dependency],
+            target=robot_keyword_arguments.pop("target"),
+            duration=robot_keyword_arguments.pop("lasting"),
+            upgraded_application=robot_keyword_arguments["upgrade"],
         )
-        app = discover_application(job, working_dir, requirements, is_service=is_service_hint)
-        keyword_arguments |= {"working_dir": app.working_dir, "requirements": ", ".join(app.requirements)}
-        keyword_arguments |= {"environment": shlex.join(env), "results": ", ".join(results)}
+        app = discover_application(job, working_dir, requirements, is_service=options_imply_service)
+        robot_keyword_arguments |= {"working_dir": app.working_dir, "requirements": ", ".join(app.requirements)}
+        robot_keyword_arguments |= {"environment": shlex.join(env), "results": ", ".join(results)}
         resource_settings = {"head.num_cpus": head_cpus, "worker.num_cpus": cpus or (2 if app.is_service else None)}
         resource_settings |= {"worker.num_gpus": gpus, "worker.memory": parse_size(memory) if memory else None}
-        all_requirements = _collect_requirements(app, keyword_arguments)
-        guarantees = _choose_guarantees(app, keyword_arguments, should)
+        all_requirements = _collect_requirements(app, robot_keyword_arguments)
+        guarantees = _choose_guarantees(app, robot_keyword_arguments, should)
         _select_compatible_ray_release(all_requirements)
     except ValueError as error:
         raise _make_usage_error(str(error)) from error
     application_kind = "service" if app.is_service else "job"
     if inapplicable_options := [
-        name for name in (JOB_ONLY_OPTIONS if app.is_service else SERVICE_ONLY_OPTIONS) if keyword_arguments[name]
+        name for name in (JOB_ONLY_OPTIONS if app.is_service else SERVICE_ONLY_OPTIONS) if robot_keyword_arguments[name]
     ]:
         option = "header" if inapplicable_options[0] == "headers" else inapplicable_options[0].replace("_", "-")
         raise click.UsageError(f"--{option} does not apply to a {application_kind}")
-    keepalive_ms = dict(entry.partition("=")[::2] for entry in env).get(KEEPALIVE_ENV_VAR, FAST_KEEPALIVE_MS)
-    uses_default_lab = _uses_default_lab()
-    workers = workers or (3 if uses_default_lab and not app.is_service else 2)
-    cluster_settings = make_cluster_settings(resource_settings, keepalive_ms, uses_default_node_size=uses_default_lab)
+    keepalive_ms = dict(env_assignment.partition("=")[::2] for env_assignment in env).get(
+        KEEPALIVE_ENV_VAR, FAST_KEEPALIVE_MS_TEXT
+    )
+    builds_default_lab = _will_build_default_lab()
+    workers = workers or (3 if builds_default_lab and not app.is_service else 2)
+    cluster_settings = make_cluster_settings(resource_settings, keepalive_ms, uses_default_node_size=builds_default_lab)
     check_commands, upgraded_application = (
-        {name: keyword_arguments.pop(name) for name in ("check", "check_during")},
-        keyword_arguments.pop("upgrade"),
+        {name: robot_keyword_arguments.pop(name) for name in ("check", "check_during")},
+        robot_keyword_arguments.pop("upgrade"),
     )
     render_suite = partial(
         render_trial_suite,
         app.name,
-        keyword_arguments,
+        robot_keyword_arguments,
         is_service=app.is_service,
         workers=workers,
         settings=cluster_settings,
-        dependencies=dependency_arguments,
+        dependencies=cells_per_dependency,
     )
     availability_guarantees = DEFAULT_SERVICE_GUARANTEES if app.is_service and not should else ()
     suite_text = render_suite(
@@ -200,17 +204,17 @@ def try_job(
     if search:
         suite_text = render_suite(
             search.build_robot_test_cases(faults, guarantees, {**check_commands, "upgrade": upgraded_application}),
-            template=search.template_keyword,
+            template=search.test_template_keyword,
         )
         search.delete_old_results()
-    _write_suite(suite_text, outputdir / SUITE_FILE_NAME, save)
+    _write_suite(suite_text, outputdir / GENERATED_SUITE_FILE_NAME, save)
     _print_application_summary(application_kind, app, all_requirements)
-    worker_cpus = resource_settings["worker.num_cpus"] or (1 if uses_default_lab else None)
+    worker_cpus = resource_settings["worker.num_cpus"] or (1 if builds_default_lab else None)
     click.echo(
         f"cluster: {workers} workers{f' of {worker_cpus} CPU' if worker_cpus else ''}, "
         f"{KEEPALIVE_ENV_VAR}={keepalive_ms}"
     )
-    run_suites(outputdir, CONSOLE_OPTIONS, [str(save or outputdir / SUITE_FILE_NAME)])
+    run_suites(outputdir, TRIAL_CONSOLE_OPTIONS, [str(save or outputdir / GENERATED_SUITE_FILE_NAME)])
     if search:
         search.save_reproducer(render_suite)
     _print_findings_and_exit(app.name, outputdir)
@@ -235,7 +239,7 @@ def _print_application_summary(application_kind: str, app: Application, all_requ
     click.echo(f"dependencies: {re.sub(r'://[^/]*@', '://', requirements_text) or 'none'}")
 
 
-def _uses_default_lab() -> bool:
+def _will_build_default_lab() -> bool:
     """Return whether the test run will build a new container lab with the default settings.
 
     Return False if the lab already exists, or if the user has chosen a topology or another provider.
@@ -248,7 +252,7 @@ def _uses_default_lab() -> bool:
     return not has_custom_lab and (os.environ.get("SAGE_LAB_PROVIDER") or DEFAULT_PROVIDER) == DEFAULT_PROVIDER
 
 
-def _collect_requirements(app: Application, keyword_arguments: Mapping[str, str]) -> tuple[str, ...]:
+def _collect_requirements(app: Application, robot_keyword_arguments: Mapping[str, str]) -> tuple[str, ...]:
     """Return the application's package requirements, including those in its Ray runtime environment.
 
     Raises ValueError if the application's arguments are invalid.
@@ -259,14 +263,14 @@ def _collect_requirements(app: Application, keyword_arguments: Mapping[str, str]
     job_or_service = (Service if app.is_service else Job).from_arguments(
         app.name,
         working_dir=app.working_dir,
-        requirements=keyword_arguments["requirements"],
-        environment=keyword_arguments["environment"],
+        requirements=robot_keyword_arguments["requirements"],
+        environment=robot_keyword_arguments["environment"],
     )
     return job_or_service.sources.requirements
 
 
 def _choose_guarantees(
-    app: Application, keyword_arguments: Mapping[str, str], requested_guarantees: tuple[str, ...]
+    app: Application, robot_keyword_arguments: Mapping[str, str], requested_guarantees: tuple[str, ...]
 ) -> tuple[str, ...]:
     """Return the guarantees to check for the application: the requested ones, followed by any defaults.
 
@@ -285,10 +289,10 @@ def _choose_guarantees(
     service = Service.from_arguments(
         app.name,
         working_dir=app.working_dir,
-        requirements=keyword_arguments["requirements"],
-        environment=keyword_arguments["environment"],
+        requirements=robot_keyword_arguments["requirements"],
+        environment=robot_keyword_arguments["environment"],
     )
-    request_mix = RequestMix(keyword_arguments, service.sources.path)
+    request_mix = RequestMix(robot_keyword_arguments, service.sources.path)
     request_mix.load_secrets()  # report a missing secret before a lab is built
     if not request_mix.templates_with_read_back or any(
         normalise_name(guarantee) in WRITE_PROMISE_PHRASES for guarantee in requested_guarantees
@@ -316,7 +320,7 @@ def _select_compatible_ray_release(requirements: tuple[str, ...]) -> None:
     if (
         not os.environ.get(LAB_RAY_VERSION_ENV_VAR)
         and not allowed_versions.contains(version("ray"), prereleases=True)
-        and _uses_default_lab()
+        and _will_build_default_lab()
     ):
         os.environ[LAB_RAY_VERSION_ENV_VAR] = find_newest_ray_release(allowed_versions)
         click.echo(
@@ -341,13 +345,15 @@ def _validate_suite(suite_text: str) -> None:
     from sage_test.running.plan import plan_tests
 
     with TemporaryDirectory() as directory:
-        Path(directory, SUITE_FILE_NAME).write_text(suite_text, encoding="utf-8")
+        Path(directory, GENERATED_SUITE_FILE_NAME).write_text(suite_text, encoding="utf-8")
         problems = [
-            line for test in plan_tests([Path(directory, SUITE_FILE_NAME)], {}) for line in test.problem.splitlines()
+            line
+            for test in plan_tests([Path(directory, GENERATED_SUITE_FILE_NAME)], {})
+            for line in test.problem.splitlines()
         ]
     if problems:
         raise _make_usage_error(
-            "\n".join(dict.fromkeys(re.sub(rf"^.*{SUITE_FILE_NAME}:\d+: ", "", line) for line in problems))
+            "\n".join(dict.fromkeys(re.sub(rf"^.*{GENERATED_SUITE_FILE_NAME}:\d+: ", "", line) for line in problems))
         )
 
 
