@@ -11,7 +11,7 @@ from typing import Any
 
 from benchmarks.errors import BenchmarkError
 from sage_lab import Lab, Topology
-from sage_lab.machine.commands import wrap_to_die_with_parent
+from sage_lab.machine.commands import wrap_with_parent_death_signal
 
 
 @contextmanager
@@ -30,7 +30,7 @@ def temporary_lab(name: str, workers: int) -> Iterator[Lab]:
 
 def run_in_subprocess(*arguments: str, timeout_seconds: float, module: str = "benchmarks") -> dict[str, Any]:
     """Run ``python -m <module> <arguments>``, and return its JSON output. Raises BenchmarkError."""
-    command = wrap_to_die_with_parent([sys.executable, "-m", module, *arguments])
+    command = wrap_with_parent_death_signal([sys.executable, "-m", module, *arguments])
     result = subprocess.run(command, capture_output=True, text=True, timeout=timeout_seconds, check=False)
     if result.returncode:
         raise BenchmarkError(result.stderr.strip()[-3000:], where=" ".join(arguments), fix="run it alone")

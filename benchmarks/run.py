@@ -12,7 +12,7 @@ from typing import Any
 from benchmarks.lab import log
 from benchmarks.machine import describe_machine
 from sage_lab import sweep
-from sage_lab.machine.commands import wrap_to_die_with_parent
+from sage_lab.machine.commands import wrap_with_parent_death_signal
 
 BENCHMARK_NAMES = (
     "start",
@@ -187,7 +187,7 @@ def _run_benchmark(arguments: list[str]) -> dict[str, Any]:
     command = [sys.executable, "-m", "benchmarks", *arguments]
     try:
         result = subprocess.run(
-            wrap_to_die_with_parent(command),
+            wrap_with_parent_death_signal(command),
             stdout=subprocess.PIPE,
             text=True,
             timeout=BENCHMARK_TIMEOUT_SECONDS,

@@ -9,7 +9,7 @@ from typing import Any
 from sage_cli.deprecation import rename_deprecated_kwargs, warn_deprecated
 from sage_lab.errors import LabError
 
-_OLD_BESIDES_ARGUMENT_INDEX = 5
+_KIND_NEEDS_ARG_INDEX = 5
 """The index that ``besides`` used to have among the positional arguments of Kind. ``needs`` now has that index."""
 
 
@@ -32,9 +32,9 @@ def convert_deprecated_kind_arguments(args: list[Any], kwargs: dict[str, Any]) -
     the argument ``needs`` is now expected. In that case, None is inserted for ``needs``.
     """
     rename_deprecated_kwargs(kwargs, kind="name")
-    if len(args) > _OLD_BESIDES_ARGUMENT_INDEX and callable(args[_OLD_BESIDES_ARGUMENT_INDEX]):
+    if len(args) > _KIND_NEEDS_ARG_INDEX and callable(args[_KIND_NEEDS_ARG_INDEX]):
         warn_deprecated("passing besides to Kind by position", "keyword arguments", stack_depth=2)
-        args.insert(_OLD_BESIDES_ARGUMENT_INDEX, None)
+        args.insert(_KIND_NEEDS_ARG_INDEX, None)
 
 
 class DeprecatedLabMixin:

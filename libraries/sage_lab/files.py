@@ -72,15 +72,15 @@ def write_lab_config_files(
     names to its addresses. ``python_prefix`` is the Python environment in which Ray is installed on the nodes. If
     ``enable_dashboard`` is false, Ray runs without its dashboard, log monitor and autoscaler monitor.
     """
-    host_key_by_node = {node.name: key for node, key in zip(nodes, host_keys, strict=True)}
-    key, known_hosts_path = directory / "keys" / CLUSTER_USER, directory / "known_hosts"
+    host_key_by_node = {node.name: key_path for node, key_path in zip(nodes, host_keys, strict=True)}
+    key_path, known_hosts_path = directory / "keys" / CLUSTER_USER, directory / "known_hosts"
     for name, text in {
         "hosts": render_hosts_file(nodes, controller_addresses),
         CONTROLLER_HOSTS_FILE_NAME: render_controller_hosts_file(nodes, controller_addresses),
         "known_hosts": render_known_hosts(nodes, host_key_by_node),
-        "ssh_config": render_ssh_config(nodes, key, known_hosts_path),
+        "ssh_config": render_ssh_config(nodes, key_path, known_hosts_path),
         "config.yaml": render_sage_config(
-            nodes, key, known_hosts_path, python_prefix, enable_dashboard=enable_dashboard
+            nodes, key_path, known_hosts_path, python_prefix, enable_dashboard=enable_dashboard
         ),
     }.items():
         (directory / name).write_text(text, encoding="utf-8")
@@ -122,7 +122,7 @@ def render_known_hosts(nodes: Sequence[LabNode], host_key_by_node: Mapping[str, 
 def render_ssh_config(nodes: Sequence[LabNode], key_path: Path, known_hosts_path: Path) -> str:
     """Return an OpenSSH client configuration with a Host entry for each node's control address."""
     host_blocks = [_format_host_block(node.name, node.control_address, node.port) for node in nodes]
-    return "\n".join([*host_blocks, _format_host_defaults(CLUSTER_USER, key_path, known_hosts_path)])
+    return "\n".join([*host_blocks, _format_wildcard_host_block(CLUSTER_USER, key_path, known_hosts_path)])
 
 
 def _format_host_block(name: str, address: str, port: int) -> str:
@@ -130,7 +130,7 @@ def _format_host_block(name: str, address: str, port: int) -> str:
     return f"Host {name}\n    HostName {address}\n{port_line}"
 
 
-def _format_host_defaults(user: str, key_path: Path, known_hosts_path: Path) -> str:
+def _format_wildcard_host_block(user: str, key_path: Path, known_hosts_path: Path) -> str:
     return (
         "Host *\n"
         f"    User {user}\n"
@@ -160,7 +160,7 @@ def render_sage_config(
         "num_cpus": 1,
         "object_store_memory": 80_000_000,
     }
-    minimal_ray_options = {} if enable_dashboard else {"ray_args": ["--include-log-monitor=false"]}
+    no_log_monitor_settings = {} if enable_dashboard else {"ray_args": ["--include-log-monitor=false"]}
     config = {
         "head": {
             "host": "head",
@@ -170,10 +170,10 @@ def render_sage_config(
             **(
                 {}
                 if enable_dashboard
-                else {"dashboard": False, "ray_args": [*minimal_ray_options["ray_args"], "--no-monitor"]}
+                else {"dashboard": False, "ray_args": [*no_log_monitor_settings["ray_args"], "--no-monitor"]}
             ),
         },
-        "worker": {**node_settings, **minimal_ray_options},
+        "worker": {**node_settings, **no_log_monitor_settings},
         "ssh": {
             "user": CLUSTER_USER,
             "key_path": str(key_path),
@@ -214,7 +214,7 @@ def write_static_lab_configs(directory: Path, inventory: Inventory) -> None:
         _format_host_block(machine.name, machine.control_address or machine.host, machine.port)
         for machine in inventory.machines
     ]
-    host_blocks.append(_format_host_defaults(inventory.machines[0].user, key_path, known_hosts_path))
+    host_blocks.append(_format_wildcard_host_block(inventory.machines[0].user, key_path, known_hosts_path))
     (directory / "ssh_config").write_text("\n".join(host_blocks), encoding="utf-8")
     (directory / "config.yaml").write_text(render_sage_config_from_inventory(inventory), encoding="utf-8")
 
@@ -226,7 +226,7 @@ def render_sage_config_from_inventory(inventory: Inventory) -> str:
     setting_names = ("temp_dir", "log_dir", "num_cpus", "object_store_memory")
     node_settings = {key: value for key in setting_names if (value := getattr(inventory, key)) is not None}
     # Spares can join as workers, so use a spare's Ray and Python paths if there is no worker.
-    representative_worker = (
+    worker_for_program_paths = (
         workers or [machine for machine in inventory.machines if machine.role == "spare"] or [head]
     )[0]
     return _dump_yaml(
@@ -248,7 +248,7 @@ def render_sage_config_from_inventory(inventory: Inventory) -> str:
                 "known_hosts": inventory.known_hosts,
                 "workers": [{"host": machine.host, "port": machine.port} for machine in workers],
             },
-            "remote": {"ray_command": representative_worker.ray, "python_path": representative_worker.python},
+            "remote": {"ray_command": worker_for_program_paths.ray, "python_path": worker_for_program_paths.python},
         }
     )
 

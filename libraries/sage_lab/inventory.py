@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from sage_lab.inventory_file import InventoryMapping
 
 _MACHINE_KEYS = ("name", "role", "host", "control_address", "port", "user", "key", "become", "python", "ray")
-_KEYS_WITH_SHARED_DEFAULTS = ("port", "user", "key", "become", "python", "ray")
+_INHERITABLE_MACHINE_KEYS = ("port", "user", "key", "become", "python", "ray")
 _MAX_PORT = 65535
 
 
@@ -63,7 +63,7 @@ class Inventory(DeprecatedInventoryMixin):
 
         root_mapping = read_inventory_file(Path(path))
         root_mapping.reject_unknown_keys(
-            (*[field.name for field in fields(cls) if field.name != "path"], *_KEYS_WITH_SHARED_DEFAULTS)
+            (*[field.name for field in fields(cls) if field.name != "path"], *_INHERITABLE_MACHINE_KEYS)
         )
         machines = [_parse_machine(entry, root_mapping) for entry in root_mapping.get_mappings("machines")]
         _validate_machines(machines, root_mapping)
@@ -113,7 +113,7 @@ class Inventory(DeprecatedInventoryMixin):
 def _parse_machine(entry: InventoryMapping, root_mapping: InventoryMapping) -> InventoryMachine:
     entry.reject_unknown_keys(_MACHINE_KEYS)
 
-    def find_mapping_with_key(key: str) -> InventoryMapping:
+    def get_entry_or_defaults(key: str) -> InventoryMapping:
         return entry if entry.has_key(key) or not root_mapping.has_key(key) else root_mapping
 
     name = entry.get_string("name")
@@ -121,26 +121,26 @@ def _parse_machine(entry: InventoryMapping, root_mapping: InventoryMapping) -> I
         raise entry.make_error_for_key(
             "name", f"{name!r} cannot be a node's name", "use up to 32 lowercase letters, digits and hyphens"
         )
-    port = find_mapping_with_key("port").get_integer("port", InventoryMachine.port) or InventoryMachine.port
+    port = get_entry_or_defaults("port").get_integer("port", InventoryMachine.port) or InventoryMachine.port
     if port > _MAX_PORT:
-        raise find_mapping_with_key("port").make_error_for_key(
+        raise get_entry_or_defaults("port").make_error_for_key(
             "port", f"{port} is not a port", "give a number from 1 to 65535"
         )
     role: Role = entry.get_choice("role", get_args(Role), "worker")
-    become_method: BecomeMethod = find_mapping_with_key("become").get_choice(
+    become_method: BecomeMethod = get_entry_or_defaults("become").get_choice(
         "become", get_args(BecomeMethod), InventoryMachine.become
     )
     return InventoryMachine(
         name=name,
         role=role,
         host=entry.get_string("host", name),
-        user=find_mapping_with_key("user").get_string("user"),
-        key=find_mapping_with_key("key").get_local_path("key"),
+        user=get_entry_or_defaults("user").get_string("user"),
+        key=get_entry_or_defaults("key").get_local_path("key"),
         port=port,
         control_address=entry.get_string("control_address", ""),
         become=become_method,
-        python=find_mapping_with_key("python").get_string("python", InventoryMachine.python),
-        ray=find_mapping_with_key("ray").get_string("ray", InventoryMachine.ray),
+        python=get_entry_or_defaults("python").get_string("python", InventoryMachine.python),
+        ray=get_entry_or_defaults("ray").get_string("ray", InventoryMachine.ray),
     )
 
 

@@ -30,13 +30,13 @@ def read_inventory_file(path: Path) -> InventoryMapping:
         raise InventoryError(f"cannot be read: {error.strerror}", where=str(path), fix="check the path") from error
     except YamlFileError as error:
         if _is_ansible_ini(path):
-            raise _make_ansible_not_supported_error(path) from error
+            raise _make_ansible_format_error(path) from error
         raise InventoryError(error.what, where=error.where, fix=error.fix) from error
     ansible_groups = [
         group for group in data.values() if isinstance(group, dict) and group.keys() & {"hosts", "children"}
     ]
     if ansible_groups and "machines" not in data:
-        raise _make_ansible_not_supported_error(path)
+        raise _make_ansible_format_error(path)
     return InventoryMapping(path, root_yaml_node)
 
 
@@ -47,7 +47,7 @@ def _is_ansible_ini(path: Path) -> bool:
         return bool(_ANSIBLE_INI_PATTERN.search(file.read(MAX_YAML_BYTES).removeprefix(codecs.BOM_UTF8)))
 
 
-def _make_ansible_not_supported_error(path: Path) -> InventoryError:
+def _make_ansible_format_error(path: Path) -> InventoryError:
     return InventoryError(
         "is an inventory in Ansible's format, which sage-lab does not read",
         where=str(path),
@@ -59,11 +59,11 @@ def _make_ansible_not_supported_error(path: Path) -> InventoryError:
 class InventoryMapping:
     """A YAML mapping in the inventory file."""
 
-    def __init__(self, path: Path, node: yaml.MappingNode) -> None:
+    def __init__(self, path: Path, yaml_node: yaml.MappingNode) -> None:
         self._path = path
-        self._first_line_number = node.start_mark.line + 1
-        self._value_node_by_key: dict[str, yaml.Node] = {str(key.value): value for key, value in node.value}
-        self._key_node_by_name = {str(key.value): key for key, _ in node.value}
+        self._first_line_number = yaml_node.start_mark.line + 1
+        self._value_node_by_key: dict[str, yaml.Node] = {str(key.value): value for key, value in yaml_node.value}
+        self._key_node_by_name = {str(key.value): key for key, _ in yaml_node.value}
 
     def has_key(self, key: str) -> bool:
         """Return whether this mapping contains the key."""
@@ -71,9 +71,9 @@ class InventoryMapping:
 
     def reject_unknown_keys(self, known_keys: Sequence[str]) -> None:
         """Raise InventoryError for any key that is not in ``known_keys``."""
-        for name, key in self._key_node_by_name.items():
+        for name, key_node in self._key_node_by_name.items():
             if name not in known_keys:
-                raise self._make_error(key, name, "is not a known key", f"known keys: {', '.join(known_keys)}")
+                raise self._make_error(key_node, name, "is not a known key", f"known keys: {', '.join(known_keys)}")
 
     def get_string(self, key: str, default: str | None = None) -> str:
         """Return the value of ``key`` as a string.
@@ -129,15 +129,15 @@ class InventoryMapping:
 
     def get_mappings(self, key: str) -> list[InventoryMapping]:
         """Return the value of ``key`` as a list of mappings. Raises InventoryError if it is missing or invalid."""
-        node = self._value_node_by_key.get(key)
-        if not isinstance(node, yaml.SequenceNode) or not node.value:
+        list_node = self._value_node_by_key.get(key)
+        if not isinstance(list_node, yaml.SequenceNode) or not list_node.value:
             raise self.make_error_for_key(
                 key, "is missing or not a list", "list one entry per machine below it, such as '- name: head'"
             )
-        for item in node.value:
+        for item in list_node.value:
             if not isinstance(item, yaml.MappingNode):
                 raise self._make_error(item, key, "has an entry without keys", "write '- name: worker-1'")
-        return [InventoryMapping(self._path, item) for item in node.value]
+        return [InventoryMapping(self._path, item) for item in list_node.value]
 
     def make_error_for_key(self, key: str, problem: str, fix: str) -> InventoryError:
         """Create an InventoryError that points to the line of the key's value.
@@ -152,6 +152,6 @@ class InventoryMapping:
             return None
         return VerbatimScalarConstructor().construct_object(node, deep=True)
 
-    def _make_error(self, node: yaml.Node | None, key: str, problem: str, fix: str) -> InventoryError:
-        line_number = node.start_mark.line + 1 if node is not None else self._first_line_number
+    def _make_error(self, yaml_node: yaml.Node | None, key: str, problem: str, fix: str) -> InventoryError:
+        line_number = yaml_node.start_mark.line + 1 if yaml_node is not None else self._first_line_number
         return InventoryError(f"{key} {problem}", where=f"{self._path}, line {line_number}, {key}", fix=fix)

@@ -87,9 +87,9 @@ class Lab(compat.DeprecatedLabMixin):
         """
         directory = get_lab_directory(default_name(provider) if name is None else name)
         reject_lab_from_newer_release(directory)
-        if project := find_vagrant_project(directory.name):
+        if vagrant_project := find_vagrant_project(directory.name):
             return cls._attach_and_check_vagrant_vms(
-                Choice.of(topology, VAGRANT_PROVIDER, inventory).topology, provider, project, report
+                Choice.of(topology, VAGRANT_PROVIDER, inventory).topology, provider, vagrant_project, report
             )
         if provider == AUTO_VM_PROVIDER:
             from sage_lab.doctor import vm  # noqa: PLC0415 - only needed here
@@ -112,8 +112,8 @@ class Lab(compat.DeprecatedLabMixin):
         """
         directory = get_lab_directory(name)
         reject_lab_from_newer_release(directory)
-        if project := find_vagrant_project(directory.name):
-            return cls._attach_to_vagrant_vms(project, discard_progress)
+        if vagrant_project := find_vagrant_project(directory.name):
+            return cls._attach_to_vagrant_vms(vagrant_project, discard_progress)
         description = read_lab_description(directory) if is_lab_complete(directory.name) else None
         if description is None:
             lab_names = ", ".join(names()) or "none"
@@ -428,12 +428,12 @@ class Lab(compat.DeprecatedLabMixin):
         if saved_description == requested_description:
             return "one of its nodes is down or has a fault"
         # Parsing fills in defaults for keys that an earlier release did not write.
-        actual_and_requested_specs = (
+        lab_specs = (
             Choice.from_mapping(saved_description, where=str(self.directory / LAB_DESCRIPTION_FILE_NAME)),
             self._lab_spec,
         )
         actual_settings, requested_settings = (
-            {"provider": lab_spec.provider, **lab_spec.topology.as_dict()} for lab_spec in actual_and_requested_specs
+            {"provider": lab_spec.provider, **lab_spec.topology.as_dict()} for lab_spec in lab_specs
         )
         differences = [
             f"its {key} is {actual_settings.get(key)}, not {value}"

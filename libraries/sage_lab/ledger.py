@@ -94,15 +94,15 @@ class Ledger:
         with self._lock, self._open(os.O_RDWR | os.O_CREAT) as descriptor:
             fcntl.flock(descriptor, fcntl.LOCK_EX)
             # A killed writer or a full disk may have left a partial line, which would corrupt the next entry.
-            append_offset = os.pread(descriptor, os.fstat(descriptor).st_size, 0).rfind(b"\n") + 1
-            os.ftruncate(descriptor, append_offset)
+            end_of_last_full_line = os.pread(descriptor, os.fstat(descriptor).st_size, 0).rfind(b"\n") + 1
+            os.ftruncate(descriptor, end_of_last_full_line)
             bytes_written = 0
             try:
-                bytes_written = os.pwrite(descriptor, line.encode(), append_offset)
+                bytes_written = os.pwrite(descriptor, line.encode(), end_of_last_full_line)
                 os.fsync(descriptor)
             finally:
                 if bytes_written < len(line):
-                    os.ftruncate(descriptor, append_offset)
+                    os.ftruncate(descriptor, end_of_last_full_line)
             if bytes_written < len(line):
                 raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 

@@ -11,12 +11,12 @@ from sage_lab.model import Completed
 
 BASELINE_RAY_IMPORT_SECONDS = 1.0
 """The CPU time in seconds that a node of normal speed may take to import Ray. A fast machine needs about half."""
-BASELINE_SOCKET_BENCHMARK_SECONDS = 0.2
+BASELINE_SOCKET_IO_SECONDS = 0.2
 """The CPU time in seconds that a node of normal speed may take for 10,000 socket messages.
 
 A fast machine needs about a quarter.
 """
-MAX_SOCKET_SLOWDOWN = 3.0  # Ray spends only part of its time in system calls
+MAX_SOCKET_IO_SLOWDOWN = 3.0  # Ray spends only part of its time in system calls
 # The script times both an import and socket messages, because User Mode Linux computes at full speed but makes system
 # calls ten times more slowly. It measures CPU time, so that other load on the host does not affect the result for
 # containers. An emulated guest cannot distinguish that load from its own CPU time.
@@ -29,7 +29,7 @@ with sender, receiver:
         sender.send(b".")
         select.select([receiver], [], [])
         receiver.recv(1)
-messages = min((time.process_time() - import_seconds) / {BASELINE_SOCKET_BENCHMARK_SECONDS}, {MAX_SOCKET_SLOWDOWN})
+messages = min((time.process_time() - import_seconds) / {BASELINE_SOCKET_IO_SECONDS}, {MAX_SOCKET_IO_SLOWDOWN})
 print("slowdown", max(import_seconds / {BASELINE_RAY_IMPORT_SECONDS}, messages))
 """
 _SLOWDOWN_FILE_NAME = "slowdown"

@@ -29,7 +29,7 @@ MAX_REMOVAL_ATTEMPTS = 20
 
 Running cluster managers keep writing files there until they notice the removal.
 """
-_LEGACY_LIFETIME_BY_PROVIDER = {"container": "boot", "static": "own"}
+_DEFAULT_LIFETIME_BY_PROVIDER = {"container": "boot", "static": "own"}
 """The default ``lifetime`` of each provider. The first release did not save this key in lab.json."""
 _LAB_NAME_PATTERN = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?")
 
@@ -124,10 +124,10 @@ def list_abandoned_labs() -> list[str]:
 
     A lab is incomplete if it was partly built, partly removed, or stopped by a reboot.
     """
-    names_with_lock_file = {path.stem for path in get_state_directory().glob("*.lock")}
+    labs_with_lock_file = {path.stem for path in get_state_directory().glob("*.lock")}
     return [
         name
-        for name in sorted(names_with_lock_file | set(names()))
+        for name in sorted(labs_with_lock_file | set(names()))
         if not is_lab_complete(name) and not lock.is_held(get_state_directory() / f"{name}.lock")
     ]
 
@@ -148,7 +148,7 @@ def is_lab_complete(name: str) -> bool:
     return (
         call_on_host((NETNS_DIRECTORY / name).exists)
         if os.geteuid() == 0
-        else user_namespace.path_exists_in_namespace(get_state_directory(), NETNS_DIRECTORY / name)
+        else user_namespace.exists_in_rootless_namespace(get_state_directory(), NETNS_DIRECTORY / name)
     )
 
 
@@ -226,7 +226,7 @@ def read_lab_description(directory: Path) -> dict[str, Any] | None:
         return None
     if not isinstance(content, dict) or not ("topology" in content or describe_unsupported_format(content)):
         return None
-    return {"lifetime": _LEGACY_LIFETIME_BY_PROVIDER.get(str(content.get("provider", "container")), "lab"), **content}
+    return {"lifetime": _DEFAULT_LIFETIME_BY_PROVIDER.get(str(content.get("provider", "container")), "lab"), **content}
 
 
 def reject_lab_from_newer_release(directory: Path) -> None:

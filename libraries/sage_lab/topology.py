@@ -23,7 +23,7 @@ GIB = 1024**3
 MAX_NODES = 200
 NODE_NAME_PATTERN = re.compile(r"[a-z](?:[a-z0-9-]{0,30}[a-z0-9])?")
 RAY_VERSION_PATTERN = re.compile(r"\d+\.\d+\.\d+(rc\d+)?")
-RESERVED_NAME_PATTERN = re.compile(r"head|controller|control|cluster|base|localhost|worker-\d+|.*-control")
+RESERVED_NODE_NAME_PATTERN = re.compile(r"head|controller|control|cluster|base|localhost|worker-\d+|.*-control")
 
 
 @dataclass(frozen=True)
@@ -140,7 +140,7 @@ def _parse_spares(value: object, error_location: str) -> tuple[str, ...]:
                 where=f"{error_location}, spares",
                 fix="use up to 32 lowercase letters, digits and hyphens, starting with a letter",
             )
-        if RESERVED_NAME_PATTERN.fullmatch(name) or name in valid_names:
+        if RESERVED_NODE_NAME_PATTERN.fullmatch(name) or name in valid_names:
             raise TopologyError(
                 f"the name {name!r} is taken", where=f"{error_location}, spares", fix="choose another name"
             )

@@ -36,7 +36,7 @@ class VerbatimScalarConstructor(SafeConstructor):
 
     def construct_object(self, node: yaml.Node, deep: bool = False) -> Any:  # noqa: ANN401 - any value of YAML
         value = super().construct_object(node, deep)
-        conversion_changes_text = (
+        is_lossy_conversion = (
             isinstance(node, yaml.ScalarNode) and value is not None and format_yaml_scalar(value) != node.value
         )
-        return node.value if conversion_changes_text else value
+        return node.value if is_lossy_conversion else value

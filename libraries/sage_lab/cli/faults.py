@@ -48,8 +48,8 @@ def list_command() -> None:
         return
     rows = []
     for kind in catalogue():
-        options = [f"{option.name}={option.default}: {option.meaning}" for option in kind.options]
-        rows.append([kind.family.value, kind.name, "\n".join([kind.does, *options])])
+        option_lines = [f"{option.name}={option.default}: {option.meaning}" for option in kind.options]
+        rows.append([kind.family.value, kind.name, "\n".join([kind.does, *option_lines])])
     print_table(("FAMILY", "FAULT", "EFFECT AND OPTIONS"), rows, text=True)
 
 
@@ -83,9 +83,9 @@ def inject_command(
         raise click.UsageError(f"{reserved_option_names.pop()} is not an option of a fault: use --for")
     _interrupt_on_termination_signals()
     with inject(lab, kind, *nodes, duration=duration_seconds, **fault_options) as fault:
-        targets = ", ".join(fault.targets)
+        targets_text = ", ".join(fault.targets)
         try:  # includes the message, because a script may send its signal as soon as it reads it
-            click.echo(f"{fault.kind} ({fault.id}) took effect on {targets}; healing in {duration_seconds:g} s")
+            click.echo(f"{fault.kind} ({fault.id}) took effect on {targets_text}; healing in {duration_seconds:g} s")
             wait_while(lambda: fault.active, Deadline(duration_seconds), interval_seconds=0.2)
         except KeyboardInterrupt:
             click.echo("interrupted: healing now", err=True)
@@ -175,7 +175,7 @@ def matrix_command(name: str | None) -> None:
     from sage_lab.providers.registry import load_provider_class
 
     provider_classes = {lab: load_provider_class(lab) for lab in PROVIDER_CLASS_PATHS}
-    unsupported_reasons = {
+    reasons_by_fault = {
         kind.name: {
             lab: provider.reasons.get(kind.needs, "") if kind.needs else ""
             for lab, provider in provider_classes.items()
@@ -185,16 +185,16 @@ def matrix_command(name: str | None) -> None:
     with contextlib.suppress(LabNotUpError):
         lab = Lab.attach(name)
         for kind in catalogue():
-            unsupported_reasons[kind.name][lab.provider] = kind.unsupported_reason(lab)
+            reasons_by_fault[kind.name][lab.provider] = kind.unsupported_reason(lab)
     if wants_json():
         support_matrix = {
             fault: {lab: {"supported": not reason, "reason": reason} for lab, reason in reason_by_provider.items()}
-            for fault, reason_by_provider in unsupported_reasons.items()
+            for fault, reason_by_provider in reasons_by_fault.items()
         }
         print_json(support_matrix)
         return
     rows = []
-    for fault, reason_by_provider in unsupported_reasons.items():
+    for fault, reason_by_provider in reasons_by_fault.items():
         rows.append(
             [
                 fault,

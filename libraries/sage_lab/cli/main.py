@@ -13,7 +13,7 @@ from sage_cli import json_option, log_options, print_json, wants_json
 from sage_cli.remote import PASSTHROUGH_CONTEXT_SETTINGS, build_remote_command
 from sage_lab.cli.faults import faults
 from sage_lab.cli.options import complete_node_names, name_option, topology_option
-from sage_lab.cli.plugins import PluginCommandLine
+from sage_lab.cli.plugins import PluginCommandGroup
 from sage_lab.cli.up import lab_to_json, up
 
 EXIT_COMMAND_NOT_FOUND, EXIT_NOT_EXECUTABLE = 127, 126
@@ -26,7 +26,7 @@ HELP_SECTIONS = {
 }
 
 
-@click.group("sage-lab", cls=PluginCommandLine, sections=HELP_SECTIONS)
+@click.group("sage-lab", cls=PluginCommandGroup, sections=HELP_SECTIONS)
 @log_options("sage_lab", "paramiko")
 def main() -> None:
     """Create and manage a test lab: a head, workers and spare nodes, each with its own SSH server."""
@@ -51,12 +51,12 @@ def status(name: str | None) -> None:
     from sage_lab.lab import Lab
 
     lab = Lab.attach(name)
-    health = lab.status()
+    node_healths = lab.status()
     if wants_json():
-        print_json({**lab_to_json(lab), "nodes": [asdict(node) for node in health]})
+        print_json({**lab_to_json(lab), "nodes": [asdict(node) for node in node_healths]})
     else:
         click.echo(f"lab {lab.name}")
-        print_health(health)
+        print_health(node_healths)
 
 
 @main.command("ssh", context_settings=PASSTHROUGH_CONTEXT_SETTINGS)
@@ -151,15 +151,15 @@ def sweep_command(name: str | None, everything: bool) -> None:
     if not everything:
         _print_removed_resources({name or default_name(): sweep(name)})
         return
-    removed_by_lab: dict[str, list[str]] = {}
+    swept_resources_by_lab: dict[str, list[str]] = {}
     errors: list[LabError] = []
     for lab in list_abandoned_labs():
         try:
-            removed_by_lab[lab] = sweep(lab, unfinished=True)
+            swept_resources_by_lab[lab] = sweep(lab, unfinished=True)
         except LabError as error:  # still sweep the other labs
             errors.append(error)
-    if not errors or (removed_by_lab and not wants_json()):  # with --json, print only one document
-        _print_removed_resources(removed_by_lab)
+    if not errors or (swept_resources_by_lab and not wants_json()):  # with --json, print only one document
+        _print_removed_resources(swept_resources_by_lab)
     if errors:
         raise SweepError("\n".join(str(error) for error in errors))
 
@@ -261,13 +261,13 @@ def vagrantfile_command() -> None:
     print_json({"vagrantfile": str(get_bundled_path("Vagrantfile")), "python": sys.executable})
 
 
-def _print_removed_resources(removed_by_lab: dict[str, list[str]]) -> None:
+def _print_removed_resources(swept_resources_by_lab: dict[str, list[str]]) -> None:
     from sage_lab.ledger import NotCleanedUpMessage
 
     if wants_json():
-        print_json({"removed": removed_by_lab})
+        print_json({"removed": swept_resources_by_lab})
         return
-    for lab_name, resources in removed_by_lab.items():
+    for lab_name, resources in swept_resources_by_lab.items():
         unremoved_resources = [resource for resource in resources if isinstance(resource, NotCleanedUpMessage)]
         removed_count = len(resources) - len(unremoved_resources)
         click.echo(
@@ -275,7 +275,7 @@ def _print_removed_resources(removed_by_lab: dict[str, list[str]]) -> None:
         )
         for resource in unremoved_resources:
             click.echo(f"  left as it is: {resource}")
-    if not removed_by_lab:
+    if not swept_resources_by_lab:
         click.echo("no unfinished lab on this machine")
 
 
@@ -285,8 +285,8 @@ def _exec_command(argv: list[str]) -> NoReturn:
 
     executable_path = shutil.which(argv[0])
     if executable_path is None:
-        existing_file = shutil.which(argv[0], mode=os.F_OK)
-        click.echo(f"{argv[0]}: {'not executable' if existing_file else 'command not found'}", err=True)
-        sys.exit(EXIT_NOT_EXECUTABLE if existing_file else EXIT_COMMAND_NOT_FOUND)
+        non_executable_path = shutil.which(argv[0], mode=os.F_OK)
+        click.echo(f"{argv[0]}: {'not executable' if non_executable_path else 'command not found'}", err=True)
+        sys.exit(EXIT_NOT_EXECUTABLE if non_executable_path else EXIT_COMMAND_NOT_FOUND)
     sys.stdout.flush()
     os.execv(executable_path, argv)  # noqa: S606 - without a shell on purpose

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 ENTRY_POINT_GROUP = "sage_lab.commands"
 
 
-class PluginCommandLine(CommandLine):
+class PluginCommandGroup(CommandLine):
     """A command group that also loads commands from entry points, on demand."""
 
     failures: ClassVar[tuple[type[Exception], ...]] = (LabError,)

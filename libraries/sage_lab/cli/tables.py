@@ -36,11 +36,11 @@ def print_health(health: Sequence[NodeHealth]) -> None:
 
 def print_findings(findings: Sequence[Finding], *, can_run_lab: bool) -> None:
     """Print the result of each host check, how to fix each failure, and whether this machine can run a lab."""
-    group = ""
+    current_group = ""
     for finding in findings:
-        if finding.group != group:
-            group = finding.group
-            click.secho(group, bold=True)
+        if finding.group != current_group:
+            current_group = finding.group
+            click.secho(current_group, bold=True)
         status_label = _colour_status("ok  " if finding.good else "FAIL", is_ok=finding.good)
         click.echo(f"  {status_label} {finding.check}: {finding.found}")
         if not finding.good:

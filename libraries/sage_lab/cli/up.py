@@ -74,9 +74,11 @@ def up(
 
     if topology is not None and (workers is not None or spares):
         raise click.UsageError("--topology already sets the number of workers and spares")
-    default_workers = 0 if provider == STATIC_PROVIDER else 2
+    default_worker_count = 0 if provider == STATIC_PROVIDER else 2
     requested_topology = (
-        Topology.load(topology) if topology else Topology.of(default_workers if workers is None else workers, spares)
+        Topology.load(topology)
+        if topology
+        else Topology.of(default_worker_count if workers is None else workers, spares)
     )
     started_at = time.monotonic()
     lab = Lab.up(

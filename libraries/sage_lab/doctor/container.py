@@ -17,8 +17,8 @@ from sage_lab.state import get_state_directory, list_abandoned_labs
 from sage_lab.topology import GIB, MIB, Topology
 
 # Ray 2.60 takes 0.6 GiB on a head with its dashboard and 0.2 GiB on a worker; the rest is for small tasks.
-HEAD_MEMORY_BYTES = GIB
-WORKER_MEMORY_BYTES = 320 * MIB
+REQUIRED_HEAD_MEMORY_BYTES = GIB
+REQUIRED_WORKER_MEMORY_BYTES = 320 * MIB
 REQUIRED_DISK_BYTES = 200 * MIB
 
 
@@ -133,8 +133,8 @@ def _check_cgroup_controllers() -> Finding:
 def check_memory(
     topology: Topology,
     available_bytes: int,
-    head_memory_bytes: int = HEAD_MEMORY_BYTES,
-    memory_bytes_per_worker: int = WORKER_MEMORY_BYTES,
+    head_memory_bytes: int = REQUIRED_HEAD_MEMORY_BYTES,
+    memory_bytes_per_worker: int = REQUIRED_WORKER_MEMORY_BYTES,
 ) -> Finding:
     """Check that the available memory is enough for all nodes. All sizes are in bytes."""
     worker_count = topology.workers + len(topology.spares)  # a spare may become a worker

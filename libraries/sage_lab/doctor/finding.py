@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Literal
 
-CheckGroup = Literal["container lab", "rootless lab", "VM lab"]
+LabKind = Literal["container lab", "rootless lab", "VM lab"]
 
 
 @dataclass(frozen=True)
 class Finding:
     """The result of one host check. If the check failed, ``fix`` says how to solve the problem."""
 
-    group: CheckGroup
+    group: LabKind
     check: str
     good: bool
     found: str

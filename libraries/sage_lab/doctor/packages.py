@@ -6,11 +6,11 @@ import shutil
 from collections.abc import Iterable
 
 from sage_lab.doctor import vm
-from sage_lab.doctor.finding import CheckGroup
+from sage_lab.doctor.finding import LabKind
 from sage_lab.machine import commands, user_namespace
 from sage_lab.providers.uml.kernel import DISK_IMAGE_NAME, get_image_cache_directory
 
-_VAGRANT_PACKAGES = {
+_VM_LAB_PACKAGE_BY_PROGRAM = {
     "virsh": "libvirt-clients",
     "libvirtd": "libvirt-daemon-system",
     "qemu-img": "qemu-utils",
@@ -18,10 +18,10 @@ _VAGRANT_PACKAGES = {
     "dnsmasq": "dnsmasq-base",
     "curl": "curl",
 }
-_COMMON_PACKAGES = {"ping": "iputils-ping", "nsenter": "util-linux"}
+_COMMON_PACKAGE_BY_PROGRAM = {"ping": "iputils-ping", "nsenter": "util-linux"}
 
 
-def build_install_commands(lab_kinds: Iterable[CheckGroup]) -> dict[CheckGroup, str]:
+def build_install_commands(lab_kinds: Iterable[LabKind]) -> dict[LabKind, str]:
     """Return a dict that maps each kind of lab to the apt command that installs its missing packages.
 
     A kind of lab is omitted if all of its packages are installed.
@@ -35,8 +35,8 @@ def build_install_commands(lab_kinds: Iterable[CheckGroup]) -> dict[CheckGroup, 
     }
 
 
-def _find_missing_packages(lab_kind: CheckGroup) -> list[str]:
-    package_by_program = {**commands.PACKAGE_BY_PROGRAM, **_COMMON_PACKAGES}
+def _find_missing_packages(lab_kind: LabKind) -> list[str]:
+    package_by_program = {**commands.PACKAGE_BY_PROGRAM, **_COMMON_PACKAGE_BY_PROGRAM}
     if lab_kind != "container lab":
         package_by_program = {
             program: package
@@ -45,9 +45,9 @@ def _find_missing_packages(lab_kind: CheckGroup) -> list[str]:
         }
         package_by_program["mke2fs"] = "e2fsprogs"
     if lab_kind == "VM lab":
-        package_by_program |= vm.BOX_BUILD_PACKAGES | _VAGRANT_PACKAGES
+        package_by_program |= vm.IMAGE_TOOL_PACKAGE_BY_PROGRAM | _VM_LAB_PACKAGE_BY_PROGRAM
     elif lab_kind == "rootless lab" and not (get_image_cache_directory() / DISK_IMAGE_NAME).exists():
-        package_by_program |= vm.BOX_BUILD_PACKAGES
+        package_by_program |= vm.IMAGE_TOOL_PACKAGE_BY_PROGRAM
     missing_packages = {
         package
         for program, package in package_by_program.items()

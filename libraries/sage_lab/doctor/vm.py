@@ -30,14 +30,14 @@ from sage_lab.topology import GIB, MIB, Topology
 LIBVIRT_SOCKET = Path("/run/libvirt/libvirt-sock")
 HASHICORP_VAGRANT_DIRECTORY = Path("/opt/vagrant")
 """The installation directory of HashiCorp's build of Vagrant, which ignores plugins installed with apt."""
-DISK_BYTES_PER_NODE = 4 * GIB
+REQUIRED_DISK_BYTES_PER_NODE = 4 * GIB
 # With Ray 2.60, the guest kernel takes 0.85 GiB on a head with its dashboard and 0.45 GiB on a worker, and never
 # returns memory to the host. The rest is for small tasks.
-HEAD_MEMORY_BYTES = GIB
-WORKER_MEMORY_BYTES = 512 * MIB
+REQUIRED_HEAD_MEMORY_BYTES = GIB
+REQUIRED_WORKER_MEMORY_BYTES = 512 * MIB
 CHECKS_SKIPPED_IF_ROOTLESS = {"root", "runc", "tini", "sshd", "control groups", "overlay file system", "disk", "memory"}
 """The names of the container lab checks that do not apply to a rootless lab, or that it performs differently."""
-BOX_BUILD_PACKAGES = {"mmdebstrap": "mmdebstrap", "newuidmap": "uidmap", "mke2fs": "e2fsprogs"}
+IMAGE_TOOL_PACKAGE_BY_PROGRAM = {"mmdebstrap": "mmdebstrap", "newuidmap": "uidmap", "mke2fs": "e2fsprogs"}
 """Maps each program needed to build a VM image without root to its Debian package."""
 _LIBVIRT_GROUP_ADVICE = 'sudo usermod --append --groups libvirt "$USER", then log in again'
 _USER_NAMESPACE_TEST_COMMAND = [
@@ -112,7 +112,7 @@ def check_rootless_requirements(topology: Topology) -> list[Finding]:
             "closed to users" if tun_access_advice else "open to users",
             tun_access_advice,
         ),
-        _check_uml_available(),
+        _check_uml_usable_or_buildable(),
         check_vm_memory(topology, psutil.virtual_memory().available),
         *(
             finding
@@ -148,7 +148,7 @@ def check_user_namespaces() -> Finding:
 
     This is required to build VM images and to run rootless labs.
     """
-    result = commands.try_run(_USER_NAMESPACE_TEST_COMMAND)
+    result = commands.run_unchecked(_USER_NAMESPACE_TEST_COMMAND)
     detail = result.stderr.strip() or "tried, works"
     return _make_finding("user namespaces", result.returncode == 0, detail, user_namespace.get_user_namespace_advice())
 
@@ -173,11 +173,11 @@ def find_missing_vagrant_packages() -> set[str]:
     """
     if HASHICORP_VAGRANT_DIRECTORY.is_dir() or not _is_available_from_apt("vagrant"):
         return set()
-    status_command = ["dpkg-query", "--show", "--showformat=${Status}\n"]
+    dpkg_status_command = ["dpkg-query", "--show", "--showformat=${Status}\n"]
     return {
         name
         for name in ("vagrant", "vagrant-libvirt")
-        if not search_command_output([*status_command, name], "ok installed")[0]
+        if not search_command_output([*dpkg_status_command, name], "ok installed")[0]
     }
 
 
@@ -232,13 +232,13 @@ def check_user_mode_linux() -> Finding:
     return _make_finding("User Mode Linux", is_usable, detail, get_kernel_setup_advice())
 
 
-def _check_uml_available() -> Finding:
+def _check_uml_usable_or_buildable() -> Finding:
     """Check that User Mode Linux boots. If it has not been built yet, check that the build tools are installed."""
     if os.environ.get(KERNEL_ENV_VAR) or are_kernel_and_disk_built():
         return check_user_mode_linux()
     missing_packages = [
         package
-        for program, package in BOX_BUILD_PACKAGES.items()
+        for program, package in IMAGE_TOOL_PACKAGE_BY_PROGRAM.items()
         if not shutil.which(program, path=commands.SYSTEM_PATH)
     ]
     detail = (
@@ -252,7 +252,8 @@ def _check_uml_available() -> Finding:
 def check_vm_memory(topology: Topology, available_bytes: int) -> Finding:
     """Check that the host has enough available memory to run Ray in the topology's virtual machines."""
     return replace(
-        container.check_memory(topology, available_bytes, HEAD_MEMORY_BYTES, WORKER_MEMORY_BYTES), group="VM lab"
+        container.check_memory(topology, available_bytes, REQUIRED_HEAD_MEMORY_BYTES, REQUIRED_WORKER_MEMORY_BYTES),
+        group="VM lab",
     )
 
 
@@ -276,7 +277,7 @@ def check_libvirtd() -> Finding:
 
 def _check_free_disk_space(topology: Topology) -> Finding:
     free_bytes = shutil.disk_usage("/var/lib").free
-    needed_bytes = (1 + topology.workers + len(topology.spares)) * DISK_BYTES_PER_NODE
+    needed_bytes = (1 + topology.workers + len(topology.spares)) * REQUIRED_DISK_BYTES_PER_NODE
     return _make_finding(
         "disk",
         free_bytes >= needed_bytes,

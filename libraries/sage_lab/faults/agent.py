@@ -22,7 +22,7 @@ Request = TypeVar("Request")
 Response = TypeVar("Response", bound=Mapping[str, object])
 RESULT_LINE_PREFIX = "sage-lab-answer:"
 _ON_NODE_PACKAGE = main.__name__.rpartition(".")[0]
-_IMPORT_PATTERN = re.compile(rf"^from {re.escape(_ON_NODE_PACKAGE)}(\.\w+)? import (.+)$", re.MULTILINE)
+_ON_NODE_IMPORT_PATTERN = re.compile(rf"^from {re.escape(_ON_NODE_PACKAGE)}(\.\w+)? import (.+)$", re.MULTILINE)
 _LOADER_TEMPLATE = """
 import sys, types
 for name in {packages!r}:
@@ -74,7 +74,7 @@ def build_node_program(*modules: str) -> str:
     for module in filter(None, (main.__name__, *modules)):
         _collect_module_sources(module, sources)
     package_name_parts = _ON_NODE_PACKAGE.split(".")
-    parent_packages = [".".join(package_name_parts[:end]) for end in range(1, len(package_name_parts) + 1)]
+    parent_packages = [".".join(package_name_parts[:depth]) for depth in range(1, len(package_name_parts) + 1)]
     return _LOADER_TEMPLATE.format(
         packages=parent_packages, sources=list(sources.items()), answer=RESULT_LINE_PREFIX, main=main.__name__
     )
@@ -85,7 +85,7 @@ def _collect_module_sources(module: str, sources: dict[str, str]) -> None:
     if module in sources:
         return
     source = inspect.getsource(import_module(module))
-    for submodule, imported_names in _IMPORT_PATTERN.findall(source):
+    for submodule, imported_names in _ON_NODE_IMPORT_PATTERN.findall(source):
         for dependency in [submodule] if submodule else [f".{name.strip()}" for name in imported_names.split(",")]:
             _collect_module_sources(_ON_NODE_PACKAGE + dependency, sources)
     sources[module] = source
@@ -96,7 +96,7 @@ def cluster_processes(lab: Lab, node: str) -> list[tuple[int, str]]:
 
     Processes of the SSH server are left out. Raises the same errors as `call_on_node`.
     """
-    return [(pid, name) for pid, name in call_on_node(lab, node, observe.cluster_processes, {})["processes"]]
+    return [(pid, name) for pid, name in call_on_node(lab, node, observe.list_cluster_processes, {})["processes"]]
 
 
 def _make_kernel_support_checker(feature: str) -> Callable[[Lab], str]:
@@ -109,11 +109,11 @@ def _make_kernel_support_checker(feature: str) -> Callable[[Lab], str]:
 
     def check_kernel_support(lab: Lab) -> str:
         if lab.name not in error_by_lab_name:
-            running_node = next((node.name for node in lab.nodes if node.health().state == "running"), "")
-            if not running_node:
+            running_node_name = next((node.name for node in lab.nodes if node.health().state == "running"), "")
+            if not running_node_name:
                 return "no node is running to test it on"
             error_by_lab_name[lab.name] = call_on_node(
-                lab, running_node, network_faults.probe_kernel_feature, {"what": feature}
+                lab, running_node_name, network_faults.probe_kernel_feature, {"what": feature}
             )["refused"]
         return f"this kernel has no {feature} ({error_by_lab_name[lab.name]})" if error_by_lab_name[lab.name] else ""
 

@@ -28,7 +28,7 @@ MEMORY_FILL_BYTES_PER_SECOND = 100_000_000
 
 The speed is low because the first access to each page is slow in a virtual machine.
 """
-_POLL_SECONDS = 0.05
+_PROBE_INTERVAL_SECONDS = 0.05
 
 
 class FaultState(StrEnum):
@@ -159,11 +159,12 @@ class Fault(DeprecatedFaultMixin):
                 fix="inject another one",
             )
         started_at = self._log_event("inject")
-        injector, plans, auto_heal_seconds = self._injector, self.record.plans, self.record.lease
+        injector, plans, auto_heal_delay_seconds = self._injector, self.record.plans, self.record.lease
         self._state = FaultState.INJECTED
         try:
             injection_times = run_in_parallel(
-                self.targets, lambda node: injector.inject(self.lab, node, self.id, plans[node], auto_heal_seconds)
+                self.targets,
+                lambda node: injector.inject(self.lab, node, self.id, plans[node], auto_heal_delay_seconds),
             )
             self.injected_at = dict(zip(self.targets, injection_times, strict=True))
             memory_fill_seconds = (
@@ -304,5 +305,5 @@ def wait_until_probe_succeeds(
         except (LabError, OSError) as error:
             return str(error)
 
-    if problem := wait_while(run_probe_catching_errors, deadline, interval_seconds=_POLL_SECONDS):
+    if problem := wait_while(run_probe_catching_errors, deadline, interval_seconds=_PROBE_INTERVAL_SECONDS):
         raise make_error(problem)

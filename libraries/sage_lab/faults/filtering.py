@@ -38,10 +38,10 @@ class PacketFilterInjector(OnNodeInjector):
         self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options
     ) -> Plan:
         del node
-        table_name, rules = make_table_name(fault), self.make_filter(lab, targets, options)
+        table_name, packet_filter = make_table_name(fault), self.make_filter(lab, targets, options)
         return {
             "table": table_name,
-            "rules": rules.render_node_table(table_name) if any(rules) else "",
+            "rules": packet_filter.render_node_table(table_name) if any(packet_filter) else "",
             "queue": self.make_qdisc(options).split(),
             **self.make_probe_parameters(lab, targets, options),
         }

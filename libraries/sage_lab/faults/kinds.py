@@ -58,7 +58,7 @@ class RandomInjectionSettings:
     seconds: tuple[float, float] = (0.0, 0.0)
 
 
-SHORT_FAULT_RANDOM_SETTINGS = RandomInjectionSettings(seconds=(2.0, 5.0))
+SHORT_RANDOM_INJECTION = RandomInjectionSettings(seconds=(2.0, 5.0))
 
 
 class Injector(Protocol):

@@ -27,21 +27,21 @@ START_TIMER_MESSAGE = "go\n"
 _PROCESS_EXIT_TIMEOUT_SECONDS = 5.0
 
 
-def start_heal_timer(directory: Path, fault: str, seconds: float) -> None:
+def start_heal_timer(lab_directory: Path, fault_id: str, seconds: float) -> None:
     """Start a background process that heals the fault after ``seconds``.
 
     The process is registered for cleanup before it starts to wait, so removing the lab also kills the process.
     """
-    call_on_host(lambda: _spawn_heal_timer_process(directory, fault, seconds))
+    call_on_host(lambda: _spawn_heal_timer_process(lab_directory, fault_id, seconds))
 
 
-def cancel_heal_timer(directory: Path, fault: str) -> None:
+def cancel_heal_timer(lab_directory: Path, fault_id: str) -> None:
     """Kill the timer process that would heal the fault when its time limit expires.
 
     Does nothing when called by the timer process itself.
     """
-    for entry in Ledger(directory).read_entries():
-        is_timer_of_this_fault = entry.kind == LEDGER_KIND and entry.target.endswith(f" {fault}")
+    for entry in Ledger(lab_directory).read_entries():
+        is_timer_of_this_fault = entry.kind == LEDGER_KIND and entry.target.endswith(f" {fault_id}")
         if is_timer_of_this_fault and int(entry.target.split()[0]) != os.getpid():
             kill_heal_timer_process(entry.target)
 

@@ -13,7 +13,7 @@ from sage_lab.faults.on_node.effect import Effect
 from sage_lab.faults.on_node.protocol import EffectRequest
 from sage_lab.lab import Lab
 
-Probe = Callable[[Lab, str, Plan], str]
+NodeProbe = Callable[[Lab, str, Plan], str]
 """A function that checks a node from outside. It returns the problem found, or an empty string if there is none."""
 PrepareHook = Callable[[Lab, str, str, tuple[str, ...], Options], Plan]
 """A function that collects data for a fault before it is injected. It takes the arguments of `Injector.prepare`."""
@@ -31,15 +31,15 @@ class OnNodeInjector:
     """
 
     effect_class: type[Effect]
-    fixed_parameters: Plan = field(default_factory=dict)
-    effective_probe: Probe = lambda _lab, _node, _plan: ""
-    recovered_probe: Probe = lambda _lab, _node, _plan: ""
+    static_parameters: Plan = field(default_factory=dict)
+    effective_probe: NodeProbe = lambda _lab, _node, _plan: ""
+    recovered_probe: NodeProbe = lambda _lab, _node, _plan: ""
     lasts: bool = False
     """Whether the fault changes the node's disk, and therefore remains after the node loses power."""
     on_node: bool = True
 
     def prepare(self, lab: Lab, node: str, fault: str, targets: tuple[str, ...], options: Options) -> Plan:
-        plan = {**self.fixed_parameters, **options, **self._get_extra_parameters(lab, node, fault, targets, options)}
+        plan = {**self.static_parameters, **options, **self._get_extra_parameters(lab, node, fault, targets, options)}
         return self._call_on_node(lab, node, main.prepare, fault, plan)["plan"]
 
     def inject(self, lab: Lab, node: str, fault: str, plan: Plan, lease: float) -> float:
@@ -52,11 +52,11 @@ class OnNodeInjector:
         self._call_on_node(lab, node, main.heal, fault, plan)
 
     def effective(self, lab: Lab, node: str, fault: str, plan: Plan) -> str:
-        problem = self._call_on_node(lab, node, main.effective, fault, plan)["seen"]
+        problem = self._call_on_node(lab, node, main.check_effect, fault, plan)["seen"]
         return problem or self.effective_probe(lab, node, plan)
 
     def recovered(self, lab: Lab, node: str, fault: str, plan: Plan) -> str:
-        problem = self._call_on_node(lab, node, main.recovered, fault, plan)["seen"]
+        problem = self._call_on_node(lab, node, main.check_recovery, fault, plan)["seen"]
         return problem or self.recovered_probe(lab, node, plan)
 
     def _call_on_node(
@@ -97,8 +97,8 @@ class OffNodeInjector:
 
     inject_hook: Callable[[Lab, str, Plan], None]
     heal_hook: Callable[[Lab, str, Plan], None]
-    effective_probe: Probe
-    recovered_probe: Probe
+    effective_probe: NodeProbe
+    recovered_probe: NodeProbe
     prepare_hook: PrepareHook = lambda _lab, _node, _fault, _targets, _options: {}
     lasts: bool = True
     on_node: bool = False

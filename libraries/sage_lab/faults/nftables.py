@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from sage_lab.faults.on_node.network_faults import CLUSTER_INTERFACE
 
-_BASIS_POINTS_IN_100_PERCENT = 10_000
+_TOTAL_LOSS_BASIS_POINTS = 10_000
 
 
 def make_table_name(fault_id: str) -> str:
@@ -73,14 +73,18 @@ def make_reject_filter() -> PacketFilter:
     """Return a filter that rejects all packets, so that connections fail at once instead of timing out."""
     reject_rules = ["meta l4proto tcp reject with tcp reset", "reject"]
     # Let the rejections of incoming packets leave the node.
-    allow_rejection_rules = ["tcp flags & rst == rst accept", "icmp type destination-unreachable accept"]
-    return PacketFilter(reject_rules, [*allow_rejection_rules, *reject_rules])
+    accept_error_reply_rules = ["tcp flags & rst == rst accept", "icmp type destination-unreachable accept"]
+    return PacketFilter(reject_rules, [*accept_error_reply_rules, *reject_rules])
 
 
 def make_loss_filter(percent: float) -> PacketFilter:
-    basis_points = round(percent * 100)
+    loss_basis_points = round(percent * 100)
     # nftables refuses a comparison that is always true.
-    rule = f"numgen random mod 10000 < {basis_points} drop" if basis_points < _BASIS_POINTS_IN_100_PERCENT else "drop"
+    rule = (
+        f"numgen random mod 10000 < {loss_basis_points} drop"
+        if loss_basis_points < _TOTAL_LOSS_BASIS_POINTS
+        else "drop"
+    )
     return PacketFilter([rule], [rule])
 
 

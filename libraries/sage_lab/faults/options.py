@@ -36,10 +36,10 @@ def resolve_options(kind: Kind, raw_options: Mapping[str, Any]) -> dict[str, Any
 def parse_options(assignments: tuple[str, ...]) -> dict[str, str]:
     """Parse strings of the form ``name=value`` into a dictionary. Raises FaultOptionError for any other form."""
     options: dict[str, str] = {}
-    for text in assignments:
-        name, separator, value = text.partition("=")
+    for assignment in assignments:
+        name, separator, value = assignment.partition("=")
         if not separator or not name:
-            raise FaultOptionError(f"{text!r} is not an option", where="--option", fix="write name=value")
+            raise FaultOptionError(f"{assignment!r} is not an option", where="--option", fix="write name=value")
         options[name] = value
     return options
 

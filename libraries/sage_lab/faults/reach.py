@@ -12,15 +12,15 @@ from dataclasses import dataclass
 from sage_lab.faults.agent import call_on_node
 from sage_lab.faults.errors import FaultError
 from sage_lab.faults.on_node import connection_probe, exchange
-from sage_lab.faults.on_node.protocol import ProbeRequest, UdpExchangeRequest
+from sage_lab.faults.on_node.protocol import TcpProbeRequest, UdpExchangeRequest
 from sage_lab.lab import Lab
 
 CONTROLLER_NAME = "controller"
 _DEFAULT_MEASUREMENT_SECONDS = 0.3
 _RANDOM_PORT_RANGE = range(20000, 32000)
-_FIXED_PORT_LOCK = threading.Lock()
+_PROBE_PORT_LOCK = threading.Lock()
 """A lock for exchanges on a fixed port, because only one exchange can use a port at a time."""
-_PEER_EXTRA_RUN_SECONDS = 0.6
+_PEER_GRACE_PERIOD_SECONDS = 0.6
 """The extra seconds for which the peer keeps running, so that it overlaps with a node that starts late."""
 
 
@@ -36,7 +36,7 @@ class TrafficCounts:
     outgoing: dict[str, int]
 
     @property
-    def any_received_per_direction(self) -> tuple[bool, bool]:
+    def reachability_in_and_out(self) -> tuple[bool, bool]:
         """Return two booleans: whether any incoming packet arrived, and whether any outgoing packet arrived."""
         return self.incoming["received"] > 0, self.outgoing["received"] > 0
 
@@ -74,9 +74,9 @@ def measure_traffic(
         **node_request,
         "local": peer_address,
         "peer": node_address,
-        "seconds": seconds + _PEER_EXTRA_RUN_SECONDS,
+        "seconds": seconds + _PEER_GRACE_PERIOD_SECONDS,
     }
-    with _FIXED_PORT_LOCK if port else contextlib.nullcontext(), ThreadPoolExecutor(max_workers=1) as pool:
+    with _PROBE_PORT_LOCK if port else contextlib.nullcontext(), ThreadPoolExecutor(max_workers=1) as pool:
         node_future = pool.submit(call_on_node, lab, node, exchange.handle_request, node_request)
         if peer == CONTROLLER_NAME:
             try:
@@ -101,10 +101,12 @@ def probe_tcp_in_both_directions(lab: Lab, node: str) -> dict[str, str]:
     another node. Both use the cluster network.
     """
     other_node = next(candidate for candidate in lab.nodes if candidate.name != node)
-    target = lab.node(node)
-    request: ProbeRequest = {"address": other_node.cluster_address, "port": other_node.port}
+    target_node = lab.node(node)
+    request: TcpProbeRequest = {"address": other_node.cluster_address, "port": other_node.port}
     return {
-        "at the node": lab.inside(lambda: connection_probe.probe_tcp_port(target.cluster_address, target.port)),
+        "at the node": lab.inside(
+            lambda: connection_probe.probe_tcp_port(target_node.cluster_address, target_node.port)
+        ),
         "from the node": call_on_node(lab, node, connection_probe.handle_request, request)["outcome"],
     }
 

@@ -54,7 +54,7 @@ _LEAK_LABEL_BY_FIELD: dict[Literal["tables", "legacy_tables", "queues", "mounts"
     "mounts": "mount",
     "stopped": "stopped process",
 }
-_CREATED_BY_FAULT_PATTERN = re.compile(
+_FAULT_ARTIFACT_PATTERN = re.compile(
     r"sage[-_](lab-)?fault| -I -S - "
 )  # matches the names of objects that faults create, and the command line of a node's agent
 
@@ -173,7 +173,7 @@ def _determine_leak_origin(leak_description: str) -> Origin:
     Returns ``Origin.LAB`` if ``leak_description`` contains a name that faults use, and ``Origin.UNKNOWN`` otherwise.
     The result is never ``Origin.TEST``, because the cluster lacks the privileges to create such items.
     """
-    return Origin.LAB if _CREATED_BY_FAULT_PATTERN.search(leak_description) else Origin.UNKNOWN
+    return Origin.LAB if _FAULT_ARTIFACT_PATTERN.search(leak_description) else Origin.UNKNOWN
 
 
 def _find_new_processes(processes_before: dict[str, str], processes_after: dict[str, str]) -> list[str]:

@@ -20,7 +20,7 @@ def run(script: Path, *arguments: str, directory: Path, report: ProgressCallback
     """
     output_lines: list[str] = []
     with subprocess.Popen(
-        commands.wrap_to_die_with_parent([str(script), *arguments]),
+        commands.wrap_with_parent_death_signal([str(script), *arguments]),
         env={**os.environ, "SAGE_PYTHON": sys.executable, "SAGE_BOX_DIRECTORY": str(directory)},
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,

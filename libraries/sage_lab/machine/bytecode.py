@@ -15,7 +15,7 @@ from pathlib import Path
 from sage_lab.machine import commands
 from sage_lab.progress import ProgressCallback
 
-_MIN_COMPILED_FRACTION = 0.9
+_MIN_BYTECODE_COVERAGE = 0.9
 """The fraction of Ray's modules that must have bytecode. It is below 1, because invalid files never get any."""
 _COMPILE_TIMEOUT_SECONDS = 1800.0
 
@@ -30,21 +30,27 @@ def compile_packages_if_needed(report: ProgressCallback) -> None:
         return
     ray_directory = Path(ray_spec.origin).parent
     site_packages = ray_directory.parent
-    if _is_compiled(ray_directory) or not os.access(site_packages, os.W_OK):
+    if _has_bytecode(ray_directory) or not os.access(site_packages, os.W_OK):
         return
     report(f"compiling the packages in {site_packages}; this is needed only once")
     # Files that belong to root would keep the environment's owner from upgrading or deleting it.
-    owner = site_packages.stat()
-    as_owner = ["setpriv", f"--reuid={owner.st_uid}", f"--regid={owner.st_gid}", "--keep-groups", "--pdeathsig=keep"]
+    site_packages_stat = site_packages.stat()
+    run_as_owner_prefix = [
+        "setpriv",
+        f"--reuid={site_packages_stat.st_uid}",
+        f"--regid={site_packages_stat.st_gid}",
+        "--keep-groups",
+        "--pdeathsig=keep",
+    ]
     argv = [sys.executable, "-I", "-m", "compileall", "-qq", str(site_packages)]
     # The exit status is ignored, because many packages contain templates that are not valid Python.
-    commands.try_run([*as_owner, *argv], timeout=_COMPILE_TIMEOUT_SECONDS)
-    if not _is_compiled(ray_directory):
+    commands.run_unchecked([*run_as_owner_prefix, *argv], timeout=_COMPILE_TIMEOUT_SECONDS)
+    if not _has_bytecode(ray_directory):
         report(f"the packages could not be compiled, so Ray will start slowly. Run as root: {shlex.join(argv)}")
 
 
-def _is_compiled(package_directory: Path) -> bool:
+def _has_bytecode(package_directory: Path) -> bool:
     file_names = [name for _, _, names in os.walk(package_directory) for name in names]
     source_count = sum(name.endswith(".py") for name in file_names)
     bytecode_count = sum(name.endswith(f".{sys.implementation.cache_tag}.pyc") for name in file_names)
-    return bytecode_count >= _MIN_COMPILED_FRACTION * source_count
+    return bytecode_count >= _MIN_BYTECODE_COVERAGE * source_count

@@ -33,15 +33,15 @@ def list_hierarchies(mountinfo_path: Path = Path("/proc/thread-self/mountinfo"))
     """
     if user_namespace.NAMESPACE_HOLDER_PID_SYMLINK.is_symlink():
         return []
-    root_and_mount_by_device: dict[str, tuple[str, Path]] = {}
+    best_mount_by_device: dict[str, tuple[str, Path]] = {}
     for line in mountinfo_path.read_text(encoding="utf-8", errors="surrogateescape").splitlines():
-        fields, _, filesystem_fields = line.partition(" - ")
-        _, _, device, mounted_cgroup, mount_point, *_ = fields.split()
-        if filesystem_fields.split()[0] in {"cgroup", "cgroup2"} and len(mounted_cgroup) < len(
-            root_and_mount_by_device.get(device, (f"{mounted_cgroup}/", None))[0]
+        mount_fields, _, filesystem_fields = line.partition(" - ")
+        _, _, device, mount_root, mount_point, *_ = mount_fields.split()
+        if filesystem_fields.split()[0] in {"cgroup", "cgroup2"} and len(mount_root) < len(
+            best_mount_by_device.get(device, (f"{mount_root}/", None))[0]
         ):
-            root_and_mount_by_device[device] = mounted_cgroup, Path(mount_point)
-    return [mount_point for _, mount_point in root_and_mount_by_device.values()]
+            best_mount_by_device[device] = mount_root, Path(mount_point)
+    return [mount_point for _, mount_point in best_mount_by_device.values()]
 
 
 def create_lab_cgroup(name: str, ledger: Ledger) -> None:
@@ -90,10 +90,10 @@ def remove(name: str) -> bool:
     return bool(cgroup_paths)
 
 
-def kill_process_group(pid: int, name: str) -> None:
+def kill_process_group(pid: int, cgroup_name: str) -> None:
     """Kill the process group led by ``pid``, if that process is still in the cgroup ``cgroup_name``."""
     with contextlib.suppress(ProcessLookupError, FileNotFoundError):
-        if _is_in_cgroup(pid, name) and os.getpgid(pid) == pid:
+        if _is_in_cgroup(pid, cgroup_name) and os.getpgid(pid) == pid:
             os.killpg(pid, signal.SIGKILL)
 
 
@@ -167,12 +167,12 @@ def get_memory_cgroup(pid: int) -> str:
         lines = Path(f"/proc/{pid}/cgroup").read_text(encoding="utf-8").splitlines()
     except (FileNotFoundError, ProcessLookupError):
         return ""
-    cgroup_by_controllers = {
+    cgroup_by_controller_list = {
         controllers: path.lstrip("/") for _, controllers, path in (line.split(":", 2) for line in lines)
     }
     return next(
-        (path for controllers, path in cgroup_by_controllers.items() if "memory" in controllers.split(",")),
-        cgroup_by_controllers.get("", ""),
+        (path for controllers, path in cgroup_by_controller_list.items() if "memory" in controllers.split(",")),
+        cgroup_by_controller_list.get("", ""),
     )
 
 
@@ -208,7 +208,7 @@ def read_cpu_stall_seconds(name: str) -> float:
 
 def _walk_cgroups(cgroup_paths: list[Path]) -> list[Path]:
     """Return the given cgroups and all their descendants, deepest first."""
-    return [Path(path) for group in cgroup_paths for path, _, _ in os.walk(group, topdown=False)]
+    return [Path(path) for cgroup_path in cgroup_paths for path, _, _ in os.walk(cgroup_path, topdown=False)]
 
 
 def _kill_if_in_cgroup(pid: int, cgroup_name: str) -> None:

@@ -77,12 +77,12 @@ def wrap_with_default_signal_handlers(argv: Sequence[str]) -> list[str]:
     return [find_program("env"), "--default-signal=INT,QUIT", "--", *argv]
 
 
-def wrap_to_die_with_parent(argv: Sequence[str]) -> list[str]:
+def wrap_with_parent_death_signal(argv: Sequence[str]) -> list[str]:
     """Wrap a command so that it is killed when the thread that started it exits."""
     return wrap_with_default_signal_handlers([find_program("setpriv"), "--pdeathsig", "KILL", *argv])
 
 
-def try_run(
+def run_unchecked(
     argv: Sequence[str],
     *,
     stdin: str | None = None,
@@ -104,7 +104,7 @@ def try_run(
     that runs on a node. Otherwise, the command could inherit another thread's lock and keep it locked after that thread
     has finished.
     """
-    wrapped_argv = wrap_to_die_with_parent([find_program(argv[0]), *argv[1:]])
+    wrapped_argv = wrap_with_parent_death_signal([find_program(argv[0]), *argv[1:]])
     started_at = time.monotonic()
     with contextlib.ExitStack() as exit_stack:
         stdin_file = exit_stack.enter_context(tempfile.TemporaryFile())
@@ -155,7 +155,7 @@ def run(
     output_path: Path | None = None,
 ) -> Completed:
     """Run a command and return its result. Raises HostCommandError with the output if the exit status is not 0."""
-    result = try_run(argv, stdin=stdin, timeout=timeout, output_path=output_path)
+    result = run_unchecked(argv, stdin=stdin, timeout=timeout, output_path=output_path)
     if result.returncode != 0:
         output = (result.stderr.strip() or result.stdout.strip() or "no output")[-2000:]
         raise HostCommandError(

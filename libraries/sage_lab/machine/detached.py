@@ -15,7 +15,7 @@ from sage_lab.errors import SweepError
 from sage_lab.ledger import register_undo_handler
 from sage_lab.machine import commands, lock
 
-_PROCESS_WAIT_TIMEOUT_SECONDS = 10.0
+_START_OR_EXIT_TIMEOUT_SECONDS = 10.0
 _WRITE_PID_AND_EXEC_SCRIPT = 'echo $$ >"$0" && exec "$@"'
 
 
@@ -40,12 +40,12 @@ def start(argv: Sequence[str], pid_path: Path, output_path: Path = Path(os.devnu
         )
 
 
-def read_running_pid(pid_path: Path) -> int:
+def read_pid_if_running(pid_path: Path) -> int:
     """Return the PID stored in a PID file, or 0 if the process has exited."""
     # The file is locked but empty until the new process writes its pid.
     wait_while(
         lambda: lock.is_held(pid_path) and not pid_path.read_text(encoding="utf-8"),
-        Deadline(_PROCESS_WAIT_TIMEOUT_SECONDS),
+        Deadline(_START_OR_EXIT_TIMEOUT_SECONDS),
     )
     return int(pid_path.read_text(encoding="utf-8") or 0) if lock.is_held(pid_path) else 0
 
@@ -61,10 +61,10 @@ def kill_process(pid_file: str) -> bool:
     survives.
     """
     path = Path(pid_file)
-    pid = read_running_pid(path)
+    pid = read_pid_if_running(path)
     if pid:
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGKILL)
-        if wait_while(lambda: lock.is_held(path), Deadline(_PROCESS_WAIT_TIMEOUT_SECONDS)):
+        if wait_while(lambda: lock.is_held(path), Deadline(_START_OR_EXIT_TIMEOUT_SECONDS)):
             raise SweepError(f"process {pid} does not end", where=pid_file, fix="see its state in ps")
     return bool(pid)

@@ -9,7 +9,7 @@ from pathlib import Path
 from sage_lab.errors import LabError
 from sage_lab.machine import other_ray
 
-_MAX_SYMLINKS = 40  # the kernel's own limit
+_MAX_SYMLINK_DEPTH = 40  # the kernel's own limit
 
 
 def list_python_mount_directories() -> list[Path]:
@@ -47,7 +47,7 @@ def list_python_mount_directories() -> list[Path]:
 def _list_symlink_chain(path: Path) -> list[Path]:
     """Return a list of ``path`` and every target in its chain of symlinks."""
     chain = [path]
-    while path.is_symlink() and len(chain) < _MAX_SYMLINKS:
+    while path.is_symlink() and len(chain) < _MAX_SYMLINK_DEPTH:
         path = path.parent / path.readlink()
         chain.append(path)
     resolved_path = path.resolve()

@@ -14,14 +14,14 @@ from pathlib import Path
 from sage_cli.waiting import Deadline, wait_while
 from sage_lab.errors import LabBusyError
 
-_MIN_LOCK_DESCRIPTOR = 200  # runc uses the low numbers itself
+_MIN_LOCK_FD_NUMBER = 200  # runc uses the low numbers itself
 
-_descriptor_by_lock_path: dict[Path, int] = {}
+_held_lock_fd_by_path: dict[Path, int] = {}
 
 
 def get_held_lock_descriptors() -> tuple[int, ...]:
     """Return the file descriptors of the locks that this process holds, so that subprocesses can inherit them."""
-    return tuple(_descriptor_by_lock_path.values())
+    return tuple(_held_lock_fd_by_path.values())
 
 
 def is_held(path: Path) -> bool:
@@ -53,7 +53,7 @@ def hold_file_lock(path: Path, *, timeout_seconds: float = 60.0) -> Iterator[Non
     try:
         yield
     finally:
-        descriptor = _descriptor_by_lock_path.pop(path)
+        descriptor = _held_lock_fd_by_path.pop(path)
         path.unlink(missing_ok=True)
         os.close(descriptor)
 
@@ -82,7 +82,7 @@ def _try_acquire(path: Path) -> bool:
             if os.path.samestat(path.stat(), os.fstat(descriptor)):
                 os.ftruncate(descriptor, 0)
                 os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0)
-                _descriptor_by_lock_path[path] = fcntl.fcntl(descriptor, fcntl.F_DUPFD_CLOEXEC, _MIN_LOCK_DESCRIPTOR)
+                _held_lock_fd_by_path[path] = fcntl.fcntl(descriptor, fcntl.F_DUPFD_CLOEXEC, _MIN_LOCK_FD_NUMBER)
                 return True
         finally:
             os.close(descriptor)

@@ -203,9 +203,9 @@ def _get_host_namespaces() -> NamespaceDescriptors | None:
     if _SavedNamespaces.host is None and _is_in_lab_mount_namespace("thread-self"):
         # Once a user's last lab is gone, the next one is created in this process's current namespaces.
         try:
-            fallback_pid_or_self = _find_ancestor_outside_lab() if user_namespace.is_real_root() else "thread-self"
+            fallback_process = _find_ancestor_outside_lab() if user_namespace.is_real_root() else "thread-self"
             _SavedNamespaces.host = _open_namespaces(
-                str(detached.read_running_pid(user_namespace.NAMESPACE_HOLDER_PID_SYMLINK) or fallback_pid_or_self)
+                str(detached.read_pid_if_running(user_namespace.NAMESPACE_HOLDER_PID_SYMLINK) or fallback_process)
             )
         except OSError as error:
             raise LabError(
@@ -220,7 +220,10 @@ def _get_host_namespaces() -> NamespaceDescriptors | None:
 def _is_in_lab_mount_namespace(pid_or_self: str) -> bool:
     lines = Path(f"/proc/{pid_or_self}/mountinfo").read_text(encoding="utf-8", errors="surrogateescape").splitlines()
     mount_entries = [line.split() for line in lines]
-    return any(mount[4] == "/etc/hosts" and f"/{CONTROLLER_HOSTS_FILE_NAME}" in mount[3] for mount in mount_entries)
+    return any(
+        mount_fields[4] == "/etc/hosts" and f"/{CONTROLLER_HOSTS_FILE_NAME}" in mount_fields[3]
+        for mount_fields in mount_entries
+    )
 
 
 def _find_ancestor_outside_lab() -> int:

@@ -41,7 +41,7 @@ def install(release: str) -> None:
             return
         commands.run([sys.executable, "-m", "venv", "--clear", str(directory)])
         argv = [f"{directory}/bin/pip", "install", "--quiet", "--disable-pip-version-check", f"ray[default]=={release}"]
-        result = commands.try_run(argv, timeout=_INSTALL_TIMEOUT_SECONDS, environment=os.environ)
+        result = commands.run_unchecked(argv, timeout=_INSTALL_TIMEOUT_SECONDS, environment=os.environ)
         if result.returncode != 0:
             shutil.rmtree(directory)
             raise LabError(

@@ -56,10 +56,10 @@ def become_root(labs_directory: Path, call_on_host: Callable[[Callable[[], None]
         return
     holder_pid_file = _get_namespace_holder_pid_file(labs_directory)
     with lock.hold_file_lock(_get_lock_path(labs_directory)):
-        namespace_holder_pid = detached.read_running_pid(holder_pid_file)
+        namespace_holder_pid = detached.read_pid_if_running(holder_pid_file)
         if os.geteuid() != 0:
             os.environ.setdefault("HOME", str(Path.home()))  # uid 0 would get root's home directory
-            _switch_namespaces_once_single_threaded(
+            _switch_when_single_threaded(
                 (lambda: _join_namespaces(namespace_holder_pid))
                 if namespace_holder_pid
                 else (lambda: _create_namespaces(holder_pid_file))
@@ -74,12 +74,12 @@ def become_root(labs_directory: Path, call_on_host: Callable[[Callable[[], None]
             call_on_host(lambda: detached.start(["sleep", "infinity"], holder_pid_file))
 
 
-def path_exists_in_namespace(labs_directory: Path, path: Path) -> bool:
+def exists_in_rootless_namespace(labs_directory: Path, path: Path) -> bool:
     """Return whether ``path`` exists in the mount namespace that rootless labs use.
 
     ``labs_directory`` is the directory that stores those labs. The caller does not need to be in that namespace.
     """
-    namespace_holder_pid = detached.read_running_pid(_get_namespace_holder_pid_file(labs_directory))
+    namespace_holder_pid = detached.read_pid_if_running(_get_namespace_holder_pid_file(labs_directory))
     return namespace_holder_pid != 0 and Path(f"/proc/{namespace_holder_pid}/root{path}").exists()
 
 
@@ -128,7 +128,7 @@ def _has_labs(labs_directory: Path) -> bool:
     )
 
 
-def _switch_namespaces_once_single_threaded(switch_namespaces: Callable[[], None]) -> None:
+def _switch_when_single_threaded(switch_namespaces: Callable[[], None]) -> None:
     """Wait for all other threads to exit, then call ``switch_namespaces``.
 
     The kernel only lets a single-threaded process enter a user namespace.
@@ -155,7 +155,7 @@ def _create_namespaces(holder_pid_file: Path) -> None:
     for file, content in (("setgroups", "deny"), ("uid_map", f"0 {uid} 1"), ("gid_map", f"0 {gid} 1")):
         Path("/proc/self", file).write_text(content, encoding="utf-8")
     resolv_conf = Path("/etc/resolv.conf").resolve()  # often a file below /run
-    dns_settings = resolv_conf.read_bytes() if resolv_conf.exists() else b""
+    resolv_conf_content = resolv_conf.read_bytes() if resolv_conf.exists() else b""
     libvirt_directory_fd = os.open(LIBVIRT_SOCKET_DIRECTORY, os.O_PATH) if LIBVIRT_SOCKET_DIRECTORY.is_dir() else None
     kernel.mount("tmpfs", Path("/run"), "tmpfs", options="mode=755")
     if libvirt_directory_fd is not None:
@@ -164,9 +164,9 @@ def _create_namespaces(holder_pid_file: Path) -> None:
             f"/proc/self/fd/{libvirt_directory_fd}", LIBVIRT_SOCKET_DIRECTORY, flags=kernel.MS_BIND | kernel.MS_REC
         )
         os.close(libvirt_directory_fd)
-    if dns_settings and not resolv_conf.exists():
+    if resolv_conf_content and not resolv_conf.exists():
         resolv_conf.parent.mkdir(parents=True, exist_ok=True)
-        resolv_conf.write_bytes(dns_settings)
+        resolv_conf.write_bytes(resolv_conf_content)
     if SSH_CONFIG_DIRECTORY.is_dir():
         kernel.mount("tmpfs", SSH_CONFIG_DIRECTORY, "tmpfs")
     NAMESPACE_HOLDER_PID_SYMLINK.symlink_to(holder_pid_file)
@@ -175,6 +175,6 @@ def _create_namespaces(holder_pid_file: Path) -> None:
 def _join_namespaces(pid: int) -> None:
     working_directory = Path.cwd()
     for namespace_type, clone_flag in (("user", kernel.CLONE_NEWUSER), ("mnt", kernel.CLONE_NEWNS)):
-        with Path(f"/proc/{pid}/ns/{namespace_type}").open("rb") as namespace:
-            kernel.setns(namespace.fileno(), clone_flag)
+        with Path(f"/proc/{pid}/ns/{namespace_type}").open("rb") as namespace_file:
+            kernel.setns(namespace_file.fileno(), clone_flag)
     os.chdir(working_directory)

@@ -19,7 +19,7 @@ _RESERVED_SUBNET_COUNT = 2
 """The number of subnets at the start of the pool that are reserved for container labs."""
 SAVED_SETTINGS_FILE_NAME = "nodes.json"
 """The file in a lab's directory that records its chosen networks."""
-_VPN_ROUTE_PREFIX_LENGTH = 1
+_CATCH_ALL_ROUTE_PREFIX_LENGTH = 1
 """The prefix length of a full-tunnel VPN's routes, 0.0.0.0/1 and 128.0.0.0/1, which override the default route."""
 
 
@@ -69,7 +69,7 @@ def _parse_routed_networks(routes_json: str) -> Iterable[ipaddress.IPv4Network]:
         destination = route["dst"]
         if destination != "default" and ":" not in destination:
             network = ipaddress.IPv4Network(destination, strict=False)
-            if network.prefixlen > _VPN_ROUTE_PREFIX_LENGTH:
+            if network.prefixlen > _CATCH_ALL_ROUTE_PREFIX_LENGTH:
                 yield network
 
 

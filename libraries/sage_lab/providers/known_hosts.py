@@ -12,7 +12,7 @@ _SSH_PORT = 22
 _host_key_cache_lock = threading.Lock()
 
 
-def format_host_and_port(address: str, port: int) -> str:
+def format_known_hosts_name(address: str, port: int) -> str:
     """Format an address and port as they appear in a known_hosts file."""
     return address if port == _SSH_PORT else f"[{address}]:{port}"
 

@@ -26,7 +26,7 @@ NODE_STATE_BY_CONTAINER_STATUS: Mapping[str, State] = {"running": "running", "pa
 """Maps a container status reported by runc or Docker to a node state. Any other status means ``stopped``."""
 
 
-class User(NamedTuple):
+class NodeUser(NamedTuple):
     """A user account on a node. ``uid`` is also used as the group ID."""
 
     name: str
@@ -41,7 +41,7 @@ class User(NamedTuple):
         return ["--user", f"{self.uid}:{self.uid}", *env_options]
 
 
-USERS_BY_NAME = {user.name: user for user in (User("root", 0, "/root"), User("sage", 2000, "/home/sage"))}
+USERS_BY_NAME = {user.name: user for user in (NodeUser("root", 0, "/root"), NodeUser("sage", 2000, "/home/sage"))}
 
 
 class ContainerRuntime(Protocol):
@@ -50,7 +50,9 @@ class ContainerRuntime(Protocol):
     def get_state_and_pid(self, node: str) -> tuple[State, int]:
         """Return the state of a node's container and the host PID of its init process. The PID is 0 if stopped."""
 
-    def execute(self, node: str, user: User, argv: Sequence[str], *, timeout: float, stdin: str | None) -> Completed:
+    def execute(
+        self, node: str, user: NodeUser, argv: Sequence[str], *, timeout: float, stdin: str | None
+    ) -> Completed:
         """Run a command in a node's container. On timeout, kills the command and raises CommandTimeoutError."""
 
     def pause(self, node: str) -> None:
@@ -180,7 +182,7 @@ class BaseContainerMachine(Machine):
                 return
             self._start_container()
         sshd.wait_until_reachable(
-            self.provider.call_in_lab_network, [self], deadline=self.provider.scale_timeout(self.provider.boot_timeout)
+            self.provider.call_in_lab_network, [self], timeout=self.provider.scale_timeout(self.provider.boot_timeout)
         )
 
     @runs_in_host_namespaces

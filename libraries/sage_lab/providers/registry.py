@@ -27,13 +27,13 @@ DEFAULT_PROVIDER = CONTAINER_PROVIDER if user_namespace.is_real_root() else UML_
 """The default provider, which depends on the user because containers need root."""
 
 
-def get_default_provider(name: str | None = None) -> str:
+def get_default_provider(lab_name: str | None = None) -> str:
     """Return the name of the provider to use when none is given.
 
     This is ``vagrant`` if ``vagrant up`` created the named lab. Otherwise it is ``container`` for root and ``uml`` for
     other users.
     """
-    return VAGRANT_PROVIDER if find_vagrant_project(get_lab_directory(name).name) else DEFAULT_PROVIDER
+    return VAGRANT_PROVIDER if find_vagrant_project(get_lab_directory(lab_name).name) else DEFAULT_PROVIDER
 
 
 def load_provider_class(name: str) -> type[Provider]:

@@ -22,21 +22,21 @@ from sage_cli.waiting import Deadline
 from sage_lab.errors import CommandTimeoutError, LabError, MachineError, NodeStateError, UnsupportedError
 from sage_lab.machine import commands
 from sage_lab.model import LOOPBACK_ADDRESS, BecomeMethod, Completed
-from sage_lab.providers.known_hosts import format_host_and_port, look_up_host_keys
+from sage_lab.providers.known_hosts import format_known_hosts_name, look_up_host_keys
 from sage_lab.providers.ssh_tunnel import wrap_channel_in_socket
 
 ChannelT = TypeVar("ChannelT")
 
-_TIMEOUT_MARGIN_SECONDS = 5.0
+_LOCAL_TIMEOUT_MARGIN_SECONDS = 5.0
 _SIGKILL_EXIT_STATUS = 137
-_FORWARD_EXIT_STATUS_SCRIPT = 'exec 3>&2 2>/dev/null; "$@" 2>&3 3>&-; exit $?'
+_EXIT_STATUS_WRAPPER_SCRIPT = 'exec 3>&2 2>/dev/null; "$@" 2>&3 3>&-; exit $?'
 """A shell script that runs a command and exits with its status. Shell messages such as "Killed" are suppressed."""
 _RESOURCE_USAGE_SCRIPT = "cat /proc/meminfo; df --block-size=1 --output=used,size /"
-_MAX_SESSIONS = 8  # OpenSSH's default limit is ten per connection
+_MAX_CONCURRENT_SSH_SESSIONS = 8  # OpenSSH's default limit is ten per connection
 
 # The null handler stops Python from printing paramiko's traceback for each failed login. The login still raises.
-_TRANSPORT_LOG = logging.getLogger("paramiko.transport.lab")
-_TRANSPORT_LOG.addHandler(logging.NullHandler())
+_PARAMIKO_TRANSPORT_LOGGER = logging.getLogger("paramiko.transport.lab")
+_PARAMIKO_TRANSPORT_LOGGER.addHandler(logging.NullHandler())
 
 
 @dataclass(frozen=True)
@@ -63,7 +63,7 @@ class MachineSshClient:
         self.login_settings = login_settings
         self._lock = threading.Lock()
         self._tunnel_lock = threading.Lock()
-        self._session_semaphore = threading.Semaphore(_MAX_SESSIONS)
+        self._session_semaphore = threading.Semaphore(_MAX_CONCURRENT_SSH_SESSIONS)
         self._client_by_user: dict[str, paramiko.SSHClient] = {}
 
     def run(
@@ -136,12 +136,12 @@ class MachineSshClient:
         if root and user != "root":
             command = ["sudo", "-n", "-H", "--", *command]
         # SSH reports no exit status for a command killed by a signal, but a wrapping shell does.
-        return ["sh", "-c", _FORWARD_EXIT_STATUS_SCRIPT, "sh", *command]
+        return ["sh", "-c", _EXIT_STATUS_WRAPPER_SCRIPT, "sh", *command]
 
     def _execute(
         self, user: str, command_line: str, argv: Sequence[str], timeout: float, stdin: str | None
     ) -> Completed:
-        started_at, deadline = time.monotonic(), Deadline(timeout + _TIMEOUT_MARGIN_SECONDS)
+        started_at, deadline = time.monotonic(), Deadline(timeout + _LOCAL_TIMEOUT_MARGIN_SECONDS)
         channel = self._open_channel(
             user, lambda transport: transport.open_session(timeout=self.login_settings.timeout)
         )
@@ -152,7 +152,7 @@ class MachineSshClient:
                     pool.submit(channel.exec_command, command_line).result(max(0.1, deadline.remaining_seconds()))
                     stdout_future = pool.submit(channel.makefile("rb").read)
                     stderr_future = pool.submit(channel.makefile_stderr("rb").read)
-                    self._send_stdin(channel, stdin, timeout + _TIMEOUT_MARGIN_SECONDS)
+                    self._send_stdin(channel, stdin, timeout + _LOCAL_TIMEOUT_MARGIN_SECONDS)
                     stdout_and_stderr = [
                         self._wait_for_output(future, deadline) for future in (stdout_future, stderr_future)
                     ]
@@ -178,11 +178,14 @@ class MachineSshClient:
         The keys are ``memory`` and ``disk``, and each value is (used bytes, total bytes). Raises the same errors as
         ``run``.
         """
-        fields = self.run(["sh", "-c", _RESOURCE_USAGE_SCRIPT], timeout=timeout).stdout.split()
+        output_words = self.run(["sh", "-c", _RESOURCE_USAGE_SCRIPT], timeout=timeout).stdout.split()
         total_bytes, available_bytes = (
-            int(fields[fields.index(name) + 1]) * 1024 for name in ("MemTotal:", "MemAvailable:")
+            int(output_words[output_words.index(name) + 1]) * 1024 for name in ("MemTotal:", "MemAvailable:")
         )
-        return {"memory": (total_bytes - available_bytes, total_bytes), "disk": (int(fields[-2]), int(fields[-1]))}
+        return {
+            "memory": (total_bytes - available_bytes, total_bytes),
+            "disk": (int(output_words[-2]), int(output_words[-1])),
+        }
 
     @staticmethod
     def _send_stdin(channel: paramiko.Channel, stdin: str | None, timeout_seconds: float) -> None:
@@ -236,8 +239,8 @@ class MachineSshClient:
         login_settings = self.login_settings
         client = paramiko.SSHClient()
         try:
-            client.set_log_channel(_TRANSPORT_LOG.name)
-            known_hosts_name = format_host_and_port(login_settings.address, login_settings.port)
+            client.set_log_channel(_PARAMIKO_TRANSPORT_LOGGER.name)
+            known_hosts_name = format_known_hosts_name(login_settings.address, login_settings.port)
             for key_type, key in look_up_host_keys(Path(login_settings.known_hosts), known_hosts_name).items():
                 client.get_host_keys().add(known_hosts_name, key_type, key)
             client.set_missing_host_key_policy(paramiko.RejectPolicy())

@@ -9,8 +9,8 @@ from contextlib import suppress
 
 import paramiko
 
-THREAD_NAME = "ssh-tunnel"
-_CHUNK_BYTES = 65536
+RELAY_THREAD_NAME = "ssh-tunnel"
+_RELAY_BUFFER_BYTES = 65536
 _CONNECTION_ERRORS = (OSError, EOFError, paramiko.SSHException)
 
 
@@ -20,12 +20,14 @@ def wrap_channel_in_socket(channel: paramiko.Channel) -> socket.socket:
     Closing the socket also closes the channel and stops the two relay threads.
     """
     caller_socket, relay_socket = socket.socketpair()
-    threading.Thread(target=_relay_data, args=(relay_socket, channel), name=THREAD_NAME, daemon=True).start()
+    threading.Thread(target=_relay_data, args=(relay_socket, channel), name=RELAY_THREAD_NAME, daemon=True).start()
     return caller_socket
 
 
 def _relay_data(relay_socket: socket.socket, channel: paramiko.Channel) -> None:
-    receiver_thread = threading.Thread(target=_copy_stream, args=(channel, relay_socket), name=THREAD_NAME, daemon=True)
+    receiver_thread = threading.Thread(
+        target=_copy_stream, args=(channel, relay_socket), name=RELAY_THREAD_NAME, daemon=True
+    )
     with relay_socket:
         receiver_thread.start()
         _copy_stream(relay_socket, channel)
@@ -42,7 +44,7 @@ def _relay_data(relay_socket: socket.socket, channel: paramiko.Channel) -> None:
 def _copy_stream(source: socket.socket | paramiko.Channel, target: socket.socket | paramiko.Channel) -> None:
     """Copy data from ``source`` to ``target`` until EOF or an error, then shut ``target`` down for writing."""
     with suppress(*_CONNECTION_ERRORS):
-        while chunk := source.recv(_CHUNK_BYTES):
+        while chunk := source.recv(_RELAY_BUFFER_BYTES):
             target.sendall(chunk)
     with suppress(*_CONNECTION_ERRORS):
         target.shutdown(socket.SHUT_WR)

@@ -35,16 +35,16 @@ def is_reachable(call_in_lab_network: LabNetworkRunner, node: LabNode, *, timeou
 
 
 def wait_until_reachable(
-    call_in_lab_network: LabNetworkRunner, nodes: Sequence[LabNode], *, deadline: float = 30.0
+    call_in_lab_network: LabNetworkRunner, nodes: Sequence[LabNode], *, timeout: float = 30.0
 ) -> None:
     """Wait until every node sends its SSH banner.
 
     After ``timeout`` seconds, raises NodeNotReadyError with the last connection error.
     """
-    shared_deadline = Deadline(deadline)
+    shared_deadline = Deadline(timeout)
     cancel_event = threading.Event()
 
-    def get_connection_error(node: LabNode) -> OSError | None:
+    def try_read_banner(node: LabNode) -> OSError | None:
         if cancel_event.is_set():
             return None
         try:
@@ -54,9 +54,9 @@ def wait_until_reachable(
         return None
 
     def wait_for_node(node: LabNode) -> None:
-        if error := wait_while(lambda: get_connection_error(node), shared_deadline):
+        if error := wait_while(lambda: try_read_banner(node), shared_deadline):
             raise NodeNotReadyError(
-                f"no SSH over the control link after {deadline:g} s: {error}",
+                f"no SSH over the control link after {timeout:g} s: {error}",
                 where=f"{node.name}, {node.control_address}:{node.port}",
                 fix="the log of the node's console has details",
             ) from error

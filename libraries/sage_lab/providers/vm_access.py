@@ -70,8 +70,10 @@ class VmConnectionPool:
         ``host_keys`` holds the public key of each node's management SSH server, in the same order as ``nodes``.
         """
         with (self._lab_directory / "known_hosts").open("a", encoding="utf-8") as known_hosts:
-            for node, key in zip(nodes, host_keys, strict=True):
-                known_hosts.write(f"[{node.control_address}]:{self._management_port} {' '.join(key.split()[:2])}\n")
+            for node, host_key in zip(nodes, host_keys, strict=True):
+                known_hosts.write(
+                    f"[{node.control_address}]:{self._management_port} {' '.join(host_key.split()[:2])}\n"
+                )
 
     def close(self) -> None:
         """Close all connections; the next command opens them again."""

@@ -122,7 +122,7 @@ def test_names_resolve_to_the_cluster_link_on_nodes(lab: Lab) -> None:
 def test_ssh_with_openssh_works_as_user_sage_and_passes_the_status_on(lab: Lab) -> None:
     def ssh(*command: str) -> Completed:
         argv = ["ssh", "-F", str(lab.ssh_config_path), "worker-1", *command]
-        return namespaces.call_in_network_namespace(Path("/run/netns") / lab.name, lambda: commands.try_run(argv))
+        return namespaces.call_in_network_namespace(Path("/run/netns") / lab.name, lambda: commands.run_unchecked(argv))
 
     ended = ssh("id -un; hostname; exit 9")
     assert (ended.returncode, ended.stdout) == (9, "sage\nworker-1\n"), ended.stderr

@@ -210,7 +210,7 @@ def test_a_command_that_takes_too_long_ends_no_other(machines: Lab, inventory: P
         """
         from concurrent.futures import ThreadPoolExecutor
         from sage_lab.providers import ssh_access
-        ssh_access._TIMEOUT_MARGIN_SECONDS = 0.5
+        ssh_access._LOCAL_TIMEOUT_MARGIN_SECONDS = 0.5
         with ThreadPoolExecutor() as pool:
             other = pool.submit(lab.run, "worker-1", ["sh", "-c", "sleep 4; echo whole"], user="sage")
             try:  # its process group is another one, so that the machine itself does not end it in time

@@ -41,7 +41,7 @@ def test_the_lab_writes_no_wait_of_the_managers_but_its_own() -> None:
 
 
 def test_what_the_managers_leave_on_a_node_s_disk_is_no_residue() -> None:
-    sessions, logs, _ = observe.DISK_USAGE_IGNORED_DIRECTORIES
+    sessions, logs, _ = observe.NORMALLY_GROWING_DIRECTORIES
     assert sessions == MADE["worker"]["temp_dir"]
     assert logs == CONFIG.worker.log_dir.replace("~", "/home/sage")
 

@@ -10,7 +10,7 @@ import pytest
 
 from sage_lab.doctor import vm
 from sage_lab.providers.vagrant import acceleration
-from sage_lab.providers.vagrant.boot_sector import BOOT_MESSAGE
+from sage_lab.providers.vagrant.boot_sector import BOOT_SUCCESS_MESSAGE
 from tests.support.programs import make_program
 
 FOREVER = "exec sleep 600"
@@ -50,11 +50,11 @@ def test_the_boot_sector_prints_its_message_on_an_emulated_processor():
 
 
 def test_kvm_is_chosen_without_a_kernel_image_as_soon_as_the_guest_prints(qemu):
-    qemu(f"echo '{BOOT_MESSAGE}'; {FOREVER}")
+    qemu(f"echo '{BOOT_SUCCESS_MESSAGE}'; {FOREVER}")
     warnings, began = [], time.monotonic()
     assert acceleration.select_libvirt_driver(warnings.append) == "kvm"
     assert warnings == []
-    assert time.monotonic() - began < acceleration.BOOT_TIMEOUT
+    assert time.monotonic() - began < acceleration.TEST_VM_BOOT_TIMEOUT_SECONDS
 
 
 @pytest.mark.parametrize(
@@ -74,14 +74,14 @@ def test_a_guest_that_fails_is_reported_with_the_reason(qemu, script, found):
 
 def test_a_silent_guest_is_ended_at_the_deadline(qemu, monkeypatch):
     qemu(FOREVER)
-    monkeypatch.setattr(acceleration, "BOOT_TIMEOUT", 0.2)
+    monkeypatch.setattr(acceleration, "TEST_VM_BOOT_TIMEOUT_SECONDS", 0.2)
     warnings = []
     assert acceleration.select_libvirt_driver(warnings.append) == "qemu"
     assert "printed nothing for 0.2 s" in warnings[0]
 
 
 def test_libvirt_boots_the_disk_for_a_user_who_may_not_open_the_device(virsh, tmp_path):
-    virsh(f"grep -q \"$PWD/disk.img\" guest.xml && grep -ao '{BOOT_MESSAGE}' disk.img >>console")
+    virsh(f"grep -q \"$PWD/disk.img\" guest.xml && grep -ao '{BOOT_SUCCESS_MESSAGE}' disk.img >>console")
     assert vm.check_kvm().good
     assert (tmp_path / "destroy").exists()
 

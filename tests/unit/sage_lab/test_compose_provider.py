@@ -121,7 +121,7 @@ def test_the_image_has_places_for_the_programs_and_nothing_private(tmp_path: Pat
     assert not any((root / "usr").iterdir())
     assert (root / "etc" / "passwd").is_file()
     strange = {entry.name for entry in root.iterdir() if not base_layer.is_program_or_library_directory(entry.name)}
-    assert strange == set(base_layer.EMPTY_DIRECTORY_MODES)
+    assert strange == set(base_layer.MODE_BY_EMPTY_DIRECTORY)
 
 
 def test_the_memory_group_of_a_process_is_known() -> None:

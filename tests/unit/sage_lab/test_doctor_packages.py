@@ -34,5 +34,5 @@ def test_before_the_first_use_it_counts_whether_the_box_can_be_built(monkeypatch
     monkeypatch.setenv("SAGE_BOX_DIRECTORY", str(tmp_path))
     monkeypatch.delenv("SAGE_UML_KERNEL", raising=False)
     monkeypatch.setattr(shutil, "which", lambda program, **_: None if program in missing else program)
-    finding = vm._check_uml_available()
+    finding = vm._check_uml_usable_or_buildable()
     assert (finding.good, finding.fix) == (not missing, fix)

@@ -14,7 +14,7 @@ def test_a_clock_that_a_boot_has_set_right_stays_as_it_is(
 ) -> None:
     """The hardware counter began anew: by the distance from before, the clock would be wrong."""
     changed: list[float] = []
-    monkeypatch.setattr(clock_faults, "_set_wall_clock_from_monotonic", changed.append)
+    monkeypatch.setattr(clock_faults, "_set_wall_clock_offset", changed.append)
     monkeypatch.setattr(clock_faults, "_get_or_set_tick_length", lambda tick: tick or 10_000)
     fault = kind("f1", kind("f1", {}).prepare())
     fault.heal()

@@ -43,7 +43,7 @@ def test_a_disk_is_healed_though_the_directory_is_gone(tmp_path: Path) -> None:
 
 def test_the_limit_of_a_machine_of_its_own_is_all_of_its_memory(monkeypatch: pytest.MonkeyPatch) -> None:
     """The first control group of a kernel has no limit, and no account of what is in use."""
-    monkeypatch.setattr(resource_faults, "read_memory_usage_and_limit", lambda: (0, 0))
+    monkeypatch.setattr(resource_faults, "read_cgroup_memory_usage", lambda: (0, 0))
     plan = MemoryHog("f1", {"percent": 90, "whole": True}).prepare()
     assert 0 < plan["bytes"] < plan["limit"]
 
@@ -59,7 +59,7 @@ def test_a_hog_whose_memory_is_swapped_out_takes_no_more_than_was_asked_for(monk
         raise InterruptedError
 
     monkeypatch.setattr(resource_faults, "_MEMORY_CHUNK_BYTES", page)
-    monkeypatch.setattr(resource_faults, "read_memory_usage_and_limit", swapped)
+    monkeypatch.setattr(resource_faults, "read_cgroup_memory_usage", swapped)
     monkeypatch.setattr(time, "sleep", idle)
     with pytest.raises(InterruptedError):
         MemoryHog("f1", {"whole": False, "bytes": 4 * page}).keep_active()

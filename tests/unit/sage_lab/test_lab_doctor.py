@@ -68,7 +68,7 @@ def test_leftovers_are_named_with_their_sweep(tmp_path: Path, monkeypatch: pytes
     ("text", "good"), [("vagrant-libvirt (0.12.2, global)", True), ("No plugins installed.", False)]
 )
 def test_the_plugin_is_seen_in_vagrant_s_list(text: str, good: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("sage_lab.machine.commands.try_run", answers(text))
+    monkeypatch.setattr("sage_lab.machine.commands.run_unchecked", answers(text))
     assert vm.check_libvirt_plugin().good is good
 
 
@@ -84,7 +84,7 @@ def test_vagrant_is_asked_with_this_user_s_home(tmp_path: Path, monkeypatch: pyt
 
 def test_a_box_that_cannot_be_built_gets_the_fix_of_its_script(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("SAGE_BOX", raising=False)
-    monkeypatch.setattr("sage_lab.machine.commands.try_run", answers("build.sh: no mke2fs\n  -> install it", 1))
+    monkeypatch.setattr("sage_lab.machine.commands.run_unchecked", answers("build.sh: no mke2fs\n  -> install it", 1))
     assert vm.check_vagrant_box().fix == "install it"
     monkeypatch.setenv("SAGE_BOX", "sage-lab")
     assert vm.check_vagrant_box().good
@@ -99,7 +99,7 @@ def test_a_box_that_cannot_be_built_gets_the_fix_of_its_script(monkeypatch: pyte
 )
 def test_the_fix_for_vagrant_fits_the_distribution(candidate, fixes, tmp_path, monkeypatch) -> None:
     monkeypatch.setattr(vm, "HASHICORP_VAGRANT_DIRECTORY", tmp_path / "absent")
-    monkeypatch.setattr("sage_lab.machine.commands.try_run", answers(candidate))
+    monkeypatch.setattr("sage_lab.machine.commands.run_unchecked", answers(candidate))
     assert fixes[0] in vm.check_vagrant().fix
     assert fixes[1] in vm.check_libvirt_plugin().fix
 

@@ -63,7 +63,7 @@ def test_an_orphan_that_cannot_open_the_namespaces_of_init_is_told_what_to_do(mo
     monkeypatch.setattr(namespaces, "_is_in_lab_mount_namespace", lambda process: process == "thread-self")
     monkeypatch.setattr(namespaces, "_open_namespaces", denied)
     monkeypatch.setattr(namespaces.user_namespace, "is_real_root", lambda: True)
-    monkeypatch.setattr(namespaces.detached, "read_running_pid", lambda _: None)
+    monkeypatch.setattr(namespaces.detached, "read_pid_if_running", lambda _: None)
     monkeypatch.setattr(os, "getppid", lambda: 1)
     with pytest.raises(LabError, match=r"/proc/1/ns/mnt: .*Permission denied") as caught:
         namespaces.call_on_host(os.getpid)

@@ -20,7 +20,7 @@ UP, DOWN = {"flags": ["UP"], "operstate": "UP"}, {"flags": [], "operstate": "DOW
 @pytest.fixture
 def laid(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> network.Network:
     monkeypatch.setattr(commands, "run", lambda *_, **__: DONE)
-    monkeypatch.setattr(commands, "try_run", lambda *_, **__: DONE)
+    monkeypatch.setattr(commands, "run_unchecked", lambda *_, **__: DONE)
     monkeypatch.setattr(network, "remove_network_namespace", lambda _: True)
     return network.Network("t-lab", Ledger(tmp_path))
 
@@ -44,6 +44,6 @@ def test_the_cable_of_a_node_that_is_off_can_be_plugged_in(
     laid: network.Network, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Neither of its links has a carrier before it is on again."""
-    monkeypatch.setattr(network, "_LINK_UP_TIMEOUT", 0.0)
+    monkeypatch.setattr(network, "_LINK_UP_TIMEOUT_SECONDS", 0.0)
     monkeypatch.setattr(laid, "read_interfaces", lambda: {"cluster-10": DOWN, "control-10": DOWN})
     laid.connect_cluster_link(HEAD)

@@ -105,7 +105,7 @@ def test_a_deleted_file_that_is_held_open_takes_room_once(tmp_path: Path) -> Non
 
 def changed(kind: Kind, key: str) -> list[str]:
     """What the row of a fault says as its ``path``, or its ``directory``."""
-    row = {**kind.means.fixed_parameters} if isinstance(kind.means, OnNodeInjector) else {}
+    row = {**kind.means.static_parameters} if isinstance(kind.means, OnNodeInjector) else {}
     row |= {option.name: option.default for option in kind.options}
     return [row[key]] if key in row else []
 

@@ -13,7 +13,7 @@ from tests.support.hostile_ssh import HOST_KEY_PATH, hostile_server
 
 
 def test_a_command_that_is_never_begun_ends_at_its_deadline(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(ssh_access, "_TIMEOUT_MARGIN_SECONDS", 0.2)
+    monkeypatch.setattr(ssh_access, "_LOCAL_TIMEOUT_MARGIN_SECONDS", 0.2)
     key, known = tmp_path / "key", tmp_path / "known_hosts"
     HOST_KEY_PATH.write_private_key_file(str(key))  # the server takes any
     with hostile_server("a command is never begun") as server:

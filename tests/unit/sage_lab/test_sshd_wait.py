@@ -24,6 +24,6 @@ def test_probing_stops_when_the_wait_is_interrupted(monkeypatch):
     monkeypatch.setattr(sshd, "read_banner", refuse)
     node = SimpleNamespace(name="head", control_address="127.0.0.1", port=22)
     with pytest.raises(KeyboardInterrupt):
-        sshd.wait_until_reachable(interrupt_while_waiting, [node], deadline=20)
+        sshd.wait_until_reachable(interrupt_while_waiting, [node], timeout=20)
     threads[0].join(10)
     assert not threads[0].is_alive()

@@ -18,7 +18,7 @@ import yaml
 from sage_cluster import ConfigManager
 from sage_lab import Lab, Topology
 from sage_lab.errors import UnsupportedError
-from sage_lab.providers.ssh_tunnel import THREAD_NAME
+from sage_lab.providers.ssh_tunnel import RELAY_THREAD_NAME
 from sage_lab.providers.static import exposure
 from SageLibrary.observers.ray_watch import QUERY_ERRORS, query_alive_nodes
 from tests.support.dashboard import row, serving, state_api
@@ -65,7 +65,7 @@ def server() -> Iterator[socket.socket]:
 
 
 def relays() -> int:
-    return sum(thread.name == THREAD_NAME for thread in threading.enumerate())
+    return sum(thread.name == RELAY_THREAD_NAME for thread in threading.enumerate())
 
 
 def test_a_tunnel_carries_a_large_answer_after_the_request_has_ended(lab: Lab, server: socket.socket) -> None:

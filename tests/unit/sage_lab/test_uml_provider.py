@@ -96,7 +96,7 @@ def test_a_kernel_that_hangs_does_not_boot(provider: UmlProvider, monkeypatch: p
     def hang(*_: object, **__: object) -> None:
         raise CommandTimeoutError("did not end")
 
-    monkeypatch.setattr("sage_lab.machine.commands.try_run", hang)
+    monkeypatch.setattr("sage_lab.machine.commands.run_unchecked", hang)
     assert try_booting_kernel() == (False, "/bin/true does not boot: it hung for 60 s")
 
 

@@ -29,21 +29,21 @@ CLOSED = {"kernel.ostype": ("Linux", "open")}
 
 def test_a_detached_process_outlives_its_starter_and_is_known_by_its_file(tmp_path: Path) -> None:
     file, output = tmp_path / "process", tmp_path / "output"
-    assert not detached.read_running_pid(file)
+    assert not detached.read_pid_if_running(file)
     subprocess.run([sys.executable, "-c", STARTS, str(file), str(output)], check=True)
     try:
-        assert os.getsid(detached.read_running_pid(file)) != os.getsid(0)
+        assert os.getsid(detached.read_pid_if_running(file)) != os.getsid(0)
     finally:
         assert detached.kill_process(str(file))
     assert output.read_text() in {"well\n", ""}
-    assert not detached.read_running_pid(file)
+    assert not detached.read_pid_if_running(file)
     assert not detached.kill_process(str(file))
 
 
 def test_a_process_with_threads_is_told_why_it_cannot_bring_a_user_s_lab_up(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(user_namespace, "wait_while", lambda *_: True)
     with pytest.raises(LabError, match="a process that has threads") as raised:
-        user_namespace._switch_namespaces_once_single_threaded(lambda: pytest.fail("it was tried"))
+        user_namespace._switch_when_single_threaded(lambda: pytest.fail("it was tried"))
     assert "sage-lab exec -- PROGRAM" in raised.value.fix
 
 
@@ -55,7 +55,7 @@ def test_the_setting_that_refuses_user_namespaces_is_named(monkeypatch: pytest.M
         raise PermissionError(1, "Operation not permitted")
 
     with pytest.raises(LabError, match="no rootless lab is possible here: Operation not permitted") as raised:
-        user_namespace._switch_namespaces_once_single_threaded(refuse)
+        user_namespace._switch_when_single_threaded(refuse)
     assert raised.value.fix == OPEN
 
 
@@ -63,7 +63,7 @@ def test_the_setting_that_refuses_user_namespaces_is_named(monkeypatch: pytest.M
 def test_the_doctor_tells_a_user_what_refuses_his_lab(refused: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(user_namespace, "USER_NAMESPACE_SYSCTLS", CLOSED)
     monkeypatch.setattr(vm, "get_tun_access_advice", lambda: "sudo chmod 666 /dev/net/tun" if refused else "")
-    monkeypatch.setattr(vm.commands, "try_run", lambda argv: Completed(tuple(argv), int(refused), "", "no"))
+    monkeypatch.setattr(vm.commands, "run_unchecked", lambda argv: Completed(tuple(argv), int(refused), "", "no"))
     monkeypatch.setenv("SAGE_UML_KERNEL", "linux")
     monkeypatch.setattr(vm, "check_user_mode_linux", lambda: Finding("VM lab", "User Mode Linux", True, "boots"))
     monkeypatch.setattr(

@@ -14,12 +14,12 @@ from sage_lab import CommandTimeoutError
 from sage_lab.errors import HostCommandError, MissingProgramError
 from sage_lab.providers.vagrant import command as vagrant_command
 from sage_lab.providers.vagrant import provider
-from sage_lab.providers.vagrant.command import VagrantCommand
+from sage_lab.providers.vagrant.command import VagrantClient
 from tests.support.replayed import replay
 
 
-def command(tmp_path: Path, timeout: float = 20.0) -> VagrantCommand:
-    return VagrantCommand(tmp_path, {"SAGE_LAB": "t-vm"}, tmp_path / "vagrant.log", timeout=timeout)
+def command(tmp_path: Path, timeout: float = 20.0) -> VagrantClient:
+    return VagrantClient(tmp_path, {"SAGE_LAB": "t-vm"}, tmp_path / "vagrant.log", timeout=timeout)
 
 
 def test_the_state_of_machines_is_read_from_what_the_real_vagrant_says(programs: Path, tmp_path: Path) -> None:
@@ -88,7 +88,7 @@ def test_a_command_that_ignores_ctrl_c_is_ended_in_a_second_way(
         "while true; do sleep 0.1; done\n"
     )
     (programs / "vagrant").chmod(0o755)
-    monkeypatch.setattr(vagrant_command, "_EXIT_AFTER_SIGNAL_TIMEOUT", 3.0)
+    monkeypatch.setattr(vagrant_command, "_SIGNAL_GRACE_PERIOD_SECONDS", 3.0)
     with pytest.raises(CommandTimeoutError, match="Waiting"):
         command(tmp_path).start_machines(["head"], timeout=3)
     assert ended.read_text() == "terminated\n"

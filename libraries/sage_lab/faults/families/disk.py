@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from sage_lab.faults.kinds import SHORT_FAULT_RANDOM_SETTINGS, Family, Kind, Option, Plan
+from sage_lab.faults.kinds import SHORT_RANDOM_INJECTION, Family, Kind, Option, Plan
 from sage_lab.faults.means import OffNodeInjector, OnNodeInjector
 from sage_lab.faults.on_node.device_faults import BrokenDisk
 from sage_lab.faults.on_node.disk_faults import FullDisk, UnwritableDirectory
@@ -107,7 +107,7 @@ KINDS = (
             Option("directory", "/var/tmp", "a directory on the disk to fill"),  # noqa: S108 - on the node
             Option("leave", 0, "the bytes to leave free", least=0, most=2**40),
         ),
-        at_random=SHORT_FAULT_RANDOM_SETTINGS,
+        at_random=SHORT_RANDOM_INJECTION,
     ),
     Kind(
         "read-only temp dir",

@@ -12,7 +12,7 @@ from sage_lab.faults import nftables
 from sage_lab.faults.agent import check_netem_support, check_nftables_support, check_tbf_support
 from sage_lab.faults.filtering import PacketFilterInjector, QdiscFactory, make_bridge_injector
 from sage_lab.faults.kinds import (
-    SHORT_FAULT_RANDOM_SETTINGS,
+    SHORT_RANDOM_INJECTION,
     Family,
     Kind,
     Option,
@@ -20,18 +20,18 @@ from sage_lab.faults.kinds import (
     Plan,
     RandomInjectionSettings,
 )
-from sage_lab.faults.means import OffNodeInjector, OnNodeInjector, Probe
+from sage_lab.faults.means import NodeProbe, OffNodeInjector, OnNodeInjector
 from sage_lab.faults.on_node.network_faults import LinkDown
 from sage_lab.faults.reach import CONTROLLER_NAME, TrafficCounts, measure_traffic
 from sage_lab.lab import Lab
 from sage_lab.providers import Capability
 
 _TRAFFIC_MEASUREMENT_SECONDS = 1.0
-_PACKET_BYTES = 1000
-_BANDWIDTH_OVERLOAD_FACTOR = 5
-_BURST_KILOBYTES = 16
+_PROBE_PACKET_BYTES = 1000
+_PROBE_RATE_TO_LIMIT_RATIO = 5
+_TOKEN_BUCKET_KILOBYTES = 16
 _EFFECT_THRESHOLD_FRACTION = 0.5
-_ROUND_TRIP_SAMPLES = 3
+_ROUND_TRIP_SAMPLE_COUNT = 3
 _CONNECT_TIMEOUT_SECONDS = 2.0
 
 
@@ -41,7 +41,7 @@ def _measure_packet_delivery(lab: Lab, node: str, *, packets_per_burst: int = 4)
         node,
         CONTROLLER_NAME,
         seconds=_TRAFFIC_MEASUREMENT_SECONDS,
-        packet_bytes=_PACKET_BYTES,
+        packet_bytes=_PROBE_PACKET_BYTES,
         packets_per_burst=packets_per_burst,
     )
 
@@ -70,7 +70,7 @@ def _why_link_not_healthy(lab: Lab, node: str, _: Plan) -> str:
     error_counts = {
         key: traffic.incoming[key] + traffic.outgoing[key] for key in ("missing", "duplicates", "disordered")
     }
-    is_healthy = all(traffic.any_received_per_direction) and not any(error_counts.values())
+    is_healthy = all(traffic.reachability_in_and_out) and not any(error_counts.values())
     return "" if is_healthy else f"{traffic}; {', '.join(f'{count} {key}' for key, count in error_counts.items())}"
 
 
@@ -102,7 +102,7 @@ def _compute_packets_per_burst(plan: Plan) -> int:
 
     One burst is sent every 10 ms, which gives a rate of several times the bandwidth limit.
     """
-    return max(4, _BANDWIDTH_OVERLOAD_FACTOR * int(plan["kilobytes"]) // (100 * _PACKET_BYTES // 1000))
+    return max(4, _PROBE_RATE_TO_LIMIT_RATIO * int(plan["kilobytes"]) // (100 * _PROBE_PACKET_BYTES // 1000))
 
 
 def _measure_round_trip_seconds(lab: Lab, node: str) -> float:
@@ -117,7 +117,7 @@ def _measure_round_trip_seconds(lab: Lab, node: str) -> float:
         socket.create_connection(address, timeout=5).close()
         return time.monotonic() - started_at
 
-    return lab.inside(lambda: min(measure_connect_seconds() for _ in range(_ROUND_TRIP_SAMPLES)))
+    return lab.inside(lambda: min(measure_connect_seconds() for _ in range(_ROUND_TRIP_SAMPLE_COUNT)))
 
 
 def _why_packets_not_delayed(lab: Lab, node: str, plan: Plan) -> str:
@@ -136,12 +136,12 @@ def _make_percent_option(default: float) -> Option:
 
 def _why_link_not_down(lab: Lab, node: str, _: Plan) -> str:
     traffic = measure_traffic(lab, node, CONTROLLER_NAME)
-    return str(traffic) if any(traffic.any_received_per_direction) else ""
+    return str(traffic) if any(traffic.reachability_in_and_out) else ""
 
 
 def _why_link_not_up(lab: Lab, node: str, _: Plan) -> str:
     traffic = measure_traffic(lab, node, CONTROLLER_NAME)
-    return "" if all(traffic.any_received_per_direction) else str(traffic)
+    return "" if all(traffic.reachability_in_and_out) else str(traffic)
 
 
 def _why_node_not_reachable(lab: Lab, node: str, _: Plan) -> str:
@@ -170,7 +170,9 @@ _PACKET_LOSS_INJECTOR = PacketFilterInjector(
 _RATE_LIMIT_INJECTOR = PacketFilterInjector(
     effective_probe=_why_not_rate_limited,
     recovered_probe=_why_link_not_healthy,
-    make_qdisc=lambda options: f"tbf rate {int(options['kilobytes']) * 8}kbit burst {_BURST_KILOBYTES}kb latency 50ms",
+    make_qdisc=lambda options: (
+        f"tbf rate {int(options['kilobytes']) * 8}kbit burst {_TOKEN_BUCKET_KILOBYTES}kb latency 50ms"
+    ),
     make_filter=lambda _lab, _targets, options: nftables.PacketFilter(
         input_rules=nftables.make_rate_limit_rules(int(options["kilobytes"]))
     ),
@@ -186,10 +188,10 @@ def _define_netem_fault(
     name: str,
     description: str,
     make_qdisc: QdiscFactory,
-    effect_probe: Probe,
+    effect_probe: NodeProbe,
     *options: Option,
-    recovery_probe: Probe = _why_link_not_healthy,
-    random_injection: RandomInjectionSettings | None = None,
+    recovery_probe: NodeProbe = _why_link_not_healthy,
+    random_test_settings: RandomInjectionSettings | None = None,
 ) -> Kind:
     """Define a fault that passes a node's outgoing packets through netem, the kernel's network emulator."""
     injector = PacketFilterInjector(effective_probe=effect_probe, recovered_probe=recovery_probe, make_qdisc=make_qdisc)
@@ -201,7 +203,7 @@ def _define_netem_fault(
         options,
         Capability.CLUSTER_LINK,
         check_netem_support,
-        at_random=random_injection,
+        at_random=random_test_settings,
     )
 
 
@@ -214,7 +216,7 @@ KINDS = (
         Option("milliseconds", 100.0, "the delay", least=5, most=10_000),
         Option("jitter", 0.0, "the random variation in milliseconds", least=0, most=10_000),
         recovery_probe=_why_packets_still_delayed,
-        random_injection=SHORT_FAULT_RANDOM_SETTINGS,
+        random_test_settings=SHORT_RANDOM_INJECTION,
     ),
     Kind(
         "lossy",
@@ -225,7 +227,7 @@ KINDS = (
         besides=check_nftables_support,
         at_port=make_bridge_injector(_PACKET_LOSS_INJECTOR, _PACKET_LOSS_INJECTOR.make_filter),
         needs=Capability.CLUSTER_LINK,
-        at_random=SHORT_FAULT_RANDOM_SETTINGS,
+        at_random=SHORT_RANDOM_INJECTION,
     ),
     _define_netem_fault(
         "corrupting",
@@ -269,7 +271,7 @@ KINDS = (
             recovered_probe=_why_link_not_up,
         ),
         needs=Capability.UNPLUG,
-        at_random=SHORT_FAULT_RANDOM_SETTINGS,
+        at_random=SHORT_RANDOM_INJECTION,
     ),
     Kind(
         "interface down",

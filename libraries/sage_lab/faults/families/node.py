@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from sage_lab.errors import LabError, NodeStateError
-from sage_lab.faults.kinds import SHORT_FAULT_RANDOM_SETTINGS, Family, Kind, Plan, RandomInjectionSettings
+from sage_lab.faults.kinds import SHORT_RANDOM_INJECTION, Family, Kind, Plan, RandomInjectionSettings
 from sage_lab.faults.means import OffNodeInjector
 from sage_lab.lab import Lab
 from sage_lab.providers import Capability
@@ -47,7 +47,7 @@ def _why_node_not_down(lab: Lab, node: str, _: Plan) -> str:
     return "the node still runs commands"
 
 
-def _record_boot_identity(lab: Lab, node: str, *_: object) -> Plan:
+def _make_plan_with_boot_identity(lab: Lab, node: str, *_: object) -> Plan:
     return {"boot": _read_boot_identity(lab, node)}
 
 
@@ -62,7 +62,7 @@ def _read_boot_identity(lab: Lab, node: str) -> str:
     return f"{result.stdout.splitlines()[0]} {result.stdout.rpartition(')')[2].split()[19]}"
 
 
-def _record_console_length(lab: Lab, node: str, *_: object) -> Plan:
+def _make_plan_with_console_length(lab: Lab, node: str, *_: object) -> Plan:
     return {"console": len(lab.node(node).console())}
 
 
@@ -110,7 +110,7 @@ KINDS = (
             recovered_probe=_why_node_not_running,
         ),
         needs=Capability.POWER,
-        at_random=SHORT_FAULT_RANDOM_SETTINGS,
+        at_random=SHORT_RANDOM_INJECTION,
     ),
     Kind(
         "reboot",
@@ -121,7 +121,7 @@ KINDS = (
             heal_hook=lambda lab, node, _: lab.node(node).power_on(),
             effective_probe=_why_node_not_rebooted,
             recovered_probe=_why_node_not_running,
-            prepare_hook=_record_boot_identity,
+            prepare_hook=_make_plan_with_boot_identity,
         ),
         needs=Capability.POWER,
         at_random=RandomInjectionSettings(),
@@ -135,7 +135,7 @@ KINDS = (
             heal_hook=_reboot_if_unresponsive,
             effective_probe=_why_node_not_rebooted,
             recovered_probe=_why_node_not_running,
-            prepare_hook=_record_boot_identity,
+            prepare_hook=_make_plan_with_boot_identity,
         ),
         needs=Capability.RESET,
     ),
@@ -148,7 +148,7 @@ KINDS = (
             heal_hook=_reboot_if_unresponsive,
             effective_probe=_why_kernel_not_panicked,
             recovered_probe=_why_node_not_running,
-            prepare_hook=_record_console_length,
+            prepare_hook=_make_plan_with_console_length,
         ),
         needs=Capability.OWN_KERNEL,
     ),
@@ -163,6 +163,6 @@ KINDS = (
             recovered_probe=_why_node_not_running,
         ),
         needs=Capability.FREEZE,
-        at_random=SHORT_FAULT_RANDOM_SETTINGS,
+        at_random=SHORT_RANDOM_INJECTION,
     ),
 )

@@ -10,7 +10,7 @@ from sage_lab.faults.agent import check_nftables_support
 from sage_lab.faults.errors import FaultOptionError
 from sage_lab.faults.filtering import FilterFactory, PacketFilterInjector, make_bridge_injector
 from sage_lab.faults.kinds import (
-    SHORT_FAULT_RANDOM_SETTINGS,
+    SHORT_RANDOM_INJECTION,
     Family,
     Kind,
     Option,
@@ -18,7 +18,7 @@ from sage_lab.faults.kinds import (
     Plan,
     RandomInjectionSettings,
 )
-from sage_lab.faults.means import Probe
+from sage_lab.faults.means import NodeProbe
 from sage_lab.faults.reach import CONTROLLER_NAME, measure_traffic, probe_tcp_in_both_directions
 from sage_lab.lab import Lab
 from sage_lab.providers import Capability
@@ -26,30 +26,33 @@ from sage_lab.providers import Capability
 
 def _why_not_partitioned(lab: Lab, node: str, plan: Plan) -> str:
     traffic = measure_traffic(lab, node, plan["witness"], port=int(plan.get("port", 0)))
-    return (
-        "" if list(traffic.any_received_per_direction) == plan["passes"] else f"{traffic}, seen with {plan['witness']}"
-    )
+    return "" if list(traffic.reachability_in_and_out) == plan["passes"] else f"{traffic}, seen with {plan['witness']}"
 
 
 def _why_connections_not_refused(lab: Lab, node: str, plan: Plan) -> str:
     """Return an error message unless all packets are blocked and connections are refused at once in both directions."""
     if problem := _why_not_partitioned(lab, node, plan):
         return problem
-    outcomes = probe_tcp_in_both_directions(lab, node).items()
+    direction_outcome_pairs = probe_tcp_in_both_directions(lab, node).items()
     return next(
-        (f"a connection {direction} {result}" for direction, result in outcomes if result != "was refused at once"), ""
+        (
+            f"a connection {direction} {result}"
+            for direction, result in direction_outcome_pairs
+            if result != "was refused at once"
+        ),
+        "",
     )
 
 
 def _why_traffic_still_blocked(lab: Lab, node: str, plan: Plan) -> str:
     traffic = measure_traffic(lab, node, plan["witness"], port=int(plan.get("port", 0)))
-    return "" if all(traffic.any_received_per_direction) else f"{traffic}, seen with {plan['witness']}"
+    return "" if all(traffic.reachability_in_and_out) else f"{traffic}, seen with {plan['witness']}"
 
 
-def _make_injector(
+def _make_partition_injector(
     make_filter: FilterFactory,
     allowed_directions: tuple[bool, bool] = (False, False),
-    effect_probe: Probe = _why_not_partitioned,
+    effect_probe: NodeProbe = _why_not_partitioned,
 ) -> PacketFilterInjector:
     """Return an injector that partitions the network with the given firewall rules.
 
@@ -68,7 +71,7 @@ def _make_injector(
     )
 
 
-def _make_constant_filter_factory(packet_filter: nftables.PacketFilter) -> FilterFactory:
+def _as_filter_factory(packet_filter: nftables.PacketFilter) -> FilterFactory:
     return lambda _lab, _targets, _options: packet_filter
 
 
@@ -109,7 +112,7 @@ def _define_partition_fault(
     description: str,
     injector: PacketFilterInjector,
     *options: Option,
-    random_injection: RandomInjectionSettings | None = None,
+    random_test_settings: RandomInjectionSettings | None = None,
 ) -> Kind:
     # Only some kernels support reject rules on a bridge.
     bridge_injector = None if name == "rejecting" else make_bridge_injector(injector, injector.make_filter)
@@ -122,7 +125,7 @@ def _define_partition_fault(
         needs=Capability.CLUSTER_LINK,
         besides=check_nftables_support,
         at_port=bridge_injector,
-        at_random=random_injection,
+        at_random=random_test_settings,
     )
 
 
@@ -130,38 +133,38 @@ KINDS = (
     _define_partition_fault(
         "isolated",
         "Silently drops all cluster network traffic to and from each target.",
-        _make_injector(_make_constant_filter_factory(nftables.DROP_ALL_FILTER)),
-        random_injection=SHORT_FAULT_RANDOM_SETTINGS,
+        _make_partition_injector(_as_filter_factory(nftables.DROP_ALL_FILTER)),
+        random_test_settings=SHORT_RANDOM_INJECTION,
     ),
     _define_partition_fault(
         "one way in",
         "Drops the targets' incoming packets; outgoing ones still arrive.",
-        _make_injector(_make_constant_filter_factory(nftables.DROP_INCOMING_FILTER), (False, True)),
-        random_injection=SHORT_FAULT_RANDOM_SETTINGS,
+        _make_partition_injector(_as_filter_factory(nftables.DROP_INCOMING_FILTER), (False, True)),
+        random_test_settings=SHORT_RANDOM_INJECTION,
     ),
     _define_partition_fault(
         "one way out",
         "Drops the targets' outgoing packets; incoming ones still arrive.",
-        _make_injector(_make_constant_filter_factory(nftables.DROP_OUTGOING_FILTER), (True, False)),
-        random_injection=SHORT_FAULT_RANDOM_SETTINGS,
+        _make_partition_injector(_as_filter_factory(nftables.DROP_OUTGOING_FILTER), (True, False)),
+        random_test_settings=SHORT_RANDOM_INJECTION,
     ),
     _define_partition_fault(
         "halves",
         "Splits the cluster network in two: the targets and the rest.",
-        _make_injector(_make_partition_filter),
+        _make_partition_injector(_make_partition_filter),
         _CONTROLLER_SIDE_OPTION,
     ),
     _define_partition_fault(
         "port cut",
         "Drops the targets' traffic on one port, in both directions.",
-        _make_injector(lambda _lab, _targets, options: nftables.make_port_filter(int(options["port"]))),
+        _make_partition_injector(lambda _lab, _targets, options: nftables.make_port_filter(int(options["port"]))),
         _PORT_OPTION,
     ),
     _define_partition_fault(
         "rejecting",
         "Cuts the targets off so that connections are refused at once instead of timing out.",
-        _make_injector(
-            _make_constant_filter_factory(nftables.make_reject_filter()), effect_probe=_why_connections_not_refused
+        _make_partition_injector(
+            _as_filter_factory(nftables.make_reject_filter()), effect_probe=_why_connections_not_refused
         ),
     ),
 )

@@ -8,10 +8,14 @@ from sage_lab.faults.on_node.process_faults import CrashLoop, SignalEffect
 
 
 def _define_signal_fault(
-    name: str, process_role: str, signal: str, description: str, random_injection: RandomInjectionSettings | None = None
+    name: str,
+    process_role: str,
+    signal: str,
+    description: str,
+    random_test_settings: RandomInjectionSettings | None = None,
 ) -> Kind:
     injector = OnNodeInjector(SignalEffect, {"role": process_role, "signal": signal})
-    return Kind(name, Family.PROCESS, description, injector, at_random=random_injection)
+    return Kind(name, Family.PROCESS, description, injector, at_random=random_test_settings)
 
 
 KINDS = (

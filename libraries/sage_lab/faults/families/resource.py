@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from dataclasses import dataclass
 
-from sage_lab.faults.kinds import SHORT_FAULT_RANDOM_SETTINGS, Family, Kind, Option, Options, Plan
+from sage_lab.faults.kinds import SHORT_RANDOM_INJECTION, Family, Kind, Option, Options, Plan
 from sage_lab.faults.means import OffNodeInjector, OnNodeInjector
 from sage_lab.faults.on_node.descriptor_faults import ExhaustedDescriptors
 from sage_lab.faults.on_node.resource_faults import CpuHog, MemoryHog
@@ -57,7 +57,7 @@ KINDS = (
         "Runs busy loops as root.",
         OnNodeInjector(CpuHog),
         (Option("processes", os.cpu_count() or 1, "the number of loops", least=1, most=256),),
-        at_random=SHORT_FAULT_RANDOM_SETTINGS,
+        at_random=SHORT_RANDOM_INJECTION,
     ),
     Kind(
         "memory hog",

@@ -9,8 +9,8 @@ from __future__ import annotations
 import math
 import time
 
-from sage_lab.faults.kinds import SHORT_FAULT_RANDOM_SETTINGS, Family, Kind, Option, Plan, RandomInjectionSettings
-from sage_lab.faults.means import OnNodeInjector, Probe
+from sage_lab.faults.kinds import SHORT_RANDOM_INJECTION, Family, Kind, Option, Plan, RandomInjectionSettings
+from sage_lab.faults.means import NodeProbe, OnNodeInjector
 from sage_lab.faults.on_node.environment_faults import MissingPath
 from sage_lab.faults.on_node.ssh_faults import ChangedHostKey, MisbehavingSshd, SaturatedSshd, StoppedSshd
 from sage_lab.lab import Lab
@@ -21,8 +21,8 @@ from sage_lab.providers.sshd import read_banner
 NODE_AUTHORIZED_KEYS_PATH = "/home/sage/.ssh/authorized_keys"
 _SSH_BANNER_TIMEOUT_SECONDS = 1.0
 _LOGIN_TIMEOUT_SECONDS = 10.0
-_LOGIN_ATTEMPTS = 2
-_CONNECTION_LIMIT_ERRORS = (
+_SATURATION_PROBE_LOGIN_COUNT = 2
+_SSHD_SATURATED_MESSAGES = (
     "Connection closed by",
     "Connection reset by",
     "Not allowed at this time",
@@ -31,7 +31,7 @@ _CONNECTION_LIMIT_ERRORS = (
 """The errors that different OpenSSH clients print when the server has too many unauthenticated connections."""
 
 
-def _make_probe_expecting_banner_error(expected_error: type[OSError]) -> Probe:
+def _make_probe_expecting_banner_error(expected_error: type[OSError]) -> NodeProbe:
     """Return a probe that reads a node's SSH banner. The probe passes only if the read raises ``expected_error``.
 
     The banner is read over the control network.
@@ -53,11 +53,11 @@ def _try_ssh_login(lab: Lab, node: str, timeout: float = _LOGIN_TIMEOUT_SECONDS)
     """Log in as the cluster's user with the lab's key, and return ssh's exit status and stderr."""
     options = ["-o", "BatchMode=yes", "-o", f"ConnectTimeout={math.ceil(timeout)}"]
     argv = ["ssh", "-F", str(lab.ssh_config_path), *options, node, "true"]
-    result = lab.inside(lambda: commands.try_run(argv, timeout=timeout))
+    result = lab.inside(lambda: commands.run_unchecked(argv, timeout=timeout))
     return result.returncode, result.stderr.strip()
 
 
-def _make_probe_expecting_login_error(expected_message: str) -> Probe:
+def _make_probe_expecting_login_error(expected_message: str) -> NodeProbe:
     def probe(lab: Lab, node: str, _: Plan) -> str:
         exit_status, output = _try_ssh_login(lab, node)
         return (
@@ -86,9 +86,9 @@ def _why_login_not_slow(lab: Lab, node: str, plan: Plan) -> str:
 
 def _why_sshd_not_saturated(lab: Lab, node: str, _: Plan) -> str:
     """Return an error message unless the SSH server accepts each connection and closes it before authentication."""
-    for _attempt in range(_LOGIN_ATTEMPTS):
+    for _attempt in range(_SATURATION_PROBE_LOGIN_COUNT):
         exit_status, output = _try_ssh_login(lab, node)
-        if exit_status == 0 or not any(text in output for text in _CONNECTION_LIMIT_ERRORS):
+        if exit_status == 0 or not any(text in output for text in _SSHD_SATURATED_MESSAGES):
             return f"a login ended with {exit_status}: {output or 'no output'}"
     return ""
 
@@ -98,9 +98,9 @@ def _define_ssh_fault(
     description: str,
     injector: OnNodeInjector,
     *options: Option,
-    random_injection: RandomInjectionSettings | None = None,
+    random_test_settings: RandomInjectionSettings | None = None,
 ) -> Kind:
-    return Kind(name, Family.SSH, description, injector, options, Capability.SSH_SERVER, at_random=random_injection)
+    return Kind(name, Family.SSH, description, injector, options, Capability.SSH_SERVER, at_random=random_test_settings)
 
 
 KINDS = (
@@ -112,7 +112,7 @@ KINDS = (
             effective_probe=_make_probe_expecting_banner_error(ConnectionRefusedError),
             recovered_probe=_why_login_fails,
         ),
-        random_injection=SHORT_FAULT_RANDOM_SETTINGS,
+        random_test_settings=SHORT_RANDOM_INJECTION,
     ),
     _define_ssh_fault(
         "key refused",
@@ -154,7 +154,7 @@ KINDS = (
             effective_probe=_make_probe_expecting_banner_error(ConnectionResetError),
             recovered_probe=_why_login_fails,
         ),
-        random_injection=SHORT_FAULT_RANDOM_SETTINGS,
+        random_test_settings=SHORT_RANDOM_INJECTION,
     ),
     _define_ssh_fault(
         "slow login",

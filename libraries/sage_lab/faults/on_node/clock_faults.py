@@ -31,11 +31,11 @@ class ClockJump(Effect):
         return {"right": time.time() - _read_raw_monotonic_clock(), "boot": _read_boot_id()}
 
     def apply(self) -> None:
-        _set_wall_clock_from_monotonic(self.plan["right"] + self.plan["seconds"])
+        _set_wall_clock_offset(self.plan["right"] + self.plan["seconds"])
 
     def heal(self) -> None:
         if self.plan["boot"] == _read_boot_id():  # a reboot corrects the clock and resets the counter
-            _set_wall_clock_from_monotonic(self.plan["right"])
+            _set_wall_clock_offset(self.plan["right"])
 
     def why_not_effective(self) -> str:
         offset_seconds = self._measure_clock_error_seconds()
@@ -74,7 +74,7 @@ class DriftingClock(Effect):
     def heal(self) -> None:
         if self.plan["boot"] == _read_boot_id():  # a reboot corrects the clock
             _get_or_set_tick_length(self.plan["tick"])
-            _set_wall_clock_from_monotonic(self.plan["right"])
+            _set_wall_clock_offset(self.plan["right"])
 
     def why_not_effective(self) -> str:
         drift = _measure_drift()
@@ -139,5 +139,5 @@ def _read_raw_monotonic_clock() -> float:
     return time.clock_gettime(time.CLOCK_MONOTONIC_RAW)
 
 
-def _set_wall_clock_from_monotonic(offset_seconds: float) -> None:
+def _set_wall_clock_offset(offset_seconds: float) -> None:
     time.clock_settime(time.CLOCK_REALTIME, _read_raw_monotonic_clock() + offset_seconds)

@@ -10,10 +10,10 @@ import time
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from sage_lab.faults.on_node.protocol import ProbeRequest
+    from sage_lab.faults.on_node.protocol import TcpProbeRequest
 
 _CONNECT_TIMEOUT_SECONDS = 1.0
-_IMMEDIATE_REFUSAL_THRESHOLD_SECONDS = 0.5
+_IMMEDIATE_REFUSAL_MAX_SECONDS = 0.5
 
 
 def probe_tcp_port(address: str, port: int) -> str:
@@ -25,7 +25,7 @@ def probe_tcp_port(address: str, port: int) -> str:
         elapsed_seconds = time.monotonic() - started_at
         return (
             "was refused at once"
-            if elapsed_seconds < _IMMEDIATE_REFUSAL_THRESHOLD_SECONDS
+            if elapsed_seconds < _IMMEDIATE_REFUSAL_MAX_SECONDS
             else f"was refused after {elapsed_seconds:.1f} s"
         )
     except TimeoutError:
@@ -35,6 +35,6 @@ def probe_tcp_port(address: str, port: int) -> str:
     return "was accepted"
 
 
-def handle_request(request: ProbeRequest) -> dict[str, str]:
+def handle_request(request: TcpProbeRequest) -> dict[str, str]:
     """Try to connect to the requested address and port, and return the result under the key ``outcome``."""
     return {"outcome": probe_tcp_port(request["address"], request["port"])}

@@ -50,9 +50,11 @@ def _find_dependency_processes(dependency_name: str) -> list[list[int]]:
     Matching by process title or process group would be unreliable, because servers change both.
     """
     directory = Path(DEPENDENCIES_DIRECTORY, dependency_name)
-    pids_in_directory = {pid for pid in processes.iter_pids() if _runs_in_directory(pid, directory)}
+    pids_with_matching_cwd = {pid for pid in processes.iter_pids() if _has_cwd_under(pid, directory)}
     pids = [
-        pid for pid in processes.iter_pids() if pids_in_directory.intersection(processes.iter_pid_and_ancestors(pid))
+        pid
+        for pid in processes.iter_pids()
+        if pids_with_matching_cwd.intersection(processes.iter_pid_and_ancestors(pid))
     ]
     return [
         [pid, start_time]
@@ -61,7 +63,7 @@ def _find_dependency_processes(dependency_name: str) -> list[list[int]]:
     ]
 
 
-def _runs_in_directory(pid: int, directory: Path) -> bool:
+def _has_cwd_under(pid: int, directory: Path) -> bool:
     try:
         return Path(f"/proc/{pid}/cwd").readlink().is_relative_to(directory)
     except OSError:

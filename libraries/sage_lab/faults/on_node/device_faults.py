@@ -106,10 +106,10 @@ def _find_mount(directory: str) -> tuple[str, str, str] | None:
     """
     mount = None
     for line in Path("/proc/self/mountinfo").read_text(encoding="utf-8").splitlines():
-        fields, _, file_system_fields = line.partition(" - ")
-        if fields.split()[4] == directory:
+        mount_fields, _, file_system_fields = line.partition(" - ")
+        if mount_fields.split()[4] == directory:
             file_system_type, device = file_system_fields.split()[:2]
-            mount = (file_system_type, device, fields.split()[5])
+            mount = (file_system_type, device, mount_fields.split()[5])
     return mount
 
 

@@ -11,8 +11,8 @@ from sage_lab.faults.on_node.as_user import chown_to_cluster_user, describe_errn
 from sage_lab.faults.on_node.effect import CannotApplyFaultError, Effect
 from sage_lab.faults.on_node.processes import CLUSTER_USER
 
-_BLOCK_BYTES = 4096
-_MAX_CHUNK_BYTES = 1 << 26
+_MIN_FILLER_CHUNK_BYTES = 4096
+_MAX_FILLER_CHUNK_BYTES = 1 << 26
 _FREE_SPACE_TOLERANCE_BYTES = 64 * 1024
 
 
@@ -45,8 +45,8 @@ class FullDisk(Effect):
         bytes_to_keep_free = int(self.plan["leave"])
         for path in self._filler_files:
             with path.open("wb") as file:
-                chunk_bytes = _MAX_CHUNK_BYTES
-                while chunk_bytes >= _BLOCK_BYTES:
+                chunk_bytes = _MAX_FILLER_CHUNK_BYTES
+                while chunk_bytes >= _MIN_FILLER_CHUNK_BYTES:
                     if (
                         bytes_to_keep_free and _get_free_bytes(path.parent) - chunk_bytes < bytes_to_keep_free
                     ) or not _extend_file(file.fileno(), chunk_bytes):

@@ -7,8 +7,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-DEFAULT_TIMEOUT_SECONDS = 5.0
-POLL_SECONDS = 0.02
+DEFAULT_WAIT_TIMEOUT_SECONDS = 5.0
+POLL_INTERVAL_SECONDS = 0.02
 
 
 class CannotApplyFaultError(Exception):
@@ -16,17 +16,17 @@ class CannotApplyFaultError(Exception):
 
 
 def wait_until(
-    condition: Callable[[], Any], timeout_message: str, timeout_seconds: float = DEFAULT_TIMEOUT_SECONDS
+    condition: Callable[[], Any], timeout_message: str, timeout_seconds: float = DEFAULT_WAIT_TIMEOUT_SECONDS
 ) -> None:
     """Wait until the condition is true.
 
     Raises CannotApplyFaultError with ``timeout_message`` after ``timeout_seconds``.
     """
-    expires_at = time.monotonic() + timeout_seconds
+    deadline = time.monotonic() + timeout_seconds
     while not condition():
-        if time.monotonic() >= expires_at:
+        if time.monotonic() >= deadline:
             raise CannotApplyFaultError(f"{timeout_message} after {timeout_seconds:g} s")
-        time.sleep(POLL_SECONDS)
+        time.sleep(POLL_INTERVAL_SECONDS)
 
 
 def require_no_backup(path: Path) -> None:

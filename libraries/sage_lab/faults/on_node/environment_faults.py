@@ -168,7 +168,9 @@ class EmptiedTempDir(Effect):
             self._marker_file.parent / name for name in self.plan["entries"] if name != LATEST_SESSION_LINK_NAME
         )
         raylet_socket_paths = [
-            str(socket) for session in session_directories for socket in session.glob("sockets/raylet")
+            str(socket_path)
+            for session_directory in session_directories
+            for socket_path in session_directory.glob("sockets/raylet")
         ]
         return (
             f"{raylet_socket_paths[0]} is still there"

@@ -32,7 +32,7 @@ def exchange_datagrams(request: UdpExchangeRequest, should_stop: Callable[[], bo
         tuple(address) for address in (request["local"], request["peer"])
     )  # JSON turns tuples into lists
     token = request["token"].encode().ljust(16)[:16]
-    sequence_numbers: list[int] = []
+    received_sequence_numbers: list[int] = []
     num_packets_sent, next_send_at = 0, time.monotonic()
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp_socket:
         udp_socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 22)
@@ -48,8 +48,8 @@ def exchange_datagrams(request: UdpExchangeRequest, should_stop: Callable[[], bo
                         _DATAGRAM_HEADER.pack(token, num_packets_sent).ljust(request["size"], b"\0"),
                         peer_address,
                     )
-            _receive_pending_datagrams(udp_socket, token, sequence_numbers)
-        return {"sent": num_packets_sent, **count_packets(sequence_numbers)}
+            _receive_pending_datagrams(udp_socket, token, received_sequence_numbers)
+        return {"sent": num_packets_sent, **count_packets(received_sequence_numbers)}
 
 
 def count_packets(sequence_numbers: Sequence[int]) -> dict[str, int]:

@@ -25,7 +25,7 @@ LEASE_DIRECTORY = Path("/run/sage-lab-faults")
 _PROCESS_EXIT_TIMEOUT_SECONDS = 5.0
 _HEAL_RETRY_DELAY_SECONDS = 1.0
 _READY_MESSAGE = "ready"
-_OOM_SCORE_FILE = Path("/proc/self/oom_score_adj")
+_OOM_SCORE_ADJ_FILE = Path("/proc/self/oom_score_adj")
 
 
 def start_heal_timer(effect: Effect, seconds: float) -> None:
@@ -51,12 +51,12 @@ def cancel_heal_timer(fault_id: str) -> None:
     path = LEASE_DIRECTORY / f"{fault_id}.json"
     if not path.exists():
         return
-    process_by_role = json.loads(path.read_text(encoding="utf-8"))
-    pid, start_time = process_by_role["timer"]
+    lease_processes = json.loads(path.read_text(encoding="utf-8"))
+    pid, start_time = lease_processes["timer"]
     if pid != os.getpid():
         processes.send_signal(pid, start_time, signal.SIGKILL)
-    if process_by_role["holder"]:
-        _kill_background_process(*process_by_role["holder"])
+    if lease_processes["holder"]:
+        _kill_background_process(*lease_processes["holder"])
     path.unlink()
 
 
@@ -102,7 +102,7 @@ def _start_background_process(effect: Effect, ready_pipe_fd: int) -> list[int]:
         os.close(ready_pipe_fd)
         os.setpgid(0, 0)
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
-        _OOM_SCORE_FILE.write_text("0", encoding="utf-8")
+        _OOM_SCORE_ADJ_FILE.write_text("0", encoding="utf-8")
         _call_and_exit(effect.keep_active)
     with contextlib.suppress(PermissionError, ProcessLookupError):  # the child set its own group, or has exited
         os.setpgid(pid, pid)
@@ -135,7 +135,7 @@ def _exempt_from_oom_killer() -> None:
     This process heals the fault, so it must survive even if the fault exhausts the node's memory.
     """
     with contextlib.suppress(PermissionError):
-        _OOM_SCORE_FILE.write_text("-1000", encoding="utf-8")
+        _OOM_SCORE_ADJ_FILE.write_text("-1000", encoding="utf-8")
 
 
 def _run_as_daemon(function: Callable[[], None]) -> None:

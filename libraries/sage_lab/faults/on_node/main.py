@@ -53,7 +53,7 @@ def heal(request: EffectRequest) -> dict[str, str]:
     return {}
 
 
-def effective(request: EffectRequest) -> dict[str, str]:
+def check_effect(request: EffectRequest) -> dict[str, str]:
     """Check whether the requested fault is in effect.
 
     The result's ``seen`` entry says why the fault is not in effect, or is an empty string if it is.
@@ -61,7 +61,7 @@ def effective(request: EffectRequest) -> dict[str, str]:
     return {"seen": _create_effect(request).why_not_effective()}
 
 
-def recovered(request: EffectRequest) -> dict[str, str]:
+def check_recovery(request: EffectRequest) -> dict[str, str]:
     """Check whether the node has recovered from the requested fault.
 
     The result's ``seen`` entry says why the node has not recovered, or is an empty string if it has.

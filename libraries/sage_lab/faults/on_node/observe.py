@@ -41,12 +41,12 @@ DIRECTORIES_CHECKED_FOR_LEFTOVERS = (
     "/tmp/ray",  # noqa: S108
 )
 """Directories where a fault may leave files of its own."""
-DISK_USAGE_IGNORED_DIRECTORIES = ("/tmp/ray", "/home/sage/.sage/logs", "/var/log")  # noqa: S108 - on the node
+NORMALLY_GROWING_DIRECTORIES = ("/tmp/ray", "/home/sage/.sage/logs", "/var/log")  # noqa: S108 - on the node
 """Directories that grow even without faults.
 
 They hold Ray's sessions, the logs that the cluster managers save, and the system logs (about 16 MB per boot).
 """
-_FAULT_FILE_NAME_MARKER = "sage-fault-"
+_FAULT_FILE_SUBSTRING = "sage-fault-"
 _CRON_PROGRAM_NAMES = {"cron", "crond", "atd"}
 _SERVICE_CGROUP_PATTERN = re.compile(r":/(?:init\.scope|system\.slice/(?:[^/]+\.slice/)?(?!sshd?[.@])[^/]+\.service)")
 
@@ -62,8 +62,8 @@ def collect_node_state(_: object) -> NodeObservation:
     disk_stats = os.statvfs(disk_path)
     cluster_user_uid = pwd.getpwnam(processes.CLUSTER_USER).pw_uid
     user_pids = [pid for pid in processes.iter_pids() if processes.read_owner_uid(pid) == cluster_user_uid]
-    ignored_bytes = sum(
-        measure_directory_bytes(directory, disk_path) for directory in DISK_USAGE_IGNORED_DIRECTORIES
+    normal_growth_bytes = sum(
+        measure_directory_bytes(directory, disk_path) for directory in NORMALLY_GROWING_DIRECTORIES
     ) + measure_deleted_file_bytes(user_pids, disk_path)
     return {
         "tables": network_faults.list_nft_tables(),
@@ -72,7 +72,7 @@ def collect_node_state(_: object) -> NodeObservation:
         "mounts": sorted(line.split()[4] for line in _read_lines("/proc/self/mountinfo")),
         "stopped": _list_suspended_processes(),
         "foreign": _find_unexpected_processes(),
-        "free": disk_stats.f_bavail * disk_stats.f_frsize + ignored_bytes,
+        "free": disk_stats.f_bavail * disk_stats.f_frsize + normal_growth_bytes,
         "clock": time.time(),
         "files": {path: _hash_file(Path(path)) for path in FILES_CHECKED_FOR_CHANGES},
         "leftovers": _find_leftover_files(),
@@ -93,7 +93,7 @@ def _list_suspended_processes() -> list[str]:
     return sorted(descriptions)
 
 
-def cluster_processes(_: object) -> dict[str, list[tuple[int, str]]]:
+def list_cluster_processes(_: object) -> dict[str, list[tuple[int, str]]]:
     """List the pid and name of each process that the cluster's user runs.
 
     The SSH server's processes, this process and its ancestors are left out.
@@ -164,8 +164,8 @@ def measure_deleted_file_bytes(pids: Iterable[int], disk_path: str) -> int:
             for descriptor_path in Path(f"/proc/{pid}/fd").iterdir():
                 with contextlib.suppress(FileNotFoundError):
                     file_stats = descriptor_path.stat()
-                    is_deleted = file_stats.st_nlink == 0 and file_stats.st_blocks > 0
-                    if is_deleted and os.statvfs(descriptor_path).f_fsid == file_system_id:
+                    is_deleted_but_allocated = file_stats.st_nlink == 0 and file_stats.st_blocks > 0
+                    if is_deleted_but_allocated and os.statvfs(descriptor_path).f_fsid == file_system_id:
                         bytes_by_inode[file_stats.st_ino] = file_stats.st_blocks * 512
     return sum(bytes_by_inode.values())
 
@@ -190,7 +190,7 @@ def _find_leftover_files() -> list[str]:
             paths += [
                 entry
                 for entry in directory.iterdir()
-                if _FAULT_FILE_NAME_MARKER in entry.name or entry.name == STALE_SESSION_NAME
+                if _FAULT_FILE_SUBSTRING in entry.name or entry.name == STALE_SESSION_NAME
             ]
     return sorted(str(path) for path in paths)
 

@@ -10,7 +10,7 @@ from typing import Any
 from sage_lab.faults.on_node import lease, processes
 from sage_lab.faults.on_node.effect import CannotApplyFaultError, Effect
 
-_POLL_SECONDS = 0.05
+_KILL_INTERVAL_SECONDS = 0.05
 
 
 class SignalEffect(Effect):
@@ -62,7 +62,7 @@ class CrashLoop(Effect):
         while True:
             for pid, start_time in processes.find_by_role(self.plan["role"]):
                 processes.send_signal(pid, start_time, signal.SIGKILL)
-            time.sleep(_POLL_SECONDS)
+            time.sleep(_KILL_INTERVAL_SECONDS)
 
     def why_not_effective(self) -> str:
         if not lease.find_background_process(self.fault_id):

@@ -33,7 +33,7 @@ class UdpExchangeRequest(TypedDict):
     seconds: float
 
 
-class ProbeRequest(TypedDict):
+class TcpProbeRequest(TypedDict):
     """The TCP endpoint to probe."""
 
     address: str

@@ -14,8 +14,8 @@ from sage_lab.faults.on_node.effect import CannotApplyFaultError, Effect
 _MEMORY_CHUNK_BYTES = 1 << 24
 _PRIVATE_MMAP_FLAGS = mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS
 _MAP_POPULATE = getattr(mmap, "MAP_POPULATE", 0)  # new in Python 3.10
-_POLL_SECONDS = 0.05
-_MAX_FINITE_MEMORY_LIMIT_BYTES = 1 << 60
+_MEMORY_POLL_INTERVAL_SECONDS = 0.05
+_NO_MEMORY_LIMIT_THRESHOLD_BYTES = 1 << 60
 
 
 class CpuHog(Effect):
@@ -72,7 +72,7 @@ class MemoryHog(Effect):
             if bytes_to_allocate >= _MEMORY_CHUNK_BYTES and len(chunks) * _MEMORY_CHUNK_BYTES < self.plan["bytes"]:
                 chunks.append(_allocate_memory_chunk())
             else:
-                time.sleep(_POLL_SECONDS)
+                time.sleep(_MEMORY_POLL_INTERVAL_SECONDS)
 
     def why_not_effective(self) -> str:
         """Return why the fault is not in effect, or an empty string if it is.
@@ -95,7 +95,7 @@ class MemoryHog(Effect):
         return "the hog still runs" if lease.find_background_process(self.fault_id) else ""
 
     def _read_usage_and_limit(self) -> tuple[int, int]:
-        return read_used_and_total_memory() if self.plan["whole"] else read_memory_usage_and_limit()
+        return read_machine_memory_usage() if self.plan["whole"] else read_cgroup_memory_usage()
 
     def _count_oom_kills(self) -> int:
         return _read_counters(Path("/proc/vmstat"))["oom_kill"] if self.plan["whole"] else count_cgroup_oom_kills()
@@ -111,7 +111,7 @@ def _allocate_memory_chunk() -> mmap.mmap:
     return chunk
 
 
-def read_used_and_total_memory() -> tuple[int, int]:
+def read_machine_memory_usage() -> tuple[int, int]:
     """Return the machine's used and total memory in bytes.
 
     The values come from /proc/meminfo, because the root control group does not track them.
@@ -125,7 +125,7 @@ def _read_counters(file: Path) -> dict[str, int]:
     return {fields[0]: int(fields[1]) for fields in map(str.split, lines)}
 
 
-def read_memory_usage_and_limit() -> tuple[int, int]:
+def read_cgroup_memory_usage() -> tuple[int, int]:
     """Return the memory usage and memory limit of this node's control group, in bytes.
 
     The limit is 0 if memory is unlimited.
@@ -138,7 +138,7 @@ def read_memory_usage_and_limit() -> tuple[int, int]:
         if (cgroup_root / usage_file).exists():
             limit_text = (cgroup_root / limit_file).read_text(encoding="utf-8").strip()
             limit_bytes = (
-                0 if limit_text == "max" or int(limit_text) > _MAX_FINITE_MEMORY_LIMIT_BYTES else int(limit_text)
+                0 if limit_text == "max" or int(limit_text) > _NO_MEMORY_LIMIT_THRESHOLD_BYTES else int(limit_text)
             )
             return int((cgroup_root / usage_file).read_text(encoding="utf-8")), limit_bytes
     return 0, 0

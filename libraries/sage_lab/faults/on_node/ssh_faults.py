@@ -18,7 +18,7 @@ from sage_lab.faults.on_node.sockets import find_listeners
 
 HOST_KEY_PATH = Path("/etc/ssh/ssh_host_ed25519_key")
 SSHD_CONFIG_DIRECTORY = Path("/etc/ssh/sshd_config.d")
-_CONNECT_INTERVAL_SECONDS = 0.2
+_IDLE_CONNECT_INTERVAL_SECONDS = 0.2
 
 
 class StoppedSshd(Effect):
@@ -149,7 +149,7 @@ class SaturatedSshd(Effect):
             connection = _open_idle_connection()
             if connection is not None:
                 open_connections.append(connection)
-            time.sleep(_CONNECT_INTERVAL_SECONDS)
+            time.sleep(_IDLE_CONNECT_INTERVAL_SECONDS)
 
     def heal(self) -> None:
         existing_files = [path for path in self._config_files if path.exists()]

@@ -19,15 +19,15 @@ from sage_lab.errors import (
 from sage_lab.ledger import register_undo_handler
 from sage_lab.machine import cgroups, commands
 from sage_lab.model import Completed, State
-from sage_lab.providers.namespaced import NODE_STATE_BY_CONTAINER_STATUS, User
+from sage_lab.providers.namespaced import NODE_STATE_BY_CONTAINER_STATUS, NodeUser
 
 _PROJECT_LABEL = "com.docker.compose.project"
 _SERVICE_LABEL = "com.docker.compose.service"
 _UNIX_SOCKET_SCHEME = "unix://"
 _DOCKER_INFO_TIMEOUT_SECONDS = 20.0
-_TIMEOUT_MARGIN_SECONDS = 10.0
+_EXEC_TIMEOUT_MARGIN_SECONDS = 10.0
 _SIGKILL_EXIT_STATUS = 137
-_INSTALL_ADVICE = "install Docker Engine and its Compose plug-in"
+_DOCKER_INSTALL_ADVICE = "install Docker Engine and its Compose plug-in"
 
 
 class DockerEngine:
@@ -68,21 +68,30 @@ class DockerEngine:
             )
         if _run_docker_unchecked(["compose", "version"]).returncode != 0:
             raise MissingProgramError(
-                "the Docker Compose plug-in is not installed", where="this machine", fix=_INSTALL_ADVICE
+                "the Docker Compose plug-in is not installed", where="this machine", fix=_DOCKER_INSTALL_ADVICE
             )
 
     def run(self, *argv: str, timeout: float = 60.0) -> str:
         """Run ``docker`` with the given arguments and return its stdout. Raises HostCommandError on failure."""
         return _run_docker(["--host", self.address, *argv], timeout=timeout).stdout
 
-    def execute(self, node: str, user: User, argv: Sequence[str], *, timeout: float, stdin: str | None) -> Completed:
+    def execute(
+        self, node: str, user: NodeUser, argv: Sequence[str], *, timeout: float, stdin: str | None
+    ) -> Completed:
         """Run a command in a node's container. On timeout, kills the command and raises CommandTimeoutError."""
         stdin_options = ["--interactive"] if stdin is not None else []
-        command = ["exec", *stdin_options, "--workdir", user.home, *user.exec_options, self.get_container_name(node)]
+        exec_arguments = [
+            "exec",
+            *stdin_options,
+            "--workdir",
+            user.home,
+            *user.exec_options,
+            self.get_container_name(node),
+        ]
         # Enforce the timeout inside the container: killing the docker client would leave the command running.
-        command += ["timeout", "--signal=KILL", f"{max(0.1, timeout):.3f}", *argv]
+        exec_arguments += ["timeout", "--signal=KILL", f"{max(0.1, timeout):.3f}", *argv]
         started_at = time.monotonic()
-        result = self._run_unchecked(*command, timeout=timeout + _TIMEOUT_MARGIN_SECONDS, stdin=stdin)
+        result = self._run_unchecked(*exec_arguments, timeout=timeout + _EXEC_TIMEOUT_MARGIN_SECONDS, stdin=stdin)
         if result.returncode == _SIGKILL_EXIT_STATUS and time.monotonic() - started_at >= timeout:
             raise CommandTimeoutError.on(node, argv, timeout)
         return result
@@ -91,12 +100,12 @@ class DockerEngine:
         """Return the state of a node's container and the host PID of its init process. The PID is 0 if stopped."""
         arguments = ["--format", "{{.State.Status}} {{.State.Pid}}", self.get_container_name(node)]
         try:
-            state, pid = self.run("container", "inspect", *arguments).split()
+            container_status, pid = self.run("container", "inspect", *arguments).split()
         except HostCommandError as error:
             if "no such container" in error.what.lower():
                 return "stopped", 0
             raise
-        return NODE_STATE_BY_CONTAINER_STATUS.get(state, "stopped"), int(pid)
+        return NODE_STATE_BY_CONTAINER_STATUS.get(container_status, "stopped"), int(pid)
 
     def pause(self, node: str) -> None:
         self.run("pause", self.get_container_name(node))
@@ -127,9 +136,9 @@ class DockerEngine:
 
         Without this check, removing the lab would also delete the existing project.
         """
-        if existing_object_types := [kind for kind, object_ids in self._list_docker_objects().items() if object_ids]:
+        if existing_object_kinds := [kind for kind, object_ids in self._list_docker_objects().items() if object_ids]:
             raise LabNameError(
-                f"the engine already has objects ({', '.join(existing_object_types)}) of a Compose project "
+                f"the engine already has objects ({', '.join(existing_object_kinds)}) of a Compose project "
                 f"{self.project!r}",
                 where=self.address,
                 fix="choose another --name, or use the SAGE_LAB_HOME of that lab",
@@ -219,14 +228,14 @@ def remove_compose_project(target: str) -> bool:
 
 
 def _get_docker_environment() -> dict[str, str]:
-    inherited_variables = ("HOME", "DOCKER_HOST", "DOCKER_CONTEXT", "DOCKER_CONFIG")
-    return {name: os.environ[name] for name in inherited_variables if name in os.environ}
+    inherited_variable_names = ("HOME", "DOCKER_HOST", "DOCKER_CONTEXT", "DOCKER_CONFIG")
+    return {name: os.environ[name] for name in inherited_variable_names if name in os.environ}
 
 
 def _run_docker_unchecked(
     argv: Sequence[str], *, timeout: float = 60.0, stdin: str | None = None, inherit_locks: bool = True
 ) -> Completed:
-    return commands.try_run(
+    return commands.run_unchecked(
         ["docker", *argv],
         timeout=timeout,
         stdin=stdin,

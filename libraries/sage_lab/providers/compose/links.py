@@ -29,25 +29,23 @@ def set_cluster_link_state(container_pid: int, *, plugged_in: bool) -> None:
     This sets the host end of the node's veth pair up or down. Raises LabError if that end is not in the current network
     namespace, or if the link state does not change.
     """
-    host_link_names_by_index = {link["ifindex"]: link["ifname"] for link in _list_interfaces([])}
+    host_link_name_by_index = {link["ifindex"]: link["ifname"] for link in _list_interfaces([])}
     host_link_index = _get_cluster_interface(container_pid)["link_index"]
-    if host_link_index not in host_link_names_by_index:
+    if host_link_index not in host_link_name_by_index:
         raise LabError(
             "the host end of its cluster link is not in this network namespace",
             where=f"process {container_pid}",
             fix="use the engine from the network namespace that it runs in",
         )
-    commands.run(
-        ["ip", "link", "set", "dev", host_link_names_by_index[host_link_index], "up" if plugged_in else "down"]
-    )
+    commands.run(["ip", "link", "set", "dev", host_link_name_by_index[host_link_index], "up" if plugged_in else "down"])
     if wait_while(
         lambda: is_cluster_link_connected(container_pid) != plugged_in, Deadline(_LINK_CHANGE_TIMEOUT_SECONDS)
     ):
         raise LabError(
             f"the link does not change within {_LINK_CHANGE_TIMEOUT_SECONDS:g} s: "
             f"{_get_cluster_interface(container_pid)}",
-            where=f"process {container_pid}, link {host_link_names_by_index[host_link_index]}",
-            fix=f"check it on this machine: ip link show {host_link_names_by_index[host_link_index]}",
+            where=f"process {container_pid}, link {host_link_name_by_index[host_link_index]}",
+            fix=f"check it on this machine: ip link show {host_link_name_by_index[host_link_index]}",
         )
 
 

@@ -11,14 +11,14 @@ import yaml
 from sage_cli.data import get_bundled_path
 from sage_lab.files import SHARED_DIRECTORY
 from sage_lab.model import LabNode
-from sage_lab.providers.container.layers import SHARED_LAYER_NAME
+from sage_lab.providers.container.layers import SHARED_DIRECTORY_LAYER_NAME
 from sage_lab.providers.container.runc import list_available_capabilities
 from sage_lab.topology import Topology
 
 BASE_COMPOSE_FILE = get_bundled_path("compose.yaml")
 WRITABLE_DIRECTORIES = ("etc", "home", "opt", "root", "srv", "tmp", "var")
 """The top-level directories that a node can write to. They are stored on the node's own disk."""
-_READ_ONLY_OPTIONS = {"read_only": True}
+_READ_ONLY_MOUNT_OPTIONS = {"read_only": True}
 
 
 def render_env_file(topology: Topology, image: str, control_prefix: str, cluster_prefix: str) -> str:
@@ -66,14 +66,16 @@ def _make_service_definition(
     node: LabNode, lab_directory: Path, project: str, shared_directories: Sequence[Path]
 ) -> Mapping[str, Any]:
     volumes = [
-        *(_make_bind_mount_definition(path, path, **_READ_ONLY_OPTIONS) for path in shared_directories),
+        *(_make_bind_mount_definition(path, path, **_READ_ONLY_MOUNT_OPTIONS) for path in shared_directories),
         *(
             {"type": "volume", "source": f"{node.name}-{subdirectory}", "target": f"/{subdirectory}"}
             for subdirectory in WRITABLE_DIRECTORIES
         ),
-        _make_bind_mount_definition(lab_directory / "layers" / SHARED_LAYER_NAME, Path(SHARED_DIRECTORY)),
-        _make_bind_mount_definition(lab_directory / "hosts", Path("/etc/hosts"), **_READ_ONLY_OPTIONS),
-        _make_bind_mount_definition(lab_directory / "keys" / node.name, Path("/run/host-key"), **_READ_ONLY_OPTIONS),
+        _make_bind_mount_definition(lab_directory / "layers" / SHARED_DIRECTORY_LAYER_NAME, Path(SHARED_DIRECTORY)),
+        _make_bind_mount_definition(lab_directory / "hosts", Path("/etc/hosts"), **_READ_ONLY_MOUNT_OPTIONS),
+        _make_bind_mount_definition(
+            lab_directory / "keys" / node.name, Path("/run/host-key"), **_READ_ONLY_MOUNT_OPTIONS
+        ),
     ]
     return {
         "extends": {"file": str(BASE_COMPOSE_FILE), "service": "node"},

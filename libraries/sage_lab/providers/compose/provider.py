@@ -25,7 +25,7 @@ from sage_lab.topology import Topology
 
 _ENV_FILE_NAME = "compose.env"
 _SERVICES_FILE_NAME = "compose.yaml"
-_BASE_START_TIMEOUT_SECONDS, _START_SECONDS_PER_NODE = 60.0, 10.0
+_START_TIMEOUT_BASE_SECONDS, _START_TIMEOUT_PER_NODE_SECONDS = 60.0, 10.0
 """The timeout of ``compose up`` in seconds: a base, plus an amount per node."""
 
 
@@ -86,7 +86,7 @@ class ComposeProvider(BaseContainerProvider):
             self.runtime.start_project(
                 [project.BASE_COMPOSE_FILE, services_file],
                 env_file,
-                timeout=_BASE_START_TIMEOUT_SECONDS + _START_SECONDS_PER_NODE * len(self.machines),
+                timeout=_START_TIMEOUT_BASE_SECONDS + _START_TIMEOUT_PER_NODE_SECONDS * len(self.machines),
             )
         with report_step(report, "all nodes answer over SSH"):
             sshd.wait_until_reachable(self.call_in_lab_network, self.machines)
@@ -118,7 +118,7 @@ class ComposeProvider(BaseContainerProvider):
         self._saved_settings = settings
         self.runtime: DockerEngine = DockerEngine(settings.get("engine", ""), self.lab)
         self.machines = tuple(
-            ComposeMachine(**vars(self._copy_node_with_chosen_subnets(node)), provider=self)
+            ComposeMachine(**vars(self._with_addresses_in_lab_subnets(node)), provider=self)
             for node in list_topology_nodes(self.topology)
         )
 
@@ -140,7 +140,7 @@ class ComposeProvider(BaseContainerProvider):
         services_file.write_text(services_yaml, encoding="utf-8")
         return env_file, services_file
 
-    def _copy_node_with_chosen_subnets(self, node: LabNode) -> LabNode:
+    def _with_addresses_in_lab_subnets(self, node: LabNode) -> LabNode:
         if not self._saved_settings:
             return node
         control_address, cluster_address = (

@@ -22,7 +22,7 @@ from sage_lab.providers.namespaced import USERS_BY_NAME
 PROVISION_SCRIPTS_DIRECTORY = get_bundled_path("provision/node")
 PROVISION_MOUNT_POINT = Path("/run/provision")
 """The directory on a node where the provisioning scripts are mounted while they run."""
-EMPTY_DIRECTORY_MODES = {
+MODE_BY_EMPTY_DIRECTORY = {
     "root": 0o700,
     "tmp": 0o1777,
     **dict.fromkeys(("home", "opt", "srv", "mnt", "media", "run", "boot", "dev", "proc", "sys", "etc", "var"), 0o755),
@@ -40,7 +40,7 @@ ETC_ENTRIES_COPIED_TO_NODES = """
 """The entries of /etc that are copied to nodes, if they are world-readable."""
 
 EMPTY_ETC_FILES = ("environment", "fstab", "resolv.conf", "motd")
-VAR_SUBDIRECTORY_MODES = {
+MODE_BY_VAR_SUBDIRECTORY = {
     **dict.fromkeys(("cache", "lib", "local", "log", "mail", "opt", "spool"), 0o755),
     "tmp": 0o1777,
 }
@@ -67,9 +67,9 @@ def populate_upper_directory(upper_directory: Path, shared_directories: Sequence
     """
     upper_directory.chmod(0o755)
     for name in (entry.name for entry in os.scandir("/")):
-        if not is_program_or_library_directory(name) and name not in EMPTY_DIRECTORY_MODES:
+        if not is_program_or_library_directory(name) and name not in MODE_BY_EMPTY_DIRECTORY:
             os.mknod(upper_directory / name, stat.S_IFCHR, os.makedev(0, 0))
-    for name, mode in EMPTY_DIRECTORY_MODES.items():
+    for name, mode in MODE_BY_EMPTY_DIRECTORY.items():
         _make_opaque_overlay_directory(upper_directory / name, mode)
     _populate_var_directory(upper_directory / "var")
     _populate_etc_directory(upper_directory / "etc")
@@ -85,7 +85,7 @@ def populate_image_root(root: Path, shared_directories: Sequence[Path]) -> None:
             (root / entry.name).symlink_to(Path(entry.path).readlink())
         elif is_program_or_library_directory(entry.name):
             (root / entry.name).mkdir()
-    for name, mode in EMPTY_DIRECTORY_MODES.items():
+    for name, mode in MODE_BY_EMPTY_DIRECTORY.items():
         (root / name).mkdir()
         (root / name).chmod(mode)
     _populate_var_directory(root / "var")
@@ -169,7 +169,7 @@ def _make_world_accessible(directory: Path) -> None:
 
 
 def _populate_var_directory(var_directory: Path) -> None:
-    for name, mode in VAR_SUBDIRECTORY_MODES.items():
+    for name, mode in MODE_BY_VAR_SUBDIRECTORY.items():
         (var_directory / name).mkdir()
         (var_directory / name).chmod(mode)
     (var_directory / "run").symlink_to("/run")
@@ -183,7 +183,7 @@ def _populate_etc_directory(etc_directory: Path) -> None:
     for name in EMPTY_ETC_FILES:
         (etc_directory / name).touch()
     (etc_directory / "profile.d").mkdir()
-    _write_accounts(etc_directory)
+    _write_account_files(etc_directory)
 
 
 def _remove_private_files(directory: Path) -> None:
@@ -203,7 +203,7 @@ def _remove_private_files(directory: Path) -> None:
             path.unlink()
 
 
-def _write_accounts(etc_directory: Path) -> None:
+def _write_account_files(etc_directory: Path) -> None:
     """Write a node's passwd, group and shadow files, keeping only system accounts and locking all passwords."""
     users = _read_system_accounts(etc_directory / "passwd")
     groups = [[*line[:3], ""] for line in _read_system_accounts(etc_directory / "group")]

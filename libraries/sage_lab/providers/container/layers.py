@@ -11,7 +11,7 @@ from pathlib import Path
 from sage_lab.ledger import Ledger
 from sage_lab.machine import kernel
 
-SHARED_LAYER_NAME = "_shared"  # no node has an underscore in its name
+SHARED_DIRECTORY_LAYER_NAME = "_shared"  # no node has an underscore in its name
 
 
 class FileSystemLayers:
@@ -38,7 +38,7 @@ class FileSystemLayers:
     @property
     def shared_directory(self) -> Path:
         """The directory that all nodes share."""
-        return self.get_layer_directory(SHARED_LAYER_NAME)
+        return self.get_layer_directory(SHARED_DIRECTORY_LAYER_NAME)
 
     def mount_shared_directory(self, size_bytes: int) -> None:
         """Mount a world-writable tmpfs of ``size_bytes`` bytes on the directory that all nodes share."""

@@ -21,10 +21,10 @@ from sage_lab.machine.mounts import unmount
 from sage_lab.machine.namespaces import NETNS_DIRECTORY, call_in_network_namespace
 from sage_lab.model import CLUSTER_NETWORK_PREFIX, CONTROL_NETWORK_PREFIX, CONTROLLER_LAST_OCTET, LabNode
 
-NETWORK_PREFIX_BY_LINK = {"control": CONTROL_NETWORK_PREFIX, "cluster": CLUSTER_NETWORK_PREFIX}
+PREFIX_BY_NETWORK_NAME = {"control": CONTROL_NETWORK_PREFIX, "cluster": CLUSTER_NETWORK_PREFIX}
 NETNS_MOUNT_MARKER_FILE = Path("/run/sage-lab.netns")
 """A marker file that exists if /run/netns was mounted for a lab rather than by another program."""
-_LINK_UP_TIMEOUT = 10.0
+_LINK_UP_TIMEOUT_SECONDS = 10.0
 _ENABLE_LOOPBACK_COMMANDS = ["link set dev lo up"]
 
 
@@ -43,11 +43,11 @@ class Network:
         """
         return NETNS_DIRECTORY / self.lab_name
 
-    def get_namespace_name(self, node: LabNode) -> str:
+    def get_node_namespace_name(self, node: LabNode) -> str:
         return f"{self.lab_name}.{node.name}"
 
-    def get_namespace_path(self, node: LabNode) -> Path:
-        return NETNS_DIRECTORY / self.get_namespace_name(node)
+    def get_node_namespace_path(self, node: LabNode) -> Path:
+        return NETNS_DIRECTORY / self.get_node_namespace_name(node)
 
     def build(self, nodes: Sequence[LabNode]) -> None:
         """Create the network namespaces, bridges and veth pairs. Raises LabNameError if a namespace already exists."""
@@ -72,7 +72,7 @@ class Network:
                 *_ENABLE_LOOPBACK_COMMANDS,
                 *(
                     line
-                    for network_name in NETWORK_PREFIX_BY_LINK
+                    for network_name in PREFIX_BY_NETWORK_NAME
                     for line in self._build_bridge_commands(network_name)
                 ),
             ],
@@ -86,13 +86,13 @@ class Network:
         """Recreate the node's network, discarding its earlier configuration as a reboot would."""
         # A missing port means that an earlier power-on was interrupted, not that the node is unplugged.
         was_unplugged = f"cluster-{node.number}" in self.read_interfaces() and not self.is_cluster_link_connected(node)
-        remove_network_namespace(self.get_namespace_name(node))
+        remove_network_namespace(self.get_node_namespace_name(node))
         # The kernel removes the old links shortly after their namespace. Delete any that still exist.
         delete_commands = "".join(
-            f"link delete dev {network_name}-{node.number}\n" for network_name in NETWORK_PREFIX_BY_LINK
+            f"link delete dev {network_name}-{node.number}\n" for network_name in PREFIX_BY_NETWORK_NAME
         )
-        commands.try_run(["ip", "-n", self.lab_name, "-force", "-batch", "-"], stdin=delete_commands)
-        run_ip_batch([f"netns add {self.get_namespace_name(node)}"])
+        commands.run_unchecked(["ip", "-n", self.lab_name, "-force", "-batch", "-"], stdin=delete_commands)
+        run_ip_batch([f"netns add {self.get_node_namespace_name(node)}"])
         self.attach_to_bridges(node)
         if was_unplugged:
             self.disconnect_cluster_link(node)
@@ -103,7 +103,8 @@ class Network:
         If the node is then killed, its peers receive no TCP resets or other packets from it, as in a real power cut.
         """
         run_ip_batch(
-            [f"link set dev {link}0 down" for link in NETWORK_PREFIX_BY_LINK], namespace=self.get_namespace_name(node)
+            [f"link set dev {network_name}0 down" for network_name in PREFIX_BY_NETWORK_NAME],
+            namespace=self.get_node_namespace_name(node),
         )
 
     def disconnect_cluster_link(self, node: LabNode) -> None:
@@ -124,9 +125,9 @@ class Network:
             is_node_off = interfaces_by_name[f"control-{node.number}"]["operstate"] != "UP"
             return "" if is_node_off or state == "UP" else state
 
-        if state := wait_while(get_unexpected_link_state, Deadline(_LINK_UP_TIMEOUT)):
+        if state := wait_while(get_unexpected_link_state, Deadline(_LINK_UP_TIMEOUT_SECONDS)):
             raise LabError(
-                f"the link is {state} {_LINK_UP_TIMEOUT:g} s after it was plugged",
+                f"the link is {state} {_LINK_UP_TIMEOUT_SECONDS:g} s after it was plugged",
                 where=f"{node.name}, port {bridge_port}",
                 fix="check the node's end: ip link show cluster0",
             )
@@ -141,7 +142,7 @@ class Network:
         return {link["ifname"]: link for link in json.loads(output)}
 
     def _list_node_namespaces(self, nodes: Sequence[LabNode]) -> list[str]:
-        return [self.get_namespace_name(node) for node in nodes]
+        return [self.get_node_namespace_name(node) for node in nodes]
 
     def _build_bridge_commands(self, bridge_name: str) -> list[str]:
         # By default a bridge uses the MAC address of one of its ports. That port would then keep receiving its node's
@@ -151,16 +152,16 @@ class Network:
             f"link add name {bridge_name} address {mac_address} type bridge stp_state 0 forward_delay 0 "
             "mcast_snooping 0",
             f"link set dev {bridge_name} addrgenmode none",
-            f"address add {NETWORK_PREFIX_BY_LINK[bridge_name]}.{CONTROLLER_LAST_OCTET}/24 dev {bridge_name}",
+            f"address add {PREFIX_BY_NETWORK_NAME[bridge_name]}.{CONTROLLER_LAST_OCTET}/24 dev {bridge_name}",
             f"link set dev {bridge_name} up",
         ]
 
     def attach_to_bridges(self, node: LabNode) -> None:
         """Connect a node to the control and cluster bridges. Its MAC addresses stay the same across power cycles."""
-        node_namespace = self.get_namespace_name(node)
+        node_namespace = self.get_node_namespace_name(node)
         bridge_side_commands: list[str] = []
         node_side_commands = list(_ENABLE_LOOPBACK_COMMANDS)
-        for network_name, network_prefix in NETWORK_PREFIX_BY_LINK.items():
+        for network_name, network_prefix in PREFIX_BY_NETWORK_NAME.items():
             bridge_port, interface = f"{network_name}-{node.number}", f"{network_name}0"
             bridge_side_commands += [
                 f"link add name {bridge_port} type veth peer name {interface} "
@@ -175,23 +176,23 @@ class Network:
             ]
         run_ip_batch(bridge_side_commands, namespace=self.lab_name)
         run_ip_batch(node_side_commands, namespace=node_namespace)
-        _disable_forwarding_and_ipv6(self.get_namespace_path(node))
+        _disable_forwarding_and_ipv6(self.get_node_namespace_path(node))
 
 
-def make_mac_address(link: str, number: int) -> str:
+def make_mac_address(network_name: str, last_octet: int) -> str:
     """Return the MAC address for a machine in the ``control`` or ``cluster`` network.
 
     ``last_octet`` is the last number of the machine's IP address.
     """
-    return f"02:00:c6:12:{list(NETWORK_PREFIX_BY_LINK).index(link):02x}:{number:02x}"
+    return f"02:00:c6:12:{list(PREFIX_BY_NETWORK_NAME).index(network_name):02x}:{last_octet:02x}"
 
 
-def run_ip_batch(lines: list[str], *, namespace: str | None = None) -> None:
+def run_ip_batch(ip_commands: list[str], *, namespace: str | None = None) -> None:
     """Run commands with ``ip -batch``, optionally in a named network namespace. Raises HostCommandError."""
     # After `netns add`, ip returns to its original network namespace. A rootless lab may only return to one that it
     # created, hence `unshare`.
     command_prefix = ["ip", "-n", namespace] if namespace else ["unshare", "--net", "ip"]
-    commands.run([*command_prefix, "-batch", "-"], stdin="".join(f"{line}\n" for line in lines))
+    commands.run([*command_prefix, "-batch", "-"], stdin="".join(f"{line}\n" for line in ip_commands))
 
 
 def _disable_forwarding_and_ipv6(netns_path: Path) -> None:

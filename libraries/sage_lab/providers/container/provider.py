@@ -30,13 +30,13 @@ class ContainerProvider(BaseContainerProvider):
 
     name = "container"
     lifetime = "boot"
-    network_type: ClassVar[type[Network]] = Network
+    network_class: ClassVar[type[Network]] = Network
     machines: tuple[ContainerMachine, ...]
 
     def __init__(self, lab: str, directory: Path, topology: Topology) -> None:
         super().__init__(lab, directory, topology)
-        self.network = self.network_type(lab, self.ledger)
-        self.runtime: runc.Runtime = runc.Runtime(lab, directory)
+        self.network = self.network_class(lab, self.ledger)
+        self.runtime: runc.RuncRuntime = runc.RuncRuntime(lab, directory)
         self.machines = tuple(map(self._make_machine, list_topology_nodes(topology)))
         self._cgroup_name = f"{cgroups.PARENT_CGROUP}/{lab}"
         self._shared_directories: list[Path] = []
@@ -149,8 +149,10 @@ class ContainerProvider(BaseContainerProvider):
             target = etc_directory / "ssh" / source.name
             target.touch(mode=mode)
             target.write_bytes(source.read_bytes())
-        shared_mount = runc.make_bind_mount_spec(self.layers.shared_directory, Path(files.SHARED_DIRECTORY))
-        self._write_oci_spec(node.name, netns_path=self.network.get_namespace_path(node), mounts=(shared_mount,))
+        shared_directory_mount = runc.make_bind_mount_spec(self.layers.shared_directory, Path(files.SHARED_DIRECTORY))
+        self._write_oci_spec(
+            node.name, netns_path=self.network.get_node_namespace_path(node), mounts=(shared_directory_mount,)
+        )
 
     def _write_oci_spec(self, name: str, *, netns_path: Path | None, **spec_options: Sequence[Any]) -> None:
         bundle_directory = self.layers.get_bundle_directory(name)

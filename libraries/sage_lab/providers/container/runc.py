@@ -13,13 +13,15 @@ from sage_lab.errors import HostCommandError
 from sage_lab.machine import cgroups, commands
 from sage_lab.model import Completed, State
 from sage_lab.providers.container import seccomp
-from sage_lab.providers.namespaced import NODE_STATE_BY_CONTAINER_STATUS, User
+from sage_lab.providers.namespaced import NODE_STATE_BY_CONTAINER_STATUS, NodeUser
 from sage_lab.topology import Topology
 
 PAUSE_TIMEOUT_SECONDS = 10.0
-INIT_SCRIPT = "install -d -m 755 /run/sshd && install -d -m 1777 /run/lock && /usr/sbin/sshd && exec sleep infinity"
+CONTAINER_INIT_SCRIPT = (
+    "install -d -m 755 /run/sshd && install -d -m 1777 /run/lock && /usr/sbin/sshd && exec sleep infinity"
+)
 
-CAPABILITY_BITS = {
+BIT_BY_GRANTED_CAPABILITY = {
     "CHOWN": 0, "DAC_OVERRIDE": 1, "FOWNER": 3, "FSETID": 4, "KILL": 5, "SETGID": 6, "SETUID": 7,
     "SETPCAP": 8, "NET_BIND_SERVICE": 10, "NET_ADMIN": 12, "NET_RAW": 13, "IPC_LOCK": 14, "SYS_CHROOT": 18,
     "SYS_PTRACE": 19, "SYS_NICE": 23, "SYS_RESOURCE": 24, "LEASE": 28, "AUDIT_WRITE": 29, "SETFCAP": 31,
@@ -47,7 +49,7 @@ def build_oci_spec(
         "--",
         "/bin/sh",
         "-c",
-        INIT_SCRIPT,
+        CONTAINER_INIT_SCRIPT,
     ),
     environment: Sequence[str] = (),
     mounts: Sequence[dict[str, Any]] = (),
@@ -100,10 +102,10 @@ def list_available_capabilities() -> list[str]:
     """Return the Linux capabilities to grant to a node, limited to those in this process's bounding set."""
     status_lines = Path("/proc/self/status").read_text(encoding="utf-8").splitlines()
     bounding_set = int(next(line.split()[1] for line in status_lines if line.startswith("CapBnd:")), 16)
-    return [f"CAP_{name}" for name, bit in CAPABILITY_BITS.items() if bounding_set >> bit & 1]
+    return [f"CAP_{name}" for name, bit in BIT_BY_GRANTED_CAPABILITY.items() if bounding_set >> bit & 1]
 
 
-class Runtime:
+class RuncRuntime:
     """A container runtime that controls a lab's containers with runc."""
 
     def __init__(self, lab: str, directory: Path) -> None:
@@ -134,11 +136,13 @@ class Runtime:
 
     def run_to_completion(self, node: str, bundle: Path, *, timeout: float) -> Completed:
         """Run a container from an OCI bundle, and wait up to ``timeout`` seconds for it to exit."""
-        return commands.try_run(
+        return commands.run_unchecked(
             [*self._runc_command, "run", "--bundle", str(bundle), self._get_container_id(node)], timeout=timeout
         )
 
-    def execute(self, node: str, user: User, argv: Sequence[str], *, timeout: float, stdin: str | None) -> Completed:
+    def execute(
+        self, node: str, user: NodeUser, argv: Sequence[str], *, timeout: float, stdin: str | None
+    ) -> Completed:
         """Run a command in a node's container. On timeout, kills the command and raises CommandTimeoutError."""
         with tempfile.TemporaryDirectory(prefix="sage-lab-") as directory:
             pid_file = Path(directory) / "pid"
@@ -148,7 +152,7 @@ class Runtime:
                 if pid_file.exists() and (pid_text := pid_file.read_text(encoding="utf-8")):
                     cgroups.kill_process_group(int(pid_text), self.get_cgroup_name(node))
 
-            return commands.try_run(
+            return commands.run_unchecked(
                 [*command, self._get_container_id(node), *argv],
                 stdin=stdin,
                 timeout=timeout,

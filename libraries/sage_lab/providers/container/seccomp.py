@@ -36,7 +36,7 @@ def build_profile() -> dict[str, Any]:
     if not SECCOMP_ACTIONS_FILE.exists():
         return {}
     # In a new user namespace, a process would regain the capabilities that the node's root was denied.
-    user_namespace_condition = {
+    clone_newuser_condition = {
         "index": 0,
         "value": CLONE_NEWUSER,
         "valueTwo": CLONE_NEWUSER,
@@ -47,7 +47,7 @@ def build_profile() -> dict[str, Any]:
         "architectures": ABIS_BY_ARCHITECTURE.get(platform.machine(), []),
         "syscalls": [
             _make_deny_rule(DENIED_SYSCALLS, errno.EPERM),
-            {**_make_deny_rule(["clone", "unshare"], errno.EPERM), "args": [user_namespace_condition]},
+            {**_make_deny_rule(["clone", "unshare"], errno.EPERM), "args": [clone_newuser_condition]},
             # seccomp cannot inspect clone3's flags. ENOSYS makes programs fall back to clone.
             _make_deny_rule(["clone3"], errno.ENOSYS),
         ],

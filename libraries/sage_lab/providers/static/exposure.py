@@ -17,7 +17,7 @@ from sage_lab.providers.ssh_access import MachineSshClient
 from sage_lab.yaml_file import read_yaml
 
 DASHBOARD_PORT = 8265
-_CONNECT_TIMEOUT_SECONDS = 1.0
+_PORT_PROBE_TIMEOUT_SECONDS = 1.0
 _DASHBOARD_RISK_TEXT = "anyone who reaches it can run code as the cluster's user"
 
 
@@ -60,7 +60,7 @@ def collect_head_warnings(head: LabNode, connection: MachineSshClient, config_pa
     if not _is_loopback(head.cluster_address):
         with (
             suppress(OSError),
-            socket.create_connection((head.cluster_address, DASHBOARD_PORT), _CONNECT_TIMEOUT_SECONDS),
+            socket.create_connection((head.cluster_address, DASHBOARD_PORT), _PORT_PROBE_TIMEOUT_SECONDS),
         ):
             warnings.append(
                 f"port {DASHBOARD_PORT} of {head.name} is open to the network. If it is the dashboard of an earlier "

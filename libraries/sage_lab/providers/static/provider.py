@@ -20,7 +20,7 @@ from sage_lab.providers.ssh_access import MachineSshClient, SshLoginSettings
 from sage_lab.providers.static import check, exposure
 from sage_lab.topology import Topology
 
-UNSUPPORTED_REASONS: Mapping[Capability, str] = {
+UNSUPPORTED_REASON_BY_CAPABILITY: Mapping[Capability, str] = {
     Capability.POWER: "it needs the machine's hypervisor, or its power switch, which the lab does not have",
     Capability.FREEZE: "it needs the machine's hypervisor, which the lab does not have",
     Capability.UNPLUG: "it needs the machine's hypervisor, or access to its cable",
@@ -37,7 +37,7 @@ UNSUPPORTED_REASONS: Mapping[Capability, str] = {
 }
 _MACHINE_FACTS_FILE_NAME = "machines.json"
 _CLUSTER_INTERFACE = "cluster0"
-_USAGE_QUERY_TIMEOUT_SECONDS = 10.0
+_RESOURCE_QUERY_TIMEOUT_SECONDS = 10.0
 
 log = logging.getLogger(__name__)
 
@@ -48,7 +48,7 @@ class StaticProvider(Provider):
     name = "static"
     lifetime = "own"
     acceleration = "existing machines"
-    reasons = UNSUPPORTED_REASONS
+    reasons = UNSUPPORTED_REASON_BY_CAPABILITY
     machines: tuple[ExistingMachine, ...]
 
     def __init__(self, lab: str, directory: Path, inventory: Inventory) -> None:
@@ -104,11 +104,11 @@ class StaticProvider(Provider):
             return str(udp_socket.getsockname()[0])
 
     def unsupported_reason(self, capability: Capability) -> str:
-        if capability is Capability.CLUSTER_LINK and self._has_cluster_link():
+        if capability is Capability.CLUSTER_LINK and self._has_separate_cluster_network():
             return ""
         return super().unsupported_reason(capability)
 
-    def _has_cluster_link(self) -> bool:
+    def _has_separate_cluster_network(self) -> bool:
         """Return whether the machines have a separate cluster network into which faults can be injected.
 
         This requires a separate control address and an interface named ``cluster0`` on every machine.
@@ -165,7 +165,7 @@ class ExistingMachine(Machine):
         )
         try:
             usage = self.connection.read_memory_and_disk_usage(
-                timeout=self.provider.scale_timeout(_USAGE_QUERY_TIMEOUT_SECONDS)
+                timeout=self.provider.scale_timeout(_RESOURCE_QUERY_TIMEOUT_SECONDS)
             )
         except (NodeStateError, MachineError):
             return NodeHealth.of(self, state="unknown", ssh=is_reachable, plugged=is_reachable)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from sage_lab.model import LabNode
-from sage_lab.providers.container.network import NETWORK_PREFIX_BY_LINK, Network, run_ip_batch
-from sage_lab.providers.uml.kernel import get_file_owner_uid
+from sage_lab.providers.container.network import PREFIX_BY_NETWORK_NAME, Network, run_ip_batch
+from sage_lab.providers.uml.kernel import get_machine_owner_uid
 
 
 class TapNetwork(Network):
@@ -18,10 +18,10 @@ class TapNetwork(Network):
         The devices belong to the user that runs the node's kernel.
         """
         ip_commands: list[str] = []
-        for network_name in NETWORK_PREFIX_BY_LINK:
+        for network_name in PREFIX_BY_NETWORK_NAME:
             tap_device = f"{network_name}-{node.number}"
             ip_commands += [
-                f"tuntap add dev {tap_device} mode tap user {get_file_owner_uid()}",
+                f"tuntap add dev {tap_device} mode tap user {get_machine_owner_uid()}",
                 f"link set dev {tap_device} addrgenmode none master {network_name}",
                 f"link set dev {tap_device} up",
             ]

@@ -24,15 +24,15 @@ from sage_lab.providers.container.provider import ContainerMachine, ContainerPro
 from sage_lab.providers.uml.kernel import (
     DISK_IMAGE_NAME,
     KERNEL_ENV_VAR,
-    KERNEL_EXECUTABLE,
+    KERNEL_PATH_IN_CONTAINER,
     KERNEL_PROCESS_UID,
     TUN_DEVICE,
     are_kernel_and_disk_built,
-    get_file_owner_uid,
     get_image_cache_directory,
-    get_kernel_directory,
     get_kernel_path,
+    get_kernel_rootfs_directory,
     get_kernel_setup_advice,
+    get_machine_owner_uid,
     get_tun_access_advice,
     list_kernel_mounts,
     try_booting_kernel,
@@ -45,21 +45,21 @@ from sage_lab.topology import MIB, Topology
 
 _GUEST_PYTHON_PREFIX = "/opt/sage"
 _RAY_DISK_DEVICE = "/dev/ubdb"
-_CLUSTER_PROCESSES_CGROUP = "ssh.service"
+_CLUSTER_SSHD_CGROUP = "ssh.service"
 """The cgroup in the guest that contains all processes started through the cluster's SSH server."""
 _JOIN_CGROUP_COMMAND_PREFIX = (
     *("sh", "-c", 'test ! -w "$0" || echo $$ >"$0"; exec "$@"'),
-    f"/sys/fs/cgroup/system.slice/{_CLUSTER_PROCESSES_CGROUP}/cgroup.procs",
+    f"/sys/fs/cgroup/system.slice/{_CLUSTER_SSHD_CGROUP}/cgroup.procs",
 )
 """A command prefix that moves a command into the cgroup of the cluster's processes.
 
 That cgroup's limits then apply to the lab's commands, but not to the management SSH server that starts them.
 """
-_MEMORY_OVERHEAD_BYTES = 512 * MIB
+_UML_MEMORY_OVERHEAD_BYTES = 512 * MIB
 """The memory overhead of the kernel process and its open files, on top of the guest's memory."""
 _MAX_CONSOLE_TAIL_CHARS = 2000
 """The number of trailing console characters to show when a machine does not boot."""
-_BOOT_SECONDS_PER_MACHINE = 15.0
+_BOOT_TIMEOUT_PER_NODE_SECONDS = 15.0
 """The boot timeout per machine, in seconds. It allows for many machines that share two CPUs."""
 
 
@@ -77,13 +77,13 @@ class UmlProvider(ContainerProvider):
     acceleration = "User Mode Linux"
     machines_per_cpu = 2  # system calls are slow, so Ray's timers use much CPU even on an idle node
     boot_timeout: ClassVar[float] = 180.0
-    network_type = TapNetwork
+    network_class = TapNetwork
     install_ray_release = Provider.install_ray_release  # unsupported: the guests share no host directory
 
     def __init__(self, lab: str, directory: Path, topology: Topology) -> None:
         super().__init__(lab, directory, topology)
         self.kernel_directory, self.base_disk_path = (
-            get_kernel_directory(),
+            get_kernel_rootfs_directory(),
             get_image_cache_directory() / DISK_IMAGE_NAME,
         )
         if not user_namespace.is_real_root():
@@ -143,7 +143,7 @@ class UmlProvider(ContainerProvider):
     @property
     def lab_boot_timeout(self) -> float:
         """The timeout, in seconds, for all machines to boot in parallel and answer over SSH."""
-        return max(self.boot_timeout, _BOOT_SECONDS_PER_MACHINE * len(self.machines))
+        return max(self.boot_timeout, _BOOT_TIMEOUT_PER_NODE_SECONDS * len(self.machines))
 
     def acquire_privileges(self) -> None:
         """Become root, in a user namespace if necessary. Raises LabError if that is not possible."""
@@ -155,7 +155,7 @@ class UmlProvider(ContainerProvider):
 
     def _wait_for_all_machines(self) -> None:
         try:
-            sshd.wait_until_reachable(self.call_in_lab_network, self.machines, deadline=self.lab_boot_timeout)
+            sshd.wait_until_reachable(self.call_in_lab_network, self.machines, timeout=self.lab_boot_timeout)
         except NodeNotReadyError as error:  # quote the console now: it is removed with the lab
             machine = next(node for node in self.machines if error.where.startswith(f"{node.name},"))
             error.add_note(f"the end of its console:\n{machine.console()[-_MAX_CONSOLE_TAIL_CHARS:]}")
@@ -189,7 +189,7 @@ class UmlProvider(ContainerProvider):
             file.truncate(self.topology.disk)
         commands.run(["mke2fs", "-q", "-t", "ext4", "-L", "sage-ray", "-m", "0", str(ray_disk_path)])
         for path in [directory, *directory.rglob("*")]:
-            os.chown(path, get_file_owner_uid(), get_file_owner_uid())
+            os.chown(path, get_machine_owner_uid(), get_machine_owner_uid())
         bundle_directory = self.layers.get_bundle_directory(node.name)
         bundle_directory.mkdir(parents=True)
         (bundle_directory / "config.json").write_text(
@@ -203,7 +203,7 @@ class UmlProvider(ContainerProvider):
         """
         tun_device = {"type": "c", "major": 10, "minor": 200}
         # The guest's memory is a file in this tmpfs, whose default size is only half of the host's memory.
-        size_option = f"size={self.topology.memory + _MEMORY_OVERHEAD_BYTES}"
+        size_option = f"size={self.topology.memory + _UML_MEMORY_OVERHEAD_BYTES}"
         tmpfs_mount = {"type": "tmpfs", "source": "tmpfs", "options": ["nosuid", "nodev", "mode=1777", size_option]}
         return {
             **template,
@@ -240,7 +240,7 @@ class UmlProvider(ContainerProvider):
                 "devices": [{"path": "/dev/net/tun", **tun_device, "fileMode": 0o666, "uid": 0, "gid": 0}],
                 "resources": {
                     "devices": [{"allow": False, "access": "rwm"}, {"allow": True, **tun_device, "access": "rw"}],
-                    "memory": {"limit": self.topology.memory + _MEMORY_OVERHEAD_BYTES},
+                    "memory": {"limit": self.topology.memory + _UML_MEMORY_OVERHEAD_BYTES},
                     **self._build_cpu_shares_spec(node),
                 },
             },
@@ -267,7 +267,7 @@ class UmlProvider(ContainerProvider):
         return [
             "/usr/bin/tini",
             "--",
-            KERNEL_EXECUTABLE,
+            KERNEL_PATH_IN_CONTAINER,
             "seccomp=on",
             f"mem={self.topology.memory // MIB}M",
             "ubd0=/machine/root.cow,/box/disk",
@@ -317,7 +317,7 @@ class UmlMachine(ContainerMachine):
         self.provider.call_in_lab_network(lambda: write_protect(connection, directory, protect=protect))
 
     def limit_processes(self, most: int | None) -> None:
-        self._set_unit_limits(_CLUSTER_PROCESSES_CGROUP, f"TasksMax={most or self.provider.topology.processes}")
+        self._set_unit_limits(_CLUSTER_SSHD_CGROUP, f"TasksMax={most or self.provider.topology.processes}")
 
     def reset(self) -> None:
         self.power_off()

@@ -25,7 +25,7 @@ The kernel comes after ``unshare`` and ``tini``, and before the guest's processe
 """
 
 
-class RootlessRuntime(runc.Runtime):
+class RootlessRuntime(runc.RuncRuntime):
     """A replacement for runc that needs neither root nor cgroups, and reads the same OCI specification.
 
     To stop a container, this runtime kills the container's top-level process. To pause a container, it sends SIGSTOP to
@@ -47,7 +47,7 @@ class RootlessRuntime(runc.Runtime):
 
     def get_state_and_pid(self, node: str) -> tuple[State, int]:
         """Return the state of a node's container and the PID of its first process. The PID is 0 if stopped."""
-        if pid := detached.read_running_pid(self._get_pid_file(node)):
+        if pid := detached.read_pid_if_running(self._get_pid_file(node)):
             with contextlib.suppress(psutil.NoSuchProcess):
                 is_frozen = psutil.Process(pid).status() == psutil.STATUS_STOPPED
                 return "paused" if is_frozen else "running", pid

@@ -17,16 +17,16 @@ from sage_lab.machine import commands
 from sage_lab.progress import ProgressCallback
 from sage_lab.providers.vagrant import boot_sector, libvirt
 
-BOOT_TIMEOUT = 60.0
+TEST_VM_BOOT_TIMEOUT_SECONDS = 60.0
 """Seconds to wait for output from the test guest; long enough for KVM nested in software emulation."""
 KVM_DEVICE = Path("/dev/kvm")
 GRANT_KVM_ACCESS_COMMAND = f"sudo chgrp kvm {KVM_DEVICE} && sudo chmod 660 {KVM_DEVICE}"
 QEMU_EXECUTABLE = "qemu-system-x86_64"
 DRIVER_DISPLAY_NAMES = {"kvm": "KVM", "qemu": "software emulation"}
 """Maps each libvirt driver to the name shown in reports."""
-_KVM_ERRORS = ("KVM internal error", "KVM: entry failed", "kvm run failed")
+_KVM_ERROR_MESSAGES = ("KVM internal error", "KVM: entry failed", "kvm run failed")
 """The KVM error messages after which QEMU pauses the guest instead of exiting."""
-_POLL_SECONDS = 0.2
+_BOOT_POLL_INTERVAL_SECONDS = 0.2
 _TEST_VM_XML_TEMPLATE = """<domain type='{driver}'>
   <name>{name}</name><memory unit='MiB'>64</memory><on_reboot>destroy</on_reboot>
   <os><type arch='x86_64'>hvm</type></os>
@@ -139,7 +139,7 @@ def try_boot_with_qemu(accelerator: str) -> tuple[bool, str]:
         console_log = temp_directory / "console"
         with console_log.open("wb") as output:
             qemu_process = subprocess.Popen(
-                commands.wrap_to_die_with_parent(argv),
+                commands.wrap_with_parent_death_signal(argv),
                 cwd=temp_directory,
                 stdin=subprocess.DEVNULL,
                 stdout=output,
@@ -149,16 +149,16 @@ def try_boot_with_qemu(accelerator: str) -> tuple[bool, str]:
             timed_out = wait_while(
                 lambda: (
                     qemu_process.poll() is None
-                    and not _find_console_line(console_log, boot_sector.BOOT_MESSAGE, *_KVM_ERRORS)
+                    and not _find_console_line(console_log, boot_sector.BOOT_SUCCESS_MESSAGE, *_KVM_ERROR_MESSAGES)
                 ),
-                Deadline(BOOT_TIMEOUT),
+                Deadline(TEST_VM_BOOT_TIMEOUT_SECONDS),
             )
         finally:
             qemu_process.kill()
             qemu_process.wait()
         last_line = console_log.read_text(errors="replace").strip().rpartition("\n")[2]
         reason = (
-            _find_console_line(console_log, *_KVM_ERRORS)
+            _find_console_line(console_log, *_KVM_ERROR_MESSAGES)
             or last_line
             or f"{QEMU_EXECUTABLE} exited with status {qemu_process.returncode}"
         )
@@ -184,11 +184,11 @@ def try_boot_with_libvirt(driver: str) -> tuple[bool, str]:
                 driver=driver, name=temp_directory.name, disk=disk_image_path, console=console_log
             )
         )
-        with libvirt.transient_domain(temp_directory.name, domain_xml_path) as is_running:
+        with libvirt.transient_domain(temp_directory.name, domain_xml_path) as check_is_running:
             timed_out = wait_while(
-                lambda: not _find_console_line(console_log, boot_sector.BOOT_MESSAGE) and is_running(),
-                Deadline(BOOT_TIMEOUT),
-                interval_seconds=_POLL_SECONDS,
+                lambda: not _find_console_line(console_log, boot_sector.BOOT_SUCCESS_MESSAGE) and check_is_running(),
+                Deadline(TEST_VM_BOOT_TIMEOUT_SECONDS),
+                interval_seconds=_BOOT_POLL_INTERVAL_SECONDS,
             )
         return _determine_boot_result(
             console_log,
@@ -198,9 +198,9 @@ def try_boot_with_libvirt(driver: str) -> tuple[bool, str]:
 
 
 def _determine_boot_result(console_log: Path, *, timed_out: bool, failure_reason: str) -> tuple[bool, str]:
-    if _find_console_line(console_log, boot_sector.BOOT_MESSAGE):
+    if _find_console_line(console_log, boot_sector.BOOT_SUCCESS_MESSAGE):
         return True, ""
-    return False, f"it printed nothing for {BOOT_TIMEOUT:g} s" if timed_out else failure_reason
+    return False, f"it printed nothing for {TEST_VM_BOOT_TIMEOUT_SECONDS:g} s" if timed_out else failure_reason
 
 
 def _find_console_line(console_log: Path, *search_strings: str) -> str:
@@ -220,7 +220,7 @@ def search_command_output(argv: Sequence[str], text: str, *, timeout: float = 20
         **{name: value for name, value in os.environ.items() if name == "VAGRANT_HOME"},
     }
     try:
-        result = commands.try_run(argv, timeout=timeout, environment=environment)
+        result = commands.run_unchecked(argv, timeout=timeout, environment=environment)
     except LabError as error:
         return False, error.what
     lines = [line.strip() for line in (result.stdout + result.stderr).splitlines() if line.strip()]

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-BOOT_MESSAGE = "sage-lab: booted"
+BOOT_SUCCESS_MESSAGE = "sage-lab: booted"
 """The line that the guest writes to its first serial port."""
 
 _DISK_IMAGE_SIZE_BYTES = 1024 * 1024
@@ -38,7 +38,7 @@ _MACHINE_CODE_HEX = (
     "bc007c0000 31c0 8ed0",  # mov esp, 0x7c00; xor eax, eax; mov ss, eax
     "66baf803",  # mov dx, COM1
     "cc",  # int3
-    f"b9{len(BOOT_MESSAGE) + 1:02x}000000 f36e",  # mov ecx, LENGTH; rep outsb
+    f"b9{len(BOOT_SUCCESS_MESSAGE) + 1:02x}000000 f36e",  # mov ecx, LENGTH; rep outsb
     "f4 ebfd",  # hlt, forever
     # 0x7c7c, the handler of interrupt 3. Only this handler sets the message's address.
     "be9f7c0000 48cf",  # mov esi, 0x7c9f; iretq
@@ -51,7 +51,7 @@ _MACHINE_CODE_HEX = (
 
 def write_boot_disk_image(path: Path) -> None:
     """Write the bootable test disk as a raw image, and make it readable for the user that runs QEMU."""
-    sector = (bytes.fromhex(" ".join(_MACHINE_CODE_HEX)) + f"{BOOT_MESSAGE}\n".encode()).ljust(
+    sector = (bytes.fromhex(" ".join(_MACHINE_CODE_HEX)) + f"{BOOT_SUCCESS_MESSAGE}\n".encode()).ljust(
         510, b"\0"
     ) + _BOOT_SIGNATURE
     path.write_bytes(sector.ljust(_DISK_IMAGE_SIZE_BYTES, b"\0"))

@@ -21,13 +21,15 @@ import vagrant
 from sage_lab.errors import CommandTimeoutError, HostCommandError, MissingProgramError
 from sage_lab.machine import commands, lock
 
-_MAX_TAIL_LINES = 40
-_EXIT_AFTER_SIGNAL_TIMEOUT = 15.0
-_INSTALL_ADVICE = "apt-get install vagrant vagrant-libvirt; where there are no such packages, see 'sage-lab doctor'"
-_IGNORED_LINE_PREFIXES = ("[fog]", "[libvirt]", "from /")  # Vagrant's library warnings and stack traces
+_MAX_OUTPUT_LINES_IN_ERROR = 40
+_SIGNAL_GRACE_PERIOD_SECONDS = 15.0
+_VAGRANT_INSTALL_ADVICE = (
+    "apt-get install vagrant vagrant-libvirt; where there are no such packages, see 'sage-lab doctor'"
+)
+_NOISE_LINE_PREFIXES = ("[fog]", "[libvirt]", "from /")  # Vagrant's library warnings and stack traces
 
 
-class VagrantCommand(vagrant.Vagrant):
+class VagrantClient(vagrant.Vagrant):
     """A python-vagrant client whose commands time out after ``timeout`` seconds and log to ``log_path``."""
 
     def __init__(self, root: Path, env: Mapping[str, str], log_path: Path, timeout: float = 120.0) -> None:
@@ -54,14 +56,16 @@ class VagrantCommand(vagrant.Vagrant):
         try:
             command: list[str] = self._make_vagrant_command(args)  # type: ignore[no-untyped-call]
         except RuntimeError as error:
-            raise MissingProgramError("vagrant is not installed", where="this machine", fix=_INSTALL_ADVICE) from error
+            raise MissingProgramError(
+                "vagrant is not installed", where="this machine", fix=_VAGRANT_INSTALL_ADVICE
+            ) from error
         command_line = f"vagrant {' '.join(command[1:])}"
         stdout_lines: list[str] = []
-        last_lines: deque[str] = deque(maxlen=_MAX_TAIL_LINES)
+        last_lines: deque[str] = deque(maxlen=_MAX_OUTPUT_LINES_IN_ERROR)
         with self.log_path.open("a", encoding="utf-8") as log:
             log.write(f"$ {command_line}\n")
             process = subprocess.Popen(
-                commands.wrap_to_die_with_parent(command),
+                commands.wrap_with_parent_death_signal(command),
                 cwd=self.root,
                 env=self.env,
                 stdin=subprocess.DEVNULL,
@@ -111,7 +115,7 @@ class VagrantCommand(vagrant.Vagrant):
             write_to_log(line)
             if captured_lines is not None:
                 captured_lines.append(line)
-            if not line.lstrip().startswith(_IGNORED_LINE_PREFIXES):
+            if not line.lstrip().startswith(_NOISE_LINE_PREFIXES):
                 last_lines.append(line.rstrip("\n"))
             self.on_output_line(line.rstrip("\n"))
 
@@ -131,4 +135,4 @@ def _terminate_process_group(process: subprocess.Popen[str]) -> None:
             return
         os.killpg(process.pid, signal_number)
         with contextlib.suppress(subprocess.TimeoutExpired):
-            process.wait(_EXIT_AFTER_SIGNAL_TIMEOUT)
+            process.wait(_SIGNAL_GRACE_PERIOD_SECONDS)

@@ -164,13 +164,13 @@ def start_storage_pool() -> None:
 
 
 @contextlib.contextmanager
-def transient_domain(name: str, definition: Path) -> Iterator[Callable[[], bool]]:
+def transient_domain(name: str, domain_xml_path: Path) -> Iterator[Callable[[], bool]]:
     """Run a temporary virtual machine from an XML definition for the duration of a ``with`` block.
 
     Yields a function that returns whether the machine is still running. Raises HostCommandError on failure.
     """
     try:
-        _run_virsh("create", str(definition))
+        _run_virsh("create", str(domain_xml_path))
         yield lambda: _run_virsh_unchecked("domstate", name).stdout.strip() == "running"
     finally:
         _run_virsh_unchecked("destroy", name)
@@ -246,7 +246,7 @@ def remove_network(name: str) -> bool:
 
 
 @register_undo_handler("libvirt", is_owned_by_lab=lambda lab, target: target == lab.name)
-def remove_lab(lab: str) -> bool:
+def remove_legacy_lab(lab: str) -> bool:
     """Remove the machines and networks of a lab that the first release of sage-lab built.
 
     That release recorded only the lab's name, so the machines and networks are found by their name prefix. Returns
@@ -312,7 +312,7 @@ def _run_virsh(*arguments: str, timeout: float = _VIRSH_TIMEOUT_SECONDS) -> Comp
 
 
 def _run_virsh_unchecked(*arguments: str, timeout: float = _VIRSH_TIMEOUT_SECONDS) -> Completed:
-    return commands.try_run(["virsh", "--connect", "qemu:///system", *arguments], timeout=timeout)
+    return commands.run_unchecked(["virsh", "--connect", "qemu:///system", *arguments], timeout=timeout)
 
 
 def _make_virsh_error(result: Completed) -> HostCommandError:

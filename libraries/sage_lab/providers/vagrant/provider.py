@@ -35,7 +35,7 @@ from sage_lab.topology import Topology
 from sage_lab.vagrant_project import VagrantProject
 
 if TYPE_CHECKING:
-    from sage_lab.providers.vagrant.command import VagrantCommand
+    from sage_lab.providers.vagrant.command import VagrantClient
 
 BOOT_BATCH_SIZE = 2 * (os.cpu_count() or 1)
 """The number of machines to boot in parallel.
@@ -49,7 +49,7 @@ _SSH_READY_TIMEOUT_BY_DRIVER = {"kvm": 60.0, "qemu": 600.0}
 """Maps each libvirt driver to the seconds to wait for a machine's SSH server after power-on."""
 _SSH_BANNER_TIMEOUT_BY_DRIVER = {"kvm": 2.0, "qemu": 20.0}
 """Maps each libvirt driver to the seconds to wait for a running machine's SSH banner."""
-_HEALTH_QUERY_TIMEOUT_FACTOR = 5
+_HEALTH_TO_BANNER_TIMEOUT_RATIO = 5
 """The timeout of a health query, as a multiple of the banner timeout."""
 _SET_CLOCK_TIMEOUT_SECONDS = 60.0
 _RAY_DISK_DEVICE = "vdb"
@@ -163,7 +163,7 @@ class VagrantProvider(Provider):
     def wait_for_ssh(self, nodes: Sequence[LabNode]) -> None:
         """Wait until these nodes answer over SSH. Raises NodeNotReadyError."""
         sshd.wait_until_reachable(
-            self.call_in_lab_network, nodes, deadline=self._get_timeout_for_driver(_SSH_READY_TIMEOUT_BY_DRIVER)
+            self.call_in_lab_network, nodes, timeout=self._get_timeout_for_driver(_SSH_READY_TIMEOUT_BY_DRIVER)
         )
 
     def get_ssh_banner_timeout(self) -> float:
@@ -285,14 +285,14 @@ class VagrantProvider(Provider):
             str(self._saved_settings["lab_port"]),
             node.control_address,
         ]
-        lines = commands.try_run(scan_command).stdout.splitlines() if node.control_address else []
-        if not (keys := [line.partition(" ")[2] for line in lines if " ssh-ed25519 " in line]):
+        lines = commands.run_unchecked(scan_command).stdout.splitlines() if node.control_address else []
+        if not (host_keys := [line.partition(" ")[2] for line in lines if " ssh-ed25519 " in line]):
             raise NodeNotReadyError(
                 "the machine runs, but has not finished its boot or its provisioning",
                 where=f"{node.name}, {self.get_console_log_path(node.name)}",
                 fix=self.get_start_command(),
             )
-        return keys[0]
+        return host_keys[0]
 
     def _save_settings(self, settings: dict[str, Any]) -> None:
         (self.directory / free_networks.SAVED_SETTINGS_FILE_NAME).write_text(
@@ -308,10 +308,10 @@ class VagrantProvider(Provider):
             VirtualMachine(
                 **vars(node), provider=self, domain=libvirt.Domain(self.lab, node.name, make_cluster_mac_address(node))
             )
-            for node in map(self._copy_node_with_addresses, list_topology_nodes(self._topology))
+            for node in map(self._with_saved_addresses, list_topology_nodes(self._topology))
         )
 
-    def _copy_node_with_addresses(self, node: LabNode) -> LabNode:
+    def _with_saved_addresses(self, node: LabNode) -> LabNode:
         if not self._saved_settings:
             return node
         control_address = self._saved_settings["addresses"].get(node.name, node.control_address)
@@ -322,9 +322,9 @@ class VagrantProvider(Provider):
             node, control_address=control_address, cluster_address=f"{self._saved_settings['cluster']}.{last_octet}"
         )
 
-    def _make_vagrant_client(self) -> VagrantCommand:
+    def _make_vagrant_client(self) -> VagrantClient:
         # python-vagrant warns on import when Vagrant is missing.
-        from sage_lab.providers.vagrant.command import VagrantCommand  # noqa: PLC0415
+        from sage_lab.providers.vagrant.command import VagrantClient  # noqa: PLC0415
 
         environment = {
             "SAGE_LAB": self.lab,
@@ -336,7 +336,7 @@ class VagrantProvider(Provider):
             # Keep Vagrant's locks and machine state in the lab's directory, so that they are removed with it.
             "VAGRANT_DOTFILE_PATH": str(self.project.state_directory),
         }
-        return VagrantCommand(get_bundled_path(), environment, self.directory / "vagrant.log")
+        return VagrantClient(get_bundled_path(), environment, self.directory / "vagrant.log")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -370,7 +370,7 @@ class VirtualMachine(Machine):
             with contextlib.suppress(NodeStateError, CommandTimeoutError, MachineError):
                 usage = self.provider.connection_pool.get_connection(
                     self, files.CLUSTER_USER
-                ).read_memory_and_disk_usage(timeout=_HEALTH_QUERY_TIMEOUT_FACTOR * timeout)
+                ).read_memory_and_disk_usage(timeout=_HEALTH_TO_BANNER_TIMEOUT_RATIO * timeout)
                 is_reachable = True
         return NodeHealth.of(
             self,

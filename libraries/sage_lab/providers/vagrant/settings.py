@@ -53,17 +53,17 @@ def prepare_vagrant_up(project: VagrantProject, topology: Topology, report_progr
 
     Existing machines keep their settings. Raises LabError on failure.
     """
-    existing_machines = project.read_machine_ids()
-    saved_settings = project.read_settings() if existing_machines else {}
+    machine_id_by_name = project.read_machine_ids()
+    saved_settings = project.read_settings() if machine_id_by_name else {}
     # The spare is always defined, so that `vagrant up new-worker` can add it.
     nodes = list_topology_nodes(replace(topology, spares=tuple(dict.fromkeys((*topology.spares, SPARE)))))
-    _require_unchanged_node_numbers(saved_settings, existing_machines, nodes)
-    lab_name = saved_settings.get("name") or _choose_lab_name(project, is_new_lab=not existing_machines)
+    _require_unchanged_node_numbers(saved_settings, machine_id_by_name, nodes)
+    lab_name = saved_settings.get("name") or _choose_lab_name(project, is_new_lab=not machine_id_by_name)
     libvirt.reject_orphaned_domains(
         [
             libvirt.make_domain_or_network_name(lab_name, node.name)
             for node in nodes
-            if node.name not in existing_machines
+            if node.name not in machine_id_by_name
         ]
     )
     libvirt_driver = _choose_libvirt_driver(saved_settings, report_progress)
@@ -81,12 +81,12 @@ def prepare_vagrant_up(project: VagrantProject, topology: Topology, report_progr
             "name": node.name,
             "number": node.number,
             "link": make_cluster_mac_address(node),
-            "autostart": node.name != SPARE or SPARE in (*topology.spares, *existing_machines),
+            "autostart": node.name != SPARE or SPARE in (*topology.spares, *machine_id_by_name),
             "console": _create_console_log(
                 console_directory / f"{libvirt.make_domain_or_network_name(lab_name, node.name)}.console.log",
                 saved_settings,
                 node,
-                existing_machines,
+                machine_id_by_name,
             ),
         }
         for node in nodes
@@ -111,12 +111,14 @@ def prepare_vagrant_up(project: VagrantProject, topology: Topology, report_progr
         "lab_key": project.key_path.with_suffix(".pub").read_text(encoding="utf-8").strip(),
         "operator_key": _read_user_public_key(),
     }
-    control_prefix, cluster_prefix = (
+    control_network_prefix, cluster_network_prefix = (
         (saved_settings["control"], saved_settings["cluster"])
         if saved_settings
-        else _choose_network_prefixes(is_new_lab=not existing_machines)
+        else _choose_network_prefixes(is_new_lab=not machine_id_by_name)
     )
-    write_json_atomically(project.settings_path, {**settings, "control": control_prefix, "cluster": cluster_prefix})
+    write_json_atomically(
+        project.settings_path, {**settings, "control": control_network_prefix, "cluster": cluster_network_prefix}
+    )
 
 
 def _choose_lab_name(project: VagrantProject, *, is_new_lab: bool) -> str:
@@ -166,11 +168,11 @@ def _choose_network_prefixes(*, is_new_lab: bool) -> list[str]:
 
 
 def _require_unchanged_node_numbers(
-    saved_settings: dict[str, Any], existing_machines: dict[str, str], nodes: tuple[LabNode, ...]
+    saved_settings: dict[str, Any], machine_id_by_name: dict[str, str], nodes: tuple[LabNode, ...]
 ) -> None:
     number_by_name = {node.name: node.number for node in nodes}
     existing_machine_settings = [
-        machine for machine in saved_settings.get("machines", ()) if machine["name"] in existing_machines
+        machine for machine in saved_settings.get("machines", ()) if machine["name"] in machine_id_by_name
     ]
     if renumbered_or_removed_names := [
         machine["name"]
@@ -185,13 +187,13 @@ def _require_unchanged_node_numbers(
 
 
 def _create_console_log(
-    path: Path, saved_settings: dict[str, Any], node: LabNode, existing_machines: dict[str, str]
+    path: Path, saved_settings: dict[str, Any], node: LabNode, machine_id_by_name: dict[str, str]
 ) -> str:
     """Create a machine's console log file and return its path.
 
     If libvirt created the file itself, the current user could not read it.
     """
-    if node.name in existing_machines:
+    if node.name in machine_id_by_name:
         path = next(
             (
                 Path(machine["console"])
@@ -202,7 +204,7 @@ def _create_console_log(
         )
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.open("ab" if node.name in existing_machines else "wb").close()
+        path.open("ab" if node.name in machine_id_by_name else "wb").close()
     except OSError as error:
         raise LabError(
             f"the log of a serial console cannot be written: {error.strerror}",
