@@ -9,7 +9,7 @@ from benchmarks.errors import BenchmarkError
 from sage_cluster.config.schema import Config
 from sage_lab import Lab
 from sage_results.recording.recording import ALIVE
-from SageLibrary.observers.ray_watch import QUERY_ERRORS, query_nodes
+from SageLibrary.observers.ray_watch import NODE_QUERY_ERRORS, query_nodes
 
 NODES_ALIVE_TIMEOUT_SECONDS = 30.0
 POLL_SECONDS = 0.1
@@ -31,7 +31,7 @@ def wait_for_all_nodes_alive(
             alive_names_or_error = sorted(row["node_name"] for row in alive_node_rows)
             if alive_names_or_error == expected_names:
                 return alive_node_rows
-        except QUERY_ERRORS as error:
+        except NODE_QUERY_ERRORS as error:
             alive_names_or_error = error
         if time.monotonic() >= deadline:
             raise BenchmarkError(

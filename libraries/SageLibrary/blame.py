@@ -70,9 +70,7 @@ def reclassify_if_cpu_starved(error: Exception, starved_seconds: float, elapsed_
     return _make_starvation_error(error, starved_seconds, elapsed_seconds)
 
 
-def reclassify_if_starvation_caused_stalls(
-    error: Exception, violations: Sequence[Violation], monitor: StallMonitor
-) -> Exception:
+def reclassify_starved_workload(error: Exception, violations: Sequence[Violation], monitor: StallMonitor) -> Exception:
     """Convert a workload's ``error`` to InfraError if the workload failed only because the lab got too little CPU.
 
     ``violations`` lists the workload's failed checks. The error is converted only if every violation is a stall that
@@ -82,7 +80,7 @@ def reclassify_if_starvation_caused_stalls(
     for violation in violations:
         if (stall := violation.stall) is None:
             return error
-        starved_seconds = stall.seconds - monitor.subtract_stall_and_starvation_time(stall.start_time, stall.seconds)
+        starved_seconds = stall.seconds - monitor.subtract_lost_time(stall.start_time, stall.seconds)
         if starved_seconds < max(
             stall.seconds - stall.limit_seconds,
             MIN_CPU_STARVED_SECONDS,

@@ -30,7 +30,7 @@ class CleanupStack:
         self._scopes[-1].append(cleanup)
 
     @contextmanager
-    def suite_scope(self) -> Iterator[None]:
+    def use_outermost_suite_scope(self) -> Iterator[None]:
         """Defer the cleanups that are added inside the ``with`` block until the outermost suite ends."""
         inner_scopes, self._scopes = self._scopes[2:], self._scopes[:2]
         try:

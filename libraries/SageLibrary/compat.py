@@ -154,10 +154,10 @@ class Recorder:
 
         If ``history_path`` names a different file, the run is appended to that file too.
         """
-        page = self._current.write_report(directory)
-        if self._current.run and page and history_path not in {None, directory / history.HISTORY_FILE_NAME}:
+        report_path = self._current.write_report(directory)
+        if self._current.run and report_path and history_path not in {None, directory / history.HISTORY_FILE_NAME}:
             history.append_run_summary(history_path or directory, self._current.run.build_summary())
-        return page
+        return report_path
 
 
 def _to_legacy_recording(new_recording: recording.Recording) -> Recording:

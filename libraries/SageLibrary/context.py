@@ -24,10 +24,10 @@ from SageLibrary.managers.choice import create_cluster_manager, get_selected_man
 from SageLibrary.observers.host_stall import StallMonitor
 from SageLibrary.observers.log_search import LogOffsets
 from SageLibrary.observers.process_table import RayStateByNode, snapshot_nodes
-from SageLibrary.observers.ray_watch import RayNodeMonitor, query_dashboard
+from SageLibrary.observers.ray_watch import RayNodeMonitor, query_lab_nodes_from_dashboard
 from SageLibrary.observers.residue_check import ResidueCheck
 from SageLibrary.observers.timeline import Timeline
-from SageLibrary.odd_configuration import SEED_THAT_DISABLES_RANDOMIZATION, randomize_config
+from SageLibrary.odd_configuration import NO_RANDOMIZATION_SEED, randomize_config
 from SageLibrary.waiting import set_slowdown
 from SageLibrary.wheels import start_host_namespace_thread
 
@@ -131,9 +131,9 @@ class Context:
     def attach_lab(
         self,
         lab: Lab,
-        config_seed: str = SEED_THAT_DISABLES_RANDOMIZATION,
-        ray_environment: str = "",
-        workers: int | None = None,
+        config_seed: str = NO_RANDOMIZATION_SEED,
+        ray_env_assignment: str = "",
+        max_workers: int | None = None,
     ) -> None:
         """Start using a lab: enter its network namespace, and create the cluster manager.
 
@@ -150,20 +150,20 @@ class Context:
         self._config_before_run = lab.config_path.read_bytes()
         self._cluster = create_cluster_manager(lab.config_path, self.timeline.record_node_state)
         randomize_config(self._cluster.config, config_seed)
-        if workers is not None:
-            for host, port in self._cluster.config.get_workers_ssh_hosts()[workers:]:
+        if max_workers is not None:
+            for host, port in self._cluster.config.get_workers_ssh_hosts()[max_workers:]:
                 self._cluster.config.remove_worker_ssh_host(host, port)
-        if ray_environment:
-            name, _, value = ray_environment.partition("=")
+        if ray_env_assignment:
+            name, _, value = ray_env_assignment.partition("=")
             for section in ("head", "worker"):
-                key = f"{section}.env"
-                self._cluster.config.set(key, {**self._cluster.config.get(key), name: value})
+                env_config_key = f"{section}.env"
+                self._cluster.config.set(env_config_key, {**self._cluster.config.get(env_config_key), name: value})
         self._initial_config = self._saved_config = lab.config_path.read_bytes()
         node_names_by_address = {
             address: node.name for node in lab.nodes for address in (node.cluster_address, node.name)
         }
         if self._cluster.config.get("head.dashboard") is not False:
-            query_ray_nodes = partial(query_dashboard, lab, self._cluster.config)
+            query_ray_nodes = partial(query_lab_nodes_from_dashboard, lab, self._cluster.config)
             self._ray_node_monitor = RayNodeMonitor(query_ray_nodes, node_names_by_address, self.timeline.ray.append)
             self._ray_node_monitor.start()
         self._stall_monitor = StallMonitor(lab.starved_seconds)
@@ -209,21 +209,21 @@ class Context:
         The saved copy of the configuration is changed too, so that `restore_configuration` does not undo the changes.
         """
         with TemporaryDirectory() as directory:
-            saved_path = Path(directory, "config.yaml")
-            saved_path.write_bytes(self._saved_config)
-            for config in (self.cluster.config, ConfigManager(saved_path)):
+            saved_config_path = Path(directory, "config.yaml")
+            saved_config_path.write_bytes(self._saved_config)
+            for config in (self.cluster.config, ConfigManager(saved_config_path)):
                 for key, value in settings.items():
                     if value is None:
                         config.unset(key)
                     else:
                         config.set(key, value)
-            self._saved_config = saved_path.read_bytes()
+            self._saved_config = saved_config_path.read_bytes()
 
     def restore_configuration(self) -> None:
         """Reset the configuration file to the last saved content."""
         self.lab.config_path.write_bytes(self._saved_config)
 
-    def reset_configuration(self) -> None:
+    def restore_initial_configuration(self) -> None:
         """Undo all changes made to the configuration file since `attach_lab`.
 
         The copy saved by `save_configuration` is reset too.

@@ -50,9 +50,9 @@ class _AliasLoader(Loader):
         old_name = module.__name__
         warnings.warn(f"{old_name} is deprecated: use {self._new_spec.name}", DeprecationWarning, stacklevel=2)
         sys.modules[old_name] = moved_module = import_module(self._new_spec.name)
-        new_module, renamed_functions = MOVED_FUNCTIONS_BY_MODULE.get(old_name, ("", {}))
-        for old_function, new_function in renamed_functions.items():
-            setattr(moved_module, old_function, getattr(import_module(new_module), new_function))
+        functions_module_name, renamed_functions = MOVED_FUNCTIONS_BY_MODULE.get(old_name, ("", {}))
+        for old_function_name, new_function_name in renamed_functions.items():
+            setattr(moved_module, old_function_name, getattr(import_module(functions_module_name), new_function_name))
 
     def get_code(self, _: str) -> CodeType | None:
         """Return the module's code, so that ``python -m`` works with the former name."""

@@ -12,8 +12,8 @@ import shlex
 import sys
 from collections.abc import Mapping, Sequence
 
-KEEP_LAB_VARIABLE = "KEEP_LAB"
-PAUSE_ON_FAIL_VARIABLE = "PAUSE_ON_FAIL"
+KEEP_LAB_ENV_VAR = "KEEP_LAB"
+PAUSE_ON_FAIL_ENV_VAR = "PAUSE_ON_FAIL"
 """The environment variable that makes a test run pause at a failed step. See `SageLibrary.listeners.pause`."""
 KEEP_ALWAYS, KEEP_ON_FAILURE = "always", "on-fail"
 KEEP_MODES_BY_ENV_VALUE = {
@@ -30,18 +30,17 @@ KEEP_MODES_BY_ENV_VALUE = {
 
 def read_keep_lab_mode() -> str:
     """Return when to keep the lab: "always", "on-fail" or "" (never). Raises ValueError if KEEP_LAB is invalid."""
-    value = os.environ.get(KEEP_LAB_VARIABLE, "")
+    value = os.environ.get(KEEP_LAB_ENV_VAR, "")
     if value.lower() not in KEEP_MODES_BY_ENV_VALUE:
         raise ValueError(
-            f"{KEEP_LAB_VARIABLE} was '{value}', should be 1 (keep it) or {KEEP_ON_FAILURE} (keep "
-            "it when a test failed)"
+            f"{KEEP_LAB_ENV_VAR} was '{value}', should be 1 (keep it) or {KEEP_ON_FAILURE} (keep it when a test failed)"
         )
     return KEEP_MODES_BY_ENV_VALUE[value.lower()]
 
 
-def should_keep_lab(*, has_failed: bool) -> bool:
+def should_keep_lab(*, has_failed_tests: bool) -> bool:
     """Return whether the lab should stay up after the test run. Raises ValueError if KEEP_LAB is invalid."""
-    return read_keep_lab_mode() == KEEP_ALWAYS or (has_failed and read_keep_lab_mode() == KEEP_ON_FAILURE)
+    return read_keep_lab_mode() == KEEP_ALWAYS or (has_failed_tests and read_keep_lab_mode() == KEEP_ON_FAILURE)
 
 
 def find_suspect_nodes(
@@ -84,6 +83,6 @@ def _format_sage_lab_command() -> str:
 
 if __name__ == "__main__":
     try:
-        sys.exit(not should_keep_lab(has_failed=sys.argv[1] != "0"))
+        sys.exit(not should_keep_lab(has_failed_tests=sys.argv[1] != "0"))
     except ValueError as error:
         sys.exit(str(error))

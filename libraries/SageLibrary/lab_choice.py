@@ -16,9 +16,9 @@ from sage_lab.providers.registry import DEFAULT_PROVIDER
 from sage_lab.state import find_vagrant_project, get_lab_directory, is_lab_complete
 from SageLibrary.arguments.spare import SPARE
 
-DEFAULT_TOPOLOGY_PATH = "resources/topologies/default.yaml"
+PROJECT_TOPOLOGY_RELATIVE_PATH = "resources/topologies/default.yaml"
 """The path of the file in which a user's project sets the node sizes and extra spare nodes for its labs."""
-_LAB_CREATOR_PID_FILE = "built-by-suite"
+_CREATOR_PID_FILE_NAME = "built-by-suite"
 """The name of the file that stores the PID of the test run that built a lab. It is in the lab's directory."""
 
 
@@ -31,8 +31,8 @@ def choose_topology(workers: int) -> Topology:
     if topology_path := os.environ.get("SAGE_LAB_TOPOLOGY"):
         return Topology.load(topology_path)
     spares = () if os.environ.get("SAGE_LAB_PROVIDER") == "static" else (SPARE,)
-    project_topology_path = find_project_root() / DEFAULT_TOPOLOGY_PATH
-    if project_topology_path.is_file() and project_topology_path != get_bundled_path(DEFAULT_TOPOLOGY_PATH):
+    project_topology_path = find_project_root() / PROJECT_TOPOLOGY_RELATIVE_PATH
+    if project_topology_path.is_file() and project_topology_path != get_bundled_path(PROJECT_TOPOLOGY_RELATIVE_PATH):
         project_topology = Topology.load(project_topology_path)
         return replace(
             project_topology, workers=workers, spares=tuple(dict.fromkeys((*project_topology.spares, *spares)))
@@ -59,7 +59,7 @@ def attach_or_build_lab(topology: Topology, name: str | None = None) -> tuple[La
         lab.check_ready()
         return lab, False
     lab = build_lab(topology, name)
-    (lab.directory / _LAB_CREATOR_PID_FILE).write_text(f"{os.getpid()}\n", encoding="utf-8")
+    (lab.directory / _CREATOR_PID_FILE_NAME).write_text(f"{os.getpid()}\n", encoding="utf-8")
     return lab, True
 
 
@@ -94,7 +94,7 @@ def require_root(lab: Lab, *, owns_lab: bool) -> None:
 
 def _read_lab_creator_pid(name: str) -> int | None:
     try:
-        return int((get_lab_directory(name) / _LAB_CREATOR_PID_FILE).read_text(encoding="utf-8"))
+        return int((get_lab_directory(name) / _CREATOR_PID_FILE_NAME).read_text(encoding="utf-8"))
     except (OSError, ValueError):
         return None
 

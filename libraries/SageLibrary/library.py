@@ -64,7 +64,7 @@ from SageLibrary.listeners.verdict import VerdictListener
 from SageLibrary.warnings_log import redirect_warnings_to_log
 from SageLibrary.work.promise import Promise
 
-IMMEDIATE_FAILURE_SECONDS = 0.2
+INSTANT_FAILURE_MAX_SECONDS = 0.2
 """A keyword that fails faster than this is assumed to have only checked the previous operation's result."""
 
 
@@ -166,7 +166,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
                 need_nodes(self.context.lab, [*self.context.expected_nodes, SPARE], [*args, *(kwargs or {}).values()])
             return super().run_keyword(name, args, kwargs)
         except Exception as error:
-            self.context.timeline.record_table_row_failure(start_time)
+            self.context.timeline.mark_failed_since(start_time)
             classified_error = _localize_error_message(
                 self._reclassify_if_lab_failed(classify_error(error), start_time)
             )
@@ -191,11 +191,11 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
         if not self.context.has_lab:
             return error
         now = time.monotonic()
-        only_checked_last_result = (
-            self.context.last_result is not None and now - keyword_start_time < IMMEDIATE_FAILURE_SECONDS
+        is_check_of_last_operation = (
+            self.context.last_result is not None and now - keyword_start_time < INSTANT_FAILURE_MAX_SECONDS
         )
-        measurement_start_time = self._operation_start_time if only_checked_last_result else keyword_start_time
-        return reclassify_if_lab_failed(error, self.context, measurement_start_time)
+        starvation_window_start = self._operation_start_time if is_check_of_last_operation else keyword_start_time
+        return reclassify_if_lab_failed(error, self.context, starvation_window_start)
 
 
 def _localize_error_message(error: Exception) -> Exception:

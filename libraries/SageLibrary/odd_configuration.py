@@ -17,11 +17,11 @@ from sage_cluster.coordination.membership import Membership
 from sage_results.report.baseline import RANDOMIZED_RAY_DIRECTORY_NAMES
 from SageLibrary.waiting import scale_seconds
 
-SEED_THAT_DISABLES_RANDOMIZATION = "documented"
+NO_RANDOMIZATION_SEED = "documented"
 """A special seed that turns randomization off, so that Ray's documented ports, directories and sizes are used."""
 RANDOM_PORT_RANGE = range(7000, 9000)
 """Ports that are free on the nodes and outside Ray's worker port range."""
-SERVE_PORT = 8000
+RAY_SERVE_DEFAULT_PORT = 8000
 """Ray Serve's default port."""
 METRICS_PORT_OPTION = "--metrics-export-port=9123"
 """A command-line option for testing that the head's `ray_args` reach Ray.
@@ -37,7 +37,7 @@ def randomize_config(config: ConfigManager, requested_seed: str = "") -> None:
     leaves the configuration unchanged. By default, a new seed is generated.
     """
     if (
-        requested_seed == SEED_THAT_DISABLES_RANDOMIZATION
+        requested_seed == NO_RANDOMIZATION_SEED
         or config.get("head.head_port") in RANDOM_PORT_RANGE
         or Membership(config.path).read_wanted_nodes()
     ):
@@ -56,7 +56,9 @@ def randomize_config(config: ConfigManager, requested_seed: str = "") -> None:
 def generate_random_settings(seed: int) -> dict[str, dict[str, object]]:
     """Generate random settings from a seed, and return them grouped by configuration section."""
     rng = random.Random(seed)  # noqa: S311 - must be reproducible, not secret
-    head_port, dashboard_port, client_port = rng.sample([port for port in RANDOM_PORT_RANGE if port != SERVE_PORT], 3)
+    head_port, dashboard_port, client_port = rng.sample(
+        [port for port in RANDOM_PORT_RANGE if port != RAY_SERVE_DEFAULT_PORT], 3
+    )
     head_settings = {
         "head_port": head_port,
         "dashboard_port": dashboard_port,

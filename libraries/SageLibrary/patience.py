@@ -6,7 +6,7 @@ from pathlib import Path
 
 from sage_cluster import ConfigManager
 
-TIMEOUT_KEYS = (
+SCALED_CONFIG_KEYS = (
     "ssh.connect_timeout",
     "ssh.command_timeout",
     "cluster.start_timeout",
@@ -20,7 +20,7 @@ TIMEOUT_KEYS = (
     "recovery.hung_after",
 )
 """The configuration keys whose values depend on the speed of the nodes."""
-RAY_NODE_TIMEOUTS = {
+RAY_TIMEOUTS_ON_ALL_NODES = {
     "RAY_agent_register_timeout_ms": 30_000,
     "RAY_worker_register_timeout_seconds": 60,
     "RAY_health_check_timeout_ms": 10_000,
@@ -53,7 +53,7 @@ RAY_POLL_INTERVALS = {
 
 They must be scaled because three idle emulated nodes would otherwise keep one CPU core busy.
 """
-RAY_HEAD_TIMEOUTS = {
+RAY_TIMEOUTS_ON_HEAD = {
     "RAY_DASHBOARD_STARTUP_TIMEOUT_S": 60,
     "RAY_DASHBOARD_SUBPROCESS_MODULE_WAIT_READY_TIMEOUT": 30,
     "RAY_SERVE_PROXY_READY_CHECK_TIMEOUT_S": 5,
@@ -69,11 +69,11 @@ def scale_timeouts(config_path: Path, slowdown: float) -> None:
     ConfigError if the file is invalid.
     """
     config = ConfigManager(config_path)
-    for key in TIMEOUT_KEYS:
+    for key in SCALED_CONFIG_KEYS:
         config.set(key, round(float(config.get(key)) * slowdown, 1))
     for section, defaults in (
-        ("head", RAY_HEAD_TIMEOUTS | RAY_NODE_TIMEOUTS | RAY_POLL_INTERVALS),
-        ("worker", RAY_NODE_TIMEOUTS | RAY_POLL_INTERVALS),
+        ("head", RAY_TIMEOUTS_ON_HEAD | RAY_TIMEOUTS_ON_ALL_NODES | RAY_POLL_INTERVALS),
+        ("worker", RAY_TIMEOUTS_ON_ALL_NODES | RAY_POLL_INTERVALS),
     ):
         environ = {name: _scale_ray_setting(value, slowdown) for name, value in defaults.items()}
         # Below this number of log files, Ray ignores LOG_NAME_UPDATE_INTERVAL_S and scans ten times a second.

@@ -17,7 +17,7 @@ _RAY_INTERNAL_PROCESS_NAMES = """
     NodeMonitor
 """
 """Ray's agents, and the actors that its libraries start for their own bookkeeping."""
-INTERNAL_PROCESS_TITLE_PATTERN = rf"IDLE|(SPILL|RESTORE|DELETE)_|({'|'.join(_RAY_INTERNAL_PROCESS_NAMES.split())})\b"
+NON_APPLICATION_TITLE_PATTERN = rf"IDLE|(SPILL|RESTORE|DELETE)_|({'|'.join(_RAY_INTERNAL_PROCESS_NAMES.split())})\b"
 """Matches the titles of processes that run no application code."""
 _REPLICA_TITLE_PATTERN = re.compile(r"ServeReplica:.*?:([^:.]+)")
 _DETECT_FINISHED_TASKS_SCRIPT = """
@@ -33,13 +33,13 @@ def list_ray_worker_titles(node: Machine) -> list[str]:
 
     A title is the name of a task, an actor or an actor method. An idle process has the title IDLE.
     """
-    processes = node.run(["ps", "-eo", "args="]).stdout.splitlines()
-    return [process.removeprefix(WORK).strip() for process in processes if process.startswith(WORK)]
+    command_lines = node.run(["ps", "-eo", "args="]).stdout.splitlines()
+    return [process.removeprefix(WORK).strip() for process in command_lines if process.startswith(WORK)]
 
 
 def list_tasks_and_actors(node: Machine) -> list[str]:
     """Return the names of the application tasks and actors that are currently running on a node."""
-    return [title for title in list_ray_worker_titles(node) if not re.match(INTERNAL_PROCESS_TITLE_PATTERN, title)]
+    return [title for title in list_ray_worker_titles(node) if not re.match(NON_APPLICATION_TITLE_PATTERN, title)]
 
 
 def find_application_processes(node: Machine) -> dict[str, str]:
@@ -50,7 +50,7 @@ def find_application_processes(node: Machine) -> dict[str, str]:
     return {
         pid: title.strip()
         for pid, ray_prefix, title in processes
-        if ray_prefix and pid.isdigit() and not re.match(INTERNAL_PROCESS_TITLE_PATTERN, title)
+        if ray_prefix and pid.isdigit() and not re.match(NON_APPLICATION_TITLE_PATTERN, title)
     }
 
 

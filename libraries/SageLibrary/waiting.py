@@ -15,18 +15,18 @@ from robot.api import logger
 from sage_cli.waiting import Deadline, Value, poll
 
 POLL_SECONDS = 0.2
-_slowdown = 1.0
+_slowdown_factor = 1.0
 
 
 def set_slowdown(slowdown: float) -> None:
     """Set the factor by which all later timeouts are multiplied."""
-    global _slowdown  # noqa: PLW0603 - one run has one lab
-    _slowdown = slowdown
+    global _slowdown_factor  # noqa: PLW0603 - one run has one lab
+    _slowdown_factor = slowdown
 
 
 def scale_seconds(duration: timedelta | float) -> float:
     """Convert a duration to seconds and multiply it by the lab's slowdown factor."""
-    return (duration.total_seconds() if isinstance(duration, timedelta) else duration) * _slowdown
+    return (duration.total_seconds() if isinstance(duration, timedelta) else duration) * _slowdown_factor
 
 
 def format_for_message(value: object) -> str:

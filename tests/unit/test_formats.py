@@ -113,10 +113,10 @@ def test_a_run(tmp_path):
 
 
 def test_a_history_of_work(tmp_path):
-    work_history.write(tmp_path / "work.jsonl", begun(2).whole())
+    work_history.write_history(tmp_path / "work.jsonl", begun(2).whole())
     by_a_newer_release(tmp_path / "work.jsonl")
     with pytest.raises(ValueError, match=REFUSED):
-        work_history.read(tmp_path / "work.jsonl")
+        work_history.read_history(tmp_path / "work.jsonl")
 
 
 @pytest.mark.parametrize("name", ["history.jsonl", "last-green.json"])

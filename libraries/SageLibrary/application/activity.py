@@ -14,13 +14,13 @@ from typing import Self
 
 from sage_lab import Lab
 from sage_results.recording.events import Event
-from SageLibrary.ray_processes import INTERNAL_PROCESS_TITLE_PATTERN
+from SageLibrary.ray_processes import NON_APPLICATION_TITLE_PATTERN
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work.driver import Driver
 from SageLibrary.work.running import parse_node_events
 
 SAMPLER_SCRIPT = Path(__file__).parent / "on_node/activity.py"
-STOP_TIMEOUT_SECONDS = 5.0
+SAMPLER_STOP_TIMEOUT_SECONDS = 5.0
 TimeSpan = tuple[float, float]
 
 
@@ -79,7 +79,7 @@ class ActivityMonitor:
                 lab,
                 lab.node(node).python,
                 [SAMPLER_SCRIPT],
-                [SAMPLER_SCRIPT.name, INTERNAL_PROCESS_TITLE_PATTERN],
+                [SAMPLER_SCRIPT.name, NON_APPLICATION_TITLE_PATTERN],
                 {"SAGE_SLOWDOWN": f"{scale_seconds(1):g}"},
                 workload_count=1,
                 node=node,
@@ -96,7 +96,7 @@ class ActivityMonitor:
 
         def collect_events(node: str) -> list[Event]:
             return parse_node_events(
-                self._lab, node, self._samplers[node].stop_and_wait(scale_seconds(STOP_TIMEOUT_SECONDS)).output
+                self._lab, node, self._samplers[node].stop_and_wait(scale_seconds(SAMPLER_STOP_TIMEOUT_SECONDS)).output
             )
 
         with ThreadPoolExecutor() as pool:

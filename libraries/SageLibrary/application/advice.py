@@ -6,11 +6,11 @@ import re
 from enum import Enum, auto
 
 KEEPALIVE_ENV_VAR = "RAY_grpc_client_keepalive_time_ms"
-DEFAULT_KEEPALIVE_MS = "300000"
+RAY_DEFAULT_KEEPALIVE_MS = "300000"
 _MAX_FAILURES_ADVICE = "set max_failures in the FailureConfig of its RunConfig, and remove fail_fast if it is set"
 LOST_TRIAL_ADVICE = f"a trial of Ray Tune was not run again: {_MAX_FAILURES_ADVICE}"
 LOST_TASK_ADVICE = "a task died and was not run again: give it max_retries"
-RAISED_EXCEPTION_ADVICE = (
+UNRETRIED_EXCEPTION_ADVICE = (
     "a call raised an exception and was not repeated: retry it in the job, or give it retry_exceptions"
 )
 LOST_ACTOR_ADVICE = (
@@ -67,7 +67,7 @@ HANG_ADVICE = (
     "check whether the job waits forever for a lost task or actor, "
     "or allow more time with the promise 'finish within 10 min'"
 )
-RETRY_ADVICE_MESSAGES = {*TUNE_TRAIN_ADVICE_BY_PATTERN.values(), LOST_TASK_ADVICE, LOST_ACTOR_ADVICE}
+FAULT_TOLERANCE_ADVICE_TEXTS = {*TUNE_TRAIN_ADVICE_BY_PATTERN.values(), LOST_TASK_ADVICE, LOST_ACTOR_ADVICE}
 
 
 class RunConditions(Enum):
@@ -93,7 +93,7 @@ def get_error_advice(output: str, conditions: RunConditions = RunConditions.FAUL
     """
     if conditions is RunConditions.STORAGE_FAULT:  # Ray Train reports this as a wrong storage_path
         return [STORAGE_FAULT_ADVICE]
-    irrelevant_advice = RETRY_ADVICE_MESSAGES if conditions is RunConditions.NO_FAULT else set()
+    irrelevant_advice = FAULT_TOLERANCE_ADVICE_TEXTS if conditions is RunConditions.NO_FAULT else set()
     for advice_by_pattern in (
         SETUP_ADVICE_BY_PATTERN,
         TUNE_TRAIN_ADVICE_BY_PATTERN,

@@ -13,12 +13,12 @@ from SageLibrary.work.promise import Promise
 MAX_LATENCY_GROWTH_PER_SECOND = 0.1
 """The maximum latency increase per second of traffic. Faster growth means that the service cannot keep up."""
 MAX_FAILED_REQUEST_FRACTION = 0.02
-NORMAL_LATENCY_MARGIN_SECONDS = 2.0
+QUEUE_DETECTION_MARGIN_SECONDS = 2.0
 """The margin for deciding that a request was queued.
 
 A request counts as queued if its delay exceeds twice the service's longest stall plus this margin.
 """
-MIN_QUEUED_REQUEST_FRACTION = 0.1
+CONGESTION_THRESHOLD_FRACTION = 0.1
 
 
 def describe_overload(history: History, rate: float) -> str:
@@ -62,17 +62,17 @@ def describe_congestion(evaluation: WorkloadEvaluation, rate: float) -> str:
     latencies = [
         request.ended_at - request.sent_at for request in requests if request.outcome is RequestOutcome.ANSWERED
     ]
-    max_normal_latency = min(latencies, default=0.0) + 2 * stats.stall + NORMAL_LATENCY_MARGIN_SECONDS
+    max_normal_latency = min(latencies, default=0.0) + 2 * stats.stall + QUEUE_DETECTION_MARGIN_SECONDS
     queued_count = sum(latency > max_normal_latency for latency in latencies)
     timeout_count = sum(request.has_timed_out for request in requests)
     has_only_timing_violations = evaluation.violations and all(
-        violation.is_timing_only for violation in evaluation.violations
+        violation.is_time_limit_violation for violation in evaluation.violations
     )
     has_latency_limit = any(Promise.parse(text).max_latency is not None for text in evaluation.history.promise_phrases)
     if (
         not has_only_timing_violations
         or has_latency_limit
-        or queued_count < MIN_QUEUED_REQUEST_FRACTION * len(requests)
+        or queued_count < CONGESTION_THRESHOLD_FRACTION * len(requests)
     ):
         return ""
     return append_advice(

@@ -52,12 +52,12 @@ class PlacementHistory:
         Actors and placement groups are read from ``gcs_events``. Tasks are recognised by the process titles in
         ``process_events_by_node``. ``node_names_by_address`` maps IP addresses to node names.
         """
-        events_with_source = [("", event) for event in gcs_events if event.name == "placement"]
-        actors = [actor for _, event in events_with_source for actor in event.details["actors"]]
-        actor_processes = {(node_names_by_address.get(address), str(pid)) for _, address, pid in actors}
+        source_event_pairs = [("", event) for event in gcs_events if event.name == "placement"]
+        actors = [actor for _, event in source_event_pairs for actor in event.details["actors"]]
+        actor_node_pid_pairs = {(node_names_by_address.get(address), str(pid)) for _, address, pid in actors}
         # An actor's process title appears before the GCS lists the actor, and the actor may die in between.
         actor_classes = {strip_locals_prefix(name) for name, _, _ in actors}
-        events_with_source += [
+        source_event_pairs += [
             (node, event)
             for node, node_events in process_events_by_node.items()
             for event in node_events
@@ -65,10 +65,10 @@ class PlacementHistory:
         ]
         instances_by_source: dict[str, list[tuple[Component, str]]] = {}
         snapshots = []
-        for source, event in sorted(events_with_source, key=lambda pair: pair[1].at):
+        for source, event in sorted(source_event_pairs, key=lambda pair: pair[1].at):
             if source:
                 process_titles = (
-                    title for pid, title in event.details["titles"].items() if (source, pid) not in actor_processes
+                    title for pid, title in event.details["titles"].items() if (source, pid) not in actor_node_pid_pairs
                 )
                 task_titles = (
                     title
@@ -114,11 +114,11 @@ class PlacementHistory:
         self, nodes: Collection[str], start_time: float, end_time: float
     ) -> set[Component]:
         """Return the components that ran on any of the given nodes between ``start_time`` and ``end_time``."""
-        initial_placements = [placement for timestamp, placement in self.snapshots if timestamp <= start_time][-1:]
+        placements_at_start = [placement for timestamp, placement in self.snapshots if timestamp <= start_time][-1:]
         later_placements = [placement for timestamp, placement in self.snapshots if start_time < timestamp <= end_time]
         return {
             component
-            for placement in (*initial_placements, *later_placements)
+            for placement in (*placements_at_start, *later_placements)
             for component in find_components_on_nodes(placement, nodes)
         }
 

@@ -10,7 +10,7 @@ from sage_results.recording.findings import HIT_COMPONENTS_PREFIX, MISSED_COMPON
 from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.application.components import DEPLOYMENT_KIND, TASK_KIND, Component, format_short_list
 
-MIN_TARGET_LIFETIME_SECONDS = 1.0
+MIN_TARGETABLE_RUN_SECONDS = 1.0
 """The minimum time that a component must run for a fault to target it."""
 MAX_FAULT_ATTEMPTS_PER_COMPONENT = 3
 
@@ -36,10 +36,10 @@ class FaultCoverage:
         self._peak_instance_counts |= instance_counts
         self.run_seconds_by_component |= run_times
         self._long_lived_components |= {
-            component for component in run_times if run_times[component] >= MIN_TARGET_LIFETIME_SECONDS
+            component for component in run_times if run_times[component] >= MIN_TARGETABLE_RUN_SECONDS
         }
 
-    def record_job_finished_before_fault(self, target: Component, run_times: Mapping[Component, float]) -> None:
+    def record_early_job_finish(self, target: Component, run_times: Mapping[Component, float]) -> None:
         """Record how long each component ran in a job that ended before the fault could be injected.
 
         ``target`` is the component that the fault should have hit. If it is a task and is missing from ``run_times``,
@@ -72,34 +72,35 @@ class FaultCoverage:
         targetable_components = [
             component
             for component, seconds in self.run_seconds_by_component.items()
-            if seconds >= MIN_TARGET_LIFETIME_SECONDS
+            if seconds >= MIN_TARGETABLE_RUN_SECONDS
         ]
         tasks = sorted(
             (component for component in targetable_components if component.kind == TASK_KIND),
             key=lambda component: (self._earlier_hit_counts[component], -self.run_seconds_by_component[component]),
         )
-        pending_components = [
+        non_task_targets = [
             component
             for component in targetable_components
             if component.kind != TASK_KIND and component not in self.hit_components
         ]
         # A task may have been hit by chance, so still make one attempt on a task that no scenario has hit yet.
         if self.hit_components.intersection(tasks):
-            untested_tasks = [component for component in tasks if not self._earlier_hit_counts[component]]
+            tasks_not_hit_earlier = [component for component in tasks if not self._earlier_hit_counts[component]]
             tasks = (
                 []
                 if any(
-                    component in self.hit_components or self.attempt_counts[component] for component in untested_tasks
+                    component in self.hit_components or self.attempt_counts[component]
+                    for component in tasks_not_hit_earlier
                 )
-                else untested_tasks
+                else tasks_not_hit_earlier
             )
         tasks = sorted(tasks, key=self.attempt_counts.__getitem__)[:1]
         return (
-            sorted(pending_components, key=lambda component: (self._peak_instance_counts[component], component)) + tasks
+            sorted(non_task_targets, key=lambda component: (self._peak_instance_counts[component], component)) + tasks
         )
 
     @property
-    def can_retry_tasks(self) -> bool:
+    def has_task_attempts_left(self) -> bool:
         """Whether the current scenario may inject another fault to try to hit a task."""
         attempts = sum(count for component, count in self.attempt_counts.items() if component.kind == TASK_KIND)
         return attempts < MAX_FAULT_ATTEMPTS_PER_COMPONENT
@@ -157,16 +158,16 @@ class FaultCoverage:
             for component in self._peak_instance_counts
             if component.kind != TASK_KIND or component in self._long_lived_components
         }
-        component_lists_by_label = {
+        text_by_label = {
             HIT_COMPONENTS_PREFIX: format_short_list(self.hit_components),
             MISSED_COMPONENTS_PREFIX: format_short_list(
                 f"{component}{self._format_miss_reason(component)}"
                 for component in reported_components - self.hit_components
             ),
         }
-        return "".join(f"\n{label}{text}" for label, text in component_lists_by_label.items() if text)
+        return "".join(f"\n{label}{text}" for label, text in text_by_label.items() if text)
 
     def _format_miss_reason(self, component: Component) -> str:
         if component not in self.run_seconds_by_component:
             return " (on the head)"
-        return " (too short-lived)" if self.run_seconds_by_component[component] < MIN_TARGET_LIFETIME_SECONDS else ""
+        return " (too short-lived)" if self.run_seconds_by_component[component] < MIN_TARGETABLE_RUN_SECONDS else ""

@@ -18,8 +18,8 @@ def read_csv_rows(path: Path) -> dict[int, dict[str, str]]:
     unreadable or malformed.
     """
     text = _read_unicode_file(path)
-    if separator_match := re.match(r"sep=(.)\r?\n", text):
-        delimiter, text = separator_match[1], text[separator_match.end() :]
+    if sep_directive_match := re.match(r"sep=(.)\r?\n", text):
+        delimiter, text = sep_directive_match[1], text[sep_directive_match.end() :]
     else:
         delimiter = max(DELIMITERS, key=re.sub(r'"[^"]*"', "", text.lstrip().partition("\n")[0]).count)
     reader = csv.reader(io.StringIO(text, newline=""), delimiter=delimiter, strict=True)

@@ -23,9 +23,7 @@ PATH="$PATH:/usr/sbin:$(printf '%s\\n' /usr/lib/postgresql/*/bin | sort -V | tai
 """
 """The setup that precedes every shell command. It extends PATH, which on Debian omits the PostgreSQL server."""
 START_SCRIPT = """rm -f exited; setsid sh -c 'sh -c "$0" || touch exited' "$1" </dev/null >>server.log 2>&1 &"""
-IS_PORT_LISTENING_SCRIPT = (
-    """ss -Htln "sport = :$PORT" | grep -qF -e "$HOST:" -e "$HOST]:" -e "0.0.0.0:$PORT" -e "*:$PORT\""""
-)
+PORT_CHECK_SCRIPT = """ss -Htln "sport = :$PORT" | grep -qF -e "$HOST:" -e "$HOST]:" -e "0.0.0.0:$PORT" -e "*:$PORT\""""
 
 
 class DependencyServer:
@@ -55,7 +53,7 @@ class DependencyServer:
                 f"sudo apt-get install {dependency.debian_package}"
             )
             raise InfraError(append_advice(f"{self} needs the program {dependency.program}, which is missing", advice))
-        if not self._run_shell(IS_PORT_LISTENING_SCRIPT).returncode:
+        if not self._run_shell(PORT_CHECK_SCRIPT).returncode:
             raise ApplicationError(f"{self} cannot start: port {dependency.port} is taken; choose another with port=")
         if problem := self._try_start():
             advice = "its command has to listen on $HOST and $PORT; a slow start needs a longer timeout="
@@ -74,7 +72,7 @@ class DependencyServer:
 
         Raises AssertionError if the server fails to start.
         """
-        if self._run_shell(IS_PORT_LISTENING_SCRIPT).returncode:
+        if self._run_shell(PORT_CHECK_SCRIPT).returncode:
             self._kill()
             if problem := self._try_start():
                 raise AssertionError(f"{self} did not come back after the fault: {problem}")
@@ -109,7 +107,7 @@ class DependencyServer:
         result = self._run_shell(f"{self.dependency.prepare_command}\n{START_SCRIPT}", self.dependency.command)
         if result.returncode:
             return result.stderr.strip() or f"its preparation ended with status {result.returncode}"
-        readiness_command = f"{IS_PORT_LISTENING_SCRIPT} && {self.dependency.readiness_command} >/dev/null"
+        readiness_command = f"{PORT_CHECK_SCRIPT} && {self.dependency.readiness_command} >/dev/null"
         script = f"if [ -e exited ]; then echo exited; elif {readiness_command}; then echo ready; fi"
         timeout_seconds = scale_seconds(self._timeout)
         result = poll(

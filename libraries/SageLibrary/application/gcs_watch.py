@@ -8,7 +8,7 @@ from pathlib import Path
 from sage_lab import Lab
 from sage_results.recording.events import Event, parse_events
 from sage_results.recording.verdict import InfraError
-from SageLibrary.ray_processes import INTERNAL_PROCESS_TITLE_PATTERN
+from SageLibrary.ray_processes import NON_APPLICATION_TITLE_PATTERN
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work.driver import Driver
 from SageLibrary.work.running import parse_node_events
@@ -32,7 +32,7 @@ class GcsMonitor:
             lab,
             python,
             [OBSERVER_SCRIPT],
-            [OBSERVER_SCRIPT.name, INTERNAL_PROCESS_TITLE_PATTERN, "all" if include_existing_jobs else "new"],
+            [OBSERVER_SCRIPT.name, NON_APPLICATION_TITLE_PATTERN, "all" if include_existing_jobs else "new"],
             environ,
         )
 

@@ -62,8 +62,12 @@ class Job:
             raise ValueError("the job has no command; write one such as 'python job.py'")
         if argv[0].endswith(".py"):
             command, argv = f"python {command}", ["python", *argv]
-        first_argument = next((argument for argument in argv[1:] if not argument.startswith("-")), "")
-        script = first_argument if _PYTHON_COMMAND_PATTERN.fullmatch(argv[0]) and first_argument.endswith(".py") else ""
+        first_positional_argument = next((argument for argument in argv[1:] if not argument.startswith("-")), "")
+        script = (
+            first_positional_argument
+            if _PYTHON_COMMAND_PATTERN.fullmatch(argv[0]) and first_positional_argument.endswith(".py")
+            else ""
+        )
         if working_dir:
             source_path = locate_working_directory(working_dir)
             if script and not (source_path / script).is_file():

@@ -17,15 +17,17 @@ from SageLibrary.application.job_promise import (
     describe_output_difference,
     extract_driver_output,
 )
-from SageLibrary.application.losses import MISSING_GCS_COUNTS_MESSAGE, OutcomeCounts
+from SageLibrary.application.losses import GCS_UNREADABLE_MESSAGE, OutcomeCounts
 from SageLibrary.application.result_files import ResultContent
 from SageLibrary.waiting import scale_seconds
 from SageLibrary.work.driver import ProgramResult
 
 NONDETERMINISM_ADVICE = "seed its random numbers and leave times out, or check only a stable part with expect="
-EXPECTED_RESULT_ADVICE = "name the right result with expect= or results="
-USUAL_EXCEPTIONS_ADVICE = "make the job repeatable, and compare its results with results= or 'same output'"
-LOST_STATE_ADVICE = "a restarted actor begins with an empty state: restore it from a checkpoint in its constructor"
+MISSING_RESULT_CHECK_ADVICE = "name the right result with expect= or results="
+BASELINE_EXCEPTIONS_ADVICE = "make the job repeatable, and compare its results with results= or 'same output'"
+LOST_ACTOR_STATE_ADVICE = (
+    "a restarted actor begins with an empty state: restore it from a checkpoint in its constructor"
+)
 
 
 @dataclass(frozen=True)
@@ -88,7 +90,7 @@ class JobRunChecker:
                 )
             )
         if differences and self._did_fault_change_results(run):
-            advice = [LOST_STATE_ADVICE] if restarted_actors else []
+            advice = [LOST_ACTOR_STATE_ADVICE] if restarted_actors else []
             raise WrongResultError(append_advice(f"after {result.seconds:.0f} s {'; '.join(differences)}", *advice))
         for max_seconds in (
             scale_seconds(promise.time_limit) for promise in self.promises if promise.time_limit is not None
@@ -126,12 +128,12 @@ class JobRunChecker:
             problem = (
                 f"more calls of {format_short_list(task_names)} raised an exception, but some do without faults too"
             )
-            raise InconclusiveError(append_advice(problem, USUAL_EXCEPTIONS_ADVICE))
+            raise InconclusiveError(append_advice(problem, BASELINE_EXCEPTIONS_ADVICE))
         if self.has_result_check:
             return
         if self.baseline.outcome_counts.has_gcs_counts and not run.outcome_counts.has_gcs_counts:
             raise InconclusiveError(
-                append_advice(f"{MISSING_GCS_COUNTS_MESSAGE}, and no result was compared", EXPECTED_RESULT_ADVICE)
+                append_advice(f"{GCS_UNREADABLE_MESSAGE}, and no result was compared", MISSING_RESULT_CHECK_ADVICE)
             )
         restarted_actors = run.outcome_counts.restarted_actors - self.baseline.outcome_counts.restarted_actors
         if restarted_actors and (
@@ -140,7 +142,7 @@ class JobRunChecker:
             problem = (
                 f"actor {format_short_list(restarted_actors)} was restarted and may have lost its state; {difference}"
             )
-            raise InconclusiveError(append_advice(problem, EXPECTED_RESULT_ADVICE))
+            raise InconclusiveError(append_advice(problem, MISSING_RESULT_CHECK_ADVICE))
 
     def _find_lost_work(self, run: JobRun) -> dict[str, str]:
         """Return the work that was lost in this run but not in the fault-free baseline.
@@ -152,17 +154,17 @@ class JobRunChecker:
         lost_work = run.outcome_counts.find_lost_work(baseline_counts)
         if lost_work and (baseline_counts.lost_trials or baseline_counts.lost_blocks or baseline_counts.failed_tasks):
             control_counts = self.get_control_run().outcome_counts
-            if fault_free_loss_difference := (
+            if control_run_differences := (
                 control_counts.find_lost_work(baseline_counts)
                 or baseline_counts.find_lost_work(control_counts)
                 or [
                     f"the number of calls of {name}"
-                    for name in control_counts.find_varying_call_counts(baseline_counts)
+                    for name in control_counts.find_tasks_with_varying_calls(baseline_counts)
                 ]
             ):
                 problem = (
                     f"it lost {format_short_list(lost_work)}, "
-                    f"but two runs without faults also differ by {format_short_list(fault_free_loss_difference)}"
+                    f"but two runs without faults also differ by {format_short_list(control_run_differences)}"
                 )
                 raise InconclusiveError(append_advice(problem, "fix the failures that it has without faults first"))
         return lost_work

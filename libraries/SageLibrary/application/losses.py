@@ -13,11 +13,11 @@ from SageLibrary.application.advice import (
     LOST_ACTOR_ADVICE,
     LOST_TASK_ADVICE,
     LOST_TRIAL_ADVICE,
-    RAISED_EXCEPTION_ADVICE,
+    UNRETRIED_EXCEPTION_ADVICE,
 )
 from SageLibrary.application.components import format_short_list, strip_locals_prefix
 
-MISSING_GCS_COUNTS_MESSAGE = "Ray's record of failed tasks and actors could not be read"
+GCS_UNREADABLE_MESSAGE = "Ray's record of failed tasks and actors could not be read"
 _LOST_TRIALS_PATTERN = re.compile(r"Trials did not complete\W+\[(.*)\]")
 _SKIPPED_BLOCK_PATTERN = re.compile(r"Ignoring this exception with remaining max_errored_blocks")
 _TUNE_FAILURE_PATTERN = re.compile(r"Trial task failed for trial")
@@ -52,14 +52,22 @@ class OutcomeCounts:
             else next((gcs_event.details for gcs_event in gcs_events if gcs_event.name == "tally"), {})
         )
         lost_trials = {name for names in _LOST_TRIALS_PATTERN.findall(output) for name in names.split(", ")}
-        finished, failed, dead, restarted, interrupted, raised = (
+        finished_tasks, failed_tasks, dead_actors, restarted_actors, interrupted_tasks, tasks_that_raised = (
             Counter({strip_locals_prefix(name): count for name, count in gcs_counts.get(key, {}).items()})
             for key in ("finished", "failed", "dead", "restarted", "interrupted", "raised")
         )
         has_gcs_counts = any(event.name == "tally" for event in gcs_events)
         lost_blocks = len(_SKIPPED_BLOCK_PATTERN.findall(output))
         return cls(
-            len(lost_trials), lost_blocks, has_gcs_counts, finished, failed, dead, restarted, interrupted, raised
+            len(lost_trials),
+            lost_blocks,
+            has_gcs_counts,
+            finished_tasks,
+            failed_tasks,
+            dead_actors,
+            restarted_actors,
+            interrupted_tasks,
+            tasks_that_raised,
         )
 
     def find_interrupted_tasks(self, baseline: OutcomeCounts) -> set[str]:
@@ -96,16 +104,16 @@ class OutcomeCounts:
 
         Only functions that raised at least one exception in ``baseline`` are considered.
         """
-        extra_exceptions = self._count_usual_exceptions(baseline) - baseline.tasks_that_raised
-        return set(extra_exceptions & (baseline.finished_tasks - self.finished_tasks))
+        extra_exception_counts = self._count_expected_exceptions(baseline) - baseline.tasks_that_raised
+        return set(extra_exception_counts & (baseline.finished_tasks - self.finished_tasks))
 
-    def find_varying_call_counts(self, baseline: OutcomeCounts) -> set[str]:
+    def find_tasks_with_varying_calls(self, baseline: OutcomeCounts) -> set[str]:
         """Return the task functions whose number of calls differs between this run and ``baseline``.
 
         Only functions that raised at least one exception in ``baseline`` are considered.
         """
-        calls, baseline_calls = (counts.finished_tasks + counts.failed_tasks for counts in (self, baseline))
-        return {name for name in baseline.tasks_that_raised if calls[name] != baseline_calls[name]}
+        call_counts, baseline_call_counts = (counts.finished_tasks + counts.failed_tasks for counts in (self, baseline))
+        return {name for name in baseline.tasks_that_raised if call_counts[name] != baseline_call_counts[name]}
 
     def find_unnoticed_actor_deaths(self, baseline: OutcomeCounts) -> set[str]:
         """Return the class names of actors that died permanently without causing any call to fail.
@@ -122,28 +130,34 @@ class OutcomeCounts:
             "Ray restarted actor": format_short_list(self.restarted_actors - baseline.restarted_actors),
         }
         loss_notes = "".join(f"; {label} {names}" for label, names in names_by_label.items() if names)
-        return loss_notes if self.has_gcs_counts else f"{loss_notes}; {MISSING_GCS_COUNTS_MESSAGE}"
+        return loss_notes if self.has_gcs_counts else f"{loss_notes}; {GCS_UNREADABLE_MESSAGE}"
 
-    def _count_usual_exceptions(self, baseline: OutcomeCounts) -> Counter[str]:
+    def _count_expected_exceptions(self, baseline: OutcomeCounts) -> Counter[str]:
         """Count this run's exceptions by task function, only for functions that also raised in ``baseline``."""
         return Counter({name: self.tasks_that_raised[name] for name in baseline.tasks_that_raised})
 
     def _count_lost_calls(self, baseline: OutcomeCounts) -> Counter[str]:
         # Exceptions that also occur without faults can vary in number by chance, so they prove no loss.
-        usual_exceptions = self._count_usual_exceptions(baseline)
-        extra_failures = (self.failed_tasks - usual_exceptions) - (baseline.failed_tasks - baseline.tasks_that_raised)
-        missing_calls = baseline.finished_tasks + baseline.tasks_that_raised - self.finished_tasks - usual_exceptions
-        lost_calls = extra_failures & missing_calls
+        expected_exception_counts = self._count_expected_exceptions(baseline)
+        extra_failure_counts = (self.failed_tasks - expected_exception_counts) - (
+            baseline.failed_tasks - baseline.tasks_that_raised
+        )
+        missing_call_counts = (
+            baseline.finished_tasks + baseline.tasks_that_raised - self.finished_tasks - expected_exception_counts
+        )
+        lost_call_counts = extra_failure_counts & missing_call_counts
         # A job that repeats each call until it succeeds makes a varying number of calls, but gets all of its results.
-        for name in self.find_varying_call_counts(baseline):
-            lost_calls[name] = min(lost_calls[name], baseline.finished_tasks[name] - self.finished_tasks[name])
-        return +lost_calls
+        for name in self.find_tasks_with_varying_calls(baseline):
+            lost_call_counts[name] = min(
+                lost_call_counts[name], baseline.finished_tasks[name] - self.finished_tasks[name]
+            )
+        return +lost_call_counts
 
     def _get_advice_for_lost_calls(self, name: str) -> str:
         if name.rpartition(".")[0] in {*self.dead_actors, *self.restarted_actors}:
             return LOST_ACTOR_ADVICE
         # When a task or actor dies, the tasks that depend on it fail with an exception.
-        return RAISED_EXCEPTION_ADVICE if self.failed_tasks == self.tasks_that_raised else LOST_TASK_ADVICE
+        return UNRETRIED_EXCEPTION_ADVICE if self.failed_tasks == self.tasks_that_raised else LOST_TASK_ADVICE
 
 
 def _format_count(count: int, noun: str) -> str:

@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable, Mapping
 from urllib.parse import quote
 
-UNIQUE_PLACEHOLDER = "unique"
+UNIQUE_VALUE_PLACEHOLDER = "unique"
 ENV_PLACEHOLDER_PREFIX, RESPONSE_PLACEHOLDER_PREFIX = "env.", "response."
 _PLACEHOLDER_PATTERN = re.compile(r"\{\{ *(\w[\w. -]*?) *\}\}")
 _JSON_STRING_OR_PLACEHOLDER = re.compile(rf'"(?:[^"\\]|\\.)*"|{_PLACEHOLDER_PATTERN.pattern}')

@@ -63,10 +63,12 @@ class Response:
                 contains_text(text, expected_text) for text in _iter_strings(_try_parse_json(self.text))
             )
         try:
-            value, expected = self.get_json_field(json_field), _try_parse_json(expected_text)
+            value, expected_json_value = self.get_json_field(json_field), _try_parse_json(expected_text)
         except LookupError:
             return False
-        return value == expected_text or (value == expected and isinstance(value, bool) == isinstance(expected, bool))
+        return value == expected_text or (
+            value == expected_json_value and isinstance(value, bool) == isinstance(expected_json_value, bool)
+        )
 
 
 @dataclass(frozen=True)

@@ -22,7 +22,7 @@ from SageLibrary.work.history import READ_BACK_EVENT
 
 READ_BACK_TIMEOUT_SECONDS = 10.0
 """How long to wait for an acknowledged write to become readable."""
-POLL_SECONDS = 1.0
+READ_BACK_INTERVAL_SECONDS = 1.0
 READER_THREAD_COUNT = 4
 NOT_FOUND_STATUSES = (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
 
@@ -55,7 +55,7 @@ class WriteVerifier:
         Raises ApplicationError if a written value cannot be read back.
         """
         self._match_counts_by_template = {
-            template: _count_occurrences_before_and_after_write(template, endpoint) for template in templates
+            template: _calibrate_with_trial_write(template, endpoint) for template in templates
         }
 
     def verify(self, writes: Sequence[SentWrite], endpoint: Endpoint) -> list[Event]:
@@ -84,7 +84,7 @@ class WriteVerifier:
             wait_while(
                 read_back_pending_writes,
                 Deadline(scale_seconds(READ_BACK_TIMEOUT_SECONDS)),
-                interval_seconds=scale_seconds(POLL_SECONDS),
+                interval_seconds=scale_seconds(READ_BACK_INTERVAL_SECONDS),
             )
         return list(events_by_request_label.values())
 
@@ -99,24 +99,26 @@ class WriteVerifier:
                 events_by_request_label[write.request_label] = self._make_read_back_event(
                     write, Response(0, "", "its response lacks the field to read by")
                 )
-        progress_deadline, failed_response = Deadline(scale_seconds(READ_BACK_TIMEOUT_SECONDS)), None
+        next_success_deadline, last_failed_response = Deadline(scale_seconds(READ_BACK_TIMEOUT_SECONDS)), None
 
-        def read_back_group(group: list[tuple[Probe, SentWrite]]) -> None:
-            nonlocal progress_deadline, failed_response
+        def read_back_write_group(group: list[tuple[Probe, SentWrite]]) -> None:
+            nonlocal next_success_deadline, last_failed_response
             # If the service hangs, reuse the failed response instead of waiting for a timeout on every write.
             response = (
-                failed_response if failed_response and progress_deadline.has_expired() else group[0][0].send(endpoint)
+                last_failed_response
+                if last_failed_response and next_success_deadline.has_expired()
+                else group[0][0].send(endpoint)
             )
             if _is_success_or_not_found(response):
-                progress_deadline, failed_response = Deadline(scale_seconds(READ_BACK_TIMEOUT_SECONDS)), None
+                next_success_deadline, last_failed_response = Deadline(scale_seconds(READ_BACK_TIMEOUT_SECONDS)), None
             else:
-                failed_response = response
+                last_failed_response = response
             events_by_request_label.update(
                 {write.request_label: self._make_read_back_event(write, response) for _, write in group}
             )
 
         with ThreadPoolExecutor(READER_THREAD_COUNT) as pool:
-            list(pool.map(read_back_group, writes_by_read_request.values()))
+            list(pool.map(read_back_write_group, writes_by_read_request.values()))
         return events_by_request_label
 
     def _make_read_back_event(self, write: SentWrite, response: Response) -> Event:
@@ -124,7 +126,7 @@ class WriteVerifier:
         stored_copy_count = max(
             0,
             math.ceil(
-                (_count_written_value_occurrences(write.probe, response) - occurrences_if_absent)
+                (_count_unique_value_matches(write.probe, response) - occurrences_if_absent)
                 / (occurrences_if_stored - occurrences_if_absent)
             ),
         )
@@ -166,27 +168,25 @@ def _is_success_or_not_found(response: Response) -> bool:
     return _is_success(response) or response.status in NOT_FOUND_STATUSES
 
 
-def _count_written_value_occurrences(write_request: Probe, response: Response) -> int:
+def _count_unique_value_matches(write_request: Probe, response: Response) -> int:
     return response.text.count(write_request.unique_value) if _is_success(response) else 0
 
 
-def _count_occurrences_before_and_after_write(template: RequestTemplate, endpoint: Endpoint) -> tuple[int, int]:
+def _calibrate_with_trial_write(template: RequestTemplate, endpoint: Endpoint) -> tuple[int, int]:
     write_request = template.next_probe()
     read_request = _build_read_request(write_request, Response(0, ""))
     occurrences_if_absent = (
-        _count_written_value_occurrences(write_request, read_request.send(endpoint)) if read_request else 0
+        _count_unique_value_matches(write_request, read_request.send(endpoint)) if read_request else 0
     )
     response = write_request.send(endpoint)
     if read_request := _build_read_request(write_request, response):
         response = poll(
             lambda: read_request.send(endpoint),
             Deadline(scale_seconds(READ_BACK_TIMEOUT_SECONDS)),
-            lambda read_response: (
-                _count_written_value_occurrences(write_request, read_response) > occurrences_if_absent
-            ),
-            interval_seconds=scale_seconds(POLL_SECONDS / 4),
+            lambda read_response: _count_unique_value_matches(write_request, read_response) > occurrences_if_absent,
+            interval_seconds=scale_seconds(READ_BACK_INTERVAL_SECONDS / 4),
         )
-        if (occurrences_if_stored := _count_written_value_occurrences(write_request, response)) > occurrences_if_absent:
+        if (occurrences_if_stored := _count_unique_value_matches(write_request, response)) > occurrences_if_absent:
             return occurrences_if_absent, occurrences_if_stored
     problem = (
         f"without any fault, the write {write_request.unique_value} of '{write_request.call}' cannot be read back: "

@@ -14,7 +14,7 @@ from SageLibrary.application.request_template import REQUEST_SETTING_NAMES, Requ
 from SageLibrary.arguments.vocabulary import format_suggestion
 
 DEFAULT_REQUESTS_PER_SECOND, MAX_REQUESTS_PER_SECOND = 10.0, 200.0
-ALLOWED_COLUMNS = (*REQUEST_SETTING_NAMES, "weight", "comment")
+REQUESTS_FILE_COLUMNS = (*REQUEST_SETTING_NAMES, "weight", "comment")
 
 
 class RequestMix:
@@ -50,7 +50,7 @@ class RequestMix:
         return [template for template in self.templates if template.unfilled_probe.read_back_call]
 
     @property
-    def cannot_detect_duplicates(self) -> bool:
+    def may_miss_duplicate_writes(self) -> bool:
         """Whether a duplicate would go unnoticed if the service stored a write twice.
 
         This is true if all writes are read back using a value that the service returned, such as a record ID. Reading
@@ -90,10 +90,10 @@ def _read_templates(path: Path, defaults: Mapping[str, str]) -> list[RequestTemp
     templates = []
     for row_number, row in read_csv_rows(path).items():
         cells = {name.lower().replace(" ", "_"): cell.strip() for name, cell in row.items()}
-        if unknown_column := next((name for name in cells if name not in ALLOWED_COLUMNS), ""):
-            hint = format_suggestion(unknown_column, ALLOWED_COLUMNS, keep_separators=True)
+        if unknown_column := next((name for name in cells if name not in REQUESTS_FILE_COLUMNS), ""):
+            hint = format_suggestion(unknown_column, REQUESTS_FILE_COLUMNS, keep_separators=True)
             raise ValueError(
-                f"{path}: unknown column '{unknown_column}'{hint} Columns are: {', '.join(ALLOWED_COLUMNS)}"
+                f"{path}: unknown column '{unknown_column}'{hint} Columns are: {', '.join(REQUESTS_FILE_COLUMNS)}"
             )
         try:
             templates.append(

@@ -16,7 +16,7 @@ from SageLibrary.application.headers import load_header_secrets, parse_headers
 from SageLibrary.application.placeholders import (
     ENV_PLACEHOLDER_PREFIX,
     RESPONSE_PLACEHOLDER_PREFIX,
-    UNIQUE_PLACEHOLDER,
+    UNIQUE_VALUE_PLACEHOLDER,
     fill_body_placeholders,
     fill_placeholders,
     fill_url_placeholders,
@@ -40,7 +40,7 @@ REQUEST_SETTING_NAMES = (
 )
 """The arguments of `Serve Application` that are also columns of a requests file."""
 FORM_CONTENT_TYPE = "application/x-www-form-urlencoded"
-MIN_UNIQUE_VALUE = 10**14
+UNIQUE_VALUE_LOWER_BOUND = 10**14
 """The lower bound for generated unique values.
 
 A 15-digit value is valid both as text and as a number, and converts to floating point without loss.
@@ -106,14 +106,14 @@ class RequestTemplate:
         """
         unfilled_probe, unique_value = (
             self.unfilled_probe,
-            str(MIN_UNIQUE_VALUE + secrets.randbelow(9 * MIN_UNIQUE_VALUE)),
+            str(UNIQUE_VALUE_LOWER_BOUND + secrets.randbelow(9 * UNIQUE_VALUE_LOWER_BOUND)),
         )
-        placeholder_values = {**next(self._data_rows), UNIQUE_PLACEHOLDER: unique_value}
-        is_form = unfilled_probe.headers.get("Content-Type", "").startswith(FORM_CONTENT_TYPE)
+        placeholder_values = {**next(self._data_rows), UNIQUE_VALUE_PLACEHOLDER: unique_value}
+        is_form_encoded = unfilled_probe.headers.get("Content-Type", "").startswith(FORM_CONTENT_TYPE)
         return replace(
             unfilled_probe,
             call=fill_path_placeholders(unfilled_probe.call, placeholder_values),
-            body=(fill_url_placeholders if is_form else fill_body_placeholders)(
+            body=(fill_url_placeholders if is_form_encoded else fill_body_placeholders)(
                 unfilled_probe.body, placeholder_values
             ),
             headers={
@@ -130,10 +130,10 @@ class RequestTemplate:
         )
 
     def _check_placeholders(self, data_columns: list[str]) -> None:
-        unfilled_probe, known_names = self.unfilled_probe, [UNIQUE_PLACEHOLDER, *data_columns]
-        if UNIQUE_PLACEHOLDER in data_columns:
+        unfilled_probe, known_names = self.unfilled_probe, [UNIQUE_VALUE_PLACEHOLDER, *data_columns]
+        if UNIQUE_VALUE_PLACEHOLDER in data_columns:
             raise ValueError(
-                f"the data has a column '{UNIQUE_PLACEHOLDER}', which is the name of a built-in value; rename it"
+                f"the data has a column '{UNIQUE_VALUE_PLACEHOLDER}', which is the name of a built-in value; rename it"
             )
         placeholder_names = find_placeholder_names(unfilled_probe.call.path)
         placeholder_names += [
@@ -158,7 +158,7 @@ class RequestTemplate:
                 for name in find_placeholder_names(unfilled_probe.read_back_call.path)
                 if not name.startswith(RESPONSE_PLACEHOLDER_PREFIX)
             ]
-            if UNIQUE_PLACEHOLDER not in find_placeholder_names(
+            if UNIQUE_VALUE_PLACEHOLDER not in find_placeholder_names(
                 unfilled_probe.call.path, unfilled_probe.body, *unfilled_probe.headers.values()
             ):
                 raise ValueError("read_back= cannot tell the writes apart; put {{unique}} in their body or path")

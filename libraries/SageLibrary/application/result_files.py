@@ -20,7 +20,7 @@ from dataclasses import dataclass
 from typing import Self
 
 MAX_EXCERPT_LENGTH = 80
-BINARY_FILES_LABEL = "files (compared byte by byte)"
+BINARY_FILES_UNIT = "files (compared byte by byte)"
 _NUMBER_PATTERN = re.compile(r"[-+]?[\d.]+(e[-+]?\d+)?")
 _DIGEST_PATTERN = re.compile(rb"sha256 [0-9a-f]{64}")
 """Matches the checksum that replaces the content of a file that was too large to fetch."""
@@ -89,7 +89,7 @@ def _parse_file(name: str, data: bytes) -> tuple[list[str], str, str | None]:
         if "\0" not in text and not _DIGEST_PATTERN.fullmatch(data):
             return _parse_text(name.removesuffix(".gz"), text)
     digest = data.decode() if _DIGEST_PATTERN.fullmatch(data) else f"sha256 {hashlib.sha256(data).hexdigest()}"
-    return [digest], BINARY_FILES_LABEL, None
+    return [digest], BINARY_FILES_UNIT, None
 
 
 def _parse_text(name: str, text: str) -> tuple[list[str], str, str | None]:

@@ -103,10 +103,10 @@ class Script:
         return packages
 
     def _find_called_function_names(self, nodes: Iterable[ast.AST | None]) -> set[str]:
-        split_function_names = (ast.unparse(node.func).partition(".") for node in nodes if isinstance(node, ast.Call))
+        function_name_parts = (ast.unparse(node.func).partition(".") for node in nodes if isinstance(node, ast.Call))
         return {
             self._import_paths_by_alias.get(root_name, root_name) + dot + attribute_path
-            for root_name, dot, attribute_path in split_function_names
+            for root_name, dot, attribute_path in function_name_parts
         }
 
 

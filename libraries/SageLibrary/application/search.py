@@ -12,8 +12,8 @@ from SageLibrary.application.search_space import FaultTargetPair
 from SageLibrary.arguments.moment import NO_DELAY
 from SageLibrary.arguments.row import ScenarioRow
 
-CONFIRMATION_RERUNS = 2
-MAX_RUNS_WITHOUT_VERDICT = 8
+RERUNS_TO_CONFIRM_FAILURE = 2
+MAX_ATTEMPTS_WITHOUT_VERDICT = 8
 """The number of consecutive runs without a verdict that indicates a broken setup and stops the search."""
 SCENARIO_SIMPLIFIERS: tuple[Callable[[ScenarioRow], ScenarioRow], ...] = (
     lambda row: replace(row, upgrade_version=""),
@@ -57,8 +57,8 @@ class ScenarioSearch:
         self.attempts: list[ScenarioAttempt] = []
 
     @property
-    def recent_attempts_lack_verdict(self) -> bool:
-        return not any(attempt.has_verdict for attempt in self.attempts[-MAX_RUNS_WITHOUT_VERDICT:])
+    def has_no_recent_verdict(self) -> bool:
+        return not any(attempt.has_verdict for attempt in self.attempts[-MAX_ATTEMPTS_WITHOUT_VERDICT:])
 
     def find_failure(self, scenarios: Iterable[ScenarioRow]) -> ScenarioAttempt | None:
         """Run fault scenarios until one fails, and return the failed attempt, or None if none failed.
@@ -69,7 +69,7 @@ class ScenarioSearch:
             if (attempt := self._run_attempt(row)).outcome is Outcome.FAILED:
                 return attempt
             if self._deadline.has_expired() or (
-                len(self.attempts) >= MAX_RUNS_WITHOUT_VERDICT and self.recent_attempts_lack_verdict
+                len(self.attempts) >= MAX_ATTEMPTS_WITHOUT_VERDICT and self.has_no_recent_verdict
             ):
                 break
         return None
@@ -92,7 +92,8 @@ class ScenarioSearch:
         # The simplest scenario barely triggers the bug, so its failure may not be reproducible.
         for candidate in reversed(failed_attempts):
             if all(
-                type(self._run_attempt(candidate.row).error) is type(failure.error) for _ in range(CONFIRMATION_RERUNS)
+                type(self._run_attempt(candidate.row).error) is type(failure.error)
+                for _ in range(RERUNS_TO_CONFIRM_FAILURE)
             ):
                 return candidate
         return failure
@@ -101,7 +102,7 @@ class ScenarioSearch:
         outcomes = [attempt.outcome for attempt in self.attempts if attempt.row == row]
         return f"this row failed in {outcomes.count(Outcome.FAILED)} of {len(outcomes)} runs"
 
-    def list_untested_combinations(self, fault_target_pairs: Sequence[FaultTargetPair]) -> list[FaultTargetPair]:
+    def list_untested_pairs(self, fault_target_pairs: Sequence[FaultTargetPair]) -> list[FaultTargetPair]:
         tested_pairs = {(attempt.row.faults, attempt.row.target) for attempt in self.attempts if attempt.has_verdict}
         return [pair for pair in fault_target_pairs if pair not in tested_pairs]
 

@@ -11,14 +11,14 @@ from typing import Any, Protocol
 
 from sage_lab.faults import Family, kind_of
 from sage_lab.faults.families import dependency, shared_directory
-from SageLibrary.arguments.faults import NON_FAULT_NAMES, ROLLING_RESTART, Faults
+from SageLibrary.arguments.faults import PSEUDO_FAULT_NAMES, ROLLING_RESTART, Faults
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import DEPENDENCY_TARGET_PREFIX, Target
 
 DEPENDENCY_FAULTS = tuple(kind.name for kind in dependency.KINDS)
 STORAGE_FAULTS = tuple(kind.name for kind in shared_directory.KINDS)
-NODE_FAULTS = ("worker process killed", "raylet killed", "power cut", "frozen", "isolated", "one way out")
+DEFAULT_NODE_FAULTS = ("worker process killed", "raylet killed", "power cut", "frozen", "isolated", "one way out")
 MIN_FAULT_SECONDS, MAX_FAULT_SECONDS = 3, 10
 FaultTargetPair = tuple[str, str]
 """A fault and its target."""
@@ -33,12 +33,16 @@ class SearchSpace:
 
     workers: Sequence[str]
     dependencies: Sequence[str]
-    uses_storage: bool
+    uses_shared_storage: bool
     start_window_seconds: float
 
     def list_fault_target_pairs(self, faults: Sequence[str] = ()) -> list[FaultTargetPair]:
         """Pair each fault with every target that it can hit. If ``faults`` is empty, the default faults are used."""
-        faults = faults or (*NODE_FAULTS, *DEPENDENCY_FAULTS, *(STORAGE_FAULTS if self.uses_storage else ()))
+        faults = faults or (
+            *DEFAULT_NODE_FAULTS,
+            *DEPENDENCY_FAULTS,
+            *(STORAGE_FAULTS if self.uses_shared_storage else ()),
+        )
         return [(fault, target) for fault in faults for target in self._list_targets_for(fault)]
 
     def _list_targets_for(self, fault: str) -> Sequence[str]:
@@ -63,7 +67,7 @@ def get_implied_target(fault: str) -> str:
 
     Return an empty string if the fault's target can be chosen.
     """
-    if fault in NON_FAULT_NAMES:
+    if fault in PSEUDO_FAULT_NAMES:
         return "all workers" if fault == ROLLING_RESTART else "every node"
     return "the head" if fault.startswith(("gcs", "dashboard")) or fault in STORAGE_FAULTS else ""
 

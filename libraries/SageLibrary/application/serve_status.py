@@ -40,7 +40,7 @@ class ServeStatus:
         )
 
     @property
-    def is_rolled_out(self) -> bool:
+    def is_rollout_complete(self) -> bool:
         """Whether a rolling update has finished: all applications are running, and no old replica remains."""
         states = {application["state"] for application in self.applications.values()}
         return states == {RUNNING_STATE} and all(

@@ -97,14 +97,16 @@ class Service:
         The new version inherits this service's requirements and environment variables. Raises ValueError if the upgrade
         is not possible.
         """
-        validate_upgrade_source(application)
+        validate_upgrade_argument(application)
         directory = self.sources.path
         if application.lower().endswith(CONFIG_SUFFIXES):
             config_path = locate_path(application, "Serve config")
             config = _read_config(config_path)
-            config_directory = _find_working_directory(config, config_path)
-            if _has_module(config_directory, _module_path_without_suffix(config["applications"][0]["import_path"])):
-                directory = config_directory
+            config_working_directory = _find_working_directory(config, config_path)
+            if _has_module(
+                config_working_directory, _module_path_without_suffix(config["applications"][0]["import_path"])
+            ):
+                directory = config_working_directory
             config_or_import_path = str(config_path)
         else:
             config_or_import_path = application
@@ -142,7 +144,7 @@ class Service:
         return config
 
 
-def validate_upgrade_source(application: str) -> None:
+def validate_upgrade_argument(application: str) -> None:
     """Raise ValueError unless ``application`` is a valid Serve config file or an import path."""
     if not is_config_or_import_path(application):
         raise ValueError(f"cannot upgrade to '{application}'; name a Serve config or an import path")

@@ -12,10 +12,10 @@ from sage_results.recording.findings import ROBOT_ONLY_ADVICE_PHRASE, append_adv
 from SageLibrary.waiting import scale_seconds
 
 ResourceShape = Mapping[str, float]
-INFEASIBLE_DEMAND_TIMEOUT_SECONDS = 4.0
-BUSY_RESOURCES_TIMEOUT_SECONDS = 15.0
+MAX_INFEASIBLE_WAIT_SECONDS = 4.0
+MAX_RESOURCE_WAIT_SECONDS = 15.0
 """How long an idle application may wait for occupied resources before it is considered deadlocked."""
-REPLICA_LIMIT_RESOURCE_PREFIX = "node:__internal_implicit_resource_"
+IMPLICIT_RESOURCE_PREFIX = "node:__internal_implicit_resource_"
 """The name prefix of the internal resource that Serve uses to enforce ``max_replicas_per_node``."""
 HEAD_RESOURCE = "node:__internal_head__"
 WORKER_OPTION_BY_RAY_RESOURCE = {"CPU": "cpus", "GPU": "gpus", "memory": "memory"}
@@ -40,15 +40,16 @@ def describe_persistent_resource_shortage(events: Sequence[Event], *, is_service
             event.details["finished"] == latest_demand["finished"] and (is_infeasible or not latest_demand["running"])
         )
 
-    stalled_samples = list(takewhile(is_stalled, reversed(demand_events)))
+    events_during_stall = list(takewhile(is_stalled, reversed(demand_events)))
     timeout_seconds = (
-        INFEASIBLE_DEMAND_TIMEOUT_SECONDS
+        MAX_INFEASIBLE_WAIT_SECONDS
         if is_infeasible and (is_service or not latest_demand["running"])
-        else BUSY_RESOURCES_TIMEOUT_SECONDS
+        else MAX_RESOURCE_WAIT_SECONDS
     )
     return (
         problem
-        if stalled_samples and stalled_samples[0].at - stalled_samples[-1].at >= scale_seconds(timeout_seconds)
+        if events_during_stall
+        and events_during_stall[0].at - events_during_stall[-1].at >= scale_seconds(timeout_seconds)
         else ""
     )
 
@@ -58,28 +59,26 @@ def describe_resource_shortage(demand: Mapping[str, Any]) -> str:
 
     Return an empty string if all requests can be satisfied.
     """
-    return (
-        (_describe_infeasible_demand(demand) or _describe_wait_for_busy_resources(demand)) if "total" in demand else ""
-    )
+    return (_describe_infeasible_demand(demand) or _describe_resource_contention(demand)) if "total" in demand else ""
 
 
 def _describe_infeasible_demand(demand: Mapping[str, Any]) -> str:
-    node_resources = demand["total"]
+    resources_per_node = demand["total"]
     for shape in _list_pending_shapes(demand):
-        if _fits_on_any_node(shape, node_resources):
+        if _fits_on_any_node(shape, resources_per_node):
             continue
         if HEAD_RESOURCE in shape and "CPU" in shape:
             advice = f"give the head CPUs: head.num_cpus={math.ceil(shape['CPU'])}"
             return append_advice(f"it needs {_format_resources(shape)} on the head, which has less", advice)
         unsatisfiable_resources = {
-            name: amount for name, amount in shape.items() if not _fits_on_any_node({name: amount}, node_resources)
+            name: amount for name, amount in shape.items() if not _fits_on_any_node({name: amount}, resources_per_node)
         } or shape
-        max_node_resources = {
-            name: max(node.get(name, 0) for node in node_resources) for name in unsatisfiable_resources
+        max_amount_by_resource = {
+            name: max(node.get(name, 0) for node in resources_per_node) for name in unsatisfiable_resources
         }
         problem = (
             f"it needs {_format_resources(unsatisfiable_resources)} on one node, "
-            f"but the largest has {_format_resources(max_node_resources)}"
+            f"but the largest has {_format_resources(max_amount_by_resource)}"
         )
         required_worker_resources = _estimate_worker_resources(
             demand, [*demand["actors"], *max(demand["groups"], key=len, default=[])]
@@ -87,7 +86,7 @@ def _describe_infeasible_demand(demand: Mapping[str, Any]) -> str:
         return append_advice(
             problem, _format_worker_resource_advice({**unsatisfiable_resources, **required_worker_resources})
         )
-    if demand["spread"] > sum("CPU" in node for node in node_resources):
+    if demand["spread"] > sum("CPU" in node for node in resources_per_node):
         required_node_count = demand["spread"]
         return append_advice(
             f"a placement group needs {required_node_count} nodes", f"use more workers: workers={required_node_count}"
@@ -96,9 +95,11 @@ def _describe_infeasible_demand(demand: Mapping[str, Any]) -> str:
         if unsatisfiable_resources := {
             name: amount
             for name, amount in _sum_resources(bundles).items()
-            if amount > _sum_resources(node_resources).get(name, 0)
+            if amount > _sum_resources(resources_per_node).get(name, 0)
         }:
-            cluster_resources = {name: _sum_resources(node_resources).get(name, 0) for name in unsatisfiable_resources}
+            cluster_resources = {
+                name: _sum_resources(resources_per_node).get(name, 0) for name in unsatisfiable_resources
+            }
             problem = (
                 f"a placement group needs {_format_resources(unsatisfiable_resources)}, "
                 f"but the cluster has {_format_resources(cluster_resources)}"
@@ -110,7 +111,7 @@ def _describe_infeasible_demand(demand: Mapping[str, Any]) -> str:
     return ""
 
 
-def _describe_wait_for_busy_resources(demand: Mapping[str, Any]) -> str:
+def _describe_resource_contention(demand: Mapping[str, Any]) -> str:
     pending_shapes = [
         shape
         for shape in _list_pending_shapes(demand)
@@ -136,7 +137,7 @@ def _describe_wait_for_busy_resources(demand: Mapping[str, Any]) -> str:
         actor_resources = _sum_resources(demand["actors"])
         required_node_count = math.ceil(
             max(
-                (actor_resources.get(name, 0) for name in shape if name.startswith(REPLICA_LIMIT_RESOURCE_PREFIX)),
+                (actor_resources.get(name, 0) for name in shape if name.startswith(IMPLICIT_RESOURCE_PREFIX)),
                 default=0,
             )
         )
@@ -184,7 +185,7 @@ def _drop_internal_resources(shape: ResourceShape) -> ResourceShape:
     return {
         name: amount
         for name, amount in shape.items()
-        if "_group_" not in name and not name.startswith(REPLICA_LIMIT_RESOURCE_PREFIX)
+        if "_group_" not in name and not name.startswith(IMPLICIT_RESOURCE_PREFIX)
     }
 
 
@@ -203,11 +204,11 @@ def _estimate_worker_resources(demand: Mapping[str, Any], shapes: Sequence[Resou
     """
     required_resources = {}
     for name in WORKER_OPTION_BY_RAY_RESOURCE:
-        load_per_worker = [0.0] * max(len(demand["total"]) - 1, 1)
+        amounts_per_worker = [0.0] * max(len(demand["total"]) - 1, 1)
         for amount in sorted((shape.get(name, 0) for shape in shapes), reverse=True):
-            load_per_worker[load_per_worker.index(min(load_per_worker))] += amount
+            amounts_per_worker[amounts_per_worker.index(min(amounts_per_worker))] += amount
         required_resources[name] = max(
-            round(max(load_per_worker), 4), *(shape.get(name, 0) for shape in _list_pending_shapes(demand))
+            round(max(amounts_per_worker), 4), *(shape.get(name, 0) for shape in _list_pending_shapes(demand))
         )
     return {
         name: amount

@@ -13,7 +13,7 @@ from sage_cluster.deployment.requirements import is_requirements_file_name, read
 from sage_cluster.errors import DeploymentError
 from SageLibrary.application.files import locate_path
 
-SHARED_DIR_VARIABLE = "SHARED_DIR"
+SHARED_DIR_ENV_VAR = "SHARED_DIR"
 """The environment variable that holds the path of the directory shared by all nodes."""
 PACKAGE_INSTALLER_KEYS = ("pip", "uv")
 """The ``runtime_env`` keys that make Ray install packages. They cannot work on lab nodes, which are offline."""

@@ -45,7 +45,7 @@ class TrafficGenerator:
         return self._events + self._write_verifier.verify(self._writes, self._endpoint)
 
     def _send_until_stopped(self) -> None:
-        start_time, interval = time.monotonic(), scale_seconds(1 / self._request_mix.rate)
+        start_time, request_interval_seconds = time.monotonic(), scale_seconds(1 / self._request_mix.rate)
         with ThreadPoolExecutor(max_workers=int(self._request_mix.rate * REQUEST_TIMEOUT_SECONDS) + 2) as pool:
             for request_number in count(1):
                 template = self._request_mix.next_template()
@@ -54,12 +54,18 @@ class TrafficGenerator:
                     f" ({probe.call})" if str(probe.call) != self._request_mix.name else ""
                 )
                 # Stalls are measured per key, so that a health check cannot hide a hanging write.
-                template_key = str(template.unfilled_probe.call) if len(self._request_mix.templates) > 1 else ""
+                stall_tracking_key = str(template.unfilled_probe.call) if len(self._request_mix.templates) > 1 else ""
                 self._record_event(
-                    "asked", request=request_label, key=template_key, expects=probe.expected_text or None, again=True
+                    "asked",
+                    request=request_label,
+                    key=stall_tracking_key,
+                    expects=probe.expected_text or None,
+                    again=True,
                 )
                 pool.submit(self._send, request_label, template, probe)
-                if self._stop_requested.wait(max(0.0, start_time + request_number * interval - time.monotonic())):
+                if self._stop_requested.wait(
+                    max(0.0, start_time + request_number * request_interval_seconds - time.monotonic())
+                ):
                     break
 
     def _send(self, request_label: str, template: RequestTemplate, probe: Probe) -> None:

@@ -32,11 +32,13 @@ def get_allowed_ray_versions(requirements: Requirements) -> SpecifierSet:
 def find_newest_ray_release(required_versions: SpecifierSet) -> str:
     """Return the newest supported Ray release within ``required_versions``. Raises ValueError if there is none."""
     supported_versions = get_allowed_ray_versions(Requirements(tuple(requires(DISTRIBUTION) or ())))
-    versions_in_specifiers = [specifier.version.replace("*", "0") for specifier in required_versions]
+    explicitly_named_versions = [specifier.version.replace("*", "0") for specifier in required_versions]
     minor_releases = [
         f"2.{minor}.0" for minor in range(max(Version(specifier.version).minor for specifier in supported_versions))
     ]
-    if candidates := list((required_versions & supported_versions).filter([*minor_releases, *versions_in_specifiers])):
+    if candidates := list(
+        (required_versions & supported_versions).filter([*minor_releases, *explicitly_named_versions])
+    ):
         return max(candidates, key=Version)
     raise ValueError(
         f"the application requires ray{required_versions}, but only ray{supported_versions} is supported; "
@@ -94,14 +96,14 @@ def find_tool_only_dependencies() -> set[str]:
 
 
 def _find_transitive_dependencies(root_requirement: str) -> set[str]:
-    visited_packages: set[tuple[str, str]] = set()
+    visited_name_extra_pairs: set[tuple[str, str]] = set()
     pending_requirements = [Requirement(root_requirement)]
     while pending_requirements:
         requirement = pending_requirements.pop()
         for name, extra_name in {
             (canonicalize_name(requirement.name), extra_name) for extra_name in ("", *requirement.extras)
-        } - visited_packages:
-            visited_packages.add((name, extra_name))
+        } - visited_name_extra_pairs:
+            visited_name_extra_pairs.add((name, extra_name))
             with suppress(PackageNotFoundError):
                 dependencies = map(Requirement, requires(name) or ())
                 pending_requirements += [
@@ -109,4 +111,4 @@ def _find_transitive_dependencies(root_requirement: str) -> set[str]:
                     for dependency in dependencies
                     if not dependency.marker or dependency.marker.evaluate({"extra": extra_name})
                 ]
-    return {name for name, _ in visited_packages}
+    return {name for name, _ in visited_name_extra_pairs}

@@ -14,7 +14,7 @@ from SageLibrary.arguments.vocabulary import format_suggestion, make_enum_conver
 
 ROLLING_RESTART = "rolling restart"
 NO_FAULT = "no fault"
-NON_FAULT_NAMES = (ROLLING_RESTART, NO_FAULT)
+PSEUDO_FAULT_NAMES = (ROLLING_RESTART, NO_FAULT)
 """Values that a suite may give instead of a fault. They are not in the lab's fault catalogue."""
 _parse_fault_kind = make_enum_converter(FaultKind, "fault")
 
@@ -29,10 +29,10 @@ class Faults(str):
         """Parse faults joined by ``+``. Raises ValueError for an unknown one."""
         names = []
         for part in re.split(r"\s*[+\uff0b]\s*", text.strip()):
-            hint = format_suggestion(part, [*NON_FAULT_NAMES, *(kind.value for kind in FaultKind)])
-            if normalise_name(part) in NON_FAULT_NAMES:
+            hint = format_suggestion(part, [*PSEUDO_FAULT_NAMES, *(kind.value for kind in FaultKind)])
+            if normalise_name(part) in PSEUDO_FAULT_NAMES:
                 names.append(normalise_name(part))
-            elif any(name in hint for name in NON_FAULT_NAMES):
+            elif any(name in hint for name in PSEUDO_FAULT_NAMES):
                 raise ValueError(f"unknown fault '{part}'{hint}")
             else:
                 names.append(_parse_fault_kind(part).value)
@@ -66,7 +66,7 @@ def group_options_by_fault(
     similar one. The suggestion may also come from ``other_argument_names``, which lists the Robot keyword's other
     arguments.
     """
-    fault_kinds_by_name = {name: kind_of(name) for name in faults if name not in NON_FAULT_NAMES}
+    fault_kinds_by_name = {name: kind_of(name) for name in faults if name not in PSEUDO_FAULT_NAMES}
     option_names_by_fault = {
         name: [option.name for option in kind.options] for name, kind in fault_kinds_by_name.items()
     }

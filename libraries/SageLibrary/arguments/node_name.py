@@ -18,7 +18,7 @@ from SageLibrary.arguments.vocabulary import format_suggestion
 
 STANDARD_NODE_NAME_PATTERN = re.compile(r"head|worker-[1-9]\d*|new-worker(-[1-9]\d*)?")
 EXAMPLE_NODE_NAMES = ["head", *(f"worker-{number}" for number in range(1, 11)), SPARE]
-MIN_TYPO_SIMILARITY = 0.75  # minimum similarity, from 0 to 1, for a host to count as a misspelt node name
+TYPO_SIMILARITY_THRESHOLD = 0.75  # minimum similarity, from 0 to 1, for a host to count as a misspelt node name
 
 
 class NodeName(str):
@@ -55,7 +55,9 @@ class Host(str):
         """Parse a host or ``host:port``. Raises ValueError if it looks like a misspelt node name."""
         host, colon, port = text.strip().rpartition(":")
         name = host if colon and port.isdigit() else text.strip()
-        similar_names = difflib.get_close_matches(name.lower(), list_node_names(), n=1, cutoff=MIN_TYPO_SIMILARITY)
+        similar_names = difflib.get_close_matches(
+            name.lower(), list_node_names(), n=1, cutoff=TYPO_SIMILARITY_THRESHOLD
+        )
         if similar_names and not is_valid_node_name(name):
             raise ValueError(f"unknown node '{text}'; did you mean '{similar_names[0]}'?")
         return cls(text.strip())

@@ -36,8 +36,8 @@ def need_nodes(lab: Lab, expected: Iterable[str], given: Iterable[object]) -> No
     for argument in arguments:
         if isinstance(argument, Target) and (missing_workers := argument.list_missing_workers(lab.nodes)):
             skip_without(lab, missing_workers)
-    unknown_names = {str(argument).partition(":")[0] for argument in arguments} - {node.name for node in lab.nodes}
-    if missing_nodes := [name for name in expected if name in unknown_names]:
+    names_not_in_lab = {str(argument).partition(":")[0] for argument in arguments} - {node.name for node in lab.nodes}
+    if missing_nodes := [name for name in expected if name in names_not_in_lab]:
         skip_without(lab, missing_nodes)
 
 

@@ -54,7 +54,7 @@ class NoSuchNodeError(AssertionError):
     ROBOT_SUPPRESS_NAME = True
 
 
-def _find_node_with_named_item(
+def _find_node_hosting(
     nodes: Sequence[Machine], required_name: str, item_description: str, list_item_names: Callable[[Machine], set[str]]
 ) -> Machine:
     """Return the first node that has an item (such as an actor, replica or label) named ``required_name``.
@@ -115,11 +115,9 @@ WORDS: dict[str, Callable[[list[Machine]], list[Machine]]] = {
     "every node": lambda nodes: nodes,
     "the busiest worker": lambda nodes: [max(nodes[1:], key=lambda node: len(list_tasks_and_actors(node)))],
     "a node with a replica": lambda nodes: [
-        _find_node_with_named_item(_move_head_to_end(nodes), "", "replica", _list_deployment_names)
+        _find_node_hosting(_move_head_to_end(nodes), "", "replica", _list_deployment_names)
     ],
-    "a node with a gpu": lambda nodes: [
-        _find_node_with_named_item(_move_head_to_end(nodes), "GPU", "GPU", _list_resources)
-    ],
+    "a node with a gpu": lambda nodes: [_find_node_hosting(_move_head_to_end(nodes), "GPU", "GPU", _list_resources)],
     EACH_COMPONENT: _reject_each_component_target,
 }
 _MIN_WORKERS_BY_TARGET = {"one worker": 1, "two workers": 2, "all workers": 1, "the busiest worker": 1}
@@ -204,24 +202,20 @@ def _find_matching_nodes(phrase: str, machines: Sequence[Machine]) -> list[str]:
     cluster_nodes = [node for node in machines if node.role != "spare"]
     if dependencies := Target(phrase).dependencies:
         spares = [node for node in machines if node.role == "spare" and node.health().state == "running"]
-        return [
-            _find_node_with_named_item(
-                spares, dependencies[0], f"dependency '{dependencies[0]}'", _list_dependencies
-            ).name
-        ]
+        return [_find_node_hosting(spares, dependencies[0], f"dependency '{dependencies[0]}'", _list_dependencies).name]
     if phrase.startswith(ACTOR):
-        actor = normalise_name(phrase.removeprefix(ACTOR))
-        return [_find_node_with_named_item(cluster_nodes, actor, f"actor '{actor}'", _list_actor_classes).name]
+        actor_class_name = normalise_name(phrase.removeprefix(ACTOR))
+        return [
+            _find_node_hosting(cluster_nodes, actor_class_name, f"actor '{actor_class_name}'", _list_actor_classes).name
+        ]
     if phrase.startswith(REPLICA_OF):
         deployment = normalise_name(phrase.removeprefix(REPLICA_OF))
         return [
-            _find_node_with_named_item(
+            _find_node_hosting(
                 _move_head_to_end(cluster_nodes), deployment, f"replica of '{deployment}'", _list_deployment_names
             ).name
         ]
     if phrase.startswith(LABEL):
         label = phrase.removeprefix(LABEL).strip()
-        return [
-            _find_node_with_named_item(_move_head_to_end(cluster_nodes), label, f"label '{label}'", _list_labels).name
-        ]
+        return [_find_node_hosting(_move_head_to_end(cluster_nodes), label, f"label '{label}'", _list_labels).name]
     return [node.name for node in WORDS[phrase](cluster_nodes)] if phrase in WORDS else [str(phrase)]

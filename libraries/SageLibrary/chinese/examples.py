@@ -7,7 +7,7 @@ import re
 from SageLibrary.arguments.target import AND
 from SageLibrary.chinese.words import load_translations
 
-_FREE_TEXT_KEYWORDS = {"Json Output Should Contain Value", "Start Background Operation"}
+_KEYWORDS_WITH_FREE_TEXT_ARGS = {"Json Output Should Contain Value", "Start Background Operation"}
 """Keywords whose example arguments must stay in English.
 
 These arguments are free text, such as ``running`` or ``add``, that could be mistaken for translatable values.
@@ -27,7 +27,7 @@ def _translate_row(cells: list[str]) -> list[str]:
     name, arguments = cells[keyword_index], cells[keyword_index + 1 :]
     if name not in load_translations().keywords:  # a keyword of another library
         return cells
-    if name not in _FREE_TEXT_KEYWORDS:
+    if name not in _KEYWORDS_WITH_FREE_TEXT_ARGS:
         arguments = [_translate_argument(cell) for cell in arguments]
     return [*cells[:keyword_index], load_translations().keywords[name][0], *arguments]
 

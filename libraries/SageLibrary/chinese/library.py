@@ -72,12 +72,14 @@ class Chinese:
 
     def __init__(self) -> None:
         self._english_library = SageLibrary()  # only for its keywords' documentation
-        method_names = {
+        method_names_by_keyword = {
             method.robot_name or _to_title_case(name): name for name, method in self._english_library.keywords.items()
         }
         translations = load_translations().keywords
         self._english_keywords = {
-            translations[name][0]: method_name for name, method_name in method_names.items() if name in translations
+            translations[name][0]: method_name
+            for name, method_name in method_names_by_keyword.items()
+            if name in translations
         }
         self._keyword_docs = dict(translations.values())
         for old_name, name in load_translations().former_keywords.items():
@@ -107,8 +109,8 @@ class Chinese:
             return self.__doc__ or ""
         if name not in self._english_keywords:
             return ""
-        rows = translate_examples(self._english_library.get_keyword_documentation(self._english_keywords[name]))
-        return f"{self._keyword_docs[name]}\n\n{rows}".strip()
+        example_rows = translate_examples(self._english_library.get_keyword_documentation(self._english_keywords[name]))
+        return f"{self._keyword_docs[name]}\n\n{example_rows}".strip()
 
     def get_keyword_tags(self, name: str) -> list[str]:
         return list(self._english_library.get_keyword_tags(self._english_keywords[name]))

@@ -13,7 +13,7 @@ from sage_cli.characters import to_half_width
 from sage_lab.faults import FaultKind
 from SageLibrary.application.job_promise import FINISH_WITHIN_PHRASE, SAME_OUTPUT_PHRASE, ApplicationPromise, JobPromise
 from SageLibrary.arguments import times
-from SageLibrary.arguments.faults import NON_FAULT_NAMES, Faults
+from SageLibrary.arguments.faults import PSEUDO_FAULT_NAMES, Faults
 from SageLibrary.arguments.metric import Comparison
 from SageLibrary.arguments.moment import LOG_TRIGGER_PREFIX, Moment
 from SageLibrary.arguments.node_name import Host, NodeName, list_node_names
@@ -25,7 +25,7 @@ from SageLibrary.work.promise import (
     CHECK_BY_PROMISE_PHRASE,
     MAX_LATENCY_PHRASE,
     MAX_STALL_PHRASE,
-    MIN_ANSWER_RATE_PHRASE,
+    MIN_ANSWERED_PERCENT_PHRASE,
     REPLICA_RECOVERY_PHRASE,
     Promise,
 )
@@ -35,30 +35,36 @@ MIN_SUGGESTION_SIMILARITY = 0.4  # low, because one typo in a two-character word
 DURATION_EXAMPLES = "30 秒、1 分钟、1 分 30 秒、500 毫秒"
 
 
-def make_enum_converter(members: type[EnumT], translations: dict[str, str], type_name: str) -> Callable[[str], EnumT]:
+def make_enum_converter(
+    enum_class: type[EnumT], translations: dict[str, str], type_name: str
+) -> Callable[[str], EnumT]:
     """Build a Robot argument converter that accepts an enum's members in Chinese or English.
 
     ``translations`` maps English names to Chinese ones. Error messages refer to the enum as ``type_name``.
     """
-    names = [translations.get(format_enum_member(member), format_enum_member(member)) for member in members]
-    members_by_term = {format_enum_member(member): member for member in members}
-    members_by_term |= {normalise_name(term): member for term, member in zip(names, members, strict=True)}
+    chinese_names = [translations.get(format_enum_member(member), format_enum_member(member)) for member in enum_class]
+    members_by_term = {format_enum_member(member): member for member in enum_class}
+    members_by_term |= {normalise_name(term): member for term, member in zip(chinese_names, enum_class, strict=True)}
 
     def parse_member(text: str) -> EnumT:
-        match = members_by_term.get(normalise_name(load_translations().former_values.get(text.strip(), text)))
-        if match is None:
-            raise _make_unknown_value_error(text, type_name, names)
-        return match
+        matched_member = members_by_term.get(normalise_name(load_translations().former_values.get(text.strip(), text)))
+        if matched_member is None:
+            raise _make_unknown_value_error(text, type_name, chinese_names)
+        return matched_member
 
-    parse_member.__doc__ = f"{type_name}：{'、'.join(names)}。"
+    parse_member.__doc__ = f"{type_name}：{'、'.join(chinese_names)}。"
     return parse_member
 
 
 def parse_faults(text: str) -> Faults:
     """一个故障、用 + 连接的几个同时发生的故障，或者“滚动重启”“无故障”。"""
     parse_fault = make_enum_converter(FaultKind, load_translations().faults, "故障")
-    non_fault_names = {term: name for name in NON_FAULT_NAMES for term in (name, load_translations().operations[name])}
-    return Faults(AND.join(non_fault_names.get(part) or parse_fault(part).value for part in _split_at_plus(text)))
+    non_fault_names_by_term = {
+        term: name for name in PSEUDO_FAULT_NAMES for term in (name, load_translations().operations[name])
+    }
+    return Faults(
+        AND.join(non_fault_names_by_term.get(part) or parse_fault(part).value for part in _split_at_plus(text))
+    )
 
 
 def parse_target(text: str) -> Target:
@@ -94,10 +100,10 @@ def parse_host(text: str) -> Host:
 
 def parse_workload(text: str) -> Workload:
     """负载：任务、Actor、具名Actor、对象、放置组、作业；几个一起写时用逗号或顿号隔开。"""
-    english_names = {term.lower(): name for name, term in load_translations().workloads.items()}
+    english_names_by_term = {term.lower(): name for name, term in load_translations().workloads.items()}
     parts = [part.strip() for part in re.split("[,，、]", text)]
     try:
-        return Workload.parse(", ".join(english_names.get(part.lower(), part) for part in parts))
+        return Workload.parse(", ".join(english_names_by_term.get(part.lower(), part) for part in parts))
     except ValueError:
         raise _make_unknown_value_error(text, "负载", load_translations().workloads.values()) from None
 
@@ -107,9 +113,9 @@ def parse_promise(text: str) -> Promise:
     副本恢复不超过 60 秒、写入不丢失、写入不重复。
     """
     translations = load_translations().promises
-    chinese_at_most_phrase = translations[MAX_LATENCY_PHRASE].removeprefix("p99")
+    at_most_in_chinese = translations[MAX_LATENCY_PHRASE].removeprefix("p99")
     english_text = re.sub(
-        rf"^(p[\d.]+) ?{chinese_at_most_phrase}", r"\1 at most ", _translate_prefix(to_half_width(text), translations)
+        rf"^(p[\d.]+) ?{at_most_in_chinese}", r"\1 at most ", _translate_prefix(to_half_width(text), translations)
     )
     try:
         return Promise.parse(_translate_units(english_text))
@@ -117,7 +123,7 @@ def parse_promise(text: str) -> Promise:
         valid_values = [
             *(translations[term] for term in CHECK_BY_PROMISE_PHRASE),
             f"{translations[MAX_STALL_PHRASE]} 10 秒",
-            f"{translations[MIN_ANSWER_RATE_PHRASE]} 99.9 %",
+            f"{translations[MIN_ANSWERED_PERCENT_PHRASE]} 99.9 %",
         ]
         valid_values += [
             f"{translations[MAX_LATENCY_PHRASE]} 500 毫秒",
@@ -209,10 +215,10 @@ def _make_unknown_value_error(
 ) -> ValueError:
     valid_values = list(valid_values)
     suggestions = difflib.get_close_matches(text.strip(), valid_values, n=1, cutoff=MIN_SUGGESTION_SIMILARITY)
-    hint = f"，是不是“{suggestions[0]}”？" if suggestions else "。"
-    values_hint = (
+    suggestion_text = f"，是不是“{suggestions[0]}”？" if suggestions else "。"
+    valid_values_text = (
         f"可写：{'、'.join(valid_values)}{extra_hint}"
         if len(valid_values) <= MAX_LISTED_VALUES
         else "“sage-lab vocabulary --chinese”列出全部"
     )
-    return ValueError(f"“{text}”不是{type_name}{hint}{values_hint}")
+    return ValueError(f"“{text}”不是{type_name}{suggestion_text}{valid_values_text}")

@@ -13,7 +13,7 @@ from robot import running
 from sage_cli.data import get_bundled_path
 
 TRANSLATIONS_DIRECTORY = get_bundled_path("resources/zh-CN")
-PLACEHOLDER_PATTERN = re.compile(r"\\\{(\w+)\\\}")
+ESCAPED_PLACEHOLDER_PATTERN = re.compile(r"\\\{(\w+)\\\}")
 """Matches a ``{name}`` placeholder in a regex-escaped message."""
 
 
@@ -52,12 +52,12 @@ def load_translations() -> Translations:
 
 
 @cache
-def load_resource_translations(name: str) -> dict[str, str]:
+def load_resource_translations(file_name: str) -> dict[str, str]:
     """Map the English keywords of a resource file, such as ``cluster.resource``, to their Chinese names.
 
     The result is empty if the file has no Chinese version.
     """
-    path = TRANSLATIONS_DIRECTORY / name
+    path = TRANSLATIONS_DIRECTORY / file_name
     if not path.exists():
         return {}
     keywords = [
@@ -71,9 +71,11 @@ def translate_message(message: str) -> str:
     translations = _load_fault_and_state_translations()
     if message in translations:
         return translations[message]
-    for pattern, chinese in _load_message_patterns():
+    for pattern, chinese_template in _load_message_patterns():
         if match := pattern.fullmatch(message):
-            return chinese.format(**{name: translate_message(value) for name, value in match.groupdict().items()})
+            return chinese_template.format(
+                **{name: translate_message(value) for name, value in match.groupdict().items()}
+            )
     return message
 
 
@@ -89,7 +91,7 @@ def _load_fault_and_state_translations() -> dict[str, str]:
 @cache
 def _load_message_patterns() -> list[tuple[re.Pattern[str], str]]:
     return [
-        (re.compile(PLACEHOLDER_PATTERN.sub(r"(?P<\1>.+?)", re.escape(english)), re.DOTALL), chinese)
+        (re.compile(ESCAPED_PLACEHOLDER_PATTERN.sub(r"(?P<\1>.+?)", re.escape(english)), re.DOTALL), chinese)
         for english, chinese in _read_yaml("messages.yaml").items()
     ]
 

@@ -30,7 +30,7 @@ EVERY_NODE = Target("every node")
 SPARE_NODE = NodeName(SPARE)
 DEPENDENCY_START_TIMEOUT = timedelta(minutes=1)
 LOG_SEARCH_TIMEOUT = timedelta(seconds=10)
-METRIC_TIMEOUT = timedelta(seconds=30)
+METRIC_WAIT_TIMEOUT = timedelta(seconds=30)
 
 
 def _parse_requirements(arguments: Mapping[str, Any]) -> tuple[str, ...]:
@@ -43,10 +43,10 @@ def _parse_worker_settings(arguments: Mapping[str, Any]) -> dict[str, object]:
     settings = {"num_cpus": arguments["cpus"], "num_gpus": arguments["gpus"]}
     if negative_counts := [count for count in settings.values() if count is not None and count < 0]:
         raise ValueError(f"a worker cannot have {negative_counts[0]} CPUs or GPUs; give a whole number from 0")
-    labels = [label.partition("=") for label in split_comma_separated(arguments["labels"])]
-    if labels_without_value := [name for name, equals_sign, _ in labels if not equals_sign]:
+    label_partitions = [label.partition("=") for label in split_comma_separated(arguments["labels"])]
+    if labels_without_value := [name for name, equals_sign, _ in label_partitions if not equals_sign]:
         raise ValueError(f"the label '{labels_without_value[0]}' has no value; write labels=zone=east, disk=fast")
-    settings["labels"] = {name.strip(): value.strip() for name, _, value in labels} or None
+    settings["labels"] = {name.strip(): value.strip() for name, _, value in label_partitions} or None
     settings["memory"] = parse_size(arguments["memory"]) if arguments["memory"] else None
     if not (given_settings := {key: value for key, value in settings.items() if value is not None}):
         raise ValueError("nothing is declared; give cpus=, gpus=, memory= or labels=")
@@ -130,11 +130,12 @@ class ApplicationKeywords(Component):
 
         | Log Should Contain | resumed from checkpoint | within=30 s |
         """
-        logs, nodes = self.context.application_logs, self._find_running_nodes(target)
+        log_offsets, nodes = self.context.application_logs, self._find_running_nodes(target)
 
         def find_first_match() -> str:
             matches = (
-                (node.name, logs.search_new_lines(node, self.context.ray_directory(node.name), text)) for node in nodes
+                (node.name, log_offsets.search_new_lines(node, self.context.ray_directory(node.name), text))
+                for node in nodes
             )
             return next((f"{name}, {line}" for name, line in matches if line), "absent")
 
@@ -148,7 +149,12 @@ class ApplicationKeywords(Component):
 
     @keyword
     def metric_should_be(
-        self, metric: Metric, comparison: Comparison, *, target: Target = EVERY_NODE, within: timedelta = METRIC_TIMEOUT
+        self,
+        metric: Metric,
+        comparison: Comparison,
+        *,
+        target: Target = EVERY_NODE,
+        within: timedelta = METRIC_WAIT_TIMEOUT,
     ) -> None:
         """Waits until a Prometheus metric of Ray or your application satisfies ``comparison``. Fails after ``within``.
 

@@ -17,7 +17,7 @@ from SageLibrary.keywords.component import Component
 from SageLibrary.steps.background import BackgroundOperations
 from SageLibrary.waiting import wait_until
 
-DEFAULT_TIMEOUT = timedelta(minutes=1)
+DEFAULT_WAIT_TIMEOUT = timedelta(minutes=1)
 SIGINT_EXIT_STATUS = 128 + signal.SIGINT
 
 
@@ -44,7 +44,7 @@ class BackgroundKeywords(Component):
         self._operations.start(*words)
 
     @keyword
-    def background_operation_should_print(self, text: str, within: timedelta = DEFAULT_TIMEOUT) -> None:
+    def background_operation_should_print(self, text: str, within: timedelta = DEFAULT_WAIT_TIMEOUT) -> None:
         """Waits until the latest background operation prints ``text``.
 
         Fails after ``within``, or if the operation ends without printing the text.
@@ -52,18 +52,18 @@ class BackgroundKeywords(Component):
         | Background Operation Should Print | worker-1: starting |
         """
         operation = self._operations.get_last_operation()
-        process_exit_marker = "(it ended)"
+        ended_suffix = "(it ended)"
 
         def read_output() -> str:
             # Poll before reading the output, so that the operation's last message is not missed.
-            suffix = "" if operation.process.poll() is None else process_exit_marker
+            suffix = "" if operation.process.poll() is None else ended_suffix
             result_text = operation.result_path.read_text(encoding="utf-8", errors="replace")
             return f"{operation.read_progress_output()}{result_text}".strip() + suffix
 
         last_output = wait_until(
             f"the output of '{operation.command}'",
             read_output,
-            lambda current_output: text in current_output or current_output.endswith(process_exit_marker),
+            lambda current_output: text in current_output or current_output.endswith(ended_suffix),
             within,
             text,
         )
@@ -71,7 +71,7 @@ class BackgroundKeywords(Component):
             raise AssertionError(f"the output of '{operation.command}' was '{last_output}', should be '{text}'")
 
     @keyword
-    def background_operation_should_end(self, within: timedelta = DEFAULT_TIMEOUT) -> OperationResult:
+    def background_operation_should_end(self, within: timedelta = DEFAULT_WAIT_TIMEOUT) -> OperationResult:
         """Waits for the latest background operation to end. Fails if it still runs after ``within``.
 
         Check its result with `The Operation Should Succeed`.
@@ -111,7 +111,7 @@ class BackgroundKeywords(Component):
         if operation.process.poll() is not None:
             return
         operation.process.send_signal(signal.SIGINT)
-        exit_status = operation.wait(DEFAULT_TIMEOUT)
+        exit_status = operation.wait(DEFAULT_WAIT_TIMEOUT)
         if exit_status != SIGINT_EXIT_STATUS:
             raise AssertionError(
                 f"Ctrl-C ended '{operation.command}' with status {exit_status}, should be {SIGINT_EXIT_STATUS}"

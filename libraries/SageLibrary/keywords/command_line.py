@@ -65,8 +65,10 @@ class CommandLineKeywords(Component):
                 f"'{command}' ended with status {command_result.exit_code}, should be 0:\n{result.message}"
             )
         changed_nodes = [name for name in raylets_before if raylets_before[name] != raylets_after[name]]
-        stopped_nodes = [name for name in changed_nodes if raylets_before[name]]
-        undrained_nodes = [name for name in stopped_nodes if f"{name}: draining" not in command_result.stderr]
+        stopped_or_restarted_nodes = [name for name in changed_nodes if raylets_before[name]]
+        undrained_nodes = [
+            name for name in stopped_or_restarted_nodes if f"{name}: draining" not in command_result.stderr
+        ]
         if "--rolling" in command and undrained_nodes:
             raise AssertionError(f"the nodes that '{command}' did not drain were {undrained_nodes}, should be none")
         if changed_nodes != touched.split():

@@ -18,7 +18,7 @@ from SageLibrary.steps.operations import store_result
 
 MAX_EVENTS_TO_SEARCH = 2000
 """The number of recent journal events to search."""
-MAX_LOGGED_CHARACTERS = 2000
+MAX_LOGGED_OUTPUT_LENGTH = 2000
 """Command output longer than this is written to a separate file instead of Robot's log."""
 SHELL_TIMEOUT_SECONDS = 60.0
 
@@ -38,7 +38,7 @@ class Component:
         """Log the result of an operation, and store it for later checks."""
         return store_result(self.context, result)
 
-    def add_to_message(self, line: str) -> None:
+    def append_to_test_message(self, line: str) -> None:
         """Append a line to the running test's result message. Outside a test, write the line to the log."""
         if BuiltIn().get_variable_value("${TEST NAME}"):
             BuiltIn().set_test_message(line, append=True, separator="\n")
@@ -96,14 +96,16 @@ class Component:
 
     def log_output(self, node: str, status: int | None, text: str) -> None:
         """Log a command's output, or a link to a file if the output is long."""
-        if len(text) <= MAX_LOGGED_CHARACTERS:
+        if len(text) <= MAX_LOGGED_OUTPUT_LENGTH:
             logger.info(f"{node}: status {status}\n{text}")
             return
         directory = self.context.get_results_directory() / "commands"
         directory.mkdir(parents=True, exist_ok=True)
-        file = directory / f"{len(list(directory.iterdir())) + 1:04d}-{node}.txt"
-        file.write_text(text)
-        logger.info(render_links(f"{node}: status {status}", {file.name: f"commands/{file.name}"}), html=True)
+        output_path = directory / f"{len(list(directory.iterdir())) + 1:04d}-{node}.txt"
+        output_path.write_text(text)
+        logger.info(
+            render_links(f"{node}: status {status}", {output_path.name: f"commands/{output_path.name}"}), html=True
+        )
 
     # Released names, which subclasses in users' libraries may call.
     need = skip_unless_supported

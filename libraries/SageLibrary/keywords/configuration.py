@@ -36,21 +36,21 @@ from sage_lab.machine.user_namespace import is_real_root
 from SageLibrary.arguments.node_name import Host
 from SageLibrary.keywords.component import Component
 from SageLibrary.managers.choice import create_cluster_manager, create_config_manager, get_selected_manager
-from SageLibrary.patience import TIMEOUT_KEYS
+from SageLibrary.patience import SCALED_CONFIG_KEYS
 from SageLibrary.steps.commands import check_command_result
 from SageLibrary.steps.members import configure_workers, list_configured_workers
 from SageLibrary.waiting import format_for_message, scale_seconds
 
-TEST_FILE_OWNER_UID = 65534 if is_real_root() else -1
+FIXTURE_FILE_OWNER_UID = 65534 if is_real_root() else -1
 """The user ID that owns the test files, used to check that rewriting a file as root preserves its owner.
 
 Only root can change a file's owner. For other users the value is -1, which leaves the owner unchanged.
 """
-TEST_FILE_PERMISSIONS = 0o640
+FIXTURE_FILE_PERMISSIONS = 0o640
 """The permissions of the test files. They are unusual, so a rewrite that fails to preserve them is noticed."""
-NEW_CONFIG_FILE_PERMISSIONS = 0o600
+CREATED_CONFIG_PERMISSIONS = 0o600
 PROMPT_TIMEOUT_SECONDS = 20.0
-SIMULATED_EDITOR_SAVE_SECONDS = 0.5
+EDITOR_SAVE_DURATION_SECONDS = 0.5
 
 
 class ConfigurationKeywords(Component):
@@ -75,7 +75,7 @@ class ConfigurationKeywords(Component):
             raise make_unknown_key_error(key)
         parsed_value = parse_value(key, value)
         # Suites give timeouts for slowdown 1, so scale them as the lab scaled the defaults.
-        if key in TIMEOUT_KEYS and isinstance(parsed_value, int | float):  # the configuration rejects other types
+        if key in SCALED_CONFIG_KEYS and isinstance(parsed_value, int | float):  # the configuration rejects other types
             parsed_value = round(scale_seconds(parsed_value), 1)
         self.context.cluster.config.set(key, parsed_value)
 
@@ -122,7 +122,7 @@ class ConfigurationKeywords(Component):
         if not config.add_worker_ssh_host(str(worker), 22):
             raise AssertionError(f"{worker} was in the configuration already, should be new")
         backup_path = config.path.rename(f"{config.path}~")
-        time.sleep(SIMULATED_EDITOR_SAVE_SECONDS)
+        time.sleep(EDITOR_SAVE_DURATION_SECONDS)
         backup_path.rename(config.path)
 
     @keyword
@@ -295,12 +295,12 @@ class ConfigFileKeywords(Component):
 
         | Command With Custom Config Should Exit With | head: {host: a} | 0 | config get head.num_cpus | null |
         """
-        path = self._create_config_file(text).path
-        creates_config_file = not text or "FILE" in command
-        config_path = path.with_name(f"new-{path.name}") if creates_config_file else path
-        check_command_result(self.context, config_path, status, command.replace("FILE", str(path)), *parts)
+        fixture_path = self._create_config_file(text).path
+        should_create_config = not text or "FILE" in command
+        config_path = fixture_path.with_name(f"new-{fixture_path.name}") if should_create_config else fixture_path
+        check_command_result(self.context, config_path, status, command.replace("FILE", str(fixture_path)), *parts)
         mode = config_path.stat().st_mode & 0o777
-        if mode != (expected_mode := NEW_CONFIG_FILE_PERMISSIONS if creates_config_file else TEST_FILE_PERMISSIONS):
+        if mode != (expected_mode := CREATED_CONFIG_PERMISSIONS if should_create_config else FIXTURE_FILE_PERMISSIONS):
             raise AssertionError(f"the mode of the file was {mode:o} after '{command}', should be {expected_mode:o}")
 
     @keyword
@@ -317,14 +317,14 @@ class ConfigFileKeywords(Component):
         operation_runner = OperationRunner(path)
         with operation_runner.exclusive("another operation", dry_run=True):
             check_command_result(self.context, path, 1, f"{command} --wait 0.1", *expected_messages)
-            remote_lock_holder = {**(operation_runner.current() or {}), "host": "another-machine"}
+            other_host_lock_record = {**(operation_runner.current() or {}), "host": "another-machine"}
             with ThreadPoolExecutor() as executor:  # the lock must also exclude other threads of this process
-                error_type = type(executor.submit(operation_runner.run, command, tuple).exception())
-        if error_type is not ClusterBusyError:
+                other_thread_error_type = type(executor.submit(operation_runner.run, command, tuple).exception())
+        if other_thread_error_type is not ClusterBusyError:
             raise AssertionError(
-                f"a concurrent call raised {error_type.__name__}, should report that the cluster is busy"
+                f"a concurrent call raised {other_thread_error_type.__name__}, should report that the cluster is busy"
             )
-        StatePaths.for_config(path).operation_lock.write_text(json.dumps(remote_lock_holder))
+        StatePaths.for_config(path).operation_lock.write_text(json.dumps(other_host_lock_record))
         check_command_result(self.context, path, 1, f"{command} --wait 0.1", *expected_messages, "on another-machine")
 
     @keyword
@@ -364,7 +364,7 @@ class ConfigFileKeywords(Component):
         """
         manager = self._create_config_file("head: {host: a}\n")
 
-        class FileEditingDict(dict[str, str]):
+        class DictThatEditsConfigFile(dict[str, str]):
             """A dict that modifies the configuration file when its items are read.
 
             This simulates a text editor that saves the file after the manager has read it, but before the manager
@@ -376,7 +376,7 @@ class ConfigFileKeywords(Component):
                     manager.path.write_text("head: {host: a}\nssh: {user: editor}\n")
                 return super().items()
 
-        manager.set("head.env", FileEditingDict(NAME="value"))
+        manager.set("head.env", DictThatEditsConfigFile(NAME="value"))
         manager.get("head.env").clear()  # changing a returned value must not change the configuration
         actual = manager.get("head.env"), manager.get("ssh.user")
         if actual != (expected := ({"NAME": "value"}, "editor")):
@@ -466,8 +466,8 @@ class ConfigFileKeywords(Component):
         directory.mkdir(parents=True, exist_ok=True)
         path = directory / f"{len(list(directory.glob('*.yaml'))) + 1:03d}.yaml"
         path.write_text(text, encoding="utf-8")
-        path.chmod(TEST_FILE_PERMISSIONS)
-        os.chown(path, TEST_FILE_OWNER_UID, -1)
+        path.chmod(FIXTURE_FILE_PERMISSIONS)
+        os.chown(path, FIXTURE_FILE_OWNER_UID, -1)
         path.with_name(f".{path.name}.new").write_text("what a killed writer left")
         state_paths = StatePaths.for_config(path)
         Journal(path).record("earlier")
@@ -481,10 +481,12 @@ class ConfigFileKeywords(Component):
     def _assert_file_matches(path: Path, expected_text: str) -> None:
         if (text := path.read_bytes().decode()) != expected_text:  # reading bytes preserves the line endings
             raise AssertionError(f"the file was {text!r}, should be {expected_text!r}")
-        if (mode := path.stat().st_mode & 0o777) != TEST_FILE_PERMISSIONS:
-            raise AssertionError(f"the mode of the file was {mode:o}, should be {TEST_FILE_PERMISSIONS:o} as before")
-        if (owner := path.stat().st_uid) != TEST_FILE_OWNER_UID and TEST_FILE_OWNER_UID >= 0:
-            raise AssertionError(f"the owner of the file was user {owner}, should be {TEST_FILE_OWNER_UID} as before")
+        if (mode := path.stat().st_mode & 0o777) != FIXTURE_FILE_PERMISSIONS:
+            raise AssertionError(f"the mode of the file was {mode:o}, should be {FIXTURE_FILE_PERMISSIONS:o} as before")
+        if (owner := path.stat().st_uid) != FIXTURE_FILE_OWNER_UID and FIXTURE_FILE_OWNER_UID >= 0:
+            raise AssertionError(
+                f"the owner of the file was user {owner}, should be {FIXTURE_FILE_OWNER_UID} as before"
+            )
 
 
 @contextmanager

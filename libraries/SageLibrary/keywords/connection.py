@@ -37,7 +37,7 @@ from SageLibrary.keywords.component import Component
 from SageLibrary.tags import make_fault_tags
 from SageLibrary.waiting import scale_seconds, wait_for_value
 
-DEFAULT_TIMEOUT = timedelta(seconds=10)
+DEFAULT_COMMAND_TIMEOUT = timedelta(seconds=10)
 LOGIN_TIMEOUT_SECONDS = 10.0
 KILL_SSH_SESSION_SCRIPT = """
 echo ran >> "$0"
@@ -50,7 +50,7 @@ sleep 2
 """
 """A script that appends a line to a file, then kills only the sshd process of its own connection."""
 TEST_KEY_PASSPHRASE = "correct horse"  # noqa: S105 - protects only a temporary copy of a key
-WRONG_SSH_AGENT_KEY_COUNT = 7
+WRONG_KEYS_IN_AGENT_COUNT = 7
 """The number of wrong keys to load into the SSH agent. It exceeds MaxAuthTries; see sshd_config(5)."""
 SSH_CONFIG_TEMPLATE = """\
 Host *
@@ -110,7 +110,12 @@ class ConnectionKeywords(Component):
 
     @keyword
     def remote_command_should_exit_with(
-        self, node: NodeName, command: str, status: int = 0, output: str = "", timeout: timedelta = DEFAULT_TIMEOUT
+        self,
+        node: NodeName,
+        command: str,
+        status: int = 0,
+        output: str = "",
+        timeout: timedelta = DEFAULT_COMMAND_TIMEOUT,
     ) -> None:
         """Runs a shell command over SSH. Fails unless it exits with ``status`` and prints exactly ``output``.
 
@@ -135,19 +140,19 @@ class ConnectionKeywords(Component):
 
         | Slow Command Should Time Out | worker-1 | 2 s |
         """
-        unique_sleep_seconds = f"3600.{time.monotonic_ns() % 1_000_000}"
+        unique_sleep_argument = f"3600.{time.monotonic_ns() % 1_000_000}"
         timeout_seconds = deadline.total_seconds()
         start_time = time.monotonic()
         with (
             self._open_ssh_pool({}) as pool,
             _expect_ssh_error("a command of an hour", SshProblem.COMMAND_TOO_SLOW, node),
         ):
-            pool.run(Target(node), ["sh", "-c", f"{command} sleep {unique_sleep_seconds}"], timeout=timeout_seconds)
+            pool.run(Target(node), ["sh", "-c", f"{command} sleep {unique_sleep_argument}"], timeout=timeout_seconds)
         elapsed = time.monotonic() - start_time
         if elapsed > timeout_seconds + scale_seconds(3):
             raise AssertionError(f"the deadline of {timeout_seconds:g} s took {elapsed:.1f} s")
         leftover_processes = self.context.lab.run(
-            node, ["sh", "-c", f"ps -eo args= | grep -Fx 'sleep {unique_sleep_seconds}' || true"]
+            node, ["sh", "-c", f"ps -eo args= | grep -Fx 'sleep {unique_sleep_argument}' || true"]
         ).stdout
         if leftover_processes.strip():
             raise AssertionError(f"the process left on {node} was '{leftover_processes.strip()}', should be none")
@@ -160,15 +165,15 @@ class ConnectionKeywords(Component):
 
         | Command Should Not Rerun After A Disconnect | worker-1 |
         """
-        counter_file = f"/var/tmp/ran-{time.monotonic_ns()}"
+        execution_log_path = f"/var/tmp/ran-{time.monotonic_ns()}"
         with (
             self._open_ssh_pool({}) as pool,
             _expect_ssh_error("a command that breaks its connection", SshProblem.BROKEN, node),
         ):
-            pool.run(Target(node), ["sh", "-c", KILL_SSH_SESSION_SCRIPT, counter_file], timeout=scale_seconds(10))
-        counter_file_lines = self.shell_on(node, f"cat {counter_file}; rm {counter_file}").split()
-        if counter_file_lines != ["ran"]:
-            raise AssertionError(f"the command ran {len(counter_file_lines)} times, should be once")
+            pool.run(Target(node), ["sh", "-c", KILL_SSH_SESSION_SCRIPT, execution_log_path], timeout=scale_seconds(10))
+        execution_log_lines = self.shell_on(node, f"cat {execution_log_path}; rm {execution_log_path}").split()
+        if execution_log_lines != ["ran"]:
+            raise AssertionError(f"the command ran {len(execution_log_lines)} times, should be once")
 
     @keyword
     def large_ssh_output_should_arrive_intact(self, node: NodeName, megabytes: int) -> None:
@@ -226,15 +231,15 @@ class ConnectionKeywords(Component):
         | Login To A Busy Ssh Server Should Succeed | worker-1 | 2222 |
         """
         address = self.context.lab.node(node).cluster_address, port
-        wait_for_refusal_script = f"until grep -q MaxStartups /run/{port}.log; do sleep 0.1; done"
+        refusal_polling_script = f"until grep -q MaxStartups /run/{port}.log; do sleep 0.1; done"
         with (
             self._open_ssh_pool({}) as pool,
-            socket.create_connection(address, scale_seconds(5)) as slot_holding_socket,
+            socket.create_connection(address, scale_seconds(5)) as first_client_socket,
             ThreadPoolExecutor() as executor,
         ):
-            slot_holding_socket.recv(1)  # from now on the server refuses other clients
-            refusal_future = executor.submit(self.shell_on, node, wait_for_refusal_script)
-            refusal_future.add_done_callback(lambda _: slot_holding_socket.close())
+            first_client_socket.recv(1)  # from now on the server refuses other clients
+            refusal_future = executor.submit(self.shell_on, node, refusal_polling_script)
+            refusal_future.add_done_callback(lambda _: first_client_socket.close())
             pool.run(Target(node, port), ["true"], timeout=scale_seconds(10))
             refusal_future.result()
 
@@ -277,7 +282,7 @@ class ConnectionKeywords(Component):
         node: Host,
         command: str,
         answer: Literal["yes", "no"],
-        within: timedelta = DEFAULT_TIMEOUT,
+        within: timedelta = DEFAULT_COMMAND_TIMEOUT,
         port: int = 22,
     ) -> None:
         """Runs a command with the worker manager's ``execute_remote_command``. Fails unless the result is ``answer``.
@@ -346,22 +351,24 @@ class ConnectionKeywords(Component):
         | Login Should Use The Ssh Config And Agent | worker-1 |
         """
         with TemporaryDirectory() as home:
-            directory = Path(home) / ".ssh"
-            directory.mkdir(mode=0o700)
+            ssh_directory = Path(home) / ".ssh"
+            ssh_directory.mkdir(mode=0o700)
             user, lab_known_hosts = map(self.context.cluster.config.get, ("ssh.user", "ssh.known_hosts"))
-            (directory / "config").write_text(SSH_CONFIG_TEMPLATE.format(directory=directory, node=node, user=user))
-            known_hosts = shutil.copy(lab_known_hosts, directory / "hosts_of_mine")
+            (ssh_directory / "config").write_text(
+                SSH_CONFIG_TEMPLATE.format(directory=ssh_directory, node=node, user=user)
+            )
+            known_hosts = shutil.copy(lab_known_hosts, ssh_directory / "hosts_of_mine")
             config_path = Path(home) / "config.yaml"
             config_path.write_text("head: {host: behind}\n")
-            key_paths = [directory / f"key{number}" for number in range(WRONG_SSH_AGENT_KEY_COUNT)]
+            key_paths = [ssh_directory / f"key{number}" for number in range(WRONG_KEYS_IN_AGENT_COUNT)]
             for key in key_paths:
                 self.create_ssh_key(key)
-            key_paths.append(self._copy_key_with_untrusted_certificate(directory))
+            key_paths.append(self._copy_key_with_untrusted_certificate(ssh_directory))
             agent_socket = Path(home) / "agent"
             environ = {**os.environ, "HOME": home, "SSH_AUTH_SOCK": str(agent_socket)}
             agent_process = subprocess.Popen(["ssh-agent", "-D", "-a", agent_socket], stdout=subprocess.DEVNULL)
             try:
-                wait_for_value("the socket of the SSH agent", agent_socket.exists, True, DEFAULT_TIMEOUT)
+                wait_for_value("the socket of the SSH agent", agent_socket.exists, True, DEFAULT_COMMAND_TIMEOUT)
                 subprocess.run(["ssh-add", "-q", *key_paths], env=environ, check=True)
                 for keygen_options in (
                     ["-p", "-N", TEST_KEY_PASSPHRASE, "-f", str(key_paths[-1])],

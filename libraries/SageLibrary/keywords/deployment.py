@@ -23,7 +23,7 @@ from SageLibrary.wheels import download_wheels
 DEPLOY_DIRECTORY = "/home/sage/.sage/deploy"
 CURRENT_RELEASE_LINK = f"{DEPLOY_DIRECTORY}/current"
 RELEASES_DIRECTORY = f"{DEPLOY_DIRECTORY}/releases"
-NODE_CONFIG_PATH = "/home/sage/.sage/config.yaml"  # a link into the release
+NODE_CONFIG_LINK = "/home/sage/.sage/config.yaml"  # a link into the release
 BYTES_PER_MEGABYTE = 1_000_000
 DUMMY_CACHE_ENTRY_COUNT = 30
 """The number of dummy packages to put into the deployment cache. It exceeds the cache's limit on purpose."""
@@ -226,8 +226,8 @@ class DeploymentKeywords(Component):
         | Python Api Should Deploy To Workers | worker-1 | worker-2 |
         """
         workers = self.context.cluster.workers.list_workers()
-        deployed_workers = [worker for worker in workers if self.context.deployment.deploy_to_worker(worker)]
-        actual = deployed_workers, self.context.deployment.deploy_to_all_workers()
+        successful_workers = [worker for worker in workers if self.context.deployment.deploy_to_worker(worker)]
+        actual = successful_workers, self.context.deployment.deploy_to_all_workers()
         if actual != (expected := ([*names], (len(names), len(workers)))):
             raise AssertionError(
                 f"the workers that were reached, and their number, were {actual}, should be {expected}"
@@ -241,7 +241,7 @@ class DeploymentKeywords(Component):
         """
         for node in self.context.lab.nodes:
             self._run_as_cluster_user(
-                node.name, f"rm -rf {DEPLOY_DIRECTORY}; test -e {NODE_CONFIG_PATH} || rm -f {NODE_CONFIG_PATH}"
+                node.name, f"rm -rf {DEPLOY_DIRECTORY}; test -e {NODE_CONFIG_LINK} || rm -f {NODE_CONFIG_LINK}"
             )
 
     @keyword

@@ -111,16 +111,16 @@ class ExpectationKeywords(Component):
         if self.context.uses_external_commands:
             return
         starting_nodes: set[str] = set()
-        max_parallel_starts = 0
+        peak_parallel_starts = 0
         for observation in self._get_last_operation_observations():
             starting_nodes = (
                 starting_nodes | {observation.node}
                 if observation.state.startswith("starting")
                 else starting_nodes - {observation.node}
             )
-            max_parallel_starts = max(max_parallel_starts, len(starting_nodes))
-        if max_parallel_starts != count:
-            raise AssertionError(f"the nodes that started at once were {max_parallel_starts}, should be {count}")
+            peak_parallel_starts = max(peak_parallel_starts, len(starting_nodes))
+        if peak_parallel_starts != count:
+            raise AssertionError(f"the nodes that started at once were {peak_parallel_starts}, should be {count}")
 
     @keyword
     def no_process_should_have_been_killed(self) -> None:
@@ -132,11 +132,11 @@ class ExpectationKeywords(Component):
         """
         for node in self.last_result().nodes:
             killed_process_count = len(node.details.get("forced", []))
-            max_killed_processes = 1 if node.name == "head" else 0
-            if killed_process_count > max_killed_processes:
+            allowed_kill_count = 1 if node.name == "head" else 0
+            if killed_process_count > allowed_kill_count:
                 raise AssertionError(
                     f"the processes killed on {node.name} were {killed_process_count}, "
-                    f"should be {max_killed_processes} at most"
+                    f"should be {allowed_kill_count} at most"
                 )
 
     @keyword

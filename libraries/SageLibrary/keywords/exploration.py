@@ -17,7 +17,7 @@ from SageLibrary.arguments.workload import Workload
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.faults import inject_on_nodes
 from SageLibrary.steps.work import WorkloadRunner
-from SageLibrary.stress.schedule import Schedule, generate_random_schedule, shrink_schedule
+from SageLibrary.stress.schedule import FaultSchedule, generate_random_schedule, shrink_schedule
 from SageLibrary.stress.seed import choose_seed
 from SageLibrary.tags import make_fault_tags
 from SageLibrary.work.promise import Promise
@@ -26,7 +26,7 @@ RERUNS_PER_FAULT_SCHEDULE = 3
 """The number of times that a fault schedule must pass before it is considered harmless."""
 FAULT_FREE_RUN_SECONDS = 5.0
 """The duration of a control run without faults."""
-EXPLORED_SCHEDULES_FILE_NAME = "explored.jsonl"
+SCHEDULE_HISTORY_FILE_NAME = "explored.jsonl"
 
 
 class ExplorationKeywords(Component):
@@ -50,8 +50,8 @@ class ExplorationKeywords(Component):
         seed_value = choose_seed(seed)
         rng = random.Random(seed_value)  # noqa: S311 - must be reproducible, not secret
         workers = [node.name for node in self.context.lab.nodes if node.role == "worker"]
-        history_file = self.context.get_results_directory() / EXPLORED_SCHEDULES_FILE_NAME
-        explored_schedule_count = self._count_explored_schedules(seed_value)
+        history_file = self.context.get_results_directory() / SCHEDULE_HISTORY_FILE_NAME
+        earlier_schedule_count = self._count_explored_schedules(seed_value)
         deadline = time.monotonic() + lasting.total_seconds()
         schedule_number = 0
         any_schedule_passed = False
@@ -59,16 +59,16 @@ class ExplorationKeywords(Component):
         while time.monotonic() < deadline:
             schedule = generate_random_schedule(rng, workers)
             schedule_number += 1
-            if schedule_number <= explored_schedule_count:
+            if schedule_number <= earlier_schedule_count:
                 continue
             skip_reason = self._get_skip_reason(schedule)
             violations = "" if skip_reason else self._run_schedule(schedule, should)
-            fault_free_violations = violations and self._run_without_faults(schedule, should)
+            control_run_violations = violations and self._run_without_faults(schedule, should)
             history_entry = {
                 "seed": seed_value,
                 "number": schedule_number,
                 "harm": violations,
-                "alone": fault_free_violations,
+                "alone": control_run_violations,
                 "skipped": skip_reason,
                 **asdict(schedule),
             }
@@ -81,7 +81,7 @@ class ExplorationKeywords(Component):
             )
             if skip_reason:
                 inconclusive_reason = f"{skip_reason}; use a lab that supports more faults"
-            elif fault_free_violations:
+            elif control_run_violations:
                 inconclusive_reason = "the workload also failed without faults; relax the promises or reduce the load"
                 logger.info(inconclusive_reason, also_console=True)
             elif violations:
@@ -91,13 +91,13 @@ class ExplorationKeywords(Component):
         if not any_schedule_passed:
             raise InconclusiveError(f"no run with random faults gave a verdict: {inconclusive_reason}")
 
-    def _get_skip_reason(self, schedule: Schedule) -> str:
+    def _get_skip_reason(self, schedule: FaultSchedule) -> str:
         """Return why the lab cannot inject one of the scheduled faults, or an empty string if it supports them all."""
         reasons = (kind_of(FaultKind(fault.kind)).unsupported_reason(self.context.lab) for fault in schedule.faults)
         return next(filter(None, reasons), "")
 
     def _minimize_schedule_and_fail(
-        self, schedule: Schedule, promises: tuple[Promise, ...], original_violations: str
+        self, schedule: FaultSchedule, promises: tuple[Promise, ...], original_violations: str
     ) -> None:
         """Reduce a failing fault schedule to the smallest one that still fails.
 
@@ -105,24 +105,24 @@ class ExplorationKeywords(Component):
         """
         violations_by_schedule = {schedule: original_violations}
 
-        def causes_violations(candidate: Schedule) -> bool:
+        def causes_violations(candidate: FaultSchedule) -> bool:
             violations_by_schedule[candidate] = next(
                 filter(None, (self._run_schedule(candidate, promises) for _ in range(RERUNS_PER_FAULT_SCHEDULE))), ""
             )
             return bool(violations_by_schedule[candidate])
 
         minimal_schedule = shrink_schedule(schedule, causes_violations)
-        failure_count = sum(
+        failed_rerun_count = sum(
             bool(self._run_schedule(minimal_schedule, promises)) for _ in range(RERUNS_PER_FAULT_SCHEDULE)
         )
         raise AssertionError(
-            f"{violations_by_schedule[minimal_schedule]}\n{failure_count} of {RERUNS_PER_FAULT_SCHEDULE} reruns "
+            f"{violations_by_schedule[minimal_schedule]}\n{failed_rerun_count} of {RERUNS_PER_FAULT_SCHEDULE} reruns "
             "failed with "
             "these steps:\n"
             f"{minimal_schedule.to_robot_steps(list(map(str, promises)))}"
         )
 
-    def _run_schedule(self, schedule: Schedule, promises: tuple[Promise, ...]) -> str:
+    def _run_schedule(self, schedule: FaultSchedule, promises: tuple[Promise, ...]) -> str:
         """Run the workloads and inject the faults that ``schedule`` lists. Return a description of any failed checks.
 
         ``promises`` lists the conditions to check. An empty string means that every check passed.
@@ -133,7 +133,7 @@ class ExplorationKeywords(Component):
         )
         return evaluation.format_violations()
 
-    def _run_without_faults(self, schedule: Schedule, promises: tuple[Promise, ...]) -> str:
+    def _run_without_faults(self, schedule: FaultSchedule, promises: tuple[Promise, ...]) -> str:
         """Rerun the workloads in ``schedule`` without faults. Return a description of any failed checks.
 
         The cluster is restarted first to clear the effects of earlier faults.
@@ -144,23 +144,23 @@ class ExplorationKeywords(Component):
             raise AssertionError(f"the cluster could not be restarted:\n{restart_result.message}\nafter:\n{steps}")
         return self._run_schedule(replace(schedule, faults=()), promises)
 
-    def _inject_planned_faults(self, schedule: Schedule) -> None:
+    def _inject_planned_faults(self, schedule: FaultSchedule) -> None:
         """Inject each fault at its scheduled time, wait until the schedule ends, and then heal all faults."""
         start_time = time.monotonic()
         try:
-            for fault in schedule.faults_by_start_time:
+            for fault in schedule.faults_in_start_order:
                 time.sleep(max(0.0, start_time + fault.after - time.monotonic()))
                 try:
                     inject_on_nodes(self.context, FaultKind(fault.kind), [fault.target], timedelta(0), {})
                 except FaultNotEffectiveError as error:
                     logger.info(f"{fault.kind} on {fault.target} had no effect: {error}")
-            total_seconds = schedule.seconds_until_healed if schedule.faults else FAULT_FREE_RUN_SECONDS
-            time.sleep(max(0.0, start_time + total_seconds - time.monotonic()))
+            run_duration_seconds = schedule.seconds_until_healed if schedule.faults else FAULT_FREE_RUN_SECONDS
+            time.sleep(max(0.0, start_time + run_duration_seconds - time.monotonic()))
         finally:
             heal_all(self.context.lab)
 
     def _count_explored_schedules(self, seed: int) -> int:
         """Return how many fault schedules with this seed are already recorded in the history file."""
-        history_file = self.context.get_results_directory() / EXPLORED_SCHEDULES_FILE_NAME
+        history_file = self.context.get_results_directory() / SCHEDULE_HISTORY_FILE_NAME
         lines = history_file.read_text(encoding="utf-8").splitlines() if history_file.exists() else []
         return sum(json.loads(line)["seed"] == seed for line in lines)

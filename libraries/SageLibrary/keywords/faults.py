@@ -25,7 +25,12 @@ from SageLibrary.steps.faults import (
     notify_observers_and_inject,
     sleep_for_fault_duration,
 )
-from SageLibrary.steps.health import HEALTH_TIMEOUT, await_all_reported_running, await_healthy, await_node_state
+from SageLibrary.steps.health import (
+    HEALTHY_CLUSTER_TIMEOUT,
+    await_all_reported_running,
+    await_healthy,
+    await_node_state,
+)
 from SageLibrary.steps.operations import ensure_cluster_running
 from SageLibrary.steps.processes import assert_no_cluster_processes
 from SageLibrary.tags import make_fault_tags
@@ -33,7 +38,7 @@ from SageLibrary.waiting import format_for_message, scale_seconds, wait_until
 
 ZERO_DURATION = timedelta(seconds=0)
 NODE_STATE_TIMEOUT = timedelta(seconds=10)
-KILL_TIMEOUT_SECONDS = 10.0
+KILL_SCRIPT_TIMEOUT_SECONDS = 10.0
 KILL_USER_PROCESSES_SCRIPT = """
 spared=" $$ "
 up=$$
@@ -147,7 +152,7 @@ class FaultKeywords(Component):
         """
         self.context.skip_unless_supervised()
         repair_decisions = self._inject_fault_and_await_recovery(
-            kind, target, lasting, noticed, HEALTH_TIMEOUT, options, reason
+            kind, target, lasting, noticed, HEALTHY_CLUSTER_TIMEOUT, options, reason
         )
         if repair_decisions:
             raise AssertionError(
@@ -173,8 +178,10 @@ class FaultKeywords(Component):
                     "should be none"
                 )
             return
-        timeout_keys = ("recovery.heartbeat_interval", "recovery.suspect_after")
-        min_fault_duration = timedelta(seconds=sum(float(self.context.cluster.config.get(key)) for key in timeout_keys))
+        detection_delay_keys = ("recovery.heartbeat_interval", "recovery.suspect_after")
+        min_fault_duration = timedelta(
+            seconds=sum(float(self.context.cluster.config.get(key)) for key in detection_delay_keys)
+        )
         await_all_reported_running(self.context)
         start_time = time.monotonic()
         inject_and_heal(self.context, Faults(kind.value), target, max(lasting, min_fault_duration), options)
@@ -282,7 +289,7 @@ class FaultKeywords(Component):
         | Kill Cluster Processes On | worker-1 | worker-2 |
         """
         for node in nodes:
-            self.run_on(node, ["sh", "-c", KILL_USER_PROCESSES_SCRIPT], "sage", KILL_TIMEOUT_SECONDS)
+            self.run_on(node, ["sh", "-c", KILL_USER_PROCESSES_SCRIPT], "sage", KILL_SCRIPT_TIMEOUT_SECONDS)
         for node in nodes:  # a killed process takes a moment to exit
             assert_no_cluster_processes(self.context.lab, node)
 
@@ -326,14 +333,14 @@ class FaultKeywords(Component):
 
     def _check_incidents_reported(self, kind: FaultKind, start_time: float) -> None:
         """Check that the cluster status has a new incident for each node seen unhealthy since ``start_time``."""
-        alarm_times: dict[str, str] = {}
+        first_alarm_time_by_node: dict[str, str] = {}
         for event in self.events("observed", since=start_time):
             if event["state"] in UNHEALTHY_STATES:
-                alarm_times.setdefault(event["node"], event["time"])
+                first_alarm_time_by_node.setdefault(event["node"], event["time"])
         incidents = self.context.cluster.status_cluster().incidents
         nodes_without_incident = [
             name
-            for name, alarm_time in alarm_times.items()
+            for name, alarm_time in first_alarm_time_by_node.items()
             if name not in incidents or incidents[name].noticed < alarm_time
         ]
         if nodes_without_incident:
@@ -355,10 +362,10 @@ class FaultKeywords(Component):
             states_by_node = {}
             for node in self.context.cluster.status_cluster().nodes:
                 is_running = node.state is NodeState.RUNNING
-                is_state_accurate = not is_running or process_names_before[node.name] <= self._list_process_names(
+                can_trust_reported_state = not is_running or process_names_before[
                     node.name
-                )
-                states_by_node[node.name] = (node.state if is_state_accurate else NodeState.INCOMPLETE).value
+                ] <= self._list_process_names(node.name)
+                states_by_node[node.name] = (node.state if can_trust_reported_state else NodeState.INCOMPLETE).value
                 self.context.timeline.record_node_state(node.name, states_by_node[node.name])
             return states_by_node
 
@@ -403,17 +410,21 @@ class FaultKeywords(Component):
         def has_expected_reason(seen_alarms: list[tuple[float, str, str]]) -> bool:
             return any(expected_reason in alarm_text for _, _, alarm_text in seen_alarms)
 
-        limit_seconds = scale_seconds(detection_timeout)
-        timeout = detection_timeout + timedelta(seconds=1)
+        detection_limit_seconds = scale_seconds(detection_timeout)
+        polling_timeout = detection_timeout + timedelta(seconds=1)
         expected_alarms_text = f"at least one{f' with {expected_reason!r}' if expected_reason else ''}"
         seen_alarms = wait_until(
-            f"the alarms over '{fault.kind.value}'", read_alarms, has_expected_reason, timeout, expected_alarms_text
+            f"the alarms over '{fault.kind.value}'",
+            read_alarms,
+            has_expected_reason,
+            polling_timeout,
+            expected_alarms_text,
         )
         first_alarm_time = next(
             alarm_time for alarm_time, _, alarm_text in seen_alarms if expected_reason in alarm_text
         )
-        if first_alarm_time - start_time > limit_seconds:
+        if first_alarm_time - start_time > detection_limit_seconds:
             raise AssertionError(
-                f"it was detected after {first_alarm_time - start_time:.2f} s, should be {limit_seconds:g} s"
+                f"it was detected after {first_alarm_time - start_time:.2f} s, should be {detection_limit_seconds:g} s"
             )
         return first_alarm_time

@@ -10,15 +10,15 @@ from robot.api.deco import keyword
 from sage_cli.data import find_data_path
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.context import Context
-from SageLibrary.keywords.component import MAX_LOGGED_CHARACTERS, Component
+from SageLibrary.keywords.component import MAX_LOGGED_OUTPUT_LENGTH, Component
 from SageLibrary.steps.drivers import get_driver_environ, get_driver_python_path, get_gcs_address
 from SageLibrary.waiting import format_for_message, scale_seconds
 from SageLibrary.work.driver import Driver, ProgramProgress, ProgramResult
 
-JOBS_DIRECTORY = "resources/jobs"
-JOB_TIMEOUT_SECONDS = 90.0
+DRIVER_SCRIPTS_DIRECTORY = "resources/jobs"
+DRIVER_RUN_TIMEOUT_SECONDS = 90.0
 DRIVER_START_TIMEOUT_SECONDS = 60.0
-JOB_TIMEOUT = timedelta(seconds=JOB_TIMEOUT_SECONDS)
+DEFAULT_ANSWER_TIMEOUT = timedelta(seconds=DRIVER_RUN_TIMEOUT_SECONDS)
 
 
 class DriverScriptKeywords(Component):
@@ -67,10 +67,10 @@ class DriverScriptKeywords(Component):
 
         | ${output}= | Run Driver Script | nodes_alive.py |
         """
-        result = self._start_driver(script).stop_and_wait(scale_seconds(JOB_TIMEOUT_SECONDS))
+        result = self._start_driver(script).stop_and_wait(scale_seconds(DRIVER_RUN_TIMEOUT_SECONDS))
         self.log_output("head", result.status, result.output + result.errors)
         if result.status != 0:
-            raise self._make_driver_error(script, result, JOB_TIMEOUT_SECONDS)
+            raise self._make_driver_error(script, result, DRIVER_RUN_TIMEOUT_SECONDS)
         return result.output
 
     @keyword
@@ -89,11 +89,11 @@ class DriverScriptKeywords(Component):
         ):
             raise self._make_driver_error(script, driver.stop_and_wait(0), DRIVER_START_TIMEOUT_SECONDS)
         self._drivers.append(driver)
-        with self.context.cleanups.suite_scope():  # a later test may check the answer
+        with self.context.cleanups.use_outermost_suite_scope():  # a later test may check the answer
             self.context.cleanups.add(lambda: self._drivers.pop().stop_and_wait(0))
 
     @keyword
-    def driver_script_output_should_be(self, answer: str, timeout: timedelta = JOB_TIMEOUT) -> None:
+    def driver_script_output_should_be(self, answer: str, timeout: timedelta = DEFAULT_ANSWER_TIMEOUT) -> None:
         """Waits for the script started by `Start Driver Script` to print its answer, and checks that answer.
 
         Fails unless the script prints a line such as ``answer 42``, with the expected value, within ``timeout``.
@@ -108,10 +108,10 @@ class DriverScriptKeywords(Component):
         )
         progress = self._drivers[-1].poll_progress()
         if _find_last_answer_line(progress) != f"answer {answer}":
-            output = progress.output[-MAX_LOGGED_CHARACTERS:] + progress.errors[-MAX_LOGGED_CHARACTERS:]
+            output_tail = progress.output[-MAX_LOGGED_OUTPUT_LENGTH:] + progress.errors[-MAX_LOGGED_OUTPUT_LENGTH:]
             raise AssertionError(
                 f"the job answered '{_find_last_answer_line(progress)}', should be 'answer {answer}'; "
-                f"its output:\n{output}"
+                f"its output:\n{output_tail}"
             )
 
     @keyword
@@ -132,7 +132,7 @@ class DriverScriptKeywords(Component):
             )
 
     def _start_driver(self, script: str, *arguments: str) -> Driver:
-        context, script_path = self.context, find_data_path(JOBS_DIRECTORY, script, ".py")
+        context, script_path = self.context, find_data_path(DRIVER_SCRIPTS_DIRECTORY, script, ".py")
         environ = get_driver_environ(context)
         argv = [script_path.name, get_gcs_address(context), *arguments]
         return Driver(context.lab, get_driver_python_path(context), [script_path], argv, environ)
@@ -145,7 +145,7 @@ class DriverScriptKeywords(Component):
             )
         return AssertionError(
             f"{script} ended with status {driver_result.status}: "
-            f"{(driver_result.errors or driver_result.output)[-MAX_LOGGED_CHARACTERS:]}"
+            f"{(driver_result.errors or driver_result.output)[-MAX_LOGGED_OUTPUT_LENGTH:]}"
         )
 
 

@@ -16,24 +16,24 @@ from SageLibrary import keep_lab, lab_choice
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
-from SageLibrary.odd_configuration import SEED_THAT_DISABLES_RANDOMIZATION
+from SageLibrary.odd_configuration import NO_RANDOMIZATION_SEED
 from SageLibrary.tags import make_fault_tags
 from SageLibrary.waiting import scale_seconds
 
 DEFAULT_WORKER_COUNT = 2
-LOCK_WAIT_TIMEOUT = timedelta(minutes=1)
+TEARDOWN_LOCK_TIMEOUT = timedelta(minutes=1)
 """How long the teardown waits for a running operation."""
 
-_PYTHON_AND_RAY_LOOP_HEADER = (
+_FOR_EACH_EXECUTABLE_PREFIX = (
     "set -e; for file in /usr/bin/python3 /usr/local/bin/python3 /usr/local/bin/ray; do [ -f $file ] || continue"
 )
-DISABLE_PYTHON_SCRIPT = f"{_PYTHON_AND_RAY_LOOP_HEADER}; chgrp sage $file; chmod g= $file; done"
+DISABLE_PYTHON_SCRIPT = f"{_FOR_EACH_EXECUTABLE_PREFIX}; chgrp sage $file; chmod g= $file; done"
 """A shell script that stops the cluster's user from running Python and Ray.
 
 Root keeps its access, because the lab runs Python as root to inject faults.
 """
 RESTORE_PYTHON_SCRIPT = (
-    f"{_PYTHON_AND_RAY_LOOP_HEADER}; chgrp root $file; chmod g=rx $file; done; rm -rf ~sage/.sage/environments"
+    f"{_FOR_EACH_EXECUTABLE_PREFIX}; chgrp root $file; chmod g=rx $file; done; rm -rf ~sage/.sage/environments"
 )
 
 
@@ -77,14 +77,14 @@ class LabKeywords(Component):
             if uses_existing_machines:
                 lab_choice.require_root(lab, owns_lab=self.context.owns_lab)
             # Existing machines may not allow random ports.
-            default_seed = SEED_THAT_DISABLES_RANDOMIZATION if uses_existing_machines else ""
+            default_config_seed = NO_RANDOMIZATION_SEED if uses_existing_machines else ""
             self.context.attach_lab(
                 lab,
-                str(BuiltIn().get_variable_value("${CONFIGURATION}", default_seed)),
+                str(BuiltIn().get_variable_value("${CONFIGURATION}", default_config_seed)),
                 str(BuiltIn().get_variable_value("${RAY ENVIRONMENT}", "")),
                 None if uses_existing_machines else topology.workers,
             )
-        self.context.reset_configuration()
+        self.context.restore_initial_configuration()
         lab = self.context.lab
         logger.info(f"lab {lab.name}: {', '.join(node.name for node in lab.nodes)}; files in {lab.directory}")
 
@@ -167,9 +167,9 @@ class LabKeywords(Component):
         | Install Ray | 2.55.1 | worker-1 | worker-2 |
         """
         self.skip_unless_supported(Capability.OTHER_RAY)
-        directory = self.context.lab.offer_ray(ray)
+        ray_release_directory = self.context.lab.offer_ray(ray)
         for node in nodes:
-            self.shell_on(node, f"ln --symbolic --force --no-dereference {directory} /opt/ray")
+            self.shell_on(node, f"ln --symbolic --force --no-dereference {ray_release_directory} /opt/ray")
 
     @keyword
     def hide_python_on_all_nodes(self) -> None:
@@ -214,21 +214,21 @@ class LabKeywords(Component):
     def _keep_lab_for_inspection(self) -> None:
         lab = self.context.lab
         states = self.context.timeline.get_latest_states()
-        nodes = keep_lab.find_suspect_nodes(self.context.failures, [node.name for node in lab.nodes], states)
+        suspect_nodes = keep_lab.find_suspect_nodes(self.context.failures, [node.name for node in lab.nodes], states)
         try:
             self.context.stop_supervisor()
         finally:
             self.context.detach_lab(keep_cluster_running=True)
             logger.warn(
                 f"a test failed, so lab {lab.name} stays up. Look into it, then take it down:\n"
-                f"{keep_lab.format_inspection_commands(lab.name, nodes)}"
+                f"{keep_lab.format_inspection_commands(lab.name, suspect_nodes)}"
             )
 
     def _stop_cluster(self) -> None:
         if not self.context.has_lab:
             return
         try:
-            result = self.context.cluster.stop_cluster(wait=scale_seconds(LOCK_WAIT_TIMEOUT))
+            result = self.context.cluster.stop_cluster(wait=scale_seconds(TEARDOWN_LOCK_TIMEOUT))
         except SageError as error:
             logger.warn(f"the cluster could not be stopped: {error}")
             return

@@ -18,9 +18,9 @@ from SageLibrary.steps.drivers import NO_AUTH_ENVIRON
 from SageLibrary.steps.processes import assert_no_cluster_processes
 from SageLibrary.waiting import assert_value_stays, format_for_message, wait_until
 
-DEFAULT_TIMEOUT = timedelta(seconds=30)
+DEFAULT_NODE_CHECK_TIMEOUT = timedelta(seconds=30)
 RAY_START_TIMEOUT_SECONDS = 60.0
-MANUAL_START_MEASUREMENT_NAME = "plain ray start"
+MANUAL_START_TIMING_LABEL = "plain ray start"
 RAY_SERVER_PROCESS_NAMES = ("raylet", "gcs_server")
 
 
@@ -29,7 +29,7 @@ class NodeKeywords(Component):
 
     @keyword
     def run_on_node(
-        self, node: NodeName, command: str, user: str = "root", timeout: timedelta = DEFAULT_TIMEOUT
+        self, node: NodeName, command: str, user: str = "root", timeout: timedelta = DEFAULT_NODE_CHECK_TIMEOUT
     ) -> str:
         """Runs a shell command on the node and returns its standard output.
 
@@ -82,7 +82,7 @@ class NodeKeywords(Component):
         for node in nodes:
             assert_no_cluster_processes(self.context.lab, node)
             directory = shlex.quote(self.context.ray_directory(node))
-            cluster_uid_field = f"uid:{self.shell_on(node, 'id -u sage').strip()}"
+            socket_owner_field = f"uid:{self.shell_on(node, 'id -u sage').strip()}"
             leftovers = {
                 "session directories": self.shell_on(
                     node, f"find {directory} -maxdepth 1 -name 'session_*' 2>/dev/null || true"
@@ -90,7 +90,7 @@ class NodeKeywords(Component):
                 "listening ports": [
                     line.split()[3]
                     for line in self.shell_on(node, "ss -Hltne").splitlines()
-                    if cluster_uid_field in line.split()
+                    if socket_owner_field in line.split()
                 ],
             }
             for kind, items in leftovers.items():
@@ -107,16 +107,18 @@ class NodeKeywords(Component):
         | Every Node Should Be As Configured |
         """
         config = self.context.cluster.config
-        optional_port_keys = ("dashboard_port", "ray_client_server_port") if config.get("head.dashboard") else ()
+        dashboard_dependent_port_keys = (
+            ("dashboard_port", "ray_client_server_port") if config.get("head.dashboard") else ()
+        )
         expected_ports = {
-            str(port) for key in ("head_port", *optional_port_keys) if (port := config.get(f"head.{key}"))
+            str(port) for key in ("head_port", *dashboard_dependent_port_keys) if (port := config.get(f"head.{key}"))
         }
         # On a busy machine, Ray's client server listens only some seconds after the start.
         wait_until(
             "the head's ports",
             self._list_head_listening_ports,
             expected_ports.issubset,
-            DEFAULT_TIMEOUT,
+            DEFAULT_NODE_CHECK_TIMEOUT,
             f"with {format_for_message(expected_ports)}",
         )
         head = config.get("head.host")
@@ -160,10 +162,10 @@ class NodeKeywords(Component):
             if self.context.is_config_key_ignored(f"{self.get_config_section(node)}.log_dir"):
                 continue
             directory = self.get_node_setting(node, "log_dir").replace("~", "/home/sage", 1)
-            log_files = self.shell_on(node, f"ls {shlex.quote(f'{directory}/{node}/{session}')}")
-            if "raylet.out" not in log_files.split():
+            log_directory_listing = self.shell_on(node, f"ls {shlex.quote(f'{directory}/{node}/{session}')}")
+            if "raylet.out" not in log_directory_listing.split():
                 raise AssertionError(
-                    f"the logs of {session} on {node} were {log_files.split()}, should have raylet.out"
+                    f"the logs of {session} on {node} were {log_directory_listing.split()}, should have raylet.out"
                 )
 
     @keyword
@@ -182,7 +184,7 @@ class NodeKeywords(Component):
         elapsed_seconds = time.monotonic() - start_time
         if result.returncode:
             raise AssertionError(f"'ray start' on {worker} ended with status {result.returncode}, should be 0")
-        self.context.timeline.record_duration(MANUAL_START_MEASUREMENT_NAME, round(elapsed_seconds, 3))
+        self.context.timeline.record_duration(MANUAL_START_TIMING_LABEL, round(elapsed_seconds, 3))
         return elapsed_seconds
 
     @keyword
@@ -194,8 +196,8 @@ class NodeKeywords(Component):
         pids = [pid for pid, program in cluster_processes(self.context.lab, node) if program == "raylet"]
         if len(pids) != 1:
             raise AssertionError(f"the raylets on {node} were {format_for_message(pids)}, should be one")
-        environment = self.shell_on(node, f"tr '\\0' '\\n' < /proc/{pids[0]}/environ")
-        variables = dict(line.split("=", 1) for line in environment.splitlines() if "=" in line)
+        environ_text = self.shell_on(node, f"tr '\\0' '\\n' < /proc/{pids[0]}/environ")
+        variables = dict(line.split("=", 1) for line in environ_text.splitlines() if "=" in line)
         if variables.get(name) != value:
             raise AssertionError(f"{name} of the raylet on {node} was '{variables.get(name)}', should be '{value}'")
 

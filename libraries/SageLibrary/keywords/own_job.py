@@ -106,14 +106,14 @@ class OwnJobKeywords(Component):
         """
         if not self._jobs:
             raise AssertionError("there is no job; use 'Submit Job' first, in this test or in the suite's setup")
-        row = ScenarioRow(Faults.parse(kind), target, lasting, during, when, options, check, check_during)
-        self.add_to_message(f"{row.faults}: {self._jobs[-1].check_survival(row, should)}")
+        scenario_row = ScenarioRow(Faults.parse(kind), target, lasting, during, when, options, check, check_during)
+        self.append_to_test_message(f"{scenario_row.faults}: {self._jobs[-1].check_survival(scenario_row, should)}")
 
     @keyword
     def the_job_runs_quietly(self, job: Path, expected: str = "") -> None:
         """*DEPRECATED* Use `Submit Job`."""
         script_job = Job.from_arguments(f"python {shlex.quote(str(job))}", expect=expected)
-        with self.context.cleanups.suite_scope():  # later tests may use it
+        with self.context.cleanups.use_outermost_suite_scope():  # later tests may use it
             self._jobs.append(SubmittedJob(self.context, script_job, LONGEST))
             self.context.cleanups.add(self._jobs.pop)
 

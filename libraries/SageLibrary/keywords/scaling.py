@@ -14,7 +14,7 @@ from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.arguments.node_name import require_at_least_one_node
 from SageLibrary.arguments.spare import skip_without
 from SageLibrary.keywords.component import Component
-from SageLibrary.observers.ray_watch import QUERY_ERRORS, query_alive_nodes
+from SageLibrary.observers.ray_watch import NODE_QUERY_ERRORS, query_alive_nodes
 from SageLibrary.steps.members import configure_workers
 from SageLibrary.waiting import POLL_SECONDS, format_for_message, scale_seconds
 
@@ -78,25 +78,25 @@ class ScalingKeywords(Component):
         | At Most One Worker Should Be Down | worker-1 | worker-2 | within=2 minutes |
         """
         require_at_least_one_node(workers)
-        operation_begin_event = self.events("begin")[-1]
+        restart_begin_event = self.events("begin")[-1]
         timeout_seconds = scale_seconds(within)
         deadline = Deadline(timeout_seconds)
         down_workers_per_poll: list[set[str]] = []
         while self.context.operations.current():
             if not deadline.remaining_seconds():
                 raise AssertionError(
-                    f"'{operation_begin_event['operation']}' was still running, should end within {timeout_seconds:g} s"
+                    f"'{restart_begin_event['operation']}' was still running, should end within {timeout_seconds:g} s"
                 )
             try:
                 down_workers = set(workers) - query_alive_nodes(self.context.lab, self.context.cluster.config)
-            except QUERY_ERRORS as error:
+            except NODE_QUERY_ERRORS as error:
                 logger.info(f"Ray did not answer: {error}")
             else:
                 if not down_workers_per_poll or down_workers_per_poll[-1] != down_workers:
                     logger.info(f"away: {', '.join(sorted(down_workers)) or 'none'}")
                 down_workers_per_poll.append(down_workers)
             time.sleep(scale_seconds(POLL_SECONDS))
-        start_time = float(operation_begin_event["monotonic"])
+        start_time = float(restart_begin_event["monotonic"])
         try:
             self._check_at_most_one_worker_down(
                 workers, down_workers_per_poll, self._read_down_workers_from_journal(start_time)
@@ -121,10 +121,10 @@ class ScalingKeywords(Component):
                     f"{source}, "
                     "should be one at most"
                 )
-            workers_never_down = set(workers).difference(*down_worker_sets)
-            if workers_never_down:
+            workers_never_seen_down = set(workers).difference(*down_worker_sets)
+            if workers_never_seen_down:
                 raise InconclusiveError(
-                    f"{format_for_message(sorted(workers_never_down))} were never seen down by {source}, "
+                    f"{format_for_message(sorted(workers_never_seen_down))} were never seen down by {source}, "
                     f"in {len(down_worker_sets)} polls"
                 )
         logger.info(f"Ray was queried {len(down_workers_per_poll)} times")

@@ -9,7 +9,7 @@ from typing import Any
 from robot.api.deco import keyword
 
 from SageLibrary.application.job_promise import ApplicationPromise, JobPromise
-from SageLibrary.application.service import validate_upgrade_source
+from SageLibrary.application.service import validate_upgrade_argument
 from SageLibrary.arguments.checks import with_argument_check
 from SageLibrary.arguments.faults import NO_FAULT, Faults
 from SageLibrary.arguments.moment import NO_DELAY
@@ -22,14 +22,14 @@ from SageLibrary.stress.seed import choose_seed
 from SageLibrary.tags import make_fault_tags
 from SageLibrary.work.promise import Promise
 
-DEFAULT_FAULTS = Faults()
+UNSPECIFIED_FAULTS = Faults()
 
 
 def _check_search_arguments(arguments: Mapping[str, Any]) -> None:
     if arguments["seed"] and not arguments["seed"].isdecimal():
         raise ValueError(f"the seed is '{arguments['seed']}'; write a whole number")
     if arguments["upgrade"]:
-        validate_upgrade_source(arguments["upgrade"])
+        validate_upgrade_argument(arguments["upgrade"])
 
 
 class SearchKeywords(Component):
@@ -42,7 +42,7 @@ class SearchKeywords(Component):
         lasting: timedelta,
         *should: ApplicationPromise,
         seed: str = "",
-        faults: Faults = DEFAULT_FAULTS,
+        faults: Faults = UNSPECIFIED_FAULTS,
         check: str = "",
         check_during: str = "",
         upgrade: str = "",
@@ -64,8 +64,10 @@ class SearchKeywords(Component):
         if is_job and upgrade:
             raise ValueError("upgrade= applies only to a service; remove it")
         promises = [(JobPromise if is_job else Promise).parse(text) for text in should]
-        template_row = ScenarioRow(
+        base_scenario_row = ScenarioRow(
             Faults(NO_FAULT), Target("every node"), timedelta(0), "", NO_DELAY, {}, check, check_during, upgrade
         )
-        search = FaultSearch(self.context, application, template_row, promises)
-        self.add_to_message(f"random faults: {search.run(lasting, choose_seed(seed), faults.names if faults else ())}")
+        search = FaultSearch(self.context, application, base_scenario_row, promises)
+        self.append_to_test_message(
+            f"random faults: {search.run(lasting, choose_seed(seed), faults.names if faults else ())}"
+        )

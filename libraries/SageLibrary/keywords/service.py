@@ -9,7 +9,7 @@ from typing import Any
 from robot.api.deco import keyword
 
 from SageLibrary.application.request_mix import RequestMix
-from SageLibrary.application.service import Service, validate_upgrade_source
+from SageLibrary.application.service import Service, validate_upgrade_argument
 from SageLibrary.arguments.checks import check_fault_arguments, with_argument_check
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.http_call import HttpCall
@@ -23,7 +23,7 @@ from SageLibrary.tags import make_fault_tags
 from SageLibrary.work.promise import Promise
 
 DEFAULT_REQUEST = HttpCall()
-START_TIMEOUT = timedelta(minutes=2)
+SERVICE_START_TIMEOUT = timedelta(minutes=2)
 
 
 def _check_service_arguments(arguments: Mapping[str, Any]) -> None:
@@ -36,7 +36,7 @@ def _check_service_arguments(arguments: Mapping[str, Any]) -> None:
 def _check_fault_and_upgrade_arguments(arguments: Mapping[str, Any]) -> None:
     check_fault_arguments(arguments)
     if arguments["upgrade"]:
-        validate_upgrade_source(arguments["upgrade"])
+        validate_upgrade_argument(arguments["upgrade"])
 
 
 class ServiceKeywords(Component):
@@ -64,7 +64,7 @@ class ServiceKeywords(Component):
         expect: str = "",
         field: str = "",
         rate: float = 10.0,
-        timeout: timedelta = START_TIMEOUT,
+        timeout: timedelta = SERVICE_START_TIMEOUT,
         headers: str = "",
         body_file: str = "",
         data: str = "",
@@ -101,9 +101,9 @@ class ServiceKeywords(Component):
             "data": data,
             "rate": rate,
         }
-        response_settings = {"status": status, "expect": expect, "field": field, "expect_upgraded": expect_upgraded}
+        response_expectations = {"status": status, "expect": expect, "field": field, "expect_upgraded": expect_upgraded}
         request_mix = RequestMix(
-            {**request_settings, **response_settings, "read_back": read_back, "requests": requests},
+            {**request_settings, **response_expectations, "read_back": read_back, "requests": requests},
             service.sources.path,
         )
         request_mix.load_secrets()
@@ -147,5 +147,7 @@ class ServiceKeywords(Component):
             raise AssertionError(
                 "there is no service; use 'Serve Application' first, in this test or the suite's setup"
             )
-        row = ScenarioRow(Faults.parse(kind), target, lasting, during, when, options, check, check_during, upgrade)
-        self.add_to_message(f"{row.faults}: {self._services[-1].check_survival(row, should)}")
+        scenario_row = ScenarioRow(
+            Faults.parse(kind), target, lasting, during, when, options, check, check_during, upgrade
+        )
+        self.append_to_test_message(f"{scenario_row.faults}: {self._services[-1].check_survival(scenario_row, should)}")

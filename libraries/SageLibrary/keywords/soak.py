@@ -29,7 +29,7 @@ from SageLibrary.tags import make_fault_tags
 from SageLibrary.waiting import wait_for_value
 
 RECOVERY_TIMEOUT = timedelta(minutes=5)
-HEALTHY_NODE_STATE_PAIR = ("running", "running")
+RUNNING_IN_BOTH_VIEWS = ("running", "running")
 
 
 class SoakKeywords(Component):
@@ -52,7 +52,7 @@ class SoakKeywords(Component):
         log_dir = str(self.context.cluster.config.get("worker.log_dir"))
         table_rows: list[Row] = []
         with ClusterManagerSubprocess(self.context.lab.config_path) as manager:
-            processes = {
+            monitored_processes = {
                 "manager": psutil.Process(manager.pid),
                 "supervisor": psutil.Process(require_supervisor_pid(self.context)),
             }
@@ -69,7 +69,10 @@ class SoakKeywords(Component):
                         continue
                     outcome = self._inject_fault_and_run_operation(fault, manager)
                     usage_samples.append(
-                        (time.monotonic() - start_time, sample_resource_usage(self.context.lab, processes, log_dir))
+                        (
+                            time.monotonic() - start_time,
+                            sample_resource_usage(self.context.lab, monitored_processes, log_dir),
+                        )
                     )
                     table_rows.append(
                         (
@@ -87,14 +90,16 @@ class SoakKeywords(Component):
             finally:
                 headers = ("at", "fault", "then", "which", "recovered after")
                 logger.info(render_table(headers, table_rows), html=True)
-        resource_trends = compute_metric_trends(usage_samples, get_growth_limits(processes))
+        resource_trends = compute_metric_trends(usage_samples, get_growth_limits(monitored_processes))
         self._log_resource_trends(resource_trends, usage_samples)
-        if leaks := [
+        if leak_descriptions := [
             f"{resource_trend.name} rose by {resource_trend.estimated_increase:.1f}"
             for resource_trend in resource_trends
             if resource_trend.exceeds_limit
         ]:
-            raise AssertionError(f"in {lasting} with {len(usage_samples)} faults {'; '.join(leaks)}, should not grow")
+            raise AssertionError(
+                f"in {lasting} with {len(usage_samples)} faults {'; '.join(leak_descriptions)}, should not grow"
+            )
 
     def _inject_fault_and_run_operation(self, fault: RandomFault, manager: ClusterManagerSubprocess) -> str:
         """Inject and remove a fault, run one cluster operation, and wait until all nodes are running.
@@ -131,7 +136,7 @@ class SoakKeywords(Component):
         return {
             name: f"{state}, {supervisor_view}"
             for name, (state, supervisor_view) in state_pairs.items()
-            if (state, supervisor_view) != HEALTHY_NODE_STATE_PAIR
+            if (state, supervisor_view) != RUNNING_IN_BOTH_VIEWS
         }
 
     @staticmethod

@@ -15,7 +15,7 @@ from sage_results.report.log import Row, render_table
 from SageLibrary.arguments.spare import SPARE, need_nodes
 from SageLibrary.keywords.component import Component
 from SageLibrary.observers.ray_watch import query_alive_nodes
-from SageLibrary.stress.callers import ConcurrentRound, run_round
+from SageLibrary.stress.callers import ConcurrentRound, run_concurrent_round
 from SageLibrary.stress.capacity import estimate_max_workers
 from SageLibrary.stress.controller import ControllerNode
 from SageLibrary.stress.machine import run_random_operations
@@ -23,11 +23,11 @@ from SageLibrary.stress.model import Action, ClusterModel, Operation
 from SageLibrary.stress.observed import REFRESH_INTERVAL_KEY
 from SageLibrary.stress.performer import OperationOutcome, RealCluster
 from SageLibrary.stress.seed import choose_seed
-from SageLibrary.stress.team import CONTROLLER_NODES, LEASE_SECONDS, WORKER_NODES, MultiControllerRun
+from SageLibrary.stress.team import CONTROLLER_NODES, LEASE_DURATION_SECONDS, WORKER_NODES, MultiControllerTest
 from SageLibrary.tags import make_fault_tags
 from SageLibrary.waiting import scale_seconds
 
-NODE_LIST_TIMEOUT_SECONDS = 10.0
+LIST_NODES_TIMEOUT_SECONDS = 10.0
 """The timeout for asking Ray to list its nodes. It is generous because Ray is under load."""
 
 
@@ -95,14 +95,14 @@ class StressKeywords(Component):
         """
         model = self._build_stopped_cluster_model()
         model.apply(Operation(Action.START_ALL), time.monotonic())
-        real_cluster = self._create_cluster_adapter()
+        cluster_adapter = self._create_cluster_adapter()
         rng = random.Random(choose_seed(seed))  # noqa: S311 - must be reproducible, not secret
         table_rows: list[Row] = []
         try:
             for round_number in range(1, rounds + 1):
                 lock_wait_seconds = 0.0 if round_number % 2 else 600.0
                 current_round = ConcurrentRound.choose_random(callers, model, rng, lock_wait_seconds)
-                call_results = run_round(self.context.cluster, self.context.lab.config_path, current_round)
+                call_results = run_concurrent_round(self.context.cluster, self.context.lab.config_path, current_round)
                 table_rows += [
                     (
                         round_number,
@@ -115,7 +115,7 @@ class StressKeywords(Component):
                 ]
                 problems = current_round.apply_results_to_model(
                     model, call_results, self.context.operations
-                ) + real_cluster.find_differences_after_settling(model)
+                ) + cluster_adapter.find_differences_after_settling(model)
                 if problems:
                     raise AssertionError(f"after round {round_number}:\n" + "\n".join(problems))
         finally:
@@ -138,14 +138,14 @@ class StressKeywords(Component):
         config["ssh"] |= {"workers": list(WORKER_NODES), "connect_timeout": scale_seconds(3)}
         config["cluster"] = {
             **config.get("cluster", {}),
-            "lease_timeout": scale_seconds(LEASE_SECONDS),
+            "lease_timeout": scale_seconds(LEASE_DURATION_SECONDS),
             "start_timeout": scale_seconds(60),
         }
         config["recovery"] = {**config.get("recovery", {}), "enabled": True}
         temp_dir_setting = {"temp_dir": f"/tmp/ray_{secrets.token_hex(2)}"}  # separate from the suite's cluster
         config |= {role: config.get(role, {}) | temp_dir_setting for role in ("head", "worker")}
         controllers = [ControllerNode(lab, node, config) for node in CONTROLLER_NODES]
-        run, table_rows = MultiControllerRun(lab, controllers, random.Random(choose_seed(seed))), []  # noqa: S311 - reproducible
+        run, table_rows = MultiControllerTest(lab, controllers, random.Random(choose_seed(seed))), []  # noqa: S311 - reproducible
         platform = next(iter(self.context.deployment.platforms()))
         package = build_sage_cluster_package(platform, self.context.cluster.config.load().deploy)
         try:
@@ -164,10 +164,10 @@ class StressKeywords(Component):
     def _create_cluster_adapter(self) -> RealCluster:
         lab, cluster = self.context.lab, self.context.cluster
         return RealCluster(
-            lab, cluster, lambda: query_alive_nodes(lab, cluster.config, scale_seconds(NODE_LIST_TIMEOUT_SECONDS))
+            lab, cluster, lambda: query_alive_nodes(lab, cluster.config, scale_seconds(LIST_NODES_TIMEOUT_SECONDS))
         )
 
     def _build_stopped_cluster_model(self) -> ClusterModel:
         config = self.context.cluster.config
-        names = [host for host, _ in config.get_workers_ssh_hosts()]
-        return ClusterModel((*names, SPARE), names, int(config.get(REFRESH_INTERVAL_KEY)))
+        worker_names = [host for host, _ in config.get_workers_ssh_hosts()]
+        return ClusterModel((*worker_names, SPARE), worker_names, int(config.get(REFRESH_INTERVAL_KEY)))

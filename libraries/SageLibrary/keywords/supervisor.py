@@ -15,11 +15,16 @@ from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
 from SageLibrary.observers.operation_check import find_supervisor_pids
-from SageLibrary.steps.health import HEALTH_TIMEOUT, await_healthy, read_supervised_node_states, require_supervisor_pid
+from SageLibrary.steps.health import (
+    HEALTHY_CLUSTER_TIMEOUT,
+    await_healthy,
+    read_states_from_supervisor,
+    require_supervisor_pid,
+)
 from SageLibrary.tags import make_fault_tags
 from SageLibrary.waiting import format_for_message, wait_for_value, wait_until
 
-DETECTION_TIMEOUT = timedelta(seconds=5)
+JOURNAL_EVENT_TIMEOUT = timedelta(seconds=5)
 
 
 class SupervisorKeywords(Component):
@@ -68,7 +73,11 @@ class SupervisorKeywords(Component):
         finally:
             self._send_signal(signal.SIGCONT)
         wait_until(
-            "the pauses noticed", lambda: len(self.events("paused", since=start_time)), bool, DETECTION_TIMEOUT, "one"
+            "the pauses noticed",
+            lambda: len(self.events("paused", since=start_time)),
+            bool,
+            JOURNAL_EVENT_TIMEOUT,
+            "one",
         )
         self.supervisor_should_see_all_nodes_running()
         alarms = [f"{event['node']}: {event['reason']}" for event in self.events("observed", since=start_time)]
@@ -133,7 +142,7 @@ class SupervisorKeywords(Component):
 
     @keyword
     def supervisor_should_log_event(
-        self, node: NodeName, event: str, text: str = "", within: timedelta = DETECTION_TIMEOUT
+        self, node: NodeName, event: str, text: str = "", within: timedelta = JOURNAL_EVENT_TIMEOUT
     ) -> None:
         """Waits until the supervisor has logged this event for the node. Fails after ``within``.
 
@@ -162,7 +171,7 @@ class SupervisorKeywords(Component):
         )
 
     @keyword
-    def supervisor_should_see_all_nodes_running(self, within: timedelta = HEALTH_TIMEOUT) -> None:
+    def supervisor_should_see_all_nodes_running(self, within: timedelta = HEALTHY_CLUSTER_TIMEOUT) -> None:
         """Waits until the supervisor sees all nodes running. Fails after ``within``.
 
         Also fails if the cluster status is not healthy at that point. Without a supervisor, waits until the cluster
@@ -183,7 +192,7 @@ class SupervisorKeywords(Component):
         """
         wait_for_value(
             f"the supervisor's view of {node}",
-            lambda: read_supervised_node_states(self.context).get(node, "none"),
+            lambda: read_states_from_supervisor(self.context).get(node, "none"),
             state.value,
             within,
         )

@@ -19,10 +19,10 @@ from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.keywords.component import Component
 from SageLibrary.lab_choice import build_lab
 
-BUG_REPRODUCERS_DIRECTORY = get_bundled_path("resources/track-record")
+REPRO_SCRIPTS_DIRECTORY = get_bundled_path("resources/track-record")
 BUG_REPRODUCED_EXIT_STATUS = 42
 """The exit status with which a script signals that it has reproduced a Ray bug."""
-BUG_REPRODUCER_TIMEOUT_SECONDS = 180.0
+REPRO_SCRIPT_TIMEOUT_SECONDS = 180.0
 
 
 class KnownRayBugKeywords(Component):
@@ -40,16 +40,20 @@ class KnownRayBugKeywords(Component):
         """
         lab = build_lab(Topology.of(workers=2), f"{default_name()}-record")
         try:
-            release = _read_ray_version(lab)
+            ray_version = _read_ray_version(lab)
             symptom = _run_ray_bug_reproducer(lab, issue)
         finally:
             lab.down()
-        is_bug_expected = Version(since) <= Version(release) and (not until or Version(release) <= Version(until))
+        is_bug_expected = Version(since) <= Version(ray_version) and (
+            not until or Version(ray_version) <= Version(until)
+        )
         if symptom and not is_bug_expected:
-            raise AssertionError(f"Ray {release} has this bug, but is outside the listed releases: {symptom}")
+            raise AssertionError(f"Ray {ray_version} has this bug, but is outside the listed releases: {symptom}")
         if is_bug_expected and not symptom:
-            raise AssertionError(f"Ray {release} no longer has this bug: set until= to the last release that has it")
-        logger.info(f"Ray {release}: {symptom or 'not there, as recorded'}")
+            raise AssertionError(
+                f"Ray {ray_version} no longer has this bug: set until= to the last release that has it"
+            )
+        logger.info(f"Ray {ray_version}: {symptom or 'not there, as recorded'}")
 
 
 def _read_ray_version(lab: Lab) -> str:
@@ -77,13 +81,13 @@ def _run_ray_bug_reproducer(lab: Lab, issue: int) -> str:
     result = lab.inside(
         lambda: subprocess.run(
             ["bash", "-euo", "pipefail", "-c", f". ./functions.sh; . ./{issue}.sh"],
-            cwd=BUG_REPRODUCERS_DIRECTORY,
+            cwd=REPRO_SCRIPTS_DIRECTORY,
             env={**os.environ, **lab_environ},
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
-            timeout=BUG_REPRODUCER_TIMEOUT_SECONDS,
+            timeout=REPRO_SCRIPT_TIMEOUT_SECONDS,
             check=False,
         )
     )

@@ -14,7 +14,7 @@ from SageLibrary.arguments.target import Target
 from SageLibrary.arguments.workload import Workload
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
-from SageLibrary.steps.faults import skip_unless_faults_supported
+from SageLibrary.steps.faults import skip_if_any_fault_unsupported
 from SageLibrary.steps.work import WorkloadRunner
 from SageLibrary.tags import make_fault_tags
 from SageLibrary.work.promise import Promise
@@ -59,10 +59,10 @@ class WorkloadKeywords(Component):
         | Work Should Survive | reboot | worker-1 | 0 s | tasks | be right | during=restart --rolling | when=9 s |
         | Work Should Survive | lossy + frozen | worker-1 + worker-2 | 3 s | tasks | lose nothing | percent=30 |
         """
-        row = ScenarioRow(Faults.parse(kind), target, lasting, during, when, options)
-        skip_unless_faults_supported(self.context, row.faults)
+        scenario_row = ScenarioRow(Faults.parse(kind), target, lasting, during, when, options)
+        skip_if_any_fault_unsupported(self.context, scenario_row.faults)
         evaluation = self._workload_runner.run_under_faults(
-            workload, should, lambda: self._workload_runner.inject_row_faults(row, workload, *should)
+            workload, should, lambda: self._workload_runner.inject_scenario_faults(scenario_row, workload, *should)
         )
         self._workload_runner.raise_unless_passed(evaluation)
 

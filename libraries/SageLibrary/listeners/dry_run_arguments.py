@@ -12,7 +12,7 @@ from robot.errors import DataError  # type: ignore[import-untyped]  # it has no 
 from robot.libraries.BuiltIn import BuiltIn
 
 NAMED_ARGUMENT_PATTERN = re.compile(r"([\w -]+?)([=\uff1d])")
-MIN_MISSPELLING_SIMILARITY = 0.75
+TYPO_SIMILARITY_THRESHOLD = 0.75
 
 
 def check_step_arguments(step: running.Keyword, keyword: running.LibraryKeyword, step_result: result.Keyword) -> None:
@@ -25,7 +25,7 @@ def check_step_arguments(step: running.Keyword, keyword: running.LibraryKeyword,
     if check_keyword is None:
         return
     problem = _describe_repeated_argument(step, keyword) or _describe_misspelt_argument(
-        step, keyword, has_failed=step_result.failed
+        step, keyword, has_step_failed=step_result.failed
     )
     if not problem and not step_result.failed:
         try:
@@ -58,15 +58,17 @@ def _describe_repeated_argument(step: running.Keyword, keyword: running.LibraryK
     Robot itself would silently use the last value.
     """
     argument_spec = keyword.args
-    names = [match[1] for cell in step.args if (match := re.match(r"(\w+)=", str(cell)))]
-    for name in names:
-        if names.count(name) > 1 and (argument_spec.var_named or name in argument_spec.named):
+    given_argument_names = [match[1] for cell in step.args if (match := re.match(r"(\w+)=", str(cell)))]
+    for name in given_argument_names:
+        if given_argument_names.count(name) > 1 and (argument_spec.var_named or name in argument_spec.named):
             advice = "list several requests in a file, and name it in requests=" if name == "ask" else "remove one"
             return f"the argument '{name}' is given twice; {advice}"
     return ""
 
 
-def _describe_misspelt_argument(step: running.Keyword, keyword: running.LibraryKeyword, *, has_failed: bool) -> str:
+def _describe_misspelt_argument(
+    step: running.Keyword, keyword: running.LibraryKeyword, *, has_step_failed: bool
+) -> str:
     """Return an error message if a ``name=value`` argument has a misspelt name, or an empty string otherwise.
 
     Robot itself would treat the whole text as a positional argument.
@@ -75,21 +77,28 @@ def _describe_misspelt_argument(step: running.Keyword, keyword: running.LibraryK
     names = [*argument_spec.positional_or_named, *argument_spec.named_only]
     for position, cell in enumerate(step.args):
         match = NAMED_ARGUMENT_PATTERN.match(str(cell))
-        may_be_positional_value = position < argument_spec.minargs or (argument_spec.var_positional and not has_failed)
+        may_be_positional_value = position < argument_spec.minargs or (
+            argument_spec.var_positional and not has_step_failed
+        )
         if match and match[2] != "=" and match[1] in names and position >= argument_spec.minargs:
             return f"'{cell}' is not read as the argument '{match[1]}'"
-        if match and has_failed and position < argument_spec.minargs and _is_misspelling(match[1], names[position]):
+        if (
+            match
+            and has_step_failed
+            and position < argument_spec.minargs
+            and _is_misspelling(match[1], names[position])
+        ):
             return f"unknown argument '{match[1]}'; did you mean '{names[position]}'?"
         if not match or match[1] in names or may_be_positional_value or argument_spec.var_named:
             continue
         if similar_names := difflib.get_close_matches(
-            match[1].lower(), names, n=1, cutoff=0.6 if has_failed else MIN_MISSPELLING_SIMILARITY
+            match[1].lower(), names, n=1, cutoff=0.6 if has_step_failed else TYPO_SIMILARITY_THRESHOLD
         ):
             return f"unknown argument '{match[1]}'; did you mean '{similar_names[0]}'?"
-        if has_failed and argument_spec.named_only:
+        if has_step_failed and argument_spec.named_only:
             return f"unknown argument '{match[1]}'. Arguments are: {', '.join(names)}"
     return ""
 
 
 def _is_misspelling(text: str, name: str) -> bool:
-    return text != name and difflib.SequenceMatcher(a=name, b=text.lower()).ratio() >= MIN_MISSPELLING_SIMILARITY
+    return text != name and difflib.SequenceMatcher(a=name, b=text.lower()).ratio() >= TYPO_SIMILARITY_THRESHOLD

@@ -14,23 +14,25 @@ from sage_cli.characters import NON_ASCII_SPACES, ZERO_WIDTH_CHARACTERS, describ
 
 ROBOT_FILE_SUFFIXES = (".robot", ".resource")
 
-_LONE_NON_ASCII_SPACE = rf"(?<!\s)([{NON_ASCII_SPACES}])(?!\s)"
+_NON_ASCII_GAP_REGEX = rf"(?<!\s)([{NON_ASCII_SPACES}])(?!\s)"
 """Matches a single non-ASCII space. It may look wide enough to separate cells, but Robot requires two spaces."""
 _SUSPICIOUS_CHARACTER_PATTERN = re.compile(
-    rf"{_LONE_NON_ASCII_SPACE}|([{ZERO_WIDTH_CHARACTERS}\uff1d\uff03\uff04\uff5b\uff5d\uff3b\uff3d\u3010\u3011\u201c\u201d\uff0d\u2013\u2014])"
+    rf"{_NON_ASCII_GAP_REGEX}|([{ZERO_WIDTH_CHARACTERS}\uff1d\uff03\uff04\uff5b\uff5d\uff3b\uff3d\u3010\u3011\u201c\u201d\uff0d\u2013\u2014])"
 )
 _INVALID_CHARACTER_PATTERN = re.compile(
-    rf"^{_LONE_NON_ASCII_SPACE}(?!#)"
+    rf"^{_NON_ASCII_GAP_REGEX}(?!#)"
     rf"|^\s*([{ZERO_WIDTH_CHARACTERS}\uff0a\uff03\u2026\u3002])(?<!\s[\uff0a])"
     rf"|^\s+([\u3010\uff3b])\w+[\]\u3011\uff3d]"
-    rf"|^(?:Resource|Library|Variables|(?:Suite|Test) (?:Setup|Teardown|Template|Tags|Timeout)){_LONE_NON_ASCII_SPACE}"
+    rf"|^(?:Resource|Library|Variables|(?:Suite|Test) (?:Setup|Teardown|Template|Tags|Timeout)){_NON_ASCII_GAP_REGEX}"
     rf"|([\uff04\uffe5])[{{\uff5b]|[$@&%](\uff5b)|[$@&%]\{{[^}}]*(\uff5d)(?![^{{]*\}})"
 )
 _COMMENT_PATTERN = re.compile(r"(?:^|\s\s|\t)\s*#.*")
 _SECTION_HEADER_PATTERN = re.compile(r"\*+\s*(.*?)\s*\**\s*$")
 _RESOURCE_IMPORT_PATTERN = re.compile(r"(?:Resource|资源文件)\s\s+(\S+(?: \S+)*)", re.IGNORECASE)
-_COMMENT_SECTIONS = ("comment", "备注")
-_DOCUMENTATION_PATTERN = re.compile(r"\s*\[?(?:Documentation|说明|用例集说明|用例说明)\]?(?:\s\s|\t|$)", re.IGNORECASE)
+_COMMENT_SECTION_NAMES = ("comment", "备注")
+_DOCUMENTATION_SETTING_PATTERN = re.compile(
+    r"\s*\[?(?:Documentation|说明|用例集说明|用例说明)\]?(?:\s\s|\t|$)", re.IGNORECASE
+)
 
 
 def describe_suspicious_character(source: Path | None, line_number: int | None) -> str:
@@ -87,10 +89,11 @@ def _find_suite_files(path: Path) -> list[Path]:
 
 
 def _find_imported_files(file: Path, lines: list[str]) -> list[Path]:
-    names = [match[1] for line in lines if (match := _RESOURCE_IMPORT_PATTERN.match(line))]
+    imported_path_texts = [match[1] for line in lines if (match := _RESOURCE_IMPORT_PATTERN.match(line))]
     directory = file.parent.absolute()
     paths = [
-        directory / name.replace("${CURDIR}", str(directory)).replace("${EXECDIR}", str(Path.cwd())) for name in names
+        directory / name.replace("${CURDIR}", str(directory)).replace("${EXECDIR}", str(Path.cwd()))
+        for name in imported_path_texts
     ]
     return [path for path in paths if path.suffix.lower() in ROBOT_FILE_SUFFIXES]
 
@@ -110,17 +113,17 @@ def _find_encoding_error(file_bytes: bytes) -> tuple[int, str] | None:
 
 
 def _find_invalid_characters(lines: list[str]) -> Iterator[tuple[int, str]]:
-    in_code_section, is_documentation = False, False
+    in_code_section, in_documentation_setting = False, False
     for line_number, line in enumerate(lines, 1):
-        if section := _SECTION_HEADER_PATTERN.match(line):
-            in_code_section = not section[1].lower().startswith(_COMMENT_SECTIONS)
+        if section_header_match := _SECTION_HEADER_PATTERN.match(line):
+            in_code_section = not section_header_match[1].lower().startswith(_COMMENT_SECTION_NAMES)
         if not line.lstrip().startswith("..."):
-            is_documentation = bool(_DOCUMENTATION_PATTERN.match(line))
+            in_documentation_setting = bool(_DOCUMENTATION_SETTING_PATTERN.match(line))
         # Robot treats everything before the first section as a comment, even a mistyped header.
-        is_header = bool(re.match(rf"[\s{ZERO_WIDTH_CHARACTERS}]*[\uff0a*]{{3}}", line))
+        looks_like_section_header = bool(re.match(rf"[\s{ZERO_WIDTH_CHARACTERS}]*[\uff0a*]{{3}}", line))
         if (
-            (in_code_section or is_header)
-            and not is_documentation
+            (in_code_section or looks_like_section_header)
+            and not in_documentation_setting
             and (match := _INVALID_CHARACTER_PATTERN.search(_COMMENT_PATTERN.sub("", line)))
         ):
             yield line_number, f"the line {_describe_character(match)}"

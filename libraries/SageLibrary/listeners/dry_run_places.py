@@ -15,7 +15,7 @@ from SageLibrary.listeners.keyword_suggestions import add_keyword_suggestions
 CONVERSION_ERROR_PATTERN = re.compile(
     r"^ValueError: Argument '(.+?)' got value '.*?' that cannot be converted to [^:]+: "
 )
-CONVERSION_ERROR_REPLACEMENT = r"\1: "  # keeps only the argument's name before the reason
+SHORT_CONVERSION_ERROR_PREFIX = r"\1: "  # keeps only the argument's name before the reason
 INVALID_STEP_ERROR_PATTERN = re.compile(r"No keyword with name |Keyword '.*' expected |ValueError: Argument ")
 """Matches the start of Robot's errors for a line that it cannot run."""
 
@@ -63,7 +63,9 @@ class ErrorLocationListener:
             self._errors.append(
                 _add_location(
                     data,
-                    CONVERSION_ERROR_PATTERN.sub(CONVERSION_ERROR_REPLACEMENT, add_keyword_suggestions(result.message)),
+                    CONVERSION_ERROR_PATTERN.sub(
+                        SHORT_CONVERSION_ERROR_PREFIX, add_keyword_suggestions(result.message)
+                    ),
                 )
             )
         elif INVALID_STEP_ERROR_PATTERN.match(result.message) and (

@@ -29,8 +29,8 @@ from sage_results.report.page import REPORT_FILE_NAME as RUN_PAGE
 from SageLibrary.listeners.recorder import RunRecorder
 from SageLibrary.observers.evidence import (
     EventLogPaths,
-    collect,
-    copy_configuration_and_log,
+    collect_node_evidence,
+    copy_config_and_supervisor_log,
     copy_event_logs,
 )
 
@@ -73,13 +73,13 @@ class EvidenceListener:
         # Evidence from an earlier run in the same directory would be mistaken for this run's.
         shutil.rmtree(self._results_directory / get_evidence_path(result.full_name), ignore_errors=True)
         lab = self._context.lab if self._started_with_lab and self._context.has_lab else None
-        event_logs = EventLogPaths.for_lab(lab.config_path, lab.directory) if lab else None
-        test = self._record_test(
-            data.name, result, event_logs, "" if data.template else _describe_failed_step(data, result)
+        event_log_paths = EventLogPaths.for_lab(lab.config_path, lab.directory) if lab else None
+        recorded_test = self._record_test(
+            data.name, result, event_log_paths, "" if data.template else _describe_failed_step(data, result)
         )
         if not lab:
             return
-        timeline_html = render_timeline(test.recording, f"States of the nodes in {data.name}")
+        timeline_html = render_timeline(recorded_test.recording, f"States of the nodes in {data.name}")
         if timeline_html:
             logger.info(timeline_html, html=True)
         if (
@@ -92,15 +92,15 @@ class EvidenceListener:
         if result.failed and not TEST_NOT_RUN_PATTERN.match(result.message):
             self._context.failures.append(result.message)
             self._write_evidence_bundle(
-                lab, self._results_directory / get_evidence_path(result.full_name), test, result
+                lab, self._results_directory / get_evidence_path(result.full_name), recorded_test, result
             )
         elif result.passed:
             with TemporaryDirectory() as directory:
-                collect(lab, Path(directory), test.recording.begin, [RAY_LOGS_FILE_NAME])
+                collect_node_evidence(lab, Path(directory), recorded_test.recording.begin, [RAY_LOGS_FILE_NAME])
                 baseline.save_baseline(
                     self._results_directory,
                     result.full_name,
-                    _collect_log_messages(lab, Path(directory), test.recording.begin),
+                    _collect_log_messages(lab, Path(directory), recorded_test.recording.begin),
                 )
 
     def end_suite(self, _: running.TestSuite, result: result.TestSuite) -> None:
@@ -136,7 +136,7 @@ class EvidenceListener:
         log_file_name = Path(str(BuiltIn().get_variable_value("${LOG FILE}", "NONE"))).name
         return self._recorder.end_test(
             *(name, test.parent.full_name, test.status, test.message, event_logs),
-            failed_setup_time=self._get_failed_setup_start_time(test),
+            failed_setup_start_time=self._get_failed_setup_start_time(test),
             source=os.path.relpath(test.source) if test.source else "robot",
             line=test.lineno or 0,
             step=failed_step,
@@ -153,13 +153,13 @@ class EvidenceListener:
 
     def _write_evidence_bundle(self, lab: Lab, directory: Path, test: RecordedTest, result: result.TestCase) -> None:
         start_time, results_directory = test.recording.begin, self._context.get_results_directory()
-        collect(lab, directory, start_time)
+        collect_node_evidence(lab, directory, start_time)
         status_file = directory / "status.json"
         try:
             status_file.write_text(json.dumps(self._context.cluster.status_cluster().to_dict(), indent=2))
         except SageError as error:
             status_file.write_text(json.dumps({"problem": str(error)}))
-        copy_configuration_and_log(lab, directory)
+        copy_config_and_supervisor_log(lab, directory)
         messages = baseline.mark_new_messages(
             results_directory, result.full_name, _collect_log_messages(lab, directory, start_time)
         )

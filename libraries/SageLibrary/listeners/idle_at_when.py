@@ -49,8 +49,8 @@ class NoOpWhenStepListener:
         """Enable cluster operations again for the next test."""
         self._set_operations_disabled(False)
 
-    def _set_operations_disabled(self, are_operations_disabled: bool) -> None:
-        if are_operations_disabled:
+    def _set_operations_disabled(self, should_disable: bool) -> None:
+        if should_disable:
             os.environ[NO_OP_MODE_ENV_VAR] = "yes"
         else:
             os.environ.pop(NO_OP_MODE_ENV_VAR, None)

@@ -18,6 +18,6 @@ def add_keyword_suggestions(message: str) -> str:
     error_match, context = KEYWORD_NOT_FOUND_PATTERN.match(message), running.EXECUTION_CONTEXTS.current
     if not (error_match and context and (prefix := context.languages.bdd_prefix_regexp.match(error_match[1]))):
         return message
-    error = context.get_runner(error_match[1][prefix.end() :]).keyword.error or ""
-    suggestions = KEYWORD_NOT_FOUND_PATTERN.sub("", error, count=1)
+    unprefixed_lookup_error = context.get_runner(error_match[1][prefix.end() :]).keyword.error or ""
+    suggestions = KEYWORD_NOT_FOUND_PATTERN.sub("", unprefixed_lookup_error, count=1)
     return error_match[0] + suggestions if suggestions else message

@@ -48,8 +48,12 @@ class ProgressFileListener:
 
     def end_test(self, _: running.TestCase, result: result.TestCase) -> None:
         self._progress |= {"test": "", "step": ""}
-        for outcome, has_outcome in (("passed", result.passed), ("failed", result.failed), ("skipped", result.skipped)):
-            self._progress[outcome] += has_outcome
+        for outcome, is_test_outcome in (
+            ("passed", result.passed),
+            ("failed", result.failed),
+            ("skipped", result.skipped),
+        ):
+            self._progress[outcome] += is_test_outcome
         self._write_progress_file()
 
     def close(self) -> None:

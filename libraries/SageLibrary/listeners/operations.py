@@ -19,8 +19,8 @@ from SageLibrary.observers.process_table import RayStateByNode
 if TYPE_CHECKING:
     from SageLibrary.context import Context
 
-MAX_JOURNAL_EVENTS = 400
-REPAIR_AND_SIMULATED_FAILURE_EVENTS = {"decided", "repairing", "repaired", "simulated failure"}
+MAX_JOURNAL_EVENTS_TO_READ = 400
+EXTERNAL_CHANGE_EVENT_KINDS = {"decided", "repairing", "repaired", "simulated failure"}
 """Journal events that mean a node was changed by a repair or a simulated failure, not by an operation."""
 
 
@@ -89,10 +89,10 @@ class OperationVerifier:
         if self._operation_start_time and hasattr(self._context.cluster, "operations"):
             events = [
                 entry
-                for entry in read_last_events(self._context.operations, MAX_JOURNAL_EVENTS)
+                for entry in read_last_events(self._context.operations, MAX_JOURNAL_EVENTS_TO_READ)
                 if entry["monotonic"] >= self._snapshot_time
             ]
-            if any(event["event"] in REPAIR_AND_SIMULATED_FAILURE_EVENTS for event in events):
+            if any(event["event"] in EXTERNAL_CHANGE_EVENT_KINDS for event in events):
                 snapshot_before = None
             problems += find_journal_mismatches(
                 result, [entry for entry in events if entry["monotonic"] >= self._operation_start_time], elapsed_seconds

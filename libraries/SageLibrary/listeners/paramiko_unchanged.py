@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import paramiko
 
-UNPATCHED_METHOD_ATTRIBUTE_NAME = "_orig_start_client"
+ORIGINAL_START_CLIENT_ATTR = "_orig_start_client"
 """The attribute in which SSHLibrary (3.8) saves the Transport method that it replaces."""
 
 
@@ -21,5 +21,5 @@ class RestoreParamikoListener:
 
 
 def _restore_paramiko() -> None:
-    if original_method := getattr(paramiko.Transport, UNPATCHED_METHOD_ATTRIBUTE_NAME, None):
+    if original_method := getattr(paramiko.Transport, ORIGINAL_START_CLIENT_ATTR, None):
         paramiko.Transport.start_client = original_method  # type: ignore[method-assign]

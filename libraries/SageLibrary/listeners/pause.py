@@ -27,7 +27,7 @@ class PauseListener:
     def end_body_item(self, data: BodyItem, result: BodyItem) -> None:
         """If a top-level test step (a keyword, FOR or IF) has failed, pause until the user presses Enter."""
         if not (
-            os.environ.get(keep_lab.PAUSE_ON_FAIL_VARIABLE)
+            os.environ.get(keep_lab.PAUSE_ON_FAIL_ENV_VAR)
             and result.failed
             and isinstance(data.parent, running.TestCase)
         ):

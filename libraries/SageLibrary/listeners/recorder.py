@@ -57,7 +57,7 @@ class RunRecorder:
         message: str,
         event_logs: EventLogPaths | None,
         *,
-        failed_setup_time: float | None = None,
+        failed_setup_start_time: float | None = None,
         **optional_fields: Unpack[OptionalTestFields],
     ) -> RecordedTest:
         """Stop recording the current test, and return its record. The record is also added to ``self.run``.
@@ -74,7 +74,7 @@ class RunRecorder:
         recording = self._timeline.get_recording(
             start_time, event_logs.journal if event_logs else None, event_logs.faults if event_logs else None
         )
-        outputs = self._timeline.get_outputs_since(failed_setup_time or start_time) if status == "FAIL" else ()
+        outputs = self._timeline.get_outputs_since(failed_setup_start_time or start_time) if status == "FAIL" else ()
         self._timeline.end_test()
         test = RecordedTest.from_recording(name, suite, determine_test_outcome(status, message), message, recording)
         test = replace(test, outputs=outputs, **optional_fields)

@@ -13,7 +13,7 @@ from SageLibrary.waiting import scale_seconds
 if TYPE_CHECKING:
     from SageLibrary.context import Context
 
-RETRY_KEYWORD = "BuiltIn.Wait Until Keyword Succeeds"
+WAIT_UNTIL_SUCCEEDS_KEYWORD = "BuiltIn.Wait Until Keyword Succeeds"
 
 
 class TimeoutScalingListener:
@@ -44,7 +44,7 @@ class TimeoutScalingListener:
 
         A limit that is given as a number of retries is left unchanged.
         """
-        if keyword.full_name != RETRY_KEYWORD:
+        if keyword.full_name != WAIT_UNTIL_SUCCEEDS_KEYWORD:
             return
         self._unscaled_retry_arguments.append(data.args)
         if data.args and scale_seconds(1) != 1 and not str(data.args[0]).startswith("@"):
@@ -59,7 +59,7 @@ class TimeoutScalingListener:
         This hook also multiplies the timeouts of all tests by the lab's slowdown factor. That happens once, after the
         first keyword that ends with a lab up, because the factor is unknown until then.
         """
-        if keyword.full_name == RETRY_KEYWORD:  # the same step may run again
+        if keyword.full_name == WAIT_UNTIL_SUCCEEDS_KEYWORD:  # the same step may run again
             data.args = self._unscaled_retry_arguments.pop()
         if self._context.has_lab and not self._are_test_timeouts_scaled:
             self._are_test_timeouts_scaled = True

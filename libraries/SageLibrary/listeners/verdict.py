@@ -25,12 +25,12 @@ from SageLibrary.tags import INJECTS_FAULT_TAG, OPERATION_TAG
 if TYPE_CHECKING:
     from SageLibrary.context import Context
 
-ROBOT_TIMEOUT_PATTERN = re.compile(
+ROBOT_TIMEOUT_MESSAGE_PATTERN = re.compile(
     r"(Setup failed:\s*)?"
     r"((Test|Keyword) timeout .* exceeded\.|Keyword '.*' failed after retrying for \d.*(\n.+)*)"
 )
 """Matches a timeout of a test, a keyword or `Wait Until Keyword Succeeds`, unless another failure follows it."""
-ERROR_BY_LEAK_ORIGIN = {
+ERROR_AND_PREFIX_BY_ORIGIN = {
     Origin.TEST: (AssertionError, "the test left behind"),
     Origin.LAB: (InfraError, "a fault was healed, and the lab left behind"),
     Origin.UNKNOWN: (InconclusiveError, "it is unknown who left behind"),
@@ -104,7 +104,7 @@ class VerdictListener:
         `SageLibrary.run_keyword` reclassifies other errors in the same way. Robot's own timeouts never reach that
         method, so they are handled here.
         """
-        if result.failed and ROBOT_TIMEOUT_PATTERN.fullmatch(result.message):
+        if result.failed and ROBOT_TIMEOUT_MESSAGE_PATTERN.fullmatch(result.message):
             error = AssertionError(result.message)
             result.message = _format_robot_message(
                 reclassify_if_lab_failed(error, self._context, self._test_start_time)
@@ -114,17 +114,17 @@ class VerdictListener:
         try:
             leaks = self._residue_check.heal_and_find_leaks(lab)
         except LabError as error:
-            problem: AssertionError = InfraError(f"the nodes could not be inspected after the test: {error}")
+            test_failure: AssertionError = InfraError(f"the nodes could not be inspected after the test: {error}")
         else:
             if not leaks:
                 return
             error_type, prefix = next(
-                ERROR_BY_LEAK_ORIGIN[origin]
-                for origin in ERROR_BY_LEAK_ORIGIN
+                ERROR_AND_PREFIX_BY_ORIGIN[origin]
+                for origin in ERROR_AND_PREFIX_BY_ORIGIN
                 if origin in {leak.origin for leak in leaks}
             )
-            problem = error_type(f"{prefix}: {'; '.join(map(str, leaks))}")
-        _mark_test_failed(result, problem)
+            test_failure = error_type(f"{prefix}: {'; '.join(map(str, leaks))}")
+        _mark_test_failed(result, test_failure)
 
 
 def _label_failed_rows(test: running.TestCase, result: result.TestCase) -> None:

@@ -149,16 +149,18 @@ class CommandBasedManager:
         """
         self._skip_unless_defined(action)
         workers = [(worker.host, worker.port) for worker in parse_workers(address)]
-        new_workers = [worker for worker in workers if action == "add" and self.config.add_worker_ssh_host(*worker)]
+        newly_configured_workers = [
+            worker for worker in workers if action == "add" and self.config.add_worker_ssh_host(*worker)
+        ]
         expected_state = NodeState.RUNNING if action == "add" else NodeState.STOPPED
         result = self._run_operation(action, [host for host, _ in workers], expected_state)
         failed_hosts = {node.name for node in result.failed}
-        workers_to_remove = (
-            [endpoint for endpoint in new_workers if endpoint[0] in failed_hosts]
+        workers_to_drop_from_config = (
+            [endpoint for endpoint in newly_configured_workers if endpoint[0] in failed_hosts]
             if action == "add"
             else [endpoint for endpoint in workers if endpoint[0] not in failed_hosts]
         )
-        for worker in workers_to_remove:
+        for worker in workers_to_drop_from_config:
             self.config.remove_worker_ssh_host(*worker)
         return result
 
@@ -186,7 +188,7 @@ class CommandBasedManager:
         self._skip_unless_defined(operation_name)
         states_before = self._query_states(node_names)
         start_time = time.monotonic()
-        error = self._run_command(operation_name, node_names)
+        command_error_message = self._run_command(operation_name, node_names)
         states_after: dict[str, tuple[NodeState, str]] = {}
 
         def is_any_node_in_wrong_state() -> bool:
@@ -195,7 +197,7 @@ class CommandBasedManager:
 
         wait_while(
             is_any_node_in_wrong_state,
-            Deadline(0 if error else scale_seconds(self._definition.settle_timeout)),
+            Deadline(0 if command_error_message else scale_seconds(self._definition.settle_timeout)),
             interval_seconds=POLL_SECONDS,
         )
         elapsed_seconds = time.monotonic() - start_time
@@ -210,7 +212,7 @@ class CommandBasedManager:
             )
             for name, (state, node_id) in states_after.items()
         )
-        return OperationResult(operation_name, tuple(node_results), elapsed_seconds, error)
+        return OperationResult(operation_name, tuple(node_results), elapsed_seconds, command_error_message)
 
     def _skip_head_restart(self) -> NoReturn:
         raise SkipExecution(f"the managers {self._definition_path.stem} have no command for restarting the head")
@@ -264,7 +266,7 @@ class CommandBasedManager:
 
         Both the files and the command are rendered from templates, using the current configuration.
         """
-        remaining_workers = [
+        worker_hosts_after_operation = [
             host
             for host, _ in self.config.get_workers_ssh_hosts()
             if operation_name != "remove" or host not in node_names
@@ -272,7 +274,7 @@ class CommandBasedManager:
         template_variables = {
             **self.config.load().model_dump(),
             "config": self.config.path,
-            "workers": remaining_workers,
+            "workers": worker_hosts_after_operation,
             "nodes": node_names,
         }
         self._working_directory.mkdir(exist_ok=True)

@@ -21,7 +21,7 @@ from SageLibrary.managers.by_command import CommandBasedManager, ManagersError
 DEFAULT_MANAGER_MODULE = "sage_cluster"
 YAML_SUFFIXES = (".yaml", ".yml")
 """The file name suffixes that identify a cluster manager as a YAML file rather than a Python module."""
-REQUIRED_CONFIG_METHODS = (
+REQUIRED_CONFIG_MANAGER_ATTRS = (
     "path",
     "get",
     "set",
@@ -37,7 +37,7 @@ REQUIRED_CLUSTER_METHODS = (
     "status_cluster",
     "close",
 )
-REQUIRED_SUBMANAGER_METHODS = {
+REQUIRED_METHODS_BY_SUBMANAGER = {
     "head": ("start", "stop", "dashboard"),
     "workers": ("start_workers", "stop_workers", "restart_workers", "execute_remote_command", "simulate_failure"),
 }
@@ -64,7 +64,7 @@ def create_config_manager(config_path: Path) -> ConfigManager:
     if get_selected_manager().endswith(YAML_SUFFIXES):
         return ConfigManager(config_path)
     manager: ConfigManager = _import_manager_class("ConfigManager")(config_path)
-    _require_methods(manager, "ConfigManager", REQUIRED_CONFIG_METHODS)
+    _require_methods(manager, "ConfigManager", REQUIRED_CONFIG_MANAGER_ATTRS)
     return manager
 
 
@@ -79,8 +79,8 @@ def create_cluster_manager(config_path: Path, report: ProgressCallback) -> Clust
             ClusterManager, CommandBasedManager(Path(get_selected_manager()), ConfigManager(config_path), report)
         )
     manager: ClusterManager = _import_manager_class("ClusterManager")(create_config_manager(config_path), report=report)
-    _require_methods(manager, "ClusterManager", (*REQUIRED_CLUSTER_METHODS, *REQUIRED_SUBMANAGER_METHODS))
-    for submanager_name, method_names in REQUIRED_SUBMANAGER_METHODS.items():
+    _require_methods(manager, "ClusterManager", (*REQUIRED_CLUSTER_METHODS, *REQUIRED_METHODS_BY_SUBMANAGER))
+    for submanager_name, method_names in REQUIRED_METHODS_BY_SUBMANAGER.items():
         _require_methods(getattr(manager, submanager_name), f"ClusterManager.{submanager_name}", method_names)
     return manager
 

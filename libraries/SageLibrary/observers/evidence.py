@@ -17,7 +17,7 @@ from sage_results.report.failures import LOG_HEADER_PREFIX, TEST_START_MARKER, U
 from sage_results.report.levels import HEALTH_POLL_REGEX
 from SageLibrary.redaction import redact
 
-MAX_FILE_BYTES = 500_000
+MAX_EVIDENCE_FILE_BYTES = 500_000
 EVIDENCE_COMMAND_TIMEOUT_SECONDS = 10.0
 TAIL_AWK_PROGRAM = shlex.quote("$0 ~ poll { if (++polls <= 20) print; next } { print; if (++others == 200) exit }")
 LOG_TAIL_COMMAND = (
@@ -53,7 +53,7 @@ class EventLogPaths:
         return cls(Journal(config_path).path, lab_directory / fault_events.EVENT_LOG_FILE_NAME)
 
 
-def collect(
+def collect_node_evidence(
     lab: Lab, directory: Path, start_time: float, file_names: Collection[str] = tuple(COMMAND_BY_EVIDENCE_FILE)
 ) -> None:
     """Save each node's processes, network and disk state, and logs as files under ``directory``.
@@ -73,7 +73,7 @@ def collect(
                 text = result.stdout + result.stderr
             except LabError as error:
                 text = str(error)
-            (directory / node / name).write_bytes(redact(text).encode()[:MAX_FILE_BYTES])
+            (directory / node / name).write_bytes(redact(text).encode()[:MAX_EVIDENCE_FILE_BYTES])
 
     with ThreadPoolExecutor() as pool:
         list(pool.map(collect_from_node, [node.name for node in lab.nodes]))
@@ -85,7 +85,7 @@ def copy_event_logs(lab: Lab, directory: Path) -> None:
     _copy_file_tails({"journal.jsonl": event_logs.journal, "faults.jsonl": event_logs.faults}, directory)
 
 
-def copy_configuration_and_log(lab: Lab, directory: Path) -> None:
+def copy_config_and_supervisor_log(lab: Lab, directory: Path) -> None:
     """Copy the cluster's configuration and the end of the supervisor's log into ``directory``."""
     supervisor_log_path = SupervisorProcess(lab.config_path).log_path
     _copy_file_tails({"configuration.yaml": lab.config_path, "supervisor.log": supervisor_log_path}, directory)
@@ -94,4 +94,4 @@ def copy_configuration_and_log(lab: Lab, directory: Path) -> None:
 def _copy_file_tails(source_paths_by_file_name: Mapping[str, Path], directory: Path) -> None:
     for name, path in source_paths_by_file_name.items():
         if path.exists():
-            (directory / name).write_bytes(path.read_bytes()[-MAX_FILE_BYTES:])
+            (directory / name).write_bytes(path.read_bytes()[-MAX_EVIDENCE_FILE_BYTES:])

@@ -9,7 +9,7 @@ from collections.abc import Callable
 
 WAKEUP_INTERVAL_SECONDS = 0.1
 SAMPLE_INTERVAL_SECONDS = 0.5
-MAX_SAMPLES = 20_000
+MAX_LOST_TIME_SAMPLES = 20_000
 STALL_THRESHOLD_SECONDS = 0.5
 """If the monitor thread wakes up more than this many seconds late, the host is considered to have stalled."""
 
@@ -28,7 +28,7 @@ class StallMonitor(threading.Thread):
         self._longest_stall_seconds = self._stalled_seconds = 0.0
         self._get_starved_seconds = get_starved_seconds
         self._last_wakeup = time.monotonic()
-        self._samples = deque([(self._last_wakeup, get_starved_seconds(), 0.0)], maxlen=MAX_SAMPLES)
+        self._samples = deque([(self._last_wakeup, get_starved_seconds(), 0.0)], maxlen=MAX_LOST_TIME_SAMPLES)
 
     def run(self) -> None:
         while not self._stop_requested.wait(WAKEUP_INTERVAL_SECONDS):
@@ -51,7 +51,7 @@ class StallMonitor(threading.Thread):
         """Return the duration in seconds of the longest stall since `reset_longest_stall` was called."""
         return self._longest_stall_seconds
 
-    def subtract_stall_and_starvation_time(self, start_time: float, seconds: float) -> float:
+    def subtract_lost_time(self, start_time: float, seconds: float) -> float:
         """Return the length of an interval in seconds, minus the time lost to host stalls and CPU starvation.
 
         The interval begins at the monotonic time ``start_time`` and lasts ``seconds``. Lost time is sampled
@@ -67,14 +67,14 @@ class StallMonitor(threading.Thread):
     def seconds_lost_since(self, start_time: float) -> float:
         """Return the number of seconds lost to CPU starvation or host stalls since the monotonic ``start_time``."""
         samples = list(self._samples)
-        _, initial_starved_seconds, initial_stalled_seconds = next(
+        _, starved_seconds_at_start, stalled_seconds_at_start = next(
             (sample for sample in reversed(samples) if sample[0] <= start_time), samples[0]
         )
         # The monitor thread may not yet have recorded a stall that has only just ended.
         seconds_since_wakeup = time.monotonic() - self._last_wakeup if self.is_alive() else 0.0
         stall_seconds = (
             self._stalled_seconds
-            - initial_stalled_seconds
+            - stalled_seconds_at_start
             + (seconds_since_wakeup if seconds_since_wakeup > STALL_THRESHOLD_SECONDS else 0.0)
         )
-        return max(self._get_starved_seconds() - initial_starved_seconds, stall_seconds)
+        return max(self._get_starved_seconds() - starved_seconds_at_start, stall_seconds)

@@ -52,13 +52,17 @@ def sum_metric(metric: Metric, samples: Iterable[Sample]) -> float | str:
     If no sample matches, return an explanatory message, so that a missing metric is not mistaken for zero.
     """
     samples = list(samples)
-    metric_samples = [sample for sample in samples if sample.name == metric.name]
-    if matching_values := [sample.value for sample in metric_samples if metric.labels.items() <= sample.labels.items()]:
+    samples_with_same_name = [sample for sample in samples if sample.name == metric.name]
+    if matching_values := [
+        sample.value for sample in samples_with_same_name if metric.labels.items() <= sample.labels.items()
+    ]:
         return sum(matching_values)
-    if metric_samples:
-        existing_labels = {
-            f'{name}="{candidate.labels.get(name, "")}"' for candidate in metric_samples for name in metric.labels
+    if samples_with_same_name:
+        available_label_texts = {
+            f'{name}="{candidate.labels.get(name, "")}"'
+            for candidate in samples_with_same_name
+            for name in metric.labels
         }
-        return f"absent with these labels; it has {', '.join(sorted(existing_labels)[:8])}"
+        return f"absent with these labels; it has {', '.join(sorted(available_label_texts)[:8])}"
     similar_names = difflib.get_close_matches(metric.name, {sample.name for sample in samples}, n=1)
     return f"absent; the nearest name is {similar_names[0]}" if similar_names else "absent"

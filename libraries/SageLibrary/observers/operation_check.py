@@ -18,21 +18,21 @@ from sage_cluster.state.writing import get_lock_path
 from SageLibrary.observers.process_table import NodeRayState, RayStateByNode
 from SageLibrary.waiting import POLL_SECONDS
 
-EXPECTED_HEAD_POSITION_BY_OPERATION = {"start cluster": 0, "stop cluster": -1}
+HEAD_RESULT_INDEX_BY_OPERATION = {"start cluster": 0, "stop cluster": -1}
 """The expected position of the head in each operation's list of node results.
 
 The head starts first and stops last, because the workers depend on it.
 """
 TIMING_TOLERANCE_SECONDS = 0.5  # the tolerance between two measurements of one operation
-LOCAL_STATE_SETTLE_TIMEOUT_SECONDS = 5.0  # for a supervisor to end, and a file to be written completely
+LOCAL_CHECK_TIMEOUT_SECONDS = 5.0  # for a supervisor to end, and a file to be written completely
 MIN_RAY_START_SECONDS = 1.0  # Ray never starts faster than this
-IS_SUPERVISED_AFTER_PHASE = {"running": True, "stopped": False, "removed": False}
+SUPERVISION_EXPECTED_BY_PHASE = {"running": True, "stopped": False, "removed": False}
 """Maps a node's final phase in an operation to whether the node should be supervised afterwards."""
-WORKLOAD_NAME_PREFIXES = ("job ", "application ")
+NON_NODE_RESULT_PREFIXES = ("job ", "application ")
 """The name prefixes of result entries that describe a configured job or application instead of a node."""
 SCALING_OPERATIONS = ("add worker", "remove worker")
 """Operations that must not add a node to the supervised set if they fail on that node."""
-PROCESS_CHECK_BY_NODE_STATE: Mapping[NodeState, Callable[[NodeRayState], bool]] = {
+CONSISTENCY_CHECK_BY_STATE: Mapping[NodeState, Callable[[NodeRayState], bool]] = {
     NodeState.RUNNING: lambda node: len(node.raylets) == 1,
     NodeState.STOPPED: lambda node: not node.is_running,
     NodeState.UNREACHABLE: lambda _: True,  # the control link does not show the state of the cluster link
@@ -52,19 +52,21 @@ def find_node_mismatches(
     ``snapshot_before`` shows the nodes before the operation. Pass None if something else, such as a repair, may also
     have changed them. The before-and-after comparisons are then skipped.
     """
-    names = [node.name for node in result.nodes]
+    result_entry_names = [node.name for node in result.nodes]
     if (
-        result.operation in EXPECTED_HEAD_POSITION_BY_OPERATION
-        and names
-        and names[EXPECTED_HEAD_POSITION_BY_OPERATION[result.operation]] != "head"
+        result.operation in HEAD_RESULT_INDEX_BY_OPERATION
+        and result_entry_names
+        and result_entry_names[HEAD_RESULT_INDEX_BY_OPERATION[result.operation]] != "head"
     ):
         yield (
-            f"its nodes were done in the order {names}, "
-            f"should have the head at place {EXPECTED_HEAD_POSITION_BY_OPERATION[result.operation]}"
+            f"its nodes were done in the order {result_entry_names}, "
+            f"should have the head at place {HEAD_RESULT_INDEX_BY_OPERATION[result.operation]}"
         )
     # Each job process makes Ray's directory world-writable again (Ray 2.60). A newly started head has run only the
     # jobs and applications that the configuration declares.
-    head_has_run_no_jobs = not any(name.startswith(WORKLOAD_NAME_PREFIXES) for name in names) and any(
+    is_fresh_head_without_jobs = not any(
+        name.startswith(NON_NODE_RESULT_PREFIXES) for name in result_entry_names
+    ) and any(
         node.name == "head" and node.phase == "running" and not node.details.get("already_running")
         for node in result.nodes
     )
@@ -81,7 +83,7 @@ def find_node_mismatches(
                 yield f"{node.name} was said to need a restart, though no Ray runs there"
             if _received_new_release(node) and ray_state.raylets and not node.details.get("restart_needed"):
                 yield f"{node.name} was not said to need a restart, though Ray runs there without the new release"
-            if ray_state.is_writable_by_others and head_has_run_no_jobs:
+            if ray_state.has_insecure_temp_dir and is_fresh_head_without_jobs:
                 yield f"every user of {node.name} could write into Ray's directory, should be its owner alone"
     affected_nodes = set() if result.dry_run else {node.name for node in result.nodes}
     if snapshot_before is None or "head" in affected_nodes:  # a change to the head also affects the workers
@@ -168,7 +170,7 @@ def find_status_mismatches(status: ClusterStatus, snapshot: RayStateByNode) -> I
         if ray_state is None:
             if node.state not in {NodeState.UNREACHABLE, NodeState.CUT_OFF}:
                 yield f"the status called {node.name} {node.state.value}, but it is off or frozen"
-        elif not PROCESS_CHECK_BY_NODE_STATE[node.state](ray_state):
+        elif not CONSISTENCY_CHECK_BY_STATE[node.state](ray_state):
             yield f"the status called {node.name} {node.state.value}, but the node had {ray_state}"
 
 
@@ -182,7 +184,7 @@ def find_local_state_mismatches(
     """
     return wait_while(
         lambda: list(_iter_local_state_mismatches(result, config, supervised_nodes_before)),
-        Deadline(LOCAL_STATE_SETTLE_TIMEOUT_SECONDS),
+        Deadline(LOCAL_CHECK_TIMEOUT_SECONDS),
         interval_seconds=POLL_SECONDS,
     )
 
@@ -195,7 +197,7 @@ def _iter_local_state_mismatches(
         no_longer_supervised_nodes := sorted(supervised_nodes_before - supervised_nodes)
     ):
         yield f"{no_longer_supervised_nodes} were no longer wanted, though they were only to restart"
-    for node in (entry for entry in result.nodes if not entry.name.startswith(WORKLOAD_NAME_PREFIXES)):
+    for node in (entry for entry in result.nodes if not entry.name.startswith(NON_NODE_RESULT_PREFIXES)):
         if (
             not node.success
             and result.operation.startswith("remove worker")
@@ -212,8 +214,8 @@ def _iter_local_state_mismatches(
             yield f"{node.name} was still wanted, though it was to stop"
         if (
             node.success
-            and node.phase in IS_SUPERVISED_AFTER_PHASE
-            and (node.name in supervised_nodes) is not IS_SUPERVISED_AFTER_PHASE[node.phase]
+            and node.phase in SUPERVISION_EXPECTED_BY_PHASE
+            and (node.name in supervised_nodes) is not SUPERVISION_EXPECTED_BY_PHASE[node.phase]
         ):
             yield f"{node.name} was {'' if node.name in supervised_nodes else 'not '}wanted, though it was {node.phase}"
     min_supervisors = int(result.success and result.operation == "start cluster" and config.load().recovery.enabled)

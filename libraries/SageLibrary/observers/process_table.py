@@ -10,7 +10,7 @@ from pathlib import PurePath
 
 from sage_lab import Lab, LabError
 
-LIST_RAY_STATE_SCRIPT = """
+RAY_SNAPSHOT_SCRIPT = """
 echo
 ps -u sage -o args= -ww | grep -F "$0/session_"
 echo
@@ -23,7 +23,7 @@ true
 
 It covers only one Ray temp directory, because several nodes may share a machine.
 """
-LIST_RAY_STATE_TIMEOUT_SECONDS = 20.0
+RAY_SNAPSHOT_TIMEOUT_SECONDS = 20.0
 _SESSION_NAME_PATTERN = re.compile(r"/(session_\d[\w-]*)")
 _NODE_ID_PATTERN = re.compile(r"--node[-_]id=(\w+)")
 
@@ -45,7 +45,7 @@ class NodeRayState:
     gcs_server_count: int = 0
     sessions: frozenset[str] = frozenset()
     directories: frozenset[str] = frozenset()
-    is_writable_by_others: bool = False
+    has_insecure_temp_dir: bool = False
     files: frozenset[str] = frozenset()
 
     @property
@@ -54,7 +54,7 @@ class NodeRayState:
 
     @classmethod
     def parse(cls, text: str) -> NodeRayState:
-        """Parse the output of `LIST_RAY_STATE_SCRIPT`."""
+        """Parse the output of `RAY_SNAPSHOT_SCRIPT`."""
         process_listing, _, file_listing = text.partition("\n\n")
         lines = process_listing.splitlines()
         names_and_command_lines = [(PurePath(line.split(maxsplit=1)[0]).name, line) for line in lines if line.strip()]
@@ -67,7 +67,7 @@ class NodeRayState:
             gcs_server_count=sum(name == "gcs_server" for name, _ in names_and_command_lines),
             sessions=frozenset(_SESSION_NAME_PATTERN.findall(process_listing)),
             directories=frozenset(PurePath(line).name for line in file_listing.splitlines() if "/" in line),
-            is_writable_by_others=file_listing.startswith("open\n"),
+            has_insecure_temp_dir=file_listing.startswith("open\n"),
             files=frozenset(re.findall(r"^file (.+)$", file_listing, re.MULTILINE)),
         )
 
@@ -86,7 +86,7 @@ def snapshot_nodes(lab: Lab, temp_dirs: Mapping[str, str]) -> RayStateByNode:
         try:
             return NodeRayState.parse(
                 lab.run(
-                    name, ["sh", "-c", LIST_RAY_STATE_SCRIPT, temp_dirs[name]], timeout=LIST_RAY_STATE_TIMEOUT_SECONDS
+                    name, ["sh", "-c", RAY_SNAPSHOT_SCRIPT, temp_dirs[name]], timeout=RAY_SNAPSHOT_TIMEOUT_SECONDS
                 ).stdout
             )
         except LabError:

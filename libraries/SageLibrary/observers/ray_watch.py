@@ -28,13 +28,13 @@ from sage_results.recording.recording import ALIVE, DEAD, RayObservation
 from SageLibrary.observers.dashboard import connect_to_dashboard
 from SageLibrary.waiting import scale_seconds
 
-POLL_SECONDS = 0.5
+NODE_POLL_INTERVAL_SECONDS = 0.5
 QUERY_TIMEOUT_SECONDS = 2.0
 
 NODES_API_PATH = "/api/v0/nodes?detail=1&limit=10000"
 USER_AGENT = f"Python-urllib/{sys.version_info.major}.{sys.version_info.minor}"
 """The User-Agent header of the node queries. Reports use it to recognise the queries in the dashboard's log."""
-QUERY_ERRORS = (OSError, http.client.HTTPException, ValueError, KeyError, TypeError, ConfigError, LabError)
+NODE_QUERY_ERRORS = (OSError, http.client.HTTPException, ValueError, KeyError, TypeError, ConfigError, LabError)
 """The errors that a query raises if the dashboard is disabled or not up yet, or the configuration is invalid."""
 
 
@@ -43,13 +43,13 @@ def query_nodes(
 ) -> list[dict[str, Any]]:
     """Fetch the list of nodes from Ray's dashboard. Each entry includes ``node_ip`` and ``state``.
 
-    ``token`` is the cluster's authentication token, if any. Raises one of the errors in `QUERY_ERRORS` on failure.
+    ``token`` is the cluster's authentication token, if any. Raises one of the errors in `NODE_QUERY_ERRORS` on failure.
     """
     with socket.create_connection((address, port), timeout_seconds) as connection:
         return _fetch_nodes_from_dashboard(connection, f"{address}:{port}", token)
 
 
-def query_dashboard(
+def query_lab_nodes_from_dashboard(
     lab: Lab, config: ConfigManager, timeout_seconds: float = QUERY_TIMEOUT_SECONDS
 ) -> list[dict[str, Any]]:
     """Fetch the list of nodes from Ray's dashboard, using the configured address and token.
@@ -80,11 +80,13 @@ def _fetch_nodes_from_gcs(address: str, port: int, timeout_seconds: float) -> li
     Ray's gRPC stubs are used, so that this check shares no code with the cluster managers under test.
     """
     grpc = import_module("grpc")  # imported lazily, because importing Ray takes a second
-    protobuf_messages, stubs = (import_module(f"ray.core.generated.gcs_service_{name}") for name in ("pb2", "pb2_grpc"))
+    gcs_service_pb2, gcs_service_pb2_grpc = (
+        import_module(f"ray.core.generated.gcs_service_{name}") for name in ("pb2", "pb2_grpc")
+    )
     with grpc.insecure_channel(f"{address}:{port}", options=[("grpc.enable_http_proxy", 0)]) as channel:
         try:
-            reply = stubs.NodeInfoGcsServiceStub(channel).GetAllNodeInfo(
-                protobuf_messages.GetAllNodeInfoRequest(), timeout_seconds
+            reply = gcs_service_pb2_grpc.NodeInfoGcsServiceStub(channel).GetAllNodeInfo(
+                gcs_service_pb2.GetAllNodeInfoRequest(), timeout_seconds
             )
         except grpc.RpcError as error:
             raise ConnectionError(f"the GCS at {address}:{port} does not answer: {error.details()}") from error
@@ -99,13 +101,13 @@ def query_alive_nodes(
     """Return the names of the nodes that Ray reports as ALIVE.
 
     The dashboard is queried over the lab's management network. If the dashboard is disabled, the GCS is queried
-    directly. Raises one of the errors in `QUERY_ERRORS` on failure.
+    directly. Raises one of the errors in `NODE_QUERY_ERRORS` on failure.
     """
     head = lab.node("head")
     if config.get("head.dashboard") is False:
         node_records = _fetch_nodes_from_gcs(head.cluster_address, int(config.get("head.head_port")), timeout_seconds)
     else:
-        node_records = query_dashboard(lab, config, timeout_seconds)
+        node_records = query_lab_nodes_from_dashboard(lab, config, timeout_seconds)
     names_by_address = {node.cluster_address: node.name for node in lab.nodes}
     return frozenset(
         names_by_address.get(str(node_record["node_ip"]), str(node_record["node_ip"]))
@@ -125,8 +127,8 @@ class RayNodeMonitor(threading.Thread):
     ) -> None:
         """Initialise the polling thread.
 
-        ``query`` returns the list of nodes in the format of `query_dashboard`. ``names_by_address`` maps IP addresses
-        to node names.
+        ``query`` returns the list of nodes in the format of `query_lab_nodes_from_dashboard`.
+        ``names_by_address`` maps IP addresses to node names.
         """
         super().__init__(name="ray-watch", daemon=True)
         self._query_nodes = query
@@ -168,11 +170,11 @@ class RayNodeMonitor(threading.Thread):
             )
 
     def run(self) -> None:
-        while not self._stop_requested.wait(scale_seconds(POLL_SECONDS)):
+        while not self._stop_requested.wait(scale_seconds(NODE_POLL_INTERVAL_SECONDS)):
             try:
                 node_records = self._query_nodes()
                 response_time = time.monotonic()
                 self.report_state_changes(node_records, self._last_response_time, response_time, time.time())
-            except QUERY_ERRORS:
+            except NODE_QUERY_ERRORS:
                 continue  # nothing is lost: the next response says when each node died
             self._last_response_time = response_time

@@ -7,7 +7,7 @@ from sage_lab import Lab, LabError
 from sage_lab.faults import Leak, Origin, Residue, active, compare, heal_all, snapshot
 
 RESIDUE_GRACE_PERIOD_SECONDS = 3.0  # a login that is just ending is not residue
-POLL_SECONDS = 0.2
+LEAK_RECHECK_INTERVAL_SECONDS = 0.2
 
 
 class ResidueCheck:
@@ -43,7 +43,7 @@ class ResidueCheck:
         previous_snapshot = self._last_snapshot
         if isinstance(previous_snapshot, LabError):
             raise previous_snapshot
-        unhealed_faults = [
+        unhealed_fault_leaks = [
             Leak(", ".join(fault.targets), f"'{fault.kind.value}' was not healed", Origin.TEST) for fault in active(lab)
         ]
         heal_all(lab)
@@ -56,6 +56,6 @@ class ResidueCheck:
                 else []
             )
 
-        return unhealed_faults + wait_while(
-            find_leaks, Deadline(RESIDUE_GRACE_PERIOD_SECONDS), interval_seconds=POLL_SECONDS
+        return unhealed_fault_leaks + wait_while(
+            find_leaks, Deadline(RESIDUE_GRACE_PERIOD_SECONDS), interval_seconds=LEAK_RECHECK_INTERVAL_SECONDS
         )

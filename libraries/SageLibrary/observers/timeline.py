@@ -108,7 +108,7 @@ class Timeline:
             FaultTimeLimits(max_detection_seconds, max_repair_seconds),
         )
 
-    def record_table_row_failure(self, start_time: float) -> None:
+    def mark_failed_since(self, start_time: float) -> None:
         """Mark the records of a failed keyword call, such as one row of a templated test.
 
         ``start_time`` is the monotonic time at which the call started. The ``failed`` flag is set on every

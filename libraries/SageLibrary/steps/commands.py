@@ -18,7 +18,7 @@ COMMANDS_WITH_ERRORS_ON_STDOUT = {"status", "wait", "setup-ssh"}
 """Commands that may exit with a non-zero status and explain the reason on standard output instead of standard error."""
 NONEXISTENT_CONFIG_PATH = "/dev/null/config.yaml"
 """An invalid path for SAGE_CONFIG, to check that ``--config`` takes precedence."""
-CLI_ENV_VARS = {"SAGE_CONFIG": NONEXISTENT_CONFIG_PATH, "VISUAL": "true", "EDITOR": "true"}
+CLI_ENVIRON_OVERRIDES = {"SAGE_CONFIG": NONEXISTENT_CONFIG_PATH, "VISUAL": "true", "EDITOR": "true"}
 """The environment variables for `sage-cluster` commands. The editor is set to a program that does nothing."""
 
 
@@ -31,7 +31,7 @@ def run_cli_command(context: Context, command: str, config_path: Path | None = N
     config_symlink = context.get_results_directory() / "link-to-config.yaml"
     config_symlink.unlink(missing_ok=True)
     config_symlink.symlink_to((config_path or context.lab.config_path).absolute())
-    result = CliRunner(env=CLI_ENV_VARS).invoke(main, ["--config", str(config_symlink), *shlex.split(command)])
+    result = CliRunner(env=CLI_ENVIRON_OVERRIDES).invoke(main, ["--config", str(config_symlink), *shlex.split(command)])
     logger.info(f"sage-cluster {command}\nstatus {result.exit_code}\n{result.output}")
     if result.exception and not isinstance(result.exception, SystemExit):
         raise AssertionError(f"'{command}' raised {result.exception!r}, should print an error") from result.exception

@@ -25,8 +25,8 @@ def get_driver_environ(context: Context) -> dict[str, str]:
     The variables hold the authentication settings and the lab's slowdown factor, by which timeouts are multiplied.
     Authentication is disabled if the cluster has no token.
     """
-    has_token = context.cluster.config.get("cluster.auth_token_path")
-    auth_environ = context.cluster.head.client_environ() if has_token else NO_AUTH_ENVIRON
+    auth_token_path = context.cluster.config.get("cluster.auth_token_path")
+    auth_environ = context.cluster.head.client_environ() if auth_token_path else NO_AUTH_ENVIRON
     return {**auth_environ, "SAGE_SLOWDOWN": f"{scale_seconds(1):g}"}
 
 

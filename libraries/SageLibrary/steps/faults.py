@@ -12,14 +12,14 @@ from robot.api import SkipExecution
 from sage_lab.faults import Fault, FaultKind, heal_all, inject, kind_of
 from sage_lab.faults.families import dependency
 from sage_results.recording import recording
-from SageLibrary.arguments.faults import NO_FAULT, NON_FAULT_NAMES, ROLLING_RESTART, Faults, group_options_by_fault
+from SageLibrary.arguments.faults import NO_FAULT, PSEUDO_FAULT_NAMES, ROLLING_RESTART, Faults, group_options_by_fault
 from SageLibrary.arguments.target import Target
 from SageLibrary.context import Context
 from SageLibrary.steps.dependencies import get_targeted_dependencies, restore_dependencies
 from SageLibrary.waiting import scale_seconds
 
 FaultOptions = Mapping[str, object]
-LOCK_WAIT_SECONDS = 60.0
+CLUSTER_LOCK_TIMEOUT_SECONDS = 60.0
 """How long an operation waits for the cluster lock, which the supervisor holds during a repair."""
 
 
@@ -31,10 +31,10 @@ def skip_unless_fault_supported(context: Context, kind: FaultKind) -> None:
         raise SkipExecution(f"this cluster cannot have '{kind.value}': head.dashboard is false")
 
 
-def skip_unless_faults_supported(context: Context, faults: Faults) -> None:
+def skip_if_any_fault_unsupported(context: Context, faults: Faults) -> None:
     """Raise SkipExecution unless the lab supports all these faults."""
     for name in faults.names:
-        if name not in NON_FAULT_NAMES:
+        if name not in PSEUDO_FAULT_NAMES:
             skip_unless_fault_supported(context, FaultKind(name))
 
 
@@ -83,7 +83,7 @@ def inject_and_heal(
         run_during_fault()
         sleep_until_elapsed(start_time, duration)
         return []
-    skip_unless_faults_supported(context, faults)
+    skip_if_any_fault_unsupported(context, faults)
     options_by_fault = group_options_by_fault(faults.names, options)
     planned_injections = [
         (name, fault_target.nodes(context.lab.nodes), fault_target)
@@ -98,7 +98,7 @@ def inject_and_heal(
         injected_faults.append(inject_on_nodes(context, FaultKind(name), nodes, duration, option_values))
 
     with ThreadPoolExecutor() as pool:
-        restart_futures = [
+        rolling_restart_futures = [
             pool.submit(_run_rolling_restart, context, nodes)
             for name, nodes, _ in planned_injections
             if name not in options_by_fault
@@ -134,7 +134,7 @@ def inject_and_heal(
             )
             for fault in injected_faults
         ]
-        return [*fault_records, *(restart_future.result() for restart_future in restart_futures)]
+        return [*fault_records, *(restart_future.result() for restart_future in rolling_restart_futures)]
 
 
 def inject_on_nodes(
@@ -174,7 +174,9 @@ def _run_rolling_restart(context: Context, nodes: list[str]) -> recording.Fault:
     if not workers:
         raise ValueError(f"a {ROLLING_RESTART} restarts only workers; target 'all workers', or one of them")
     start_time = time.monotonic()
-    result = context.cluster.workers.restart_workers(names=workers, rolling=True, wait=scale_seconds(LOCK_WAIT_SECONDS))
+    result = context.cluster.workers.restart_workers(
+        names=workers, rolling=True, wait=scale_seconds(CLUSTER_LOCK_TIMEOUT_SECONDS)
+    )
     if not result.success:
         raise AssertionError(f"'{result.operation}' failed:\n{result.message}")
     return recording.Fault("", ROLLING_RESTART, tuple(workers), start_time, healed=time.monotonic())

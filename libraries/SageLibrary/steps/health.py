@@ -12,7 +12,7 @@ from sage_cluster.nodes.spec import get_head_node, get_worker_nodes
 from SageLibrary.context import Context
 from SageLibrary.waiting import format_for_message, wait_for_value, wait_until
 
-HEALTH_TIMEOUT = timedelta(seconds=120)
+HEALTHY_CLUSTER_TIMEOUT = timedelta(seconds=120)
 
 
 def query_status(context: Context) -> ClusterStatus:
@@ -54,12 +54,12 @@ def await_all_nodes_in_state(context: Context, state: NodeState, timeout: timede
     )
 
 
-def read_supervised_node_states(context: Context) -> dict[str, str]:
+def read_states_from_supervisor(context: Context) -> dict[str, str]:
     """Return each node's state according to the supervisor."""
     return {name: node_health["state"] for name, node_health in context.supervision.states().items()}
 
 
-def await_all_reported_running(context: Context, timeout: timedelta = HEALTH_TIMEOUT) -> None:
+def await_all_reported_running(context: Context, timeout: timedelta = HEALTHY_CLUSTER_TIMEOUT) -> None:
     """Wait until the supervisor reports all nodes as running. Raises AssertionError on timeout.
 
     If there is no supervisor, the cluster status is polled instead.
@@ -71,14 +71,14 @@ def await_all_reported_running(context: Context, timeout: timedelta = HEALTH_TIM
     names = {node.name for node in (get_head_node(config), *get_worker_nodes(config))}
     wait_until(
         "the supervisor's view",
-        lambda: read_supervised_node_states(context),
+        lambda: read_states_from_supervisor(context),
         lambda states: set(states) == names and set(states.values()) == {"running"},
         timeout,
         "running everywhere",
     )
 
 
-def await_healthy(context: Context, timeout: timedelta = HEALTH_TIMEOUT) -> None:
+def await_healthy(context: Context, timeout: timedelta = HEALTHY_CLUSTER_TIMEOUT) -> None:
     """Wait until all nodes are reported as running, and then check that the cluster status is healthy.
 
     Raises AssertionError on timeout or if the status is unhealthy.

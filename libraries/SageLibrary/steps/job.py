@@ -16,7 +16,7 @@ from sage_results.recording import recording
 from sage_results.recording.findings import append_advice
 from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, InfraError, WrongResultError
-from SageLibrary.application.advice import DEFAULT_KEEPALIVE_MS, KEEPALIVE_ENV_VAR, LOST_ACTOR_ADVICE, RunConditions
+from SageLibrary.application.advice import KEEPALIVE_ENV_VAR, LOST_ACTOR_ADVICE, RAY_DEFAULT_KEEPALIVE_MS, RunConditions
 from SageLibrary.application.command_check import AFTER_RECOVERY_LABEL, DURING_FAULT_LABEL, run_check_command
 from SageLibrary.application.components import (
     ACTOR_KIND,
@@ -29,7 +29,7 @@ from SageLibrary.application.coverage import FaultCoverage
 from SageLibrary.application.job import Job
 from SageLibrary.application.job_promise import JobPromise
 from SageLibrary.application.job_verdict import JobRun, JobRunChecker
-from SageLibrary.application.losses import MISSING_GCS_COUNTS_MESSAGE
+from SageLibrary.application.losses import GCS_UNREADABLE_MESSAGE
 from SageLibrary.application.search_space import STORAGE_FAULTS, SearchSpace
 from SageLibrary.application.shortage import describe_persistent_resource_shortage, describe_resource_shortage
 from SageLibrary.arguments.faults import NO_FAULT
@@ -44,7 +44,7 @@ from SageLibrary.steps.dependencies import (
     make_no_dependency_traffic_error,
     make_traffic_detector,
 )
-from SageLibrary.steps.faults import inject_and_heal, skip_unless_faults_supported
+from SageLibrary.steps.faults import inject_and_heal, skip_if_any_fault_unsupported
 from SageLibrary.steps.health import await_healthy
 from SageLibrary.steps.job_runner import JobRunner, RunningJob
 from SageLibrary.steps.moments import TriggerWaiter
@@ -54,13 +54,13 @@ from SageLibrary.waiting import scale_seconds
 LONGEST = timedelta(minutes=10)
 PATIENCE_SECONDS = 90.0
 """A job's timeout under a fault is three times its duration without faults, plus this margin."""
-PRE_FAULT_ACTIVITY_WINDOW_SECONDS = 0.2
+ACTIVITY_LOOKBACK_SECONDS = 0.2
 """Work that was observed at most this many seconds before a fault counts as hit by the fault."""
-POLL_SECONDS = 0.2
-RESOURCE_CHECK_INTERVAL_SECONDS = 2.0
+TARGET_POLL_INTERVAL_SECONDS = 0.2
+SHORTAGE_CHECK_INTERVAL_SECONDS = 2.0
 FAULT_DELAY_FRACTION_BY_ATTEMPT = (0.33, 0.15, 0.0)
 """How long to delay the fault on each successive attempt, as a fraction of the targeted component's lifetime."""
-REPEATABILITY_ADVICE = (
+FLAKY_JOB_ADVICE = (
     "the job has to be repeatable: look for random failures, and for files that an earlier run left on the nodes"
 )
 BUSIEST_WORKER = Target("the busiest worker")
@@ -81,7 +81,7 @@ class _FaultInjection:
     delay_seconds: float
     was_delayed: bool = False
     faults: list[recording.Fault] = field(default_factory=list)
-    failed_check_message: str = ""
+    during_fault_check_error: str = ""
 
 
 def _took_effect_too_late(fault: recording.Fault, run: JobRun) -> bool:
@@ -92,13 +92,13 @@ def _took_effect_too_late(fault: recording.Fault, run: JobRun) -> bool:
     """
     if fault.kind not in GRADUAL_FAULTS or fault.effective is None:
         return False
-    start_time = fault.effective - scale_seconds(PRE_FAULT_ACTIVITY_WINDOW_SECONDS)
+    start_time = fault.effective - scale_seconds(ACTIVITY_LOOKBACK_SECONDS)
     return not run.activity.was_busy(run.activity.busy_spans_by_node, start_time, math.inf)
 
 
 def _find_components_at_injection(fault: recording.Fault, run: JobRun) -> set[Component]:
     return run.placement_history.find_components_on_nodes_during(
-        fault.targets, fault.injected - scale_seconds(PRE_FAULT_ACTIVITY_WINDOW_SECONDS), fault.injected
+        fault.targets, fault.injected - scale_seconds(ACTIVITY_LOOKBACK_SECONDS), fault.injected
     )
 
 
@@ -150,7 +150,7 @@ class SubmittedJob:
         Raises AssertionError if the job does not survive, and InfraError if the lab fails. Raises InconclusiveError if
         the faults did not hit any of the job's tasks or actors.
         """
-        skip_unless_faults_supported(self._context, row.faults)
+        skip_if_any_fault_unsupported(self._context, row.faults)
         if not self._baseline_run.activity.busy_nodes:
             problem = f"'{self._job.command}' was not seen to run any task or actor on the cluster"
             advice = "it has to join the cluster by ray.init(), and keep it busy for some seconds"
@@ -165,7 +165,7 @@ class SubmittedJob:
         if not self._baseline_run.outcome_counts.has_gcs_counts:
             raise InfraError(
                 append_advice(
-                    MISSING_GCS_COUNTS_MESSAGE,
+                    GCS_UNREADABLE_MESSAGE,
                     f"use a supported release of Ray, or the target '{BUSIEST_WORKER}'",
                 )
             )
@@ -179,7 +179,7 @@ class SubmittedJob:
                     problem = f"'{row.faults}' hit none of the job's tasks or actors"
                     raise InconclusiveError(append_advice(problem, "let it run longer"))
         message = checker.summarize_run(max(runs, key=lambda run: run.program_result.seconds)) + self._coverage.summary
-        if "power cut" in row.faults.names and self._grpc_keepalive_ms != DEFAULT_KEEPALIVE_MS:
+        if "power cut" in row.faults.names and self._grpc_keepalive_ms != RAY_DEFAULT_KEEPALIVE_MS:
             keepalive_setting = f"{KEEPALIVE_ENV_VAR}={self._grpc_keepalive_ms} (or cluster.keepalive)"
             return append_advice(
                 message, f"set {keepalive_setting} on your nodes too: by default, Ray can wait 5 minutes here"
@@ -193,14 +193,14 @@ class SubmittedJob:
         if KEEPALIVE_ENV_VAR not in head_environ and (keepalive_seconds := config.get("cluster.keepalive")):
             return str(1000 * int(keepalive_seconds))
         environ = {**head_environ, **self._job.sources.environment}
-        return str(environ.get(KEEPALIVE_ENV_VAR, DEFAULT_KEEPALIVE_MS))
+        return str(environ.get(KEEPALIVE_ENV_VAR, RAY_DEFAULT_KEEPALIVE_MS))
 
     def _await_job_exit(self, timeout_seconds: float, job: RunningJob) -> None:
         deadline = Deadline(timeout_seconds)
         while (
             not deadline.has_expired()
             and job.driver.poll_progress(
-                min(deadline.remaining_seconds(), scale_seconds(RESOURCE_CHECK_INTERVAL_SECONDS))
+                min(deadline.remaining_seconds(), scale_seconds(SHORTAGE_CHECK_INTERVAL_SECONDS))
             ).is_running
         ):
             events = job.gcs_monitor.read_events()
@@ -222,22 +222,22 @@ class SubmittedJob:
                 delay_seconds,
             )
             run = self._run_job_and_check_outcome(row, checker, injection)
-            has_missed_tasks = not self._find_interrupted_tasks(run) and any(
-                self._find_missed_tasks(fault, run) for fault in injection.faults
+            did_fault_miss_tasks = not self._find_interrupted_tasks(run) and any(
+                self._find_tasks_missed_by_fault(fault, run) for fault in injection.faults
             )
-            has_hit_work = self._were_targets_busy_at_injection(injection, run) and not has_missed_tasks
-            if has_hit_work or not injection.was_delayed:
+            did_fault_hit_work = self._were_targets_busy_at_injection(injection, run) and not did_fault_miss_tasks
+            if did_fault_hit_work or not injection.was_delayed:
                 break
             logger.info(
                 f"the job's work ended while the fault waited {delay_seconds:.1f} s; the next run does not wait"
             )
         self._check_targets_were_busy(row, injection, run)
         if (
-            unnoticed_dead_actors := run.outcome_counts.find_unnoticed_actor_deaths(self._baseline_run.outcome_counts)
+            silently_killed_actors := run.outcome_counts.find_unnoticed_actor_deaths(self._baseline_run.outcome_counts)
         ) and not checker.has_result_check:
             raise InconclusiveError(
                 append_advice(
-                    f"actor {format_short_list(unnoticed_dead_actors)} died, and no result was compared",
+                    f"actor {format_short_list(silently_killed_actors)} died, and no result was compared",
                     LOST_ACTOR_ADVICE,
                 )
             )
@@ -266,7 +266,7 @@ class SubmittedJob:
         run = self._run_job_and_check_outcome(row, checker, injection)
         seconds_by_component = run.placement_history.seconds_on_workers(run.end_time)
         if not injection.faults:
-            coverage.record_job_finished_before_fault(component, seconds_by_component)
+            coverage.record_early_job_finish(component, seconds_by_component)
             return []
         coverage.record_components_moved_to_workers(seconds_by_component, self.baseline_result.seconds)
         return [run]
@@ -285,19 +285,21 @@ class SubmittedJob:
         for fault in injection.faults:
             if not _took_effect_too_late(fault, run):
                 # The last attempt counts in any case, because a short task can always end before its worker dies.
-                missed_tasks = self._find_missed_tasks(fault, run) if self._coverage.can_retry_tasks else set()
-                self._coverage.hit_components |= _find_components_at_injection(fault, run) - missed_tasks
+                tasks_missed_by_fault = (
+                    self._find_tasks_missed_by_fault(fault, run) if self._coverage.has_task_attempts_left else set()
+                )
+                self._coverage.hit_components |= _find_components_at_injection(fault, run) - tasks_missed_by_fault
                 # A task can also start between the injection and the death of its worker.
                 self._coverage.hit_components |= (
                     self._find_interrupted_tasks(run) & self._coverage.run_seconds_by_component.keys()
                 )
         if not injection.faults and (problem := self._job.describe_problem(run.program_result, RunConditions.NO_FAULT)):
             raise ApplicationError(
-                append_advice(f"this run failed before any fault was injected: {problem}", REPEATABILITY_ADVICE)
+                append_advice(f"this run failed before any fault was injected: {problem}", FLAKY_JOB_ADVICE)
             )
         checker.check_run(run, timeout_seconds, self._get_run_conditions(row))
         if injection.faults or row.faults == NO_FAULT:
-            if problem := injection.failed_check_message or run_check_command(
+            if problem := injection.during_fault_check_error or run_check_command(
                 row.check_after_recovery, get_dependency_environ(self._context), AFTER_RECOVERY_LABEL
             ):
                 raise WrongResultError(problem)
@@ -308,7 +310,7 @@ class SubmittedJob:
         } - previously_hit_components
         return run
 
-    def _find_missed_tasks(self, fault: recording.Fault, run: JobRun) -> set[Component]:
+    def _find_tasks_missed_by_fault(self, fault: recording.Fault, run: JobRun) -> set[Component]:
         """Return the tasks that were seen on the fault's targets, but ended before the fault could kill them."""
         if fault.kind not in TASK_KILLING_FAULTS:
             return set()
@@ -326,7 +328,7 @@ class SubmittedJob:
     def _get_run_conditions(self, row: ScenarioRow) -> RunConditions:
         if any(name in STORAGE_FAULTS for name in row.faults.names):
             return RunConditions.STORAGE_FAULT
-        has_slow_failover = self._grpc_keepalive_ms == DEFAULT_KEEPALIVE_MS and "power cut" in row.faults.names
+        has_slow_failover = self._grpc_keepalive_ms == RAY_DEFAULT_KEEPALIVE_MS and "power cut" in row.faults.names
         return RunConditions.SLOW_FAILOVER if has_slow_failover else RunConditions.FAULT
 
     def _inject_faults_when_target_busy(self, row: ScenarioRow, injection: _FaultInjection, job: RunningJob) -> None:
@@ -338,7 +340,7 @@ class SubmittedJob:
         """
 
         def run_check_during_fault() -> None:
-            injection.failed_check_message = run_check_command(
+            injection.during_fault_check_error = run_check_command(
                 row.check_during_fault, get_dependency_environ(self._context), DURING_FAULT_LABEL
             )
 
@@ -352,7 +354,7 @@ class SubmittedJob:
             poll(
                 partial(job.driver.read_file, "status"),
                 Deadline(injection.delay_seconds),
-                interval_seconds=scale_seconds(2 * POLL_SECONDS),
+                interval_seconds=scale_seconds(2 * TARGET_POLL_INTERVAL_SECONDS),
             )
             injection.find_target(job)  # discards the dependency traffic that occurred during the delay
         with TriggerWaiter(self._context).wait_for_trigger(
@@ -373,7 +375,7 @@ class SubmittedJob:
         target = poll(
             lambda: injection.find_target(job) or bool(job.driver.read_file("status")),
             Deadline(self._timeout_seconds),
-            interval_seconds=scale_seconds(POLL_SECONDS),
+            interval_seconds=scale_seconds(TARGET_POLL_INTERVAL_SECONDS),
         )
         return target if isinstance(target, Target) else None
 
@@ -412,7 +414,7 @@ class SubmittedJob:
         return bool(injection.faults) and all(
             run.activity.was_busy(
                 self._find_affected_nodes(fault.targets),
-                fault.injected - scale_seconds(PRE_FAULT_ACTIVITY_WINDOW_SECONDS),
+                fault.injected - scale_seconds(ACTIVITY_LOOKBACK_SECONDS),
                 fault.injected,
             )
             and not _took_effect_too_late(fault, run)

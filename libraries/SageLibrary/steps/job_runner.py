@@ -23,7 +23,7 @@ from SageLibrary.application.job import Job
 from SageLibrary.application.job_verdict import JobRun
 from SageLibrary.application.losses import OutcomeCounts
 from SageLibrary.application.result_files import ResultContent
-from SageLibrary.application.sources import SHARED_DIR_VARIABLE
+from SageLibrary.application.sources import SHARED_DIR_ENV_VAR
 from SageLibrary.context import Context
 from SageLibrary.ray_processes import find_application_processes
 from SageLibrary.steps.drivers import get_driver_python_path
@@ -87,7 +87,7 @@ class JobRunner:
         self._context, self._job = context, job
         job_definition_text = " ".join([job.command, *job.result_file_patterns, *job.sources.environment.values()])
         self.staged_application = StagedApplication(
-            context, job.sources, needs_shared_directory=SHARED_DIR_VARIABLE in job_definition_text
+            context, job.sources, needs_shared_directory=SHARED_DIR_ENV_VAR in job_definition_text
         )
 
     def run(self, on_started: Callable[[RunningJob], object], timeout_seconds: float) -> JobRun:
@@ -132,12 +132,16 @@ class JobRunner:
         )
 
     def _collect_results(self, driver: Driver) -> ProgramResult:
-        patterns = {
+        expanded_by_original_pattern = {
             pattern: self.staged_application.expand_variables(pattern) for pattern in self._job.result_file_patterns
         }
-        result = driver.stop_and_wait(0, list(patterns.values()))
+        result = driver.stop_and_wait(0, list(expanded_by_original_pattern.values()))
         result = replace(
-            result, results={name: result.results[expanded_pattern] for name, expanded_pattern in patterns.items()}
+            result,
+            results={
+                name: result.results[expanded_pattern]
+                for name, expanded_pattern in expanded_by_original_pattern.items()
+            },
         )
         self._save_results(result)
         return result
@@ -174,6 +178,6 @@ class JobRunner:
     def _to_relative_result_path(self, name: str) -> Path:
         """Convert a result file's path on the node to a relative path that stays inside the run's directory."""
         parts = PurePosixPath(
-            name.removeprefix(self.staged_application.expand_variables(f"${SHARED_DIR_VARIABLE}"))
+            name.removeprefix(self.staged_application.expand_variables(f"${SHARED_DIR_ENV_VAR}"))
         ).parts
         return Path(*(part for part in parts if part not in {"/", ".."}))

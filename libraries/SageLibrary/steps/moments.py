@@ -16,7 +16,7 @@ from SageLibrary.steps.background import BackgroundOperations
 from SageLibrary.waiting import POLL_SECONDS, scale_seconds
 
 TRIGGER_TIMEOUT_SECONDS = 60.0
-OPERATION_TIMEOUT = timedelta(minutes=3)
+BACKGROUND_OPERATION_TIMEOUT = timedelta(minutes=3)
 COUNT_LOG_LINES_COMMAND = "cat {directory}/session_latest/logs/*.* 2>/dev/null | grep -cF -- {text} || true"
 
 
@@ -61,7 +61,7 @@ class TriggerWaiter:
                 raise InconclusiveError(f"'{trigger}' did not come within {timeout_seconds:.0f} s")
             yield time.monotonic() - start_time
             if operation:
-                self._operations.await_last_result(OPERATION_TIMEOUT)
+                self._operations.await_last_result(BACKGROUND_OPERATION_TIMEOUT)
         finally:
             self._operations.kill_all()
 

@@ -26,7 +26,7 @@ from SageLibrary.application.versions import (
     unpin_ray_version,
 )
 from SageLibrary.context import Context
-from SageLibrary.steps.faults import LOCK_WAIT_SECONDS
+from SageLibrary.steps.faults import CLUSTER_LOCK_TIMEOUT_SECONDS
 from SageLibrary.waiting import scale_seconds
 
 REQUIREMENTS_KEY = "deploy.requirements"
@@ -50,9 +50,9 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
     requirements.
     """
     configured_requirements = list(context.cluster.config.get(REQUIREMENTS_KEY) or ())
-    earlier_requirements = context.requested_packages.get(tuple(configured_requirements), configured_requirements)
-    all_requirements = list(dict.fromkeys([*earlier_requirements, *requirements]))
-    if all_requirements == earlier_requirements and (
+    already_requested = context.requested_packages.get(tuple(configured_requirements), configured_requirements)
+    all_requirements = list(dict.fromkeys([*already_requested, *requirements]))
+    if all_requirements == already_requested and (
         not all_requirements or context.cluster.config.get("head.sage_home") == APPLICATION_PACKAGES_DIRECTORY
     ):
         return
@@ -118,15 +118,15 @@ def _adapt_to_ray_release(requirements: Requirements, release: str) -> Requireme
 def _write_requirements_file(context: Context, requirements: Requirements) -> str:
     """Write a requirements file into the lab's directory, and return its path."""
     digest = hashlib.sha256(repr(requirements).encode()).hexdigest()[:12]
-    file, constraints_file = (
+    requirements_file, constraints_file = (
         context.lab.directory / f"{kind}-{digest}.txt" for kind in ("requirements", "constraints")
     )
     constraints_file.write_text("\n".join(requirements.constraints), encoding="utf-8")
-    file.touch(0o600)  # an index's URL may have a password
-    file.write_text(
+    requirements_file.touch(0o600)  # an index's URL may have a password
+    requirements_file.write_text(
         "\n".join([*requirements.options, f"-c {constraints_file.name}", *requirements.specifiers]), encoding="utf-8"
     )
-    return str(file)
+    return str(requirements_file)
 
 
 def _resolve_and_download_wheels(context: Context, specifiers: list[str], platforms: Sequence[NodePlatform]) -> None:
@@ -178,8 +178,8 @@ def make_requirements_error(problem: str, python_version: str) -> ApplicationErr
 
 def _deploy_packages_and_restart_cluster(context: Context) -> None:
     """Deploy the packages. If the cluster is running, restart it: Ray sees new packages only after a restart."""
-    result = context.deployment.deploy(wait=scale_seconds(LOCK_WAIT_SECONDS))
+    result = context.deployment.deploy(wait=scale_seconds(CLUSTER_LOCK_TIMEOUT_SECONDS))
     if result.success and context.cluster.status_cluster().head_running:
-        result = context.cluster.restart_cluster(wait=scale_seconds(LOCK_WAIT_SECONDS))
+        result = context.cluster.restart_cluster(wait=scale_seconds(CLUSTER_LOCK_TIMEOUT_SECONDS))
     if not result.success:
         raise AssertionError(f"'{result.operation}' failed:\n{result.message}")

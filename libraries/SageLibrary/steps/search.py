@@ -23,7 +23,7 @@ from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import NoSuchNodeError
 from SageLibrary.blame import classify_error, reclassify_if_lab_failed
 from SageLibrary.context import Context
-from SageLibrary.steps.faults import skip_unless_faults_supported
+from SageLibrary.steps.faults import skip_if_any_fault_unsupported
 
 SEARCH_RESULT_FILE_NAME = "search.json"
 """The name of the search's result file.
@@ -83,13 +83,13 @@ class FaultSearch:
                 f"{failure.error}\n{FAULT_SEARCH_LINE_PREFIX}{search.describe_failure_rate(failure.row)}: "
                 f"{'    '.join(failing_row_cells)}{coverage_summary}"
             )
-        if search.recent_attempts_lack_verdict:
+        if search.has_no_recent_verdict:
             raise InconclusiveError(f"the search got no verdict: {search.attempts[-1].error}{coverage_summary}")
         return f"no failure found, which does not show that there is none{coverage_summary}"
 
     def _is_fault_supported(self, fault: str) -> bool:
         try:
-            skip_unless_faults_supported(self._context, Faults(fault))
+            skip_if_any_fault_unsupported(self._context, Faults(fault))
         except SkipExecution:
             return False
         return True
@@ -108,7 +108,7 @@ class FaultSearch:
 
 
 def _describe_coverage(search: ScenarioSearch, fault_target_pairs: Sequence[FaultTargetPair], seed: int) -> str:
-    untested_pairs = search.list_untested_combinations(fault_target_pairs)
+    untested_pairs = search.list_untested_pairs(fault_target_pairs)
     run_count = len(search.attempts)
     lines = [
         f"{run_count} run{'s' * (run_count != 1)} with seed {seed} tested "

@@ -40,7 +40,7 @@ from SageLibrary.application.serve_status import ServeStatus
 from SageLibrary.application.service import Service
 from SageLibrary.application.service_summary import summarize_service_test
 from SageLibrary.application.shortage import describe_persistent_resource_shortage
-from SageLibrary.application.sources import SHARED_DIR_VARIABLE
+from SageLibrary.application.sources import SHARED_DIR_ENV_VAR
 from SageLibrary.application.traffic import TrafficGenerator
 from SageLibrary.arguments.faults import NO_FAULT
 from SageLibrary.arguments.row import ScenarioRow
@@ -49,7 +49,7 @@ from SageLibrary.context import Context
 from SageLibrary.ray_processes import list_ray_worker_titles, list_replica_deployment_names
 from SageLibrary.redaction import redact
 from SageLibrary.steps.dependencies import get_dependency_environ, get_targeted_dependencies
-from SageLibrary.steps.faults import skip_unless_faults_supported
+from SageLibrary.steps.faults import skip_if_any_fault_unsupported
 from SageLibrary.steps.packages import REQUIREMENTS_KEY
 from SageLibrary.steps.staging import (
     NODE_SCRIPTS_DIRECTORY,
@@ -70,21 +70,21 @@ from SageLibrary.work.running import parse_node_events
 from SageLibrary.work.writes import DUPLICATE_NO_WRITE_PHRASE
 
 SERVE_DRIVER_PATH = NODE_SCRIPTS_DIRECTORY / "sage_serve_driver.py"
-REPLICA_TIMEOUT_SECONDS = 120.0
+REPLICA_RECOVERY_TIMEOUT_SECONDS = 120.0
 """How long to wait for lost replicas to be replaced, unless the test sets a longer limit."""
 SHUTDOWN_TIMEOUT_SECONDS = 45.0
 FIRST_RESPONSE_TIMEOUT_SECONDS = 10.0
 RECONNECT_TIMEOUT_SECONDS = 60.0
-RESPONSE_CHECK_ROUNDS = 6
+PROBE_REPEAT_COUNT = 6
 """How many times each request is sent after a recovery or an upgrade, so that it reaches several replicas."""
 TRAFFIC_AFTER_RECOVERY_SECONDS = 2.0
 """How long requests continue after the service has recovered."""
 POLL_SECONDS = 1.0
 MAX_RANDOM_FAULT_DELAY_SECONDS = 5.0
 MAX_ERROR_MESSAGE_LINES = 12
-BASELINE_SECONDS = 4.0
+MIN_BASELINE_SECONDS = 4.0
 MIN_BASELINE_REQUESTS = 6
-WARM_UP_SECONDS, SCALE_UP_TIMEOUT_SECONDS = 10.0, 60.0
+WARM_UP_TIMEOUT_SECONDS, SCALE_UP_TIMEOUT_SECONDS = 10.0, 60.0
 """How long a service may take to catch up with the request rate, without and with autoscaling.
 
 By default, Serve adds replicas only after 30 s.
@@ -105,7 +105,7 @@ class ServedApplication:
         """Deploy the service, and wait for its first correct response. Raises ApplicationError if it fails."""
         self._context, self._service, self._request_mix = context, service, request_mix
         self._deploy_timeout_seconds = scale_seconds(timeout)
-        needs_shared_directory = SHARED_DIR_VARIABLE in " ".join(service.sources.environment.values())
+        needs_shared_directory = SHARED_DIR_ENV_VAR in " ".join(service.sources.environment.values())
         self._staged_application = StagedApplication(
             context, service.sources, needs_shared_directory=needs_shared_directory
         )
@@ -148,14 +148,14 @@ class ServedApplication:
 
         Raises AssertionError if the service does not survive, or InconclusiveError if the faults hit no replica.
         """
-        if self._request_mix.cannot_detect_duplicates and any(
+        if self._request_mix.may_miss_duplicate_writes and any(
             promise.phrase == DUPLICATE_NO_WRITE_PHRASE for promise in should
         ):
             problem = (
                 f"'{DUPLICATE_NO_WRITE_PHRASE}' cannot be checked: read_back= returns only the record in the response"
             )
             raise InconclusiveError(append_advice(problem, "read back a list, or a search for {{unique}}"))
-        skip_unless_faults_supported(self._context, row.faults)
+        skip_if_any_fault_unsupported(self._context, row.faults)
         get_targeted_dependencies(self._context, row.target)  # raises ValueError for an unknown dependency
         upgrade = self._prepare_upgrade(row.upgrade_version) if row.upgrade_version else None
         self._redeploy_if_needed()
@@ -169,7 +169,7 @@ class ServedApplication:
         with coverage.track_scenario():
             while not evaluations or coverage.remaining_targets:
                 # Redeploy, so that this fault is not blamed for the effect of the previous fault.
-                if self._is_upgraded or self._find_colocated_deployments():
+                if self._is_upgraded or self._find_deployments_left_on_one_node():
                     self._deploy()
                 placement = self._query_actor_placement()
                 instance_counts = Counter({component: nodes.total() for component, nodes in placement.items()})
@@ -180,9 +180,9 @@ class ServedApplication:
                 if not (component := coverage.take_next_target()):
                     break
                 if worker := find_worker_with_most_instances(placement, component, coverage.remaining_targets):
-                    hit_components = find_components_on_nodes(placement, [worker])
-                    coverage.hit_components |= hit_components
-                    advice = [LOST_ACTOR_ADVICE for candidate in hit_components if candidate.kind == ACTOR_KIND]
+                    components_on_worker = find_components_on_nodes(placement, [worker])
+                    coverage.hit_components |= components_on_worker
+                    advice = [LOST_ACTOR_ADVICE for candidate in components_on_worker if candidate.kind == ACTOR_KIND]
                     evaluations.append(
                         self._run_fault_scenario(replace(row, target=Target(worker)), should, upgrade, advice)
                     )
@@ -190,7 +190,7 @@ class ServedApplication:
             raise InconclusiveError("the service had no replica to hit; set its min_replicas to 1 or more")
         advice = [
             f"all replicas of {name} share one node afterwards: set max_replicas_per_node"
-            for name in self._find_colocated_deployments()
+            for name in self._find_deployments_left_on_one_node()
         ]
         return append_advice(summarize_service_test(self._request_mix, evaluations) + coverage.summary, *advice)
 
@@ -209,7 +209,7 @@ class ServedApplication:
                 replica_counts[name][node.name] += 1
         return replica_counts
 
-    def _find_colocated_deployments(self) -> list[str]:
+    def _find_deployments_left_on_one_node(self) -> list[str]:
         """Return the deployments whose replicas started on several nodes but now all run on one node.
 
         This can happen after a fault, because Serve does not rebalance replicas.
@@ -226,10 +226,12 @@ class ServedApplication:
         ensure_cluster_ready(self._context)
         if (
             self._is_upgraded
-            or not self._await_replicas(0.0 if self._last_scenario_failed else scale_seconds(REPLICA_TIMEOUT_SECONDS))
+            or not self._await_replicas(
+                0.0 if self._last_scenario_failed else scale_seconds(REPLICA_RECOVERY_TIMEOUT_SECONDS)
+            )
             or (
                 self._last_scenario_failed
-                and self._await_correct_responses(self._choose_endpoint(), rounds=RESPONSE_CHECK_ROUNDS)
+                and self._await_correct_responses(self._choose_endpoint(), rounds=PROBE_REPEAT_COUNT)
             )
         ):
             self._deploy()
@@ -241,13 +243,13 @@ class ServedApplication:
         logger.info(f"{KEYWORD_PROGRESS_PREFIX}measuring the service without faults")
         deadline = Deadline(
             scale_seconds(
-                SCALE_UP_TIMEOUT_SECONDS if self._latest_ray_serve_status.uses_autoscaling else WARM_UP_SECONDS
+                SCALE_UP_TIMEOUT_SECONDS if self._latest_ray_serve_status.uses_autoscaling else WARM_UP_TIMEOUT_SECONDS
             )
         )
         while True:
             traffic_generator = TrafficGenerator(self._request_mix, self._choose_endpoint(), self._write_verifier)
             try:
-                time.sleep(scale_seconds(max(BASELINE_SECONDS, MIN_BASELINE_REQUESTS / self._request_mix.rate)))
+                time.sleep(scale_seconds(max(MIN_BASELINE_SECONDS, MIN_BASELINE_REQUESTS / self._request_mix.rate)))
             finally:
                 baseline = history.build_history(traffic_generator.stop())
             if not describe_overload(baseline, self._request_mix.rate) or deadline.has_expired():
@@ -287,17 +289,17 @@ class ServedApplication:
         self._await_replicas(0.0)  # refreshes the Serve status
         row = replace(row, target=row.target.resolved(context.lab.nodes))
         targets = [] if row.faults == NO_FAULT else row.target.nodes(context.lab.nodes)
-        targets_a_dependency = bool(get_targeted_dependencies(context, row.target))
+        is_dependency_targeted = bool(get_targeted_dependencies(context, row.target))
         advice = [*self._latest_ray_serve_status.suggest_settings(self._count_max_replicas_per_node(targets)), *advice]
         endpoint = self._choose_endpoint(targets)
-        check_command_environ = {
+        environ_for_checks = {
             **get_dependency_environ(context),
             "SERVICE_URL": f"http://{endpoint[0]}:{endpoint[1]}",
         }
         logger.info(
             f"{KEYWORD_PROGRESS_PREFIX}sending requests" + (f", with the fault on {row.target}" if targets else "")
         )
-        replica_timeouts = [
+        promised_recovery_seconds = [
             scale_seconds(promise.max_replica_recovery_time)
             for promise in promises
             if promise.max_replica_recovery_time is not None
@@ -314,11 +316,11 @@ class ServedApplication:
             if upgrade and self._driver:
                 self._is_upgraded = True
                 workload_runner.record_event(upgrade.start_rollout(self._driver))
-            workload_runner.inject_row_faults(
+            workload_runner.inject_scenario_faults(
                 row,
                 *promises,
                 run_during_fault=lambda: record_problem(
-                    run_check_command(row.check_during_fault, check_command_environ, DURING_FAULT_LABEL)
+                    run_check_command(row.check_during_fault, environ_for_checks, DURING_FAULT_LABEL)
                 ),
             )
 
@@ -331,18 +333,22 @@ class ServedApplication:
                     self._driver_progress = self._driver.poll_progress()
                     return
             workload_runner.record_event(
-                self._await_replica_recovery(max([scale_seconds(REPLICA_TIMEOUT_SECONDS), *replica_timeouts]))
+                self._await_replica_recovery(
+                    max([scale_seconds(REPLICA_RECOVERY_TIMEOUT_SECONDS), *promised_recovery_seconds])
+                )
             )
             if self._driver_progress.is_running:
                 # Serve's status shows neither a dead connection to a database nor a wrong answer to a rare request.
-                timeout_seconds = RECONNECT_TIMEOUT_SECONDS if targets_a_dependency else FIRST_RESPONSE_TIMEOUT_SECONDS
-                if (targets_a_dependency or upgrade) and (
-                    problem := self._await_correct_responses(endpoint, timeout_seconds, RESPONSE_CHECK_ROUNDS)
+                timeout_seconds = (
+                    RECONNECT_TIMEOUT_SECONDS if is_dependency_targeted else FIRST_RESPONSE_TIMEOUT_SECONDS
+                )
+                if (is_dependency_targeted or upgrade) and (
+                    problem := self._await_correct_responses(endpoint, timeout_seconds, PROBE_REPEAT_COUNT)
                 ):
                     record_problem(
                         append_advice(
                             f"afterwards, the service still answered {problem}",
-                            *[RECONNECT_ADVICE] * targets_a_dependency,
+                            *[RECONNECT_ADVICE] * is_dependency_targeted,
                         )
                     )
                 time.sleep(scale_seconds(TRAFFIC_AFTER_RECOVERY_SECONDS))
@@ -358,7 +364,7 @@ class ServedApplication:
                 inject_faults,
                 await_recovery,
                 on_requests_finished=lambda: record_problem(
-                    run_check_command(row.check_after_recovery, check_command_environ, AFTER_RECOVERY_LABEL)
+                    run_check_command(row.check_after_recovery, environ_for_checks, AFTER_RECOVERY_LABEL)
                 ),
             )
         finally:
@@ -369,14 +375,14 @@ class ServedApplication:
         if (
             targets
             and not advice
-            and not targets_a_dependency
+            and not is_dependency_targeted
             and (congestion_message := describe_congestion(evaluation, self._request_mix.rate))
         ):
             raise InconclusiveError(congestion_message)
-        advice = advice or [LOST_REQUESTS_ADVICE] * bool(stats.lost and targets and not targets_a_dependency)
-        service_stall_seconds = context.stall_monitor.subtract_stall_and_starvation_time(stats.stalled, stats.stall)
+        advice = advice or [LOST_REQUESTS_ADVICE] * bool(stats.lost and targets and not is_dependency_targeted)
+        service_stall_seconds = context.stall_monitor.subtract_lost_time(stats.stalled, stats.stall)
         if evaluation.violations and any(
-            promise.max_stall is not None and service_stall_seconds > scale_seconds(promise.max_stall)
+            promise.max_stall_duration is not None and service_stall_seconds > scale_seconds(promise.max_stall_duration)
             for promise in promises
         ):
             # The stall is too long even without the time lost to a busy machine.
@@ -455,7 +461,7 @@ class ServedApplication:
         """
         deadline = Deadline(timeout_seconds)
         while self._driver:
-            num_replica_processes = sum(
+            replica_process_count = sum(
                 len(list_replica_deployment_names(node)) for node in list_cluster_nodes(self._context)
             )
             self._driver_progress = self._driver.poll_progress()
@@ -463,7 +469,7 @@ class ServedApplication:
             if (
                 self._driver_progress.is_running
                 and status.is_fully_running
-                and num_replica_processes >= status.running_replica_count
+                and replica_process_count >= status.running_replica_count
             ):
                 return True
             if not self._driver_progress.is_running or status.has_failed or deadline.has_expired():
@@ -480,8 +486,8 @@ class ServedApplication:
     def _await_replica_recovery(self, timeout_seconds: float) -> Event:
         if not self._await_replicas(timeout_seconds):
             return Event(time.monotonic(), history.REPLICAS_MISSING_EVENT, "", {})
-        recovery_time = parse_node_events(self._context.lab, "head", self._driver_progress.output)[-1].at
-        return Event(recovery_time, history.REPLICAS_RESTORED_EVENT, "", {})
+        recovered_at = parse_node_events(self._context.lab, "head", self._driver_progress.output)[-1].at
+        return Event(recovered_at, history.REPLICAS_RESTORED_EVENT, "", {})
 
     @property
     def _latest_ray_serve_status(self) -> ServeStatus:
@@ -505,7 +511,7 @@ class ServedApplication:
             *get_error_advice(reason, conditions),
         )
 
-    def _count_max_replicas_per_node(self, nodes: Sequence[str]) -> Counter[str]:
+    def _count_max_replicas_per_node(self, target_nodes: Sequence[str]) -> Counter[str]:
         """Map each Serve deployment to the largest number of its replicas on any single node.
 
         Only deployments whose replicas all run on ``target_nodes`` are included.
@@ -515,7 +521,7 @@ class ServedApplication:
             {
                 name: max(counts_by_node.values())
                 for name, counts_by_node in replica_counts.items()
-                if counts_by_node.keys() <= set(nodes)
+                if counts_by_node.keys() <= set(target_nodes)
             }
         )
 

@@ -24,7 +24,7 @@ from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.verdict import InconclusiveError, InfraError
 from SageLibrary.application.files import create_archive, log_omitted_files
 from SageLibrary.application.gcs_watch import GcsMonitor
-from SageLibrary.application.sources import SHARED_DIR_VARIABLE, ApplicationSources
+from SageLibrary.application.sources import SHARED_DIR_ENV_VAR, ApplicationSources
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.context import Context
 from SageLibrary.observers.log_search import LogOffsets
@@ -36,7 +36,7 @@ from SageLibrary.steps.packages import install_requirements
 from SageLibrary.work.driver import Driver
 
 NODE_SCRIPTS_DIRECTORY = Path(SageLibrary.application.__file__).parent / "on_node"
-CUSTOM_SHARED_DIR_VARIABLE = "SAGE_LAB_SHARED_DIRECTORY"
+LAB_SHARED_DIR_ENV_VAR = "SAGE_LAB_SHARED_DIRECTORY"
 RECEIVE_FILE_SCRIPT = 'umask 077 && mkdir -p "$0" && base64 --decode >"$0/$1" && sync "$0/$1" "$0"'
 UNPACK_ARCHIVE_SCRIPT = '"$0" -S -c "$1" "$2" && sync -f "$2"'
 COPY_TIMEOUT_SECONDS = 120.0
@@ -96,7 +96,7 @@ class StagedApplication:
         self._context = context
         directory_name = f"sage-application-{secrets.token_hex(4)}"
         self._staging_directory = f"/var/tmp/{directory_name}"
-        self._shared_directory = f"{os.environ.get(CUSTOM_SHARED_DIR_VARIABLE) or SHARED_DIRECTORY}/{directory_name}"
+        self._shared_directory = f"{os.environ.get(LAB_SHARED_DIR_ENV_VAR) or SHARED_DIRECTORY}/{directory_name}"
         archive = create_archive(sources.path, context.cluster.config)
         self._archive_path = f"{self._staging_directory}/{archive.name}"
         log_omitted_files(archive)
@@ -105,10 +105,10 @@ class StagedApplication:
         self.has_shared_directory = self._try_make_shared_directory()
         if needs_shared_directory and not self.has_shared_directory:
             raise SkipExecution(
-                f"the nodes of this lab share no directory for ${SHARED_DIR_VARIABLE}; "
-                f"mount one at the same path on all of them, and set {CUSTOM_SHARED_DIR_VARIABLE} to that path"
+                f"the nodes of this lab share no directory for ${SHARED_DIR_ENV_VAR}; "
+                f"mount one at the same path on all of them, and set {LAB_SHARED_DIR_ENV_VAR} to that path"
             )
-        shared_dir_environ = {SHARED_DIR_VARIABLE: self._shared_directory} if self.has_shared_directory else {}
+        shared_dir_environ = {SHARED_DIR_ENV_VAR: self._shared_directory} if self.has_shared_directory else {}
         self._dependency_environ = get_dependency_environ(context)
         self.environment = {
             **shared_dir_environ,
@@ -121,7 +121,7 @@ class StagedApplication:
         with ThreadPoolExecutor() as pool:
             list(pool.map(partial(self._copy_to_node, archive), context.lab.nodes))
         for node in context.lab.nodes[1:]:  # one at a time, because nodes may share a file system
-            _run_copy_script(
+            _run_staging_script(
                 node,
                 [
                     UNPACK_ARCHIVE_SCRIPT,
@@ -141,7 +141,7 @@ class StagedApplication:
 
         Other variables are left unchanged.
         """
-        for name, value in {SHARED_DIR_VARIABLE: self._shared_directory, **self._dependency_environ}.items():
+        for name, value in {SHARED_DIR_ENV_VAR: self._shared_directory, **self._dependency_environ}.items():
             text = text.replace(f"${{{name}}}", value).replace(f"${name}", value)
         return text
 
@@ -158,7 +158,7 @@ class StagedApplication:
         if any(kind.name in faults.names for kind in shared_directory.KINDS) and not self.has_written_shared_files:
             raise InconclusiveError(
                 f"'{faults}' tested nothing: the lab's shared directory is empty; "
-                f"let the application use ${SHARED_DIR_VARIABLE}"
+                f"let the application use ${SHARED_DIR_ENV_VAR}"
             )
 
     def start_command_on_head(
@@ -179,7 +179,7 @@ class StagedApplication:
                     list_cluster_nodes(context),
                 )
             )
-        launch_request = {
+        launcher_settings = {
             "command": command,
             "archive": self._archive_path,
             "environment": self.environment,
@@ -189,7 +189,7 @@ class StagedApplication:
         environ = {
             **_get_cluster_environ(context),
             **(command_environ or {}),
-            "SAGE_LAUNCH": json.dumps(launch_request),
+            "SAGE_LAUNCH": json.dumps(launcher_settings),
         }
         files = [
             NODE_SCRIPTS_DIRECTORY / "launcher.py",
@@ -206,7 +206,7 @@ class StagedApplication:
         return not any(node.run(["test", "-w", self._shared_directory], user="sage").returncode for node in other_nodes)
 
     def _copy_to_node(self, archive: Archive, node: Machine) -> None:
-        _run_copy_script(
+        _run_staging_script(
             node, [RECEIVE_FILE_SCRIPT, self._staging_directory, archive.name], base64.b64encode(archive.data).decode()
         )
 
@@ -216,7 +216,7 @@ class StagedApplication:
                 node.run(["rm", "-rf", "--", self._staging_directory, self._shared_directory], user="sage")
 
 
-def _run_copy_script(node: Machine, script_and_args: Sequence[str], stdin: str = "") -> None:
+def _run_staging_script(node: Machine, script_and_args: Sequence[str], stdin: str = "") -> None:
     result = node.run(["sh", "-c", *script_and_args], user="sage", timeout=COPY_TIMEOUT_SECONDS, stdin=stdin)
     if result.returncode:
         raise InfraError(f"the application's files cannot be copied to {node.name}: {result.stderr.strip()}")

@@ -66,4 +66,6 @@ class Upgrade:
 
 def _is_upgrade_finished(event: Event) -> bool:
     status = ServeStatus(event.details["status"])
-    return "upgraded" in event.details and ("refusal" in event.details or status.has_failed or status.is_rolled_out)
+    return "upgraded" in event.details and (
+        "refusal" in event.details or status.has_failed or status.is_rollout_complete
+    )

@@ -22,7 +22,7 @@ from SageLibrary.arguments.faults import NO_FAULT, ROLLING_RESTART
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.workload import Workload
-from SageLibrary.blame import reclassify_if_lab_failed, reclassify_if_starvation_caused_stalls
+from SageLibrary.blame import reclassify_if_lab_failed, reclassify_starved_workload
 from SageLibrary.context import Context
 from SageLibrary.ray_processes import has_run_task_or_actor
 from SageLibrary.steps.dependencies import (
@@ -32,7 +32,12 @@ from SageLibrary.steps.dependencies import (
 )
 from SageLibrary.steps.drivers import get_driver_environ, get_driver_python_path, get_gcs_address
 from SageLibrary.steps.faults import inject_and_heal
-from SageLibrary.steps.health import HEALTH_TIMEOUT, await_all_nodes_in_state, await_all_reported_running, await_healthy
+from SageLibrary.steps.health import (
+    HEALTHY_CLUSTER_TIMEOUT,
+    await_all_nodes_in_state,
+    await_all_reported_running,
+    await_healthy,
+)
 from SageLibrary.steps.moments import TriggerWaiter
 from SageLibrary.waiting import POLL_SECONDS, scale_seconds
 from SageLibrary.wheels import download_wheels
@@ -68,7 +73,7 @@ class WorkloadRunner:
         """Start a workload. Raises AssertionError if another workload is already running."""
         self.start_request_source(lambda: self._launch_workload(workload))
 
-    def start_request_source(self, start_source: Callable[[], RequestSource]) -> None:
+    def start_request_source(self, source_factory: Callable[[], RequestSource]) -> None:
         """Start a request source by calling ``source_factory``, and track it as the running workload.
 
         Raises AssertionError if another workload is already running.
@@ -78,12 +83,12 @@ class WorkloadRunner:
                 "another workload is already running; "
                 "end it with 'Workload Should Keep Its Promises' or 'Stop Workload'"
             )
-        self._request_source = start_source()
+        self._request_source = source_factory()
         self._start_time = time.monotonic()
         self._extra_events = []
-        self._context.fault_observers.append(self._await_task_or_actor_on)
+        self._context.fault_observers.append(self._await_activity_on_nodes)
 
-    def _await_task_or_actor_on(self, nodes: Sequence[str]) -> None:
+    def _await_activity_on_nodes(self, nodes: Sequence[str]) -> None:
         """Wait until one of ``nodes`` has run a task or an actor, and record which one did.
 
         Call this before injecting a fault, because a fault on idle nodes would test nothing.
@@ -105,13 +110,13 @@ class WorkloadRunner:
 
     def _launch_workload(self, workload: Workload) -> RequestSource:
         context = self._context
-        python, gcs_address, environ = (
+        python_path, gcs_address, environ = (
             get_driver_python_path(context),
             get_gcs_address(context),
             get_driver_environ(context),
         )
         wheels = [wheel for workload_script in workload.programs for wheel in self._fetch_wheels(workload_script)]
-        return RunningWorkloads(context.lab, workload.programs, python, gcs_address, environ, wheels)
+        return RunningWorkloads(context.lab, workload.programs, python_path, gcs_address, environ, wheels)
 
     def record_event(self, event: Event) -> None:
         """Add an event to the history of the running workload."""
@@ -126,7 +131,7 @@ class WorkloadRunner:
         if self._request_source is None:
             raise AssertionError("no workload is running; call 'Start Workload' first")
         request_source, self._request_source = self._request_source, None
-        self._context.fault_observers.remove(self._await_task_or_actor_on)
+        self._context.fault_observers.remove(self._await_activity_on_nodes)
         return request_source.stop()
 
     def run_under_faults(
@@ -153,7 +158,7 @@ class WorkloadRunner:
             self.record_event(Event(time.monotonic(), history.WARM_UP_ENDED_EVENT, "", {}))
             inject_faults()
             if is_supervised:
-                await_all_nodes_in_state(self._context, NodeState.RUNNING, HEALTH_TIMEOUT)
+                await_all_nodes_in_state(self._context, NodeState.RUNNING, HEALTHY_CLUSTER_TIMEOUT)
                 await_healthy(self._context)
             await_recovery()
             self._extra_events += self._stop_request_source()
@@ -164,7 +169,7 @@ class WorkloadRunner:
                 self._context.cluster.start_cluster()
         return evaluation
 
-    def inject_row_faults(
+    def inject_scenario_faults(
         self, row: ScenarioRow, *extra_robot_arguments: object, run_during_fault: Callable[[], object] = lambda: None
     ) -> None:
         """Run one row of a table-driven test: wait for the row's trigger, inject its faults, and heal them.
@@ -244,9 +249,7 @@ class WorkloadRunner:
         try:
             evaluation.raise_unless_passed(*advice)
         except AssertionError as error:
-            reclassified_error = reclassify_if_starvation_caused_stalls(
-                error, evaluation.violations, self._context.stall_monitor
-            )
+            reclassified_error = reclassify_starved_workload(error, evaluation.violations, self._context.stall_monitor)
             raise reclassified_error from None
 
     def stop_and_evaluate(self, promises: Sequence[Promise]) -> WorkloadEvaluation:
@@ -265,10 +268,10 @@ class WorkloadRunner:
         events += [history.fault_to_event(fault) for fault in faults if not fault.ineffective]
         directory = self._context.get_results_directory() / "work"
         history_path = directory / f"{len(list(directory.glob('*.jsonl'))) + 1:03d}.jsonl"
-        history.write(
+        history.write_history(
             history_path, [*events, *self._extra_events, history.make_promises_event(self._start_time, promises)]
         )
-        evaluation = evaluate_history(history.read(history_path))
+        evaluation = evaluate_history(history.read_history(history_path))
         for stats in evaluation.workload_stats:
             self._context.timeline.record_workload_statistics(stats)
         logger.info(render_links("every request", {history_path.name: f"work/{history_path.name}"}), html=True)

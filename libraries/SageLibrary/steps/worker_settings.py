@@ -8,7 +8,7 @@ from functools import partial
 from robot.api import SkipExecution
 
 from SageLibrary.context import Context
-from SageLibrary.steps.faults import LOCK_WAIT_SECONDS
+from SageLibrary.steps.faults import CLUSTER_LOCK_TIMEOUT_SECONDS
 from SageLibrary.waiting import scale_seconds
 
 
@@ -35,6 +35,8 @@ def _apply_settings(context: Context, worker: str, settings: Mapping[str, object
     worker_key = f"ssh.workers.{hosts.index(worker)}"
     context.configure_for_suite({f"{worker_key}.{key}": value for key, value in settings.items()})
     if context.cluster.status_cluster().head_running:
-        result = context.cluster.workers.restart_workers(names=[worker], wait=scale_seconds(LOCK_WAIT_SECONDS))
+        result = context.cluster.workers.restart_workers(
+            names=[worker], wait=scale_seconds(CLUSTER_LOCK_TIMEOUT_SECONDS)
+        )
         if not result.success:
             raise AssertionError(f"'{result.operation}' failed:\n{result.message}")

@@ -19,7 +19,7 @@ from SageLibrary.stress.model import Action, ClusterModel, Operation
 from SageLibrary.stress.performer import run_cluster_operation
 
 CLI_TIMEOUT_SECONDS = 900.0
-MAX_JOURNAL_EVENTS = 500
+MAX_JOURNAL_EVENTS_TO_READ = 500
 JOURNAL_NAME_AND_ARGV_BY_ACTION = {
     Action.START_ALL: ("start cluster", ("start",)),
     Action.START: ("start workers", ("worker", "start")),
@@ -73,10 +73,10 @@ class ConcurrentRound:
             list(JOURNAL_NAME_AND_ARGV_BY_ACTION), k=min((caller_count + 1) // 2, len(JOURNAL_NAME_AND_ARGV_BY_ACTION))
         )
         thread_operations = tuple(_make_random_operation(action, model, rng) for action in thread_actions)
-        subprocess_actions = rng.choices(list(JOURNAL_NAME_AND_ARGV_BY_ACTION), k=caller_count - len(thread_operations))
+        process_actions = rng.choices(list(JOURNAL_NAME_AND_ARGV_BY_ACTION), k=caller_count - len(thread_operations))
         return cls(
             thread_operations,
-            tuple(_make_random_operation(action, model, rng) for action in subprocess_actions),
+            tuple(_make_random_operation(action, model, rng) for action in process_actions),
             lock_wait_seconds,
         )
 
@@ -94,7 +94,7 @@ class ConcurrentRound:
         successful_operations = {
             result.pid_and_operation_name: result.operation for result in results if result.success
         }
-        for event in read_last_events(operation_runner, MAX_JOURNAL_EVENTS):
+        for event in read_last_events(operation_runner, MAX_JOURNAL_EVENTS_TO_READ):
             if event["event"] == "end" and (
                 operation := successful_operations.pop((event["pid"], event["operation"]), None)
             ):
@@ -119,13 +119,13 @@ class ConcurrentRound:
             not self.lock_wait_seconds and any(message in result.output for message in expected_busy_messages)
         ):
             return ""
-        unknown_holder_note = (
+        unknown_lock_holder_note = (
             "named none of the others: " if not self.lock_wait_seconds and "busy with '" in result.output else ""
         )
-        return f"{result.caller_kind}, {result.operation}: {unknown_holder_note}{result.output}"
+        return f"{result.caller_kind}, {result.operation}: {unknown_lock_holder_note}{result.output}"
 
 
-def run_round(
+def run_concurrent_round(
     cluster: ClusterManager, config_path: Path, concurrent_round: ConcurrentRound
 ) -> list[ConcurrentCallResult]:
     """Run all operations of ``concurrent_round`` in parallel, and return their results.
@@ -185,4 +185,4 @@ def _run_operation_via_cli(config_path: Path, operation: Operation, lock_wait_se
 def _make_random_operation(action: Action, model: ClusterModel, rng: random.Random) -> Operation:
     if action is Action.START_ALL:
         return Operation(action)
-    return Operation(action, rng.choice(model.candidate_workers if action is Action.ADD else model.configured_workers))
+    return Operation(action, rng.choice(model.potential_workers if action is Action.ADD else model.configured_workers))

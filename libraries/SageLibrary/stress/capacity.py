@@ -34,8 +34,8 @@ A larger cluster would mainly test the lab's own addressing and fan-out. Such si
 def estimate_max_workers() -> int:
     """Return how many workers fit in this machine's free memory. Raises InfraError if fewer than ten fit."""
     free_bytes = psutil.virtual_memory().available
-    is_container = (os.environ.get("SAGE_LAB_PROVIDER") or DEFAULT_PROVIDER) in {CONTAINER_PROVIDER, "compose"}
-    worker_memory_bytes = CONTAINER_WORKER_MEMORY_BYTES if is_container else VM_WORKER_MEMORY_BYTES
+    is_container_lab = (os.environ.get("SAGE_LAB_PROVIDER") or DEFAULT_PROVIDER) in {CONTAINER_PROVIDER, "compose"}
+    worker_memory_bytes = CONTAINER_WORKER_MEMORY_BYTES if is_container_lab else VM_WORKER_MEMORY_BYTES
     num_workers_that_fit = int((free_bytes * USABLE_MEMORY_FRACTION - HEAD_MEMORY_BYTES) // worker_memory_bytes)
     if num_workers_that_fit < MIN_WORKERS:
         needed_mib = int((MIN_WORKERS * worker_memory_bytes + HEAD_MEMORY_BYTES) / USABLE_MEMORY_FRACTION / MIB)

@@ -61,7 +61,7 @@ class ControllerNode:
         self._run_shell(f"rm -rf {INSTALL_DIR}")
 
     @property
-    def configured_head(self) -> str:
+    def configured_head_host(self) -> str:
         """The host name of the head node according to this controller's configuration file."""
         return str(yaml.safe_load(self._run_shell(f"cat {CONFIG_PATH}"))["head"]["host"])
 

@@ -7,7 +7,7 @@ from enum import StrEnum
 
 DEAD_NODE_DETECTION_SECONDS = 60.0
 """How long Ray may keep reporting a killed raylet as ALIVE. The default health check takes about 13 s to notice."""
-MONITOR_REFRESH_INTERVAL_CHOICES = (1, 2, 5, 10)
+REFRESH_INTERVAL_CHOICES = (1, 2, 5, 10)
 
 
 class Action(StrEnum):
@@ -56,7 +56,7 @@ class ClusterModel:
     must report it dead. The deadlines use the same clock as the ``now`` argument of `apply`.
     """
 
-    candidate_workers: tuple[str, ...]
+    potential_workers: tuple[str, ...]
     configured_workers: list[str]
     refresh_interval: int
     is_head_running: bool = False
@@ -69,18 +69,16 @@ class ClusterModel:
 
         Most of them affect a single worker. Operations that are invalid in the current state are included too.
         """
-        frequent_operations = [Operation(Action.STATUS)] * len(self.candidate_workers) + [Operation(Action.START_ALL)]
+        frequent_operations = [Operation(Action.STATUS)] * len(self.potential_workers) + [Operation(Action.START_ALL)]
         if not self.is_head_running:  # favour a start, since little can happen to a stopped cluster
-            frequent_operations += [Operation(Action.START_ALL)] * 2 * len(self.candidate_workers)
+            frequent_operations += [Operation(Action.START_ALL)] * 2 * len(self.potential_workers)
         rare_operations = [Operation(Action.STOP_ALL), Operation(Action.RESTART_ALL)]
-        config_operations = [
-            Operation(Action.CONFIGURE, refresh_interval=value) for value in MONITOR_REFRESH_INTERVAL_CHOICES
-        ]
+        config_operations = [Operation(Action.CONFIGURE, refresh_interval=value) for value in REFRESH_INTERVAL_CHOICES]
         return (
             frequent_operations
             + rare_operations
             + config_operations
-            + [Operation(action, worker) for action in WORKER_ACTIONS for worker in self.candidate_workers]
+            + [Operation(action, worker) for action in WORKER_ACTIONS for worker in self.potential_workers]
         )
 
     def apply(self, operation: Operation, now: float) -> bool:
@@ -89,7 +87,7 @@ class ClusterModel:
         An operation that should be rejected leaves the model unchanged. ``now`` is the current monotonic time in
         seconds.
         """
-        handler_by_worker_action = {
+        worker_action_handlers = {
             Action.ADD_TO_CONFIG: self._add_to_config,
             Action.ADD: self._add_worker,
             Action.REMOVE: self._remove_worker,
@@ -110,8 +108,8 @@ class ClusterModel:
                 return self._kill_raylet(operation.worker, now)
             case Action.RESTART:
                 return self._stop_worker(operation.worker) and self._start_worker(operation.worker)
-            case action if action in handler_by_worker_action:
-                return handler_by_worker_action[action](operation.worker)
+            case action if action in worker_action_handlers:
+                return worker_action_handlers[action](operation.worker)
         return True
 
     def _start_all(self) -> None:

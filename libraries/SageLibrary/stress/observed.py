@@ -36,14 +36,14 @@ class ClusterSnapshot:
 
 
 def take_cluster_snapshot(
-    lab: Lab, cluster: ClusterManager, candidate_workers: Sequence[str], alive_nodes: frozenset[str]
+    lab: Lab, cluster: ClusterManager, potential_workers: Sequence[str], alive_nodes: frozenset[str]
 ) -> ClusterSnapshot:
     """Take a snapshot of the cluster's configuration, status and processes.
 
     ``alive_nodes`` holds the nodes that Ray lists as ALIVE. Raises SageError, LabError or OSError on failure.
     """
     status = cluster.status_cluster()
-    nodes = [HEAD_NODE_NAME, *candidate_workers]
+    nodes = [HEAD_NODE_NAME, *potential_workers]
     with ThreadPoolExecutor(max_workers=len(nodes)) as executor:
         process_tables = list(executor.map(lambda node: cluster_processes(lab, node), nodes))
     return ClusterSnapshot(

@@ -32,7 +32,7 @@ def run_cluster_operation(
 
     If the manager rejects the operation, a failed outcome is returned and no exception is raised.
     """
-    config, workers, worker = cluster.config, cluster.workers, operation.worker
+    config, worker_manager, worker = cluster.config, cluster.workers, operation.worker
     handler_by_action: dict[Action, Callable[[], object]] = {
         Action.START_ALL: lambda: cluster.start_cluster(wait=lock_wait_seconds),
         Action.STOP_ALL: lambda: cluster.stop_cluster(wait=lock_wait_seconds),
@@ -40,12 +40,12 @@ def run_cluster_operation(
         Action.STATUS: cluster.status_cluster,
         Action.CONFIGURE: lambda: config.set(REFRESH_INTERVAL_KEY, operation.refresh_interval),
         Action.ADD_TO_CONFIG: lambda: config.add_worker_ssh_host(worker, 22),
-        Action.KILL: lambda: workers.simulate_failure(worker),
+        Action.KILL: lambda: worker_manager.simulate_failure(worker),
         Action.ADD: lambda: cluster.scale_cluster("add", worker, wait=lock_wait_seconds),
         Action.REMOVE: lambda: cluster.scale_cluster("remove", worker, wait=lock_wait_seconds),
-        Action.START: lambda: workers.start_workers(names=[worker], wait=lock_wait_seconds),
-        Action.STOP: lambda: workers.stop_workers(names=[worker], wait=lock_wait_seconds),
-        Action.RESTART: lambda: workers.restart_workers(names=[worker], wait=lock_wait_seconds),
+        Action.START: lambda: worker_manager.start_workers(names=[worker], wait=lock_wait_seconds),
+        Action.STOP: lambda: worker_manager.stop_workers(names=[worker], wait=lock_wait_seconds),
+        Action.RESTART: lambda: worker_manager.restart_workers(names=[worker], wait=lock_wait_seconds),
     }
     try:
         result = handler_by_action[operation.action]()
@@ -83,7 +83,7 @@ class RealCluster:
         try:
             alive_nodes = self._get_alive_nodes() if model.is_head_running else frozenset()
             return find_differences(
-                model, take_cluster_snapshot(self._lab, self._cluster, model.candidate_workers, alive_nodes), now
+                model, take_cluster_snapshot(self._lab, self._cluster, model.potential_workers, alive_nodes), now
             )
         except (SageError, LabError, OSError, ValueError, KeyError) as error:
             return [f"the cluster could not be looked at: {type(error).__name__}: {error}"]

@@ -19,13 +19,13 @@ from sage_cluster.nodes.spec import MAX_SESSIONS_WITH_SAVED_LOGS
 from sage_lab import Lab
 from sage_results.recording.verdict import InconclusiveError
 
-WARM_UP_FRACTION = 0.25
+WARM_UP_SAMPLE_FRACTION = 0.25
 """The fraction of early samples to ignore, because caches and pools fill at first."""
 MIN_SAMPLES = 6
 """The minimum number of samples for a meaningful slope."""
 MIB = 1024.0**2
 
-Samples = Sequence[tuple[float, Mapping[str, float]]]
+MetricSamples = Sequence[tuple[float, Mapping[str, float]]]
 """A sequence of ``(monotonic time, values)`` pairs, where the values are keyed by metric name."""
 
 
@@ -56,7 +56,7 @@ NODE_GROWTH_LIMITS = {
 }
 """The growth limits for the node metrics. Old session logs count only if they exceed a node's retention limit."""
 SAMPLING_TIMEOUT_SECONDS = 30.0
-PROCESS_AND_FILE_COUNT_SCRIPT = """
+COUNT_PROCESSES_AND_FILES_SCRIPT = """
 ls -d /proc/[0-9]* | wc -l
 find /tmp $(mountpoint -q /tmp/ray && echo /tmp/ray) /var/tmp /dev/shm /run /home /var/lib \\
     -xdev -type f -not -path '*/logs/*' 2>/dev/null | wc -l
@@ -65,7 +65,7 @@ find /tmp $(mountpoint -q /tmp/ray && echo /tmp/ray) /var/tmp /dev/shm /run /hom
 
 /tmp/ray is listed explicitly if it is a separate disk, as on a virtual machine, because ``-xdev`` would skip it.
 """
-COUNT_LOG_SESSIONS_COMMAND = "find {log_dir} -mindepth 2 -maxdepth 2 -name 'session_*' 2>/dev/null | wc -l"
+COUNT_SAVED_SESSIONS_COMMAND = "find {log_dir} -mindepth 2 -maxdepth 2 -name 'session_*' 2>/dev/null | wc -l"
 """A shell command that counts the saved session logs.
 
 It must run as the cluster's user, because ``log_dir`` may start with ``~``.
@@ -109,18 +109,18 @@ def _sample_process(process: psutil.Process) -> tuple[float, ...]:
 
 
 def _sample_node(lab: Lab, node: str, log_dir: str) -> list[float]:
-    process_and_file_count_result = lab.run(
-        node, ["sh", "-c", PROCESS_AND_FILE_COUNT_SCRIPT], timeout=SAMPLING_TIMEOUT_SECONDS
+    count_script_result = lab.run(
+        node, ["sh", "-c", COUNT_PROCESSES_AND_FILES_SCRIPT], timeout=SAMPLING_TIMEOUT_SECONDS
     )
     quoted_log_dir = shlex.quote(log_dir).replace("'~/", "~/'", 1)  # lets the shell expand the tilde
     session_count_result = lab.run(
         node,
-        ["sh", "-c", COUNT_LOG_SESSIONS_COMMAND.format(log_dir=quoted_log_dir)],
+        ["sh", "-c", COUNT_SAVED_SESSIONS_COMMAND.format(log_dir=quoted_log_dir)],
         user="sage",
         timeout=SAMPLING_TIMEOUT_SECONDS,
     )
     return [
-        *map(float, process_and_file_count_result.stdout.split()),
+        *map(float, count_script_result.stdout.split()),
         max(0.0, float(session_count_result.stdout) - MAX_SESSIONS_WITH_SAVED_LOGS),
     ]
 
@@ -147,12 +147,12 @@ class MetricTrend:
         return self.estimated_increase > self.allowed_increase
 
 
-def compute_metric_trends(samples: Samples, growth_limits: Mapping[str, GrowthLimit]) -> list[MetricTrend]:
+def compute_metric_trends(samples: MetricSamples, growth_limits: Mapping[str, GrowthLimit]) -> list[MetricTrend]:
     """Return the growth of each metric that ``growth_limits`` names, in the same order.
 
     Raises InconclusiveError if there are too few samples, and KeyError if a sample lacks a metric.
     """
-    samples_after_warm_up = samples[int(len(samples) * WARM_UP_FRACTION) :]
+    samples_after_warm_up = samples[int(len(samples) * WARM_UP_SAMPLE_FRACTION) :]
     if len(samples_after_warm_up) < MIN_SAMPLES:
         raise InconclusiveError(
             f"the samples after the warm-up were {len(samples_after_warm_up)}, "

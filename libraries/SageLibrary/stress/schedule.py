@@ -15,10 +15,10 @@ def _get_fault_duration_ranges(role: str) -> dict[FaultKind, tuple[float, float]
 
     A range is a (minimum, maximum) pair in seconds. The cluster recovers from all of these faults on its own.
     """
-    random_settings_by_fault = {FaultKind(kind.name): kind.at_random for kind in catalogue()}
+    randomization_by_fault = {FaultKind(kind.name): kind.at_random for kind in catalogue()}
     return {
         kind: settings.seconds
-        for kind, settings in random_settings_by_fault.items()
+        for kind, settings in randomization_by_fault.items()
         if settings and settings.role == role
     }
 
@@ -26,9 +26,9 @@ def _get_fault_duration_ranges(role: str) -> dict[FaultKind, tuple[float, float]
 WORKER_FAULT_DURATION_RANGES = _get_fault_duration_ranges("worker")
 HEAD_FAULT_DURATION_RANGES = _get_fault_duration_ranges("head")
 WORKLOAD_NAMES = ("tasks", "actors", "named actor", "placement groups", "objects")
-MAX_WORKLOADS, MAX_FAULTS = 2, 2
+MAX_WORKLOADS_PER_SCHEDULE, MAX_FAULTS_PER_SCHEDULE = 2, 2
 MAX_FAULT_DELAY_SECONDS = 5.0
-MIN_FAULT_SECONDS = 1.0
+MIN_FAULT_DURATION_SECONDS = 1.0
 ROBOT_CELL_SEPARATOR = "    "
 
 
@@ -75,14 +75,14 @@ class ScheduledFault:
 
 
 @dataclass(frozen=True)
-class Schedule:
+class FaultSchedule:
     """A set of workloads, and the faults to inject while they run."""
 
     work: tuple[str, ...]
     faults: tuple[ScheduledFault, ...]
 
     @property
-    def faults_by_start_time(self) -> list[ScheduledFault]:
+    def faults_in_start_order(self) -> list[ScheduledFault]:
         """The faults in the order in which they are injected."""
         return sorted(self.faults, key=lambda fault: fault.after)
 
@@ -97,30 +97,32 @@ class Schedule:
         A single fault becomes a row for the `Work Should Survive` template. Several faults become a sequence of keyword
         calls.
         """
-        workloads, promises = ", ".join(self.work), ROBOT_CELL_SEPARATOR.join(promise_phrases)
+        workloads_cell, promise_cells = ", ".join(self.work), ROBOT_CELL_SEPARATOR.join(promise_phrases)
         if len(self.faults) == 1:
             (fault,) = self.faults
             delay_arguments = [f"when={fault.after:g} s"] if fault.after else []
             return ROBOT_CELL_SEPARATOR.join(
-                ["", fault.kind, fault.target, f"{fault.lasting:g} s", workloads, promises, *delay_arguments]
+                ["", fault.kind, fault.target, f"{fault.lasting:g} s", workloads_cell, promise_cells, *delay_arguments]
             )
-        steps = [["Start Workload", workloads]]
-        timed_steps = [(fault.after, ["Inject Fault", fault.kind, fault.target]) for fault in self.faults_by_start_time]
+        steps = [["Start Workload", workloads_cell]]
+        timed_steps = [
+            (fault.after, ["Inject Fault", fault.kind, fault.target]) for fault in self.faults_in_start_order
+        ]
         elapsed_seconds = 0.0
         for start_time, step in [*timed_steps, (self.seconds_until_healed, ["Heal Every Fault"])]:
             if start_time > elapsed_seconds:
                 steps.append(["Sleep", f"{start_time - elapsed_seconds:g} s"])
             steps.append(step)
             elapsed_seconds = start_time
-        steps.append(["Workload Should Keep Its Promises", promises])
+        steps.append(["Workload Should Keep Its Promises", promise_cells])
         return "\n".join(ROBOT_CELL_SEPARATOR.join(["", *step]) for step in steps)
 
 
-def generate_random_schedule(rng: random.Random, workers: Sequence[str]) -> Schedule:
+def generate_random_schedule(rng: random.Random, workers: Sequence[str]) -> FaultSchedule:
     """Generate a random schedule with one or two workloads and one or two worker faults."""
-    workloads = rng.sample(WORKLOAD_NAMES, k=rng.randint(1, MAX_WORKLOADS))
+    workloads = rng.sample(WORKLOAD_NAMES, k=rng.randint(1, MAX_WORKLOADS_PER_SCHEDULE))
     faults = []
-    for fault_index in range(rng.randint(1, MAX_FAULTS)):
+    for fault_index in range(rng.randint(1, MAX_FAULTS_PER_SCHEDULE)):
         kind = rng.choice(list(WORKER_FAULT_DURATION_RANGES))
         delay_seconds = round(rng.uniform(0, MAX_FAULT_DELAY_SECONDS), 1) if fault_index else 0.0
         faults.append(
@@ -131,10 +133,10 @@ def generate_random_schedule(rng: random.Random, workers: Sequence[str]) -> Sche
                 round(rng.uniform(*WORKER_FAULT_DURATION_RANGES[kind])),
             )
         )
-    return Schedule(tuple(workloads), tuple(faults))
+    return FaultSchedule(tuple(workloads), tuple(faults))
 
 
-def generate_simpler_schedules(schedule: Schedule) -> Iterator[Schedule]:
+def generate_simpler_schedules(schedule: FaultSchedule) -> Iterator[FaultSchedule]:
     """Yield simplified copies of a fault schedule, each with a single change.
 
     The possible changes are to remove a fault, remove a workload, shorten a fault, or start a fault without delay.
@@ -145,8 +147,8 @@ def generate_simpler_schedules(schedule: Schedule) -> Iterator[Schedule]:
         yield replace(schedule, work=(*schedule.work[:index], *schedule.work[index + 1 :]))
     for fault_index, fault in enumerate(schedule.faults):
         simpler_faults = []
-        if fault.lasting > MIN_FAULT_SECONDS:
-            simpler_faults.append(replace(fault, lasting=max(MIN_FAULT_SECONDS, fault.lasting // 2)))
+        if fault.lasting > MIN_FAULT_DURATION_SECONDS:
+            simpler_faults.append(replace(fault, lasting=max(MIN_FAULT_DURATION_SECONDS, fault.lasting // 2)))
         if fault.after:
             simpler_faults.append(replace(fault, after=0.0))
         for simpler_fault in simpler_faults:
@@ -155,7 +157,7 @@ def generate_simpler_schedules(schedule: Schedule) -> Iterator[Schedule]:
             )
 
 
-def shrink_schedule(schedule: Schedule, still_fails: Callable[[Schedule], bool]) -> Schedule:
+def shrink_schedule(schedule: FaultSchedule, still_fails: Callable[[FaultSchedule], bool]) -> FaultSchedule:
     """Simplify a failing schedule step by step, and return the simplest version that still fails."""
     while True:
         simpler_schedule = next(

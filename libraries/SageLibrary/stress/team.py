@@ -20,12 +20,12 @@ from SageLibrary.waiting import assert_value_stays, scale_seconds, wait_until
 HEAD_CANDIDATE_NODES = ("head", "worker-3")
 WORKER_NODES = ("worker-1", "worker-2")
 CONTROLLER_NODES = ("worker-4", "worker-5")
-JOB_COMMAND_PREFIX = "sleep 86400."
-LEASE_SECONDS = 6.0
+SLEEP_JOB_COMMAND_PREFIX = "sleep 86400."
+LEASE_DURATION_SECONDS = 6.0
 MAX_FAULT_DELAY_SECONDS = 8.0
 OPERATION_TIMEOUT = timedelta(minutes=5)
 SETTLE_TIMEOUT = timedelta(minutes=2)
-LEASE_ACQUIRED_OUTPUT_PATTERN = re.compile(r": (starting|stopping)")
+OPERATION_STARTED_PATTERN = re.compile(r": (starting|stopping)")
 """Matches progress messages that an operation prints only once it holds the lease."""
 
 
@@ -53,7 +53,7 @@ class SharedClusterModel:
             self.stopped_nodes |= set(nodes)
 
 
-class MultiControllerRun:
+class MultiControllerTest:
     """Runs random failure scenarios on a cluster that two controllers share.
 
     After each scenario, all faults are healed and the cluster is compared with its expected state.
@@ -118,7 +118,7 @@ class MultiControllerRun:
             controller.run_config_command("unset", f"work.jobs.{controller.node_name}")
         else:
             self._model.job_command_by_controller[controller.node_name] = (
-                f"{JOB_COMMAND_PREFIX}{self._rng.randrange(10**4)}"
+                f"{SLEEP_JOB_COMMAND_PREFIX}{self._rng.randrange(10**4)}"
             )
             controller.run_config_command(
                 "set", f"work.jobs.{controller.node_name}", self._model.job_command_by_controller[controller.node_name]
@@ -141,7 +141,7 @@ class MultiControllerRun:
         def read_workers_and_jobs() -> tuple[list[str], list[str]]:
             sleep_commands = self._lab.run(self._model.head, ["ps", "-C", "sleep", "-o", "args="]).stdout.splitlines()
             return sorted(self._find_nodes_with_process("raylet") - {*HEAD_CANDIDATE_NODES}), sorted(
-                line for line in sleep_commands if line.startswith(JOB_COMMAND_PREFIX)
+                line for line in sleep_commands if line.startswith(SLEEP_JOB_COMMAND_PREFIX)
             )
 
         expected_workers_and_jobs = sorted(self._model.workers), sorted(self._model.job_command_by_controller.values())
@@ -168,7 +168,7 @@ class MultiControllerRun:
         wait_until(
             f"{controller.node_name} at work",
             lambda: (
-                bool(LEASE_ACQUIRED_OUTPUT_PATTERN.search(controller.read_progress_output()))
+                bool(OPERATION_STARTED_PATTERN.search(controller.read_progress_output()))
                 or not controller.is_operation_running()
             ),
             bool,
@@ -241,7 +241,7 @@ class MultiControllerRun:
         self._model.record_command_success(
             command, [node["name"] for node in result.get("nodes", ()) if node["success"]]
         )
-        self._model.head = controller.configured_head
+        self._model.head = controller.configured_head_host
         return f"{controller.node_name}: {command} {'succeeded' if result.get('success') else 'failed'}"
 
     def _wait_until_idle(self, controller: ControllerNode) -> None:
@@ -270,7 +270,7 @@ class MultiControllerRun:
                 "the stopped nodes that run Ray",
                 find_restarted_nodes,
                 [],
-                timedelta(seconds=scale_seconds(2.5 * LEASE_SECONDS)),
+                timedelta(seconds=scale_seconds(2.5 * LEASE_DURATION_SECONDS)),
             )
         heads = wait_until(
             "the heads",

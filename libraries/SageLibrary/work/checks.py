@@ -38,7 +38,7 @@ class Violation:
 
     message: str
     requests: tuple[Request, ...] = ()
-    is_timing_only: bool = False
+    is_time_limit_violation: bool = False
     stall: Stall | None = None
 
 
@@ -62,8 +62,10 @@ def find_wrong_answers(history: History) -> Iterator[Violation]:
     """
     for request in history.requests:
         expected_actual_pairs, upgrade_note = [(request.expected_answer, request.answer)], ""
-        if request.upgraded_answer_pair and request.ended_at >= history.upgrade_start_time:
-            expected_actual_pairs.append((request.upgraded_answer_pair[0], request.upgraded_answer_pair[1]))
+        if request.upgrade_expected_and_actual and request.ended_at >= history.upgrade_start_time:
+            expected_actual_pairs.append(
+                (request.upgrade_expected_and_actual[0], request.upgrade_expected_and_actual[1])
+            )
             if request.sent_at > history.upgrade_end_time:
                 expected_actual_pairs, upgrade_note = expected_actual_pairs[1:], " after the upgrade"
         if request.outcome is RequestOutcome.ANSWERED and all(
@@ -77,7 +79,7 @@ def find_wrong_answers(history: History) -> Iterator[Violation]:
             )
 
 
-def find_failed_custom_checks(history: History) -> Iterator[Violation]:
+def find_reported_check_failures(history: History) -> Iterator[Violation]:
     """Return a violation for each "check failed" event, such as a failed upgrade or a user's failed check command."""
     return map(Violation, history.failed_check_messages)
 
@@ -106,14 +108,14 @@ def find_lost_increments(history: History) -> Iterator[Violation]:
     request_by_answer: dict[tuple[str, int], Request] = {}
     for request in history.requests:
         if is_answered_by_counter_actor(request):
-            actor_instance_and_count = request.answer["incarnation"], request.answer["count"]
-            if actor_instance_and_count in request_by_answer:
+            answer_key = request.answer["incarnation"], request.answer["count"]
+            if answer_key in request_by_answer:
                 message = (
                     f"{request.recipient} answered {request.answer['count']} to "
-                    f"{request_by_answer[actor_instance_and_count].id} and to {request.id}, should never repeat a count"
+                    f"{request_by_answer[answer_key].id} and to {request.id}, should never repeat a count"
                 )
-                yield Violation(message, (request_by_answer[actor_instance_and_count], request))
-            request_by_answer[actor_instance_and_count] = request
+                yield Violation(message, (request_by_answer[answer_key], request))
+            request_by_answer[answer_key] = request
 
 
 def find_duplicate_actors(history: History) -> Iterator[Violation]:
@@ -166,12 +168,12 @@ def find_cpu_overcommits(history: History) -> Iterator[Violation]:
 def find_missing_replicas(history: History) -> Iterator[Violation]:
     """Check that all replicas of a Serve application were running again after the faults."""
     if history.replicas_restored_at == math.inf:
-        yield Violation(f"the replicas did not return in time: {history.driver_output}", is_timing_only=True)
+        yield Violation(f"the replicas did not return in time: {history.driver_output}", is_time_limit_violation=True)
 
 
 INVARIANT_CHECKS: tuple[InvariantCheck, ...] = (
     find_early_exits,
-    find_failed_custom_checks,
+    find_reported_check_failures,
     find_wrong_answers,
     find_duplicate_executions,
     find_lost_increments,

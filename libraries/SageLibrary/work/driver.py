@@ -16,7 +16,7 @@ from sage_results.recording.verdict import ApplicationError, InfraError
 
 PROCESS_CONTROL_SCRIPT = Path(__file__).parent / "on_node/driver_process.py"
 START_TIMEOUT_SECONDS = 60.0
-TIMEOUT_MARGIN_SECONDS = 30.0
+REQUEST_TIMEOUT_MARGIN_SECONDS = 30.0
 STDERR_POLL_SECONDS = 5.0
 """The polling interval for standard error. New standard output is noticed immediately."""
 
@@ -81,7 +81,7 @@ class Driver:
             "works": workload_count,
             "wheels": [base64.b64encode(wheel.read_bytes()).decode() for wheel in wheels],
         }
-        if start_error := self._send_request(request_fields, START_TIMEOUT_SECONDS)["problem"]:
+        if start_error := self._send_control_request(request_fields, START_TIMEOUT_SECONDS)["problem"]:
             raise ApplicationError(f"the workload did not start: {start_error}")
 
     def poll_progress(self, timeout_seconds: float = 0.0, known_output_length: int | None = None) -> ProgramProgress:
@@ -90,8 +90,9 @@ class Driver:
         If ``known_output_length`` is given, return as soon as the output is longer than that many characters.
         """
         return ProgramProgress(
-            **self._send_request(
-                {"watch": timeout_seconds, "seen": known_output_length}, timeout_seconds + TIMEOUT_MARGIN_SECONDS
+            **self._send_control_request(
+                {"watch": timeout_seconds, "seen": known_output_length},
+                timeout_seconds + REQUEST_TIMEOUT_MARGIN_SECONDS,
             )
         )
 
@@ -123,8 +124,9 @@ class Driver:
 
         ``result_patterns`` holds glob patterns for the files to fetch from the node.
         """
-        result = self._send_request(
-            {"seconds": timeout_seconds, "results": list(result_patterns)}, timeout_seconds + TIMEOUT_MARGIN_SECONDS
+        result = self._send_control_request(
+            {"seconds": timeout_seconds, "results": list(result_patterns)},
+            timeout_seconds + REQUEST_TIMEOUT_MARGIN_SECONDS,
         )
         result["results"] = {
             pattern: {name: base64.b64decode(data) for name, data in files.items()}
@@ -132,7 +134,7 @@ class Driver:
         }
         return ProgramResult(**result)
 
-    def _send_request(self, request_fields: dict[str, Any], timeout: float) -> dict[str, Any]:
+    def _send_control_request(self, request_fields: dict[str, Any], timeout: float) -> dict[str, Any]:
         script_source = PROCESS_CONTROL_SCRIPT.read_text(encoding="utf-8")
         request = json.dumps({"directory": self._directory, **request_fields})
         process = self._lab.run(

@@ -24,8 +24,8 @@ def compute_workload_statistics(history: History, workload_name: str) -> Workloa
         int(request.ended_at - start_time) for request in requests if request.outcome is RequestOutcome.ANSWERED
     )
     # The median rates cover only the whole seconds of the sending period. The chart shows every answer.
-    send_duration_seconds = max((request.sent_at for request in requests), default=start_time) - start_time
-    answers_per_second = tuple(answer_counts_by_second[second] for second in range(int(send_duration_seconds)))
+    sending_period_seconds = max((request.sent_at for request in requests), default=start_time) - start_time
+    answers_per_second = tuple(answer_counts_by_second[second] for second in range(int(sending_period_seconds)))
     first_fault_injected_at = min((fault.injected for fault in history.faults), default=None)
     last_fault_healed_at = max((fault.healed or end_time for fault in history.faults), default=None)
     count_by_outcome = Counter(request.outcome for request in requests)
@@ -33,20 +33,20 @@ def compute_workload_statistics(history: History, workload_name: str) -> Workloa
         requests,
         _find_warm_up_end(history, workload_name),
         end_time,
-        is_service=workload_name in history.service_workloads,
+        is_service=workload_name in history.http_workload_names,
     )
     rate_before_fault = rate_during_fault = rate_after_recovery = recovery_seconds = None
     if first_fault_injected_at is not None and last_fault_healed_at is not None:
-        fault_start_second = max(0, int(first_fault_injected_at - start_time))
-        rate_before_fault = _median_or_none(answers_per_second[:fault_start_second])
+        fault_second_index = max(0, int(first_fault_injected_at - start_time))
+        rate_before_fault = _median_or_none(answers_per_second[:fault_second_index])
         recovery_seconds = _compute_recovery_seconds(
-            answers_per_second, fault_start_second, rate_before_fault, first_fault_injected_at - start_time
+            answers_per_second, fault_second_index, rate_before_fault, first_fault_injected_at - start_time
         )
-        first_recovered_second = (
-            max(int(last_fault_healed_at - start_time), fault_start_second + int(recovery_seconds or 0)) + 1
+        recovered_second_index = (
+            max(int(last_fault_healed_at - start_time), fault_second_index + int(recovery_seconds or 0)) + 1
         )
-        rate_during_fault = _median_or_none(answers_per_second[fault_start_second:first_recovered_second])
-        rate_after_recovery = _median_or_none(answers_per_second[first_recovered_second:])
+        rate_during_fault = _median_or_none(answers_per_second[fault_second_index:recovered_second_index])
+        rate_after_recovery = _median_or_none(answers_per_second[recovered_second_index:])
     return WorkloadStatistics(
         workload_name,
         start_time,
@@ -88,7 +88,7 @@ def _find_warm_up_end(history: History, workload_name: str) -> float:
         return history.start_times[workload_name]
     return min(
         [
-            max(first_answer_time, history.warm_up_end or first_answer_time),
+            max(first_answer_time, history.warm_up_end_time or first_answer_time),
             *(fault.injected for fault in history.faults),
         ]
     )
@@ -120,7 +120,7 @@ def _find_longest_stall(
 
 
 def _compute_recovery_seconds(
-    answers_per_second: Sequence[int], fault_start_second: int, baseline_rate: float | None, fault_offset_seconds: float
+    answers_per_second: Sequence[int], fault_second_index: int, baseline_rate: float | None, seconds_until_fault: float
 ) -> float | None:
     """Return the seconds from the start of the fault until the throughput recovered and stayed normal.
 
@@ -128,16 +128,16 @@ def _compute_recovery_seconds(
     """
     if baseline_rate is None:
         return None
-    low_throughput_seconds = [
+    slow_second_indexes = [
         second
-        for second in range(fault_start_second, len(answers_per_second))
+        for second in range(fault_second_index, len(answers_per_second))
         if answers_per_second[second] < RECOVERED_THROUGHPUT_FRACTION * baseline_rate
     ]
-    if not low_throughput_seconds:
+    if not slow_second_indexes:
         return 0.0
     return (
-        low_throughput_seconds[-1] + 1 - fault_offset_seconds
-        if low_throughput_seconds[-1] + 1 < len(answers_per_second)
+        slow_second_indexes[-1] + 1 - seconds_until_fault
+        if slow_second_indexes[-1] + 1 < len(answers_per_second)
         else None
     )
 

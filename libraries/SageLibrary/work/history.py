@@ -66,7 +66,7 @@ class Request:
     error_message: str = ""
     is_ray_error: bool = False
     executions: tuple[Execution, ...] = ()
-    upgraded_answer_pair: tuple[str, ...] = ()
+    upgrade_expected_and_actual: tuple[str, ...] = ()
     """The expected and the actual answer for the upgraded service. Empty if both versions should answer alike."""
 
     @property
@@ -119,15 +119,15 @@ class History:
     """The requirements to check, such as ``lose nothing``, as written in the test suite."""
     driver_output: str = ""
     """The driver's diagnostic output, such as the reason for its exit."""
-    replay_row: str = ""
+    reproducing_test_row: str = ""
     """A test row that reproduces this run by naming the exact node and time of the fault."""
-    node_activity: tuple[tuple[str, float], ...] = ()
+    node_activity_times: tuple[tuple[str, float], ...] = ()
     """The ``(node, time)`` pairs that record when a node was found to have run tasks or actors."""
-    service_workloads: frozenset[str] = frozenset()
+    http_workload_names: frozenset[str] = frozenset()
     """The names of the workloads that send HTTP requests. For these, an answer to any request ends a stall."""
     replicas_restored_at: float | None = None
     """When the service had all replicas again. Infinite if they never returned; None if there is no service."""
-    warm_up_end: float | None = None
+    warm_up_end_time: float | None = None
     """The time at which the warm-up period ended."""
     test_start_time: float | None = None
     writes: tuple[WriteRecord, ...] = ()
@@ -164,16 +164,16 @@ def make_replay_event(timestamp: float, robot_arguments: Iterable[object]) -> Ev
     return Event(timestamp, "row", "", {"cells": [str(cell) for cell in robot_arguments]})
 
 
-def write(path: Path, events: Iterable[Event]) -> None:
+def write_history(path: Path, events: Iterable[Event]) -> None:
     """Write a history as JSON Lines, oldest event first."""
     path.parent.mkdir(parents=True, exist_ok=True)
     with path.open("w", encoding="utf-8") as file:
-        for number, event in enumerate(sorted(events, key=lambda event: event.at)):
+        for index, event in enumerate(sorted(events, key=lambda event: event.at)):
             record = {**event.details, "monotonic": event.at, "event": event.name, "node": event.node}
-            file.write(json.dumps(record if number else {**record, **FORMAT_VERSION_ENTRY}) + "\n")
+            file.write(json.dumps(record if index else {**record, **FORMAT_VERSION_ENTRY}) + "\n")
 
 
-def read(path: Path) -> History:
+def read_history(path: Path) -> History:
     """Read a history file.
 
     Raises ValueError if the file records no workload, or if it was written in the format of a newer release.
@@ -193,13 +193,13 @@ def build_history(events: Sequence[Event]) -> History:
     executions_by_request_id = _collect_executions(events)
     last_event_time = events[-1].at if events else 0.0
     cpus_by_node: dict[str, float] = next((event.details["cpus"] for event in events if event.name == "cluster"), {})
-    send_event_by_request_id = {event.details["request"]: event for event in events if event.name == "asked"}
-    end_events_without_start = [
+    start_event_by_request_id = {event.details["request"]: event for event in events if event.name == "asked"}
+    unmatched_end_events = [
         end_event
         for request_id, end_event in end_event_by_request_id.items()
-        if request_id not in send_event_by_request_id
+        if request_id not in start_event_by_request_id
     ]
-    start_events = sorted([*send_event_by_request_id.values(), *end_events_without_start], key=lambda event: event.at)
+    start_events = sorted([*start_event_by_request_id.values(), *unmatched_end_events], key=lambda event: event.at)
     last_time_by_event_name = {event.name: event.at for event in events}
     requests = tuple(
         _build_request(
@@ -210,7 +210,7 @@ def build_history(events: Sequence[Event]) -> History:
         )
         for start_event in start_events
     )
-    read_back_results_by_request = {
+    read_back_by_request_id = {
         event.details["request"]: event.details for event in events if event.name == READ_BACK_EVENT
     }
     return History(
@@ -225,23 +225,23 @@ def build_history(events: Sequence[Event]) -> History:
         end_times={event.details["work"]: event.at for event in events if event.name == "over"},
         cpus_by_node=cpus_by_node,
         driver_output=next((str(event.details["said"]) for event in events if event.name == "driver ended"), ""),
-        replay_row="    ".join(next((event.details["cells"] for event in events if event.name == "row"), ())),
+        reproducing_test_row="    ".join(next((event.details["cells"] for event in events if event.name == "row"), ())),
         promise_phrases=next((tuple(event.details["promises"]) for event in events if event.name == "should"), ()),
-        node_activity=tuple((event.node, event.at) for event in events if event.name == NODE_ACTIVITY_EVENT),
-        service_workloads=frozenset(
+        node_activity_times=tuple((event.node, event.at) for event in events if event.name == NODE_ACTIVITY_EVENT),
+        http_workload_names=frozenset(
             event.details["work"] for event in events if event.name == "begun" and event.details.get("is_service")
         ),
         replicas_restored_at=math.inf
         if REPLICAS_MISSING_EVENT in last_time_by_event_name
         else last_time_by_event_name.get(REPLICAS_RESTORED_EVENT),
-        warm_up_end=last_time_by_event_name.get(WARM_UP_ENDED_EVENT),
+        warm_up_end_time=last_time_by_event_name.get(WARM_UP_ENDED_EVENT),
         test_start_time=last_time_by_event_name.get(TEST_BEGAN_EVENT),
         writes=tuple(
             WriteRecord(
                 write_request, read_back_result["unique"], read_back_result["copies"], read_back_result.get("error", "")
             )
             for write_request in requests
-            if (read_back_result := read_back_results_by_request.get(write_request.id))
+            if (read_back_result := read_back_by_request_id.get(write_request.id))
         ),
         failed_check_messages=tuple(event.details["message"] for event in events if event.name == CHECK_FAILED_EVENT),
         upgrade_start_time=last_time_by_event_name.get(UPGRADE_BEGAN_EVENT, math.inf),

@@ -12,7 +12,7 @@ from SageLibrary.work.figures import compute_workload_statistics
 from SageLibrary.work.history import History, RequestOutcome
 from SageLibrary.work.promise import Promise
 
-MIN_FAULT_EFFECT_SECONDS = 1.0
+MIN_ASSUMED_FAULT_SECONDS = 1.0
 """The minimum time for which a fault is assumed to affect a workload, even if the fault is instantaneous."""
 MAX_REPORTED_VIOLATIONS = 3
 NODE_KILLING_FAULTS = {"power cut", "reboot", "reset", "kernel panic"}
@@ -37,7 +37,7 @@ class WorkloadEvaluation:
         ``advice`` is appended to the failure message.
         """
         message = append_advice(self.format_violations(), *advice)
-        if any(not violation.is_timing_only for violation in self.violations):
+        if any(not violation.is_time_limit_violation for violation in self.violations):
             raise WrongResultError(message)
         if self.violations:
             raise AssertionError(message)
@@ -61,7 +61,7 @@ class WorkloadEvaluation:
             format_violation(violation, self.history) for violation in self.violations[:MAX_REPORTED_VIOLATIONS]
         ]
         omitted_count = len(self.violations) - MAX_REPORTED_VIOLATIONS
-        reproducing_test_row = self.history.replay_row if self.violations else ""
+        reproducing_test_row = self.history.reproducing_test_row if self.violations else ""
         return "\n".join(
             [
                 *violation_descriptions,
@@ -108,7 +108,7 @@ def _describe_fault_that_missed_workload(history: History) -> str:
     For example, the fault may have hit a node that the workload had not used.
     """
     for fault in history.faults:
-        fault_end_time = max(fault.healed or fault.injected, fault.injected + MIN_FAULT_EFFECT_SECONDS)
+        fault_end_time = max(fault.healed or fault.injected, fault.injected + MIN_ASSUMED_FAULT_SECONDS)
         if not any(
             request.sent_at <= fault_end_time and request.ended_at >= fault.injected for request in history.requests
         ):
@@ -120,7 +120,7 @@ def _describe_fault_that_missed_workload(history: History) -> str:
     return ""
 
 
-def _find_nodes_used_by_workload(history: History, end_time: float) -> set[str]:
+def _find_nodes_used_by_workload(history: History, cutoff_time: float) -> set[str]:
     """Return the nodes that had run part of the workload by ``cutoff_time``.
 
     The head is always included, because it runs the workload's driver.
@@ -131,8 +131,8 @@ def _find_nodes_used_by_workload(history: History, end_time: float) -> set[str]:
             execution.node
             for request in history.requests
             for execution in request.executions
-            if execution.started_at <= end_time
+            if execution.started_at <= cutoff_time
         ),
-        *(node for node, timestamp in history.node_activity if timestamp <= end_time),
-        *(lifetime.node for lifetime in history.actor_lifetimes if lifetime.first_heartbeat_at <= end_time),
+        *(node for node, timestamp in history.node_activity_times if timestamp <= cutoff_time),
+        *(lifetime.node for lifetime in history.actor_lifetimes if lifetime.first_heartbeat_at <= cutoff_time),
     }

@@ -19,7 +19,7 @@ from SageLibrary.work.checks import Stall, Violation, is_answered_by_counter_act
 from SageLibrary.work.history import History, RequestOutcome
 
 MAX_STALL_PHRASE = "stall at most"
-MIN_ANSWER_RATE_PHRASE = "answer at least"
+MIN_ANSWERED_PERCENT_PHRASE = "answer at least"
 MAX_LATENCY_PHRASE = "p99 at most"
 REPLICA_RECOVERY_PHRASE = "replicas return within"
 PERCENT_PATTERN = r"(100|\d\d?(?:\.\d+)?)"
@@ -42,7 +42,7 @@ def find_lost_requests(history: History) -> Iterable[Violation]:
             yield Violation(
                 f"{request.id} was lost: {request.error_type or 'no answer'} {request.error_message}".strip(),
                 (request,),
-                is_timing_only=request.outcome is RequestOutcome.UNANSWERED,
+                is_time_limit_violation=request.outcome is RequestOutcome.UNANSWERED,
             )
 
 
@@ -53,7 +53,7 @@ def find_hangs_and_non_ray_errors(history: History) -> Iterable[Violation]:
             yield Violation(
                 f"{request.id} had no answer after {request.ended_at - request.sent_at:.0f} s, and no error",
                 (request,),
-                is_timing_only=True,
+                is_time_limit_violation=True,
             )
         elif request.outcome is RequestOutcome.FAILED and not request.is_ray_error:
             yield Violation(
@@ -81,7 +81,7 @@ class Promise:
     """
 
     phrase: str
-    max_stall: timedelta | None = None
+    max_stall_duration: timedelta | None = None
     percent: float = 0.0
     max_latency: timedelta | None = None
     """The maximum latency at the percentile given by ``percent``."""
@@ -95,8 +95,8 @@ class Promise:
             return cls(phrase)
         if match := re.fullmatch(rf"{MAX_STALL_PHRASE} (.+)", phrase):
             return cls.from_max_stall(parse_timedelta(match[1]))
-        if (match := re.fullmatch(rf"{MIN_ANSWER_RATE_PHRASE} {PERCENT_PATTERN} ?%", phrase)) and float(match[1]):
-            return cls(f"{MIN_ANSWER_RATE_PHRASE} {float(match[1]):g} %", percent=float(match[1]))
+        if (match := re.fullmatch(rf"{MIN_ANSWERED_PERCENT_PHRASE} {PERCENT_PATTERN} ?%", phrase)) and float(match[1]):
+            return cls(f"{MIN_ANSWERED_PERCENT_PHRASE} {float(match[1]):g} %", percent=float(match[1]))
         if (match := re.fullmatch(rf"p{PERCENT_PATTERN} at most (.+)", phrase)) and float(match[1]):
             percent, limit = float(match[1]), parse_timedelta(match[2])
             return cls(f"p{percent:g} at most {limit.total_seconds():g} s", percent=percent, max_latency=limit)
@@ -106,7 +106,7 @@ class Promise:
         example_phrases = [
             *CHECK_BY_PROMISE_PHRASE,
             f"{MAX_STALL_PHRASE} 10 s",
-            f"{MIN_ANSWER_RATE_PHRASE} 99.9 %",
+            f"{MIN_ANSWERED_PERCENT_PHRASE} 99.9 %",
             f"{MAX_LATENCY_PHRASE} 500 ms",
             f"{REPLICA_RECOVERY_PHRASE} 60 s",
         ]
@@ -129,21 +129,21 @@ class Promise:
             return list(_find_latency_violations(history, self.percent, scale_seconds(self.max_latency)))
         if self.max_replica_recovery_time is not None:
             return list(_find_replica_recovery_violations(history, scale_seconds(self.max_replica_recovery_time)))
-        if self.max_stall is not None:
-            return list(_find_stall_violations(history, workload_stats, scale_seconds(self.max_stall)))
+        if self.max_stall_duration is not None:
+            return list(_find_stall_violations(history, workload_stats, scale_seconds(self.max_stall_duration)))
         if self.percent:
-            return list(_find_answer_rate_violations(history, workload_stats, self.percent))
+            return list(_find_success_rate_violations(history, workload_stats, self.percent))
         return list(CHECK_BY_PROMISE_PHRASE[self.phrase](history))
 
     def get_unverifiable_reason(self, history: History) -> str:
         """Explain why ``history`` lacks the data to check this requirement. Return "" if it can be checked."""
         requests = history.requests
-        if self.phrase in writes.WRITE_PROMISE_PHRASES and (reason := writes.get_unverifiable_reason(history)):
+        if self.phrase in writes.WRITE_PROMISE_PHRASES and (reason := writes.explain_why_unverifiable(history)):
             return f"'{self}' {reason}"
         if self.phrase == "lose nothing" and not any(request.is_retryable for request in requests):
             return (
                 f"'{self}' applies to no request: Ray may execute none of them again; "
-                f"use '{MIN_ANSWER_RATE_PHRASE} 100 %'"
+                f"use '{MIN_ANSWERED_PERCENT_PHRASE} 100 %'"
             )
         if self.phrase == "be right" and not any(
             request.expected_answer is not None or is_answered_by_counter_actor(request) for request in requests
@@ -154,7 +154,7 @@ class Promise:
         return ""
 
 
-def _find_answer_rate_violations(
+def _find_success_rate_violations(
     history: History, workload_stats: Sequence[WorkloadStatistics], min_percent: float
 ) -> Iterator[Violation]:
     for stats in workload_stats:
@@ -172,7 +172,7 @@ def _find_answer_rate_violations(
             yield Violation(
                 f"{stats.name} answered {stats.answered} of {stats.asked} requests, "
                 f"should be {min_percent:g} % at least; {count} ended with: {cause}",
-                is_timing_only=stats.answered + sum(request.has_timed_out for request in unanswered_requests)
+                is_time_limit_violation=stats.answered + sum(request.has_timed_out for request in unanswered_requests)
                 >= stats.asked * min_percent / 100,
             )
 
@@ -182,18 +182,18 @@ def _find_stall_violations(
 ) -> Iterator[Violation]:
     for stats in workload_stats:
         if stats.stall > limit_seconds:
-            requests_sent_by_stall_start = [
+            requests_before_stall = [
                 request for request in history.get_requests(stats.name) if request.sent_at <= stats.stalled
             ]
             stalled_requests = [
-                request for request in requests_sent_by_stall_start if request.sent_at == stats.stalled
-            ] or requests_sent_by_stall_start
+                request for request in requests_before_stall if request.sent_at == stats.stalled
+            ] or requests_before_stall
             yield Violation(
                 f"{stats.name} stalled for {stats.stall:.1f} s, "
                 f"from {stats.stalled - history.reference_time:.1f} s on, "
                 f"should be {limit_seconds:g} s at most",
                 (max(stalled_requests, key=lambda request: request.ended_at),),
-                is_timing_only=True,
+                is_time_limit_violation=True,
                 stall=Stall(stats.stalled, stats.stall, limit_seconds),
             )
 
@@ -207,7 +207,7 @@ def _find_latency_violations(history: History, percentile: float, limit_seconds:
         measured_requests = [
             request
             for request in history.get_requests(workload_name)
-            if request.sent_at >= (history.warm_up_end or 0.0)
+            if request.sent_at >= (history.warm_up_end_time or 0.0)
         ] or history.get_requests(workload_name)
         latencies = sorted(
             request.ended_at - request.sent_at if request.outcome is RequestOutcome.ANSWERED else math.inf
@@ -222,7 +222,7 @@ def _find_latency_violations(history: History, percentile: float, limit_seconds:
                 f"p{percentile:g} of {len(latencies)} requests to {workload_name} was {latency_text}, "
                 f"should be {limit_seconds:g} s at most"
             )
-            yield Violation(message, is_timing_only=math.isfinite(percentile_latency))
+            yield Violation(message, is_time_limit_violation=math.isfinite(percentile_latency))
 
 
 def _find_replica_recovery_violations(history: History, limit_seconds: float) -> Iterator[Violation]:
@@ -241,4 +241,4 @@ def _find_replica_recovery_violations(history: History, limit_seconds: float) ->
             f"the replicas returned {restored_at - last_fault_healed_at:.1f} s after the fault, "
             f"should be within {limit_seconds:g} s"
         )
-        yield Violation(message, is_timing_only=True)
+        yield Violation(message, is_time_limit_violation=True)

@@ -33,7 +33,7 @@ class RunningWorkloads:
         self,
         lab: Lab,
         workload_scripts: Sequence[Path],
-        python: str,
+        python_path: str,
         gcs_address: str,
         environ: Mapping[str, str],
         wheels: Sequence[Path] = (),
@@ -52,9 +52,9 @@ class RunningWorkloads:
             gcs_address,
             self._run_id,
             f"{scale_seconds(1):g}",
-            *(program.stem for program in workload_scripts),
+            *(script.stem for script in workload_scripts),
         ]
-        self._driver = Driver(lab, python, files, argv, environ, len(workload_scripts), wheels)
+        self._driver = Driver(lab, python_path, files, argv, environ, len(workload_scripts), wheels)
 
     def stop(self) -> list[Event]:
         """Stop sending requests, wait for the answers, and collect the events of the driver and all nodes."""
@@ -89,7 +89,7 @@ def parse_node_events(lab: Lab, node: str, text: str) -> list[Event]:
     query_start_time = time.monotonic()
     uptime, _, boot_id = lab.run(node, ["cat", "/proc/uptime", str(BOOT_ID_PATH)]).stdout.split()
     round_trip_seconds = time.monotonic() - query_start_time
-    clock_offset = (
+    node_clock_offset = (
         0.0
         if boot_id == BOOT_ID_PATH.read_text(encoding="utf-8").strip()
         else float(uptime) - query_start_time - round_trip_seconds / 2
@@ -98,6 +98,8 @@ def parse_node_events(lab: Lab, node: str, text: str) -> list[Event]:
 
     def to_local_monotonic_time(event: Event) -> float:
         is_from_earlier_boot = event.details.get("boot", boot_id) != boot_id
-        return float(event.details["wall"]) - wall_clock_offset if is_from_earlier_boot else event.at - clock_offset
+        return (
+            float(event.details["wall"]) - wall_clock_offset if is_from_earlier_boot else event.at - node_clock_offset
+        )
 
     return [replace(event, at=to_local_monotonic_time(event)) for event in parse_events(text).events]

@@ -37,7 +37,7 @@ def find_duplicate_writes(history: History) -> Iterator[Violation]:
         yield Violation(append_advice(_format_writes(heading, duplicates, history), IDEMPOTENCY_ADVICE))
 
 
-def get_unverifiable_reason(history: History) -> str:
+def explain_why_unverifiable(history: History) -> str:
     """Return the reason why the writes in a history cannot be verified, or an empty string if they can."""
     if not any(write.is_acknowledged for write in history.writes):
         return "applies to no acknowledged write: give a service's request read_back=, or a higher weight"
@@ -46,14 +46,12 @@ def get_unverifiable_reason(history: History) -> str:
 
 
 def summarize_writes(writes: Sequence[WriteRecord]) -> str:
-    acknowledged_copy_counts = [write.copy_count for write in writes if write.is_acknowledged]
-    is_stored_per_failed_write = [bool(write.copy_count) for write in writes if not write.is_acknowledged]
-    text = (
-        f"{sum(map(bool, acknowledged_copy_counts))} of {len(acknowledged_copy_counts)} acknowledged writes read back"
-    )
+    copies_per_write = [write.copy_count for write in writes if write.is_acknowledged]
+    unacknowledged_stored_flags = [bool(write.copy_count) for write in writes if not write.is_acknowledged]
+    text = f"{sum(map(bool, copies_per_write))} of {len(copies_per_write)} acknowledged writes read back"
     return text + (
-        f", and {sum(is_stored_per_failed_write)} of {len(is_stored_per_failed_write)} unacknowledged ones stored"
-        if is_stored_per_failed_write
+        f", and {sum(unacknowledged_stored_flags)} of {len(unacknowledged_stored_flags)} unacknowledged ones stored"
+        if unacknowledged_stored_flags
         else ""
     )
 
@@ -75,11 +73,11 @@ def _format_writes(heading: str, writes: Sequence[WriteRecord], history: History
 def _describe_write(write: WriteRecord, history: History) -> str:
     request = write.request
     if history.faults:
-        reference_time, reference_description = min(fault.injected for fault in history.faults), "the fault began"
+        reference_time, reference_event_text = min(fault.injected for fault in history.faults), "the fault began"
     else:
-        reference_time, reference_description = history.start_times[request.workload_name], "the traffic began"
+        reference_time, reference_event_text = history.start_times[request.workload_name], "the traffic began"
     before_or_after = "before" if request.sent_at < reference_time else "after"
-    send_time_text = f"{abs(request.sent_at - reference_time):.2f} s {before_or_after} {reference_description}"
+    send_time_text = f"{abs(request.sent_at - reference_time):.2f} s {before_or_after} {reference_event_text}"
     outcome = "acknowledged" if write.is_acknowledged else f"failed with {request.error_type}"
     copies_note = f", stored {write.copy_count} times" if write.copy_count else ""
     return (

@@ -28,7 +28,7 @@ def open_session_lab(
     try:
         yield lab
     finally:
-        if not keep_lab.should_keep_lab(has_failed=has_any_test_failed()):
+        if not keep_lab.should_keep_lab(has_failed_tests=has_any_test_failed()):
             try:
                 with open_cluster_manager(lab, ConfigManager(lab.config_path)) as cluster:
                     assert_success(cluster.stop_cluster(wait=ONGOING_REPAIR_WAIT_SECONDS * lab.slowdown))

@@ -22,7 +22,7 @@ from SageLibrary.keywords.connection import SshProblem
 from SageLibrary.work.promise import (
     MAX_LATENCY_PHRASE,
     MAX_STALL_PHRASE,
-    MIN_ANSWER_RATE_PHRASE,
+    MIN_ANSWERED_PERCENT_PHRASE,
     REPLICA_RECOVERY_PHRASE,
 )
 
@@ -45,7 +45,7 @@ PROMISE_DESCRIPTIONS = {
     "be right": "Only the checks that always apply, such as correct answers and no forbidden second execution.",
     "lose nothing": "Every request that Ray may retry gets an answer.",
     "fail as documented": "Every request ends with an answer or a Ray error.",
-    MIN_ANSWER_RATE_PHRASE: "This share of all requests gets an answer, whether Ray may retry them or "
+    MIN_ANSWERED_PERCENT_PHRASE: "This share of all requests gets an answer, whether Ray may retry them or "
     "not: 'answer at least 99.9 %'.",
     MAX_STALL_PHRASE: "After the warm-up, no wait for an answer is longer than this: 'stall at most 10 s'.",
     MAX_LATENCY_PHRASE: "A limit for any latency percentile; failed requests count as the slowest: "

@@ -27,7 +27,7 @@ CALLS = {
     "inject",
     "inject_on_nodes",
     "notify_observers_and_inject",
-    "inject_row_faults",
+    "inject_scenario_faults",
     "check_survival",
     "unplug",
     "power_off",
@@ -36,7 +36,7 @@ CALLS = {
     "simulate_failure",
     "KILL_USER_PROCESSES_SCRIPT",
     "_send_signal",
-    "MultiControllerRun",
+    "MultiControllerTest",
     "FaultSearch",
 }
 """What keywords break things with: calls of the lab and of the managers, programs, a signal."""

@@ -15,8 +15,8 @@ from sage_lab.faults import Kind
 from sage_results.recording.verdict import InconclusiveError
 from SageLibrary.context import Context
 from SageLibrary.keywords import exploration
-from SageLibrary.keywords.exploration import EXPLORED_SCHEDULES_FILE_NAME, ExplorationKeywords
-from SageLibrary.stress.schedule import Schedule
+from SageLibrary.keywords.exploration import SCHEDULE_HISTORY_FILE_NAME, ExplorationKeywords
+from SageLibrary.stress.schedule import FaultSchedule
 from SageLibrary.work.promise import Promise
 
 SHOULD = Promise("lose nothing")
@@ -25,7 +25,7 @@ SHOULD = Promise("lose nothing")
 class Exploration(ExplorationKeywords):
     """Explores a cluster of which ``harms`` says what harms it."""
 
-    def __init__(self, results: Path, harms: Callable[[Schedule], bool]) -> None:
+    def __init__(self, results: Path, harms: Callable[[FaultSchedule], bool]) -> None:
         nodes = [SimpleNamespace(name="worker-1", role="worker")]
         restarted = SimpleNamespace(success=True)
         cluster = SimpleNamespace(restart_cluster=lambda: restarted)
@@ -35,7 +35,7 @@ class Exploration(ExplorationKeywords):
         super().__init__(cast("Context", context))
         self._harms = harms
 
-    def _run_schedule(self, schedule: Schedule, _: tuple[Promise, ...]) -> str:
+    def _run_schedule(self, schedule: FaultSchedule, _: tuple[Promise, ...]) -> str:
         return "tasks 1 was lost" if self._harms(schedule) else ""
 
 
@@ -52,7 +52,7 @@ def every_fault_is_supported(monkeypatch):
 
 
 def kept(results: Path) -> list[dict[str, Any]]:
-    return [json.loads(line) for line in (results / EXPLORED_SCHEDULES_FILE_NAME).read_text().splitlines()]
+    return [json.loads(line) for line in (results / SCHEDULE_HISTORY_FILE_NAME).read_text().splitlines()]
 
 
 def test_a_fault_that_does_harm_is_told_as_a_row(tmp_path: Path) -> None:

@@ -25,7 +25,7 @@ def test_the_time_to_fill_a_disk_is_not_part_of_the_duration(monkeypatch):
     )
     monkeypatch.setattr(faults, "time", SimpleNamespace(monotonic=lambda: clock.now, sleep=sleep))
     monkeypatch.setattr(faults, "inject_on_nodes", lambda *_: fault)
-    for name in ("skip_unless_faults_supported", "restore_dependencies", "get_targeted_dependencies"):
+    for name in ("skip_if_any_fault_unsupported", "restore_dependencies", "get_targeted_dependencies"):
         monkeypatch.setattr(faults, name, lambda *_: [])
 
     (record,) = faults.inject_and_heal(MagicMock(), faults.Faults("disk full"), MagicMock(), timedelta(seconds=4), {})

@@ -15,8 +15,8 @@ from SageLibrary.managers.by_command import ManagersError
 from SageLibrary.managers.choice import (
     DEFAULT_MANAGER_MODULE,
     REQUIRED_CLUSTER_METHODS,
-    REQUIRED_CONFIG_METHODS,
-    REQUIRED_SUBMANAGER_METHODS,
+    REQUIRED_CONFIG_MANAGER_ATTRS,
+    REQUIRED_METHODS_BY_SUBMANAGER,
     create_cluster_manager,
     create_config_manager,
 )
@@ -62,7 +62,9 @@ def test_a_class_that_is_not_there_is_named(other: ModuleType, tmp_path: Path) -
 
 def test_all_calls_that_are_not_there_are_named(other: ModuleType, tmp_path: Path) -> None:
     def made(*_: Any, **__: Any) -> SimpleNamespace:
-        parts = {part: SimpleNamespace(**dict.fromkeys(calls)) for part, calls in REQUIRED_SUBMANAGER_METHODS.items()}
+        parts = {
+            part: SimpleNamespace(**dict.fromkeys(calls)) for part, calls in REQUIRED_METHODS_BY_SUBMANAGER.items()
+        }
         del parts["workers"].simulate_failure
         return SimpleNamespace(**dict.fromkeys(REQUIRED_CLUSTER_METHODS), **parts)
 
@@ -77,9 +79,9 @@ def test_all_calls_that_are_not_there_are_named(other: ModuleType, tmp_path: Pat
 def test_the_page_names_every_call() -> None:
     page = PAGE.read_text(encoding="utf-8")
     calls = [
-        *REQUIRED_CONFIG_METHODS,
+        *REQUIRED_CONFIG_MANAGER_ATTRS,
         *REQUIRED_CLUSTER_METHODS,
-        *(f"{part}.{call}" for part, calls in REQUIRED_SUBMANAGER_METHODS.items() for call in calls),
+        *(f"{part}.{call}" for part, calls in REQUIRED_METHODS_BY_SUBMANAGER.items() for call in calls),
     ]
     assert not [call for call in calls if f"`{call}" not in page]
     assert DEFAULT_MANAGER_MODULE in page

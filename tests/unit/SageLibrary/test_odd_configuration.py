@@ -9,7 +9,7 @@ import pytest
 from sage_cluster import ConfigManager
 from sage_cluster.config.schema import Config
 from sage_cluster.coordination.membership import Membership
-from SageLibrary.odd_configuration import SEED_THAT_DISABLES_RANDOMIZATION, generate_random_settings, randomize_config
+from SageLibrary.odd_configuration import NO_RANDOMIZATION_SEED, generate_random_settings, randomize_config
 
 
 @pytest.fixture
@@ -29,7 +29,7 @@ def test_each_number_gives_a_configuration_that_loads_and_again_the_same() -> No
 
 def test_the_documented_one_and_that_of_a_kept_lab_or_a_running_cluster_stay(config: ConfigManager) -> None:
     before = config.path.read_text()
-    randomize_config(config, SEED_THAT_DISABLES_RANDOMIZATION)
+    randomize_config(config, NO_RANDOMIZATION_SEED)
     assert config.path.read_text() == before
     Membership(config.path).mark_wanted(["head"])
     randomize_config(config)

@@ -14,14 +14,14 @@ from sage_cluster import ClusterStatus, ConfigManager, NodeResult, NodeState, No
 from sage_cluster.coordination.membership import Membership
 from SageLibrary.observers import operation_check
 from SageLibrary.observers.operation_check import (
-    PROCESS_CHECK_BY_NODE_STATE,
+    CONSISTENCY_CHECK_BY_STATE,
     find_journal_mismatches,
     find_leftover_files,
     find_local_state_mismatches,
     find_node_mismatches,
     find_status_mismatches,
 )
-from SageLibrary.observers.process_table import LIST_RAY_STATE_SCRIPT, NodeRayState
+from SageLibrary.observers.process_table import RAY_SNAPSHOT_SCRIPT, NodeRayState
 
 SESSION = "session_2026-12-17_16-00-00_000001_9"
 OLD_SESSION = "session_2026-12-16_16-00-00_000001_9"
@@ -55,7 +55,7 @@ def test_a_session_on_disk_is_none_that_runs(tmp_path: Path) -> None:
     for name in ("ray_current_cluster", "a_token", "of_others"):
         (tmp_path / name).touch()
     output = subprocess.run(
-        ["sh", "-c", LIST_RAY_STATE_SCRIPT, tmp_path], stdout=subprocess.PIPE, text=True, check=True
+        ["sh", "-c", RAY_SNAPSHOT_SCRIPT, tmp_path], stdout=subprocess.PIPE, text=True, check=True
     ).stdout
     files = frozenset({"ray_current_cluster", "a_token"})
     assert NodeRayState.parse(output) == NodeRayState(directories=frozenset({SESSION}), files=files)
@@ -118,7 +118,7 @@ def test_a_success_that_failed_on_a_node_is_none() -> None:
 def test_a_new_head_has_directories_of_its_owner_alone() -> None:
     result = done("running", name="head")
     assert not list(find_node_mismatches(result, None, {"head": ONE}))
-    (problem,) = find_node_mismatches(result, None, {"head": raylet("1", is_writable_by_others=True)})
+    (problem,) = find_node_mismatches(result, None, {"head": raylet("1", has_insecure_temp_dir=True)})
     assert "every user" in problem
 
 
@@ -152,7 +152,7 @@ def status(state: NodeState) -> ClusterStatus:
 
 @pytest.mark.parametrize("state", NodeState)
 def test_every_state_of_the_status_is_held_against_the_node(state: NodeState) -> None:
-    assert PROCESS_CHECK_BY_NODE_STATE.keys() == set(NodeState)
+    assert CONSISTENCY_CHECK_BY_STATE.keys() == set(NodeState)
     away = state in {NodeState.UNREACHABLE, NodeState.CUT_OFF}
     assert bool(list(find_status_mismatches(status(state), {"head": None}))) != away
     assert bool(list(find_status_mismatches(status(state), {"head": ONE}))) == (state is NodeState.STOPPED)
@@ -172,7 +172,7 @@ def test_files_that_the_managers_do_not_keep_are_found(tmp_path: Path) -> None:
 def test_who_was_wanted_stays_so_where_a_removal_failed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, before: set[str], now: set[str]
 ) -> None:
-    monkeypatch.setattr(operation_check, "LOCAL_STATE_SETTLE_TIMEOUT_SECONDS", 0.0)
+    monkeypatch.setattr(operation_check, "LOCAL_CHECK_TIMEOUT_SECONDS", 0.0)
     config = ConfigManager(tmp_path / "config.yaml")
     config.path.write_text("head: {host: head}\n")
     Membership(config.path).mark_wanted(now)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from sage_cluster import ConfigManager
 from sage_cluster.config.schema import Config
-from SageLibrary.patience import TIMEOUT_KEYS, scale_timeouts
+from SageLibrary.patience import SCALED_CONFIG_KEYS, scale_timeouts
 
 NOT_OF_THE_NODES = {"recovery.on_event_timeout", "recovery.backoff", "recovery.backoff_limit", "recovery.stable_after"}
 """Pauses between repairs: slow nodes need no longer ones."""
@@ -15,10 +15,10 @@ NOT_OF_THE_NODES = {"recovery.on_event_timeout", "recovery.backoff", "recovery.b
 def test_what_the_configuration_says_and_what_it_leaves_out_become_longer(tmp_path: Path) -> None:
     path = tmp_path / "config.yaml"
     path.write_text("head: {host: head}\nssh:\n  connect_timeout: 3 # near\n")
-    usual = {key: ConfigManager(path).get(key) for key in TIMEOUT_KEYS}
+    usual = {key: ConfigManager(path).get(key) for key in SCALED_CONFIG_KEYS}
     scale_timeouts(path, 10)
     config = ConfigManager(path)
-    assert {key: config.get(key) for key in TIMEOUT_KEYS} == {key: 10 * seconds for key, seconds in usual.items()}
+    assert {key: config.get(key) for key in SCALED_CONFIG_KEYS} == {key: 10 * seconds for key, seconds in usual.items()}
     assert usual["ssh.connect_timeout"] == 3
     assert "# near" in path.read_text()
 
@@ -28,7 +28,7 @@ def test_every_wait_of_the_managers_for_a_node_is_known() -> None:
     waits = {
         f"{name}.{key}" for name, section in sections.items() for key, value in section if isinstance(value, float)
     }
-    assert waits - NOT_OF_THE_NODES == set(TIMEOUT_KEYS)
+    assert waits - NOT_OF_THE_NODES == set(SCALED_CONFIG_KEYS)
 
 
 def test_ray_tolerates_faults_for_as_much_longer_as_they_last(tmp_path: Path) -> None:

@@ -106,7 +106,7 @@ def test_of_many_outputs_those_of_failed_keywords_and_the_last_are_open() -> Non
     for number in range(5):
         timeline.record_output(f"job {number}", "text")
         if number == 1:
-            timeline.record_table_row_failure(timeline.get_outputs_since(0)[-1].at)
+            timeline.mark_failed_since(timeline.get_outputs_since(0)[-1].at)
     assert re.findall(r" open><summary>Output of job (\d)", card("no", *timeline.get_outputs_since(0))) == ["1", "4"]
 
 

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from SageLibrary.arguments.target import Target
 from SageLibrary.arguments.workload import Workload
 from SageLibrary.stress.schedule import (
-    Schedule,
+    FaultSchedule,
     ScheduledFault,
     generate_random_schedule,
     generate_simpler_schedules,
@@ -26,33 +26,35 @@ def test_the_same_seed_gives_the_same() -> None:
 
 
 @given(schedules)
-def test_whatever_is_drawn_can_be_said(schedule: Schedule) -> None:
+def test_whatever_is_drawn_can_be_said(schedule: FaultSchedule) -> None:
     Workload.parse(", ".join(schedule.work))
     for fault in schedule.faults:
         Target.parse(fault.target)
 
 
 @given(schedules)
-def test_nothing_smaller_does_harm_when_the_end_is_reached(schedule: Schedule) -> None:
+def test_nothing_smaller_does_harm_when_the_end_is_reached(schedule: FaultSchedule) -> None:
     """As a recovery that does not fence: a cut of two seconds and more, while an actor works."""
 
-    def does_harm(one: Schedule) -> bool:
+    def does_harm(one: FaultSchedule) -> bool:
         cuts = [fault for fault in one.faults if fault.kind == "isolated" and fault.lasting >= 2]
         return bool(cuts) and "actors" in one.work
 
-    planted = Schedule((*schedule.work, "actors"), (*schedule.faults, ScheduledFault("isolated", "worker-1", 3.5, 5.0)))
+    planted = FaultSchedule(
+        (*schedule.work, "actors"), (*schedule.faults, ScheduledFault("isolated", "worker-1", 3.5, 5.0))
+    )
     found = shrink_schedule(planted, does_harm)
     assert does_harm(found)
     assert not any(map(does_harm, generate_simpler_schedules(found)))
-    assert found == Schedule(
+    assert found == FaultSchedule(
         ("actors",), (ScheduledFault("isolated", found.faults[0].target, 0.0, found.faults[0].lasting),)
     )
 
 
 def test_it_is_printed_as_a_suite_says_it() -> None:
-    one = Schedule(("tasks", "actors"), (ScheduledFault("isolated", "worker-1", 0.0, 2.0),))
+    one = FaultSchedule(("tasks", "actors"), (ScheduledFault("isolated", "worker-1", 0.0, 2.0),))
     assert one.to_robot_steps(["lose nothing"]) == "    isolated    worker-1    2 s    tasks, actors    lose nothing"
-    two = Schedule(("tasks",), (*one.faults, ScheduledFault("frozen", "worker-2", 1.5, 2.0)))
+    two = FaultSchedule(("tasks",), (*one.faults, ScheduledFault("frozen", "worker-2", 1.5, 2.0)))
     assert two.to_robot_steps(["lose nothing", "be right"]).splitlines() == [
         "    Start Workload    tasks",
         "    Inject Fault    isolated    worker-1",
@@ -65,5 +67,5 @@ def test_it_is_printed_as_a_suite_says_it() -> None:
 
 
 def test_a_single_fault_keeps_its_delay() -> None:
-    schedule = Schedule(("tasks",), (ScheduledFault("isolated", "worker-1", 3.5, 2.0),))
+    schedule = FaultSchedule(("tasks",), (ScheduledFault("isolated", "worker-1", 3.5, 2.0),))
     assert schedule.to_robot_steps(["be right"]) == "    isolated    worker-1    2 s    tasks    be right    when=3.5 s"

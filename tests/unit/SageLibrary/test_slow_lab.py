@@ -19,7 +19,7 @@ from SageLibrary.keywords import scaling
 from SageLibrary.keywords.configuration import ConfigurationKeywords
 from SageLibrary.keywords.scaling import ScalingKeywords
 from SageLibrary.listeners.timeouts import TimeoutScalingListener
-from SageLibrary.observers.ray_watch import QUERY_ERRORS, query_alive_nodes
+from SageLibrary.observers.ray_watch import NODE_QUERY_ERRORS, query_alive_nodes
 from SageLibrary.odd_configuration import generate_random_settings
 from SageLibrary.waiting import set_slowdown
 from tests.support.gcs import serving_gcs
@@ -129,5 +129,5 @@ def test_without_a_dashboard_the_gcs_says_who_is_alive():
         gcs.reply.node_info_list.add(node_manager_address="127.0.0.2", state="ALIVE")
         config = {"head.dashboard": False, "head.head_port": gcs.port}
         assert query_alive_nodes(lab, config, 20) == {"node-2"}
-    with pytest.raises(QUERY_ERRORS, match="does not answer"):
+    with pytest.raises(NODE_QUERY_ERRORS, match="does not answer"):
         query_alive_nodes(lab, config, 20)

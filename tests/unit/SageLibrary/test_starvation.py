@@ -127,9 +127,7 @@ def test_a_stall_is_infra_if_it_meets_its_limit_without_starvation(stall_seconds
     history.execute(request, "worker-1", 101.1)
     history.answer(request, 101 + stall_seconds, answer)
     history.events.append(make_promises_event(100, ["stall at most 10 s"]))
-    monitor = SimpleNamespace(
-        subtract_stall_and_starvation_time=lambda start, seconds: seconds - lost_seconds * (start == 101)
-    )
+    monitor = SimpleNamespace(subtract_lost_time=lambda start, seconds: seconds - lost_seconds * (start == 101))
     with pytest.raises(AssertionError, match="stalled for") as raised:
         WorkloadRunner(SimpleNamespace(stall_monitor=monitor)).raise_unless_passed(
             evaluate_history(history.as_history())

@@ -9,7 +9,7 @@ import pytest
 
 from sage_cluster import NodeState
 from SageLibrary.stress.machine import ModelMismatchError, run_random_operations
-from SageLibrary.stress.model import MONITOR_REFRESH_INTERVAL_CHOICES, Action, ClusterModel, Operation
+from SageLibrary.stress.model import REFRESH_INTERVAL_CHOICES, Action, ClusterModel, Operation
 from SageLibrary.stress.observed import HEAD_NODE_NAME, ClusterSnapshot, find_differences
 from SageLibrary.stress.performer import OperationOutcome
 
@@ -132,13 +132,13 @@ def test_nothing_is_done_after_the_first_difference() -> None:
 
 
 def test_a_killed_raylet_may_be_alive_for_ray_for_a_while_and_no_longer() -> None:
-    model = ClusterModel(POOL, list(WORKERS), MONITOR_REFRESH_INTERVAL_CHOICES[0])
+    model = ClusterModel(POOL, list(WORKERS), REFRESH_INTERVAL_CHOICES[0])
     for operation in (Operation(Action.START_ALL), Operation(Action.KILL, "worker-1")):
         assert model.apply(operation, now=100.0)
     servers = Counter(raylet=1)
     seen = ClusterSnapshot(
         WORKERS,
-        MONITOR_REFRESH_INTERVAL_CHOICES[0],
+        REFRESH_INTERVAL_CHOICES[0],
         {HEAD_NODE_NAME: NodeState.RUNNING, "worker-1": NodeState.INCOMPLETE, "worker-2": NodeState.RUNNING},
         alive_nodes=frozenset({HEAD_NODE_NAME, *WORKERS}),
         process_counts_by_node={

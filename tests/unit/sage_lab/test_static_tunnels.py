@@ -20,7 +20,7 @@ from sage_lab import Lab, Topology
 from sage_lab.errors import UnsupportedError
 from sage_lab.providers.ssh_tunnel import RELAY_THREAD_NAME
 from sage_lab.providers.static import exposure
-from SageLibrary.observers.ray_watch import QUERY_ERRORS, query_alive_nodes
+from SageLibrary.observers.ray_watch import NODE_QUERY_ERRORS, query_alive_nodes
 from tests.support.dashboard import row, serving, state_api
 from tests.support.ports import free_port
 from tests.support.sshd import make_key, public, running_sshd
@@ -128,7 +128,7 @@ def test_the_dashboard_is_queried_at_its_configured_port_with_the_token(lab: Lab
         config.set("head.dashboard_port", dashboard.port)
         assert query_alive_nodes(lab, config, 30) == {"10.0.0.1"}
     assert dashboard.authorizations == [f"Bearer {token.read_text()}"]
-    with pytest.raises(QUERY_ERRORS, match="head cannot connect to"):
+    with pytest.raises(NODE_QUERY_ERRORS, match="head cannot connect to"):
         query_alive_nodes(lab, config, 30)
 
 

@@ -17,7 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 
 SAMPLE_INTERVAL_SECONDS = 0.05 * float(os.environ.get("SAGE_SLOWDOWN", "1"))
-MAX_LIFETIME_SECONDS = 6 * 3600
+MAX_SCRIPT_RUNTIME_SECONDS = 6 * 3600
 """The sampler's maximum lifetime, so that it exits even if its controller is gone."""
 BOOT_ID_PATH = Path("/proc/sys/kernel/random/boot_id")
 
@@ -52,7 +52,7 @@ def main(ignore_pattern: str) -> None:
     preexisting_processes = find_busy_ray_processes(ignore_pattern)
     write_event("begun")
     previous_titles: dict[str, str] = {}
-    deadline = time.monotonic() + MAX_LIFETIME_SECONDS
+    deadline = time.monotonic() + MAX_SCRIPT_RUNTIME_SECONDS
     while not Path("enough").exists() and time.monotonic() < deadline:
         titles = {
             pid: title

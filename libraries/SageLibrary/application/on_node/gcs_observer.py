@@ -21,9 +21,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-POLL_SECONDS = 0.2 * float(os.environ.get("SAGE_SLOWDOWN", "1"))
-RESOURCE_DEMAND_POLL_SECONDS = 1.5
-MAX_LIFETIME_SECONDS = 6 * 3600
+POLL_INTERVAL_SECONDS = 0.2 * float(os.environ.get("SAGE_SLOWDOWN", "1"))
+DEMAND_POLL_INTERVAL_SECONDS = 1.5
+MAX_SCRIPT_RUNTIME_SECONDS = 6 * 3600
 RAY_LIBRARY_PATTERN = re.compile(r"ray\.(air|data|rllib|serve|train|tune)\b")
 """Matches the Ray libraries that replace their failed actors and report lost work themselves."""
 INTERNAL_METHOD_PATTERN = re.compile(r".*\.__(init|ray_\w+)__$")
@@ -132,7 +132,7 @@ class GcsReader:
         counts_by_outcome["interrupted"] = Counter(
             attempt.task_info.func_or_class_name for attempt in attempts if self._is_interrupted_task(attempt)
         )
-        return {key: dict(+count) for key, count in counts_by_outcome.items()}
+        return {key: dict(+counts_by_name) for key, counts_by_name in counts_by_outcome.items()}
 
     def _is_interrupted_task(self, attempt: Any) -> bool:  # noqa: ANN401 - a protobuf message from Ray
         return (
@@ -187,20 +187,20 @@ def write_event(event: str, details: dict[str, Any]) -> None:
 def main(ignore_pattern: str, job_scope: str) -> None:
     gcs = GcsReader(ignore_pattern, time.time() * 1000 if job_scope == "new" else 0)
     last_written_state: dict[str, Any] = {}
-    deadline, next_demand_poll_time = time.monotonic() + MAX_LIFETIME_SECONDS, 0.0
+    deadline, next_demand_poll_time = time.monotonic() + MAX_SCRIPT_RUNTIME_SECONDS, 0.0
     while not Path("enough").exists() and (poll_start_time := time.monotonic()) < deadline:
         gcs.refresh_job_ids()
         current_state = {"placement": gcs.read_placement()}
         if poll_start_time > next_demand_poll_time:
             current_state["demand"] = gcs.read_resource_demand()
             next_demand_poll_time = poll_start_time + max(
-                RESOURCE_DEMAND_POLL_SECONDS, 20 * (time.monotonic() - poll_start_time)
+                DEMAND_POLL_INTERVAL_SECONDS, 20 * (time.monotonic() - poll_start_time)
             )  # the task table can be large
         for event, details in current_state.items():
             if last_written_state.get(event) != details or (event == "demand" and details):
                 write_event(event, details)
         last_written_state.update(current_state)
-        time.sleep(POLL_SECONDS)
+        time.sleep(POLL_INTERVAL_SECONDS)
     gcs.refresh_job_ids()
     write_event("tally", gcs.count_task_and_actor_outcomes())
 

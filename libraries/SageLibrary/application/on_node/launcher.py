@@ -22,7 +22,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-INHERITED_VARIABLES = ("PATH", "PYTHONPATH", "LD_LIBRARY_PATH")
+ENV_VARS_FROM_RAYLET = ("PATH", "PYTHONPATH", "LD_LIBRARY_PATH")
 
 
 def read_raylet_environment(ray_directory: str) -> dict[str, str]:
@@ -39,7 +39,7 @@ def read_raylet_environment(ray_directory: str) -> dict[str, str]:
                     entry.partition("=")
                     for entry in os.fsdecode((process_directory / "environ").read_bytes()).split("\0")
                 )
-                return {name: value for name, _, value in entries if name in INHERITED_VARIABLES}
+                return {name: value for name, _, value in entries if name in ENV_VARS_FROM_RAYLET}
     return {}
 
 
@@ -66,11 +66,11 @@ def exec_application_command(launch_settings: dict[str, Any]) -> None:
     raylet_environ = read_raylet_environment(launch_settings["ray_directory"])
     environ = {**os.environ, **raylet_environ, **launch_settings["environment"]}
     environ["PATH"] = f"{Path(sys.executable).parent}:{environ.get('PATH', '')}"
-    application_paths = [
+    application_python_paths = [
         str(directory / entry) for entry in launch_settings["environment"].get("PYTHONPATH", "").split(":") if entry
     ]
     environ["PYTHONPATH"] = ":".join(
-        filter(None, (str(directory), *application_paths, raylet_environ.get("PYTHONPATH"), str(Path.cwd())))
+        filter(None, (str(directory), *application_python_paths, raylet_environ.get("PYTHONPATH"), str(Path.cwd())))
     )
     environ.setdefault("RAY_RUNTIME_ENV_HOOK", "sage_runtime_env.without_packages")
     environ["PYTHONUNBUFFERED"] = "1"

@@ -24,10 +24,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any, TextIO
 
-POLL_SECONDS = 0.5 * float(os.environ.get("SAGE_SLOWDOWN", "1"))
-DEPLOYMENT_SETTLE_SECONDS = 3.0
+STATUS_POLL_INTERVAL_SECONDS = 0.5 * float(os.environ.get("SAGE_SLOWDOWN", "1"))
+WAIT_FOR_NEXT_DEPLOY_SECONDS = 3.0
 """How long to wait for another ``serve.run`` call before assuming that a script has finished deploying."""
-SCRIPT_DIRECTORY = Path(__file__).absolute().parent
+DRIVER_DIRECTORY = Path(__file__).absolute().parent
 
 
 def extract_serve_status(details: dict[str, Any]) -> dict[str, Any]:
@@ -69,10 +69,10 @@ class ServeRunner:
         self._upgrade_status: dict[str, Any] = {}
 
     def deploy_from_config(self, config_text: str) -> None:
-        (SCRIPT_DIRECTORY / "serve.json").write_text(config_text, encoding="utf-8")
+        (DRIVER_DIRECTORY / "serve.json").write_text(config_text, encoding="utf-8")
         del os.environ["RAY_JOB_CONFIG_JSON_ENV_VAR"]  # each application has its own runtime environment
         serve_scripts = importlib.import_module("ray.serve.scripts")
-        serve_scripts.cli(["run", "--non-blocking", str(SCRIPT_DIRECTORY / "serve.json")], standalone_mode=False)
+        serve_scripts.cli(["run", "--non-blocking", str(DRIVER_DIRECTORY / "serve.json")], standalone_mode=False)
 
     def run_module(self, import_path: str) -> None:
         self._patch_serve_api()
@@ -92,7 +92,7 @@ class ServeRunner:
         """Write each status change to ``event_stream``. Exit the process when a file named ``enough`` appears."""
         last_status = None
         try:
-            while not (SCRIPT_DIRECTORY / "enough").exists():
+            while not (DRIVER_DIRECTORY / "enough").exists():
                 self._upgrade_if_requested()
                 if time.monotonic() >= self.ready_at and (status := self._query_status()) != last_status:
                     with contextlib.suppress(OSError):  # on a full disk, the next round tries again
@@ -100,7 +100,7 @@ class ServeRunner:
                             json.dumps({"monotonic": time.monotonic(), "event": "status", **status}) + "\n"
                         )
                         last_status = status
-                time.sleep(POLL_SECONDS)
+                time.sleep(STATUS_POLL_INTERVAL_SECONDS)
         finally:
             self.shut_down_and_exit()
 
@@ -119,7 +119,7 @@ class ServeRunner:
 
         This has the same effect as ``serve deploy``, but does not need the dashboard.
         """
-        upgrade_config_path = SCRIPT_DIRECTORY / "upgrade.json"
+        upgrade_config_path = DRIVER_DIRECTORY / "upgrade.json"
         if self._upgrade_status or not upgrade_config_path.exists():
             return
         self._upgrade_status = {"upgraded": True}
@@ -168,7 +168,7 @@ class ServeRunner:
         self.ready_at = math.inf
         options.pop("blocking", None)
         handle = original_run(*(False if argument is True else argument for argument in arguments), **options)
-        self.ready_at = time.monotonic() + DEPLOYMENT_SETTLE_SECONDS
+        self.ready_at = time.monotonic() + WAIT_FOR_NEXT_DEPLOY_SECONDS
         return handle
 
 

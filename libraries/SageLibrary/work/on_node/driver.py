@@ -21,8 +21,8 @@ from typing import Any
 
 SLOW_SECONDS = 1.0
 """The latency above which an answer is late. A workload can override it with its own ``SLOW_SECONDS``."""
-STABLE_PERIOD_SECONDS = 2.0
-MAX_DRAIN_SECONDS = 60.0
+MIN_STABLE_LATENCY_SECONDS = 2.0
+STOP_GRACE_PERIOD_SECONDS = 60.0
 """The maximum time for which a workload continues after it is asked to stop.
 
 It stops sooner if MIN_STABLE_LATENCY_SECONDS pass without a late answer.
@@ -35,11 +35,11 @@ SCRIPT_DIRECTORY = Path(__file__).parent
 class Request:
     """One request to the cluster."""
 
-    def __init__(self, work: RunningWorkload, number: int) -> None:
-        self.run = work.run
+    def __init__(self, workload: RunningWorkload, number: int) -> None:
+        self.run = workload.run
         self.number = number
-        self.id = f"{work.name} {number}"
-        self._workload = work
+        self.id = f"{workload.name} {number}"
+        self._workload = workload
         self._key = ""
         self._sent_at = time.monotonic()
 
@@ -81,8 +81,8 @@ class Request:
 class RunningWorkload:
     """A running workload. It sends requests at a steady rate, regardless of earlier requests' outcomes."""
 
-    def __init__(self, run: str, name: str, program: ModuleType, slowdown: float) -> None:
-        self.run = run
+    def __init__(self, run_id: str, name: str, program: ModuleType, slowdown: float) -> None:
+        self.run = run_id
         self.name = name.replace("_", " ")
         self.program = program
         self._slowdown = slowdown
@@ -101,12 +101,13 @@ class RunningWorkload:
         start_time = stable_period_start = time.monotonic()
         request_interval_seconds = self.program.EVERY_SECONDS * self._slowdown
         max_latency_seconds = getattr(self.program, "SLOW_SECONDS", SLOW_SECONDS) * self._slowdown
-        stable_period_seconds = STABLE_PERIOD_SECONDS * self._slowdown
-        drain_timeout = MAX_DRAIN_SECONDS * self._slowdown
+        stable_period_seconds = MIN_STABLE_LATENCY_SECONDS * self._slowdown
+        grace_period_seconds = STOP_GRACE_PERIOD_SECONDS * self._slowdown
         stop_requested_at = 0.0
         request_tasks: list[asyncio.Future[None]] = []
         while not stop_requested_at or (
-            time.monotonic() < min(stable_period_start + stable_period_seconds, stop_requested_at + drain_timeout)
+            time.monotonic()
+            < min(stable_period_start + stable_period_seconds, stop_requested_at + grace_period_seconds)
         ):
             request_tasks.append(asyncio.ensure_future(Request(self, len(request_tasks)).perform()))
             await asyncio.sleep(max(0.0, start_time + len(request_tasks) * request_interval_seconds - time.monotonic()))
@@ -145,12 +146,12 @@ def is_ray_error(error: Exception) -> bool:
     )
 
 
-async def main(address: str, run: str, slowdown: float, names: list[str]) -> None:
+async def main(gcs_address: str, run_id: str, slowdown: float, workload_names: list[str]) -> None:
     ray: Any = importlib.import_module("ray")
     packages = [str(path) for path in (SCRIPT_DIRECTORY / "packages").glob("*") if path.suffix != ".dist-info"]
     ray.init(
-        address=address,
-        namespace=run,
+        address=gcs_address,
+        namespace=run_id,
         logging_level="ERROR",
         log_to_driver=False,
         runtime_env={"py_modules": packages} if packages else None,
@@ -158,10 +159,12 @@ async def main(address: str, run: str, slowdown: float, names: list[str]) -> Non
     print_event(
         "cluster", cpus={node["NodeName"]: node["Resources"].get("CPU", 0) for node in ray.nodes() if node["Alive"]}
     )
-    modules = {name: importlib.import_module(name) for name in ["executions", *names]}
+    modules = {name: importlib.import_module(name) for name in ["executions", *workload_names]}
     for module in modules.values():
         ray.cloudpickle.register_pickle_by_value(module)
-    await asyncio.gather(*(RunningWorkload(run, name, modules[name], slowdown).send_requests() for name in names))
+    await asyncio.gather(
+        *(RunningWorkload(run_id, name, modules[name], slowdown).send_requests() for name in workload_names)
+    )
 
 
 if __name__ == "__main__":

@@ -45,8 +45,8 @@ POLL_SECONDS = 0.05
 RUN_AND_SAVE_STATUS_SCRIPT = (
     'read began _ </proc/uptime; "$@"; status=$?; read ended _ </proc/uptime; echo $status $began $ended >status'
 )
-WORKING_DIRECTORY = "work"
-MAX_RESULT_BYTES = 50_000_000
+WORK_SUBDIRECTORY_NAME = "work"
+MAX_TOTAL_RESULT_BYTES = 50_000_000
 
 
 def start_program(directory: Path, request: dict[str, Any]) -> dict[str, Any]:
@@ -77,12 +77,12 @@ def start_program(directory: Path, request: dict[str, Any]) -> dict[str, Any]:
     return {"problem": ""}
 
 
-def poll_program_progress(directory: Path, seconds: float, known_output_length: int | None) -> dict[str, Any]:
+def poll_program_progress(directory: Path, timeout_seconds: float, known_output_length: int | None) -> dict[str, Any]:
     """Wait up to ``timeout_seconds`` for the program to exit, and return its state and output.
 
     If ``known_output_length`` is given, return as soon as the output is longer than that many characters.
     """
-    deadline = time.monotonic() + seconds
+    deadline = time.monotonic() + timeout_seconds
     while (is_running := _is_program_running(directory)) and time.monotonic() < deadline:
         if known_output_length is not None and len(_read_file_or_empty(directory, "output")) > known_output_length:
             break
@@ -94,17 +94,17 @@ def poll_program_progress(directory: Path, seconds: float, known_output_length: 
     }
 
 
-def stop_program(directory: Path, seconds: float, results: Sequence[str] = ()) -> dict[str, Any]:
+def stop_program(directory: Path, timeout_seconds: float, result_patterns: Sequence[str] = ()) -> dict[str, Any]:
     """Ask the program to stop, and wait for it. On timeout, kill its process group."""
     (directory / "enough").touch()
-    result = poll_program_progress(directory, seconds, None)
+    result = poll_program_progress(directory, timeout_seconds, None)
     if result.pop("is_running"):
         os.killpg(int(_read_file_or_empty(directory, "pid")), signal.SIGKILL)
     if status_fields := _read_file_or_empty(directory, "status").split():
         result.update(status=int(status_fields[0]), seconds=float(status_fields[2]) - float(status_fields[1]))
-    if results:
+    if result_patterns:
         result["results"] = {
-            pattern: _read_matching_files(directory / WORKING_DIRECTORY, pattern) for pattern in results
+            pattern: _read_matching_files(directory / WORK_SUBDIRECTORY_NAME, pattern) for pattern in result_patterns
         }
     shutil.rmtree(directory, ignore_errors=True)  # a process that was just killed may still write there
     return {"status": None, **result}
@@ -127,7 +127,7 @@ def _read_matching_files(directory: Path, pattern: str) -> dict[str, str]:
     Once the total size exceeds MAX_TOTAL_RESULT_BYTES, each remaining file is represented by its SHA-256 checksum
     instead of its contents.
     """
-    files, bytes_left = {}, MAX_RESULT_BYTES
+    files, bytes_left = {}, MAX_TOTAL_RESULT_BYTES
     for name in sorted(glob.glob(str(Path(glob.escape(str(directory)), pattern)), recursive=True)):  # noqa: PTH207 - it may be absolute
         if Path(name).is_file():
             data = Path(name).read_bytes()

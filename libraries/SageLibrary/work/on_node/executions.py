@@ -20,7 +20,7 @@ LOG_DIRECTORIES = ("/var/tmp", "/dev/shm")
 SYNC_WRITE_FLAGS = os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC | os.O_DSYNC
 """The flags for synchronous writes. A node with its own kernel would lose unflushed data in a power cut."""
 BOOT_ID_PATH = Path("/proc/sys/kernel/random/boot_id")
-HEARTBEAT_SECONDS = 0.1
+HEARTBEAT_INTERVAL_SECONDS = 0.1
 
 
 def write(run: str, event: str, **details: object) -> None:
@@ -88,15 +88,15 @@ def start_heartbeat_thread(run: str, key: str) -> str:
 
     Return a unique ID for this process.
     """
-    actor_instance_id = uuid.uuid4().hex
+    incarnation_id = uuid.uuid4().hex
 
     def log_heartbeats() -> None:
         while True:
-            write(run, "alive", key=key, incarnation=actor_instance_id)
-            time.sleep(HEARTBEAT_SECONDS)
+            write(run, "alive", key=key, incarnation=incarnation_id)
+            time.sleep(HEARTBEAT_INTERVAL_SECONDS)
 
     threading.Thread(target=log_heartbeats, name="heartbeat", daemon=True).start()
-    return actor_instance_id
+    return incarnation_id
 
 
 # Users' workloads that were copied from an earlier release import these names.

@@ -112,11 +112,11 @@ def _check_workload_histories(history_files: list[Path]) -> int:
     Each file records what a workload did during a test, and which guarantees the test required.
     """
     from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, Outcome
-    from SageLibrary.work.history import read
+    from SageLibrary.work.history import read_history
     from SageLibrary.work.judge import evaluate_history
 
     try:
-        evaluation_by_path = {path: evaluate_history(read(path)) for path in history_files}
+        evaluation_by_path = {path: evaluate_history(read_history(path)) for path in history_files}
     except ValueError as error:
         raise click.UsageError(str(error)) from error
     for path, evaluation in evaluation_by_path.items():

@@ -74,7 +74,7 @@ def run(
     from sage_test.running.rows import REPETITION_NUMBER_PREFIX, make_row_and_repeat_options
     from sage_test.running.run import exit_if_no_results, make_robot_options, run_suites
     from sage_test.running.shards import make_shard_options
-    from SageLibrary.keep_lab import PAUSE_ON_FAIL_VARIABLE
+    from SageLibrary.keep_lab import PAUSE_ON_FAIL_ENV_VAR
 
     repetition_name_patterns = [f"{name}{REPETITION_NUMBER_PREFIX}*" for name in tests] if repeat > 1 else []
     test_filters = {"include": include, "exclude": exclude, "test": (*tests, *repetition_name_patterns)}
@@ -82,7 +82,7 @@ def run(
     if pause_on_fail:
         if processes > 1 or not sys.stdin.isatty():
             raise click.UsageError("--pause-on-fail needs a terminal and a single process")
-        os.environ[PAUSE_ON_FAIL_VARIABLE] = "1"
+        os.environ[PAUSE_ON_FAIL_ENV_VAR] = "1"
     if processes > 1 and importlib.util.find_spec("pabot") is None:
         raise click.UsageError("--processes needs pabot; install robotframework-pabot into this Python environment")
     prerun_modifier_options = [*make_row_and_repeat_options(tests, repeat), *make_shard_options(shard, test_filters)]

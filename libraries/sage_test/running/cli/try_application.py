@@ -300,7 +300,7 @@ def _choose_guarantees(
         return requested_guarantees
     return (
         (*requested_guarantees, LOSE_NO_WRITE_PHRASE)
-        if request_mix.cannot_detect_duplicates
+        if request_mix.may_miss_duplicate_writes
         else requested_guarantees + WRITE_PROMISE_PHRASES
     )
 

@@ -18,7 +18,7 @@ from SageLibrary.application.components import (
 from SageLibrary.application.coverage import FaultCoverage
 from SageLibrary.application.shortage import (
     HEAD_RESOURCE,
-    REPLICA_LIMIT_RESOURCE_PREFIX,
+    IMPLICIT_RESOURCE_PREFIX,
     describe_persistent_resource_shortage,
 )
 
@@ -87,7 +87,7 @@ def test_a_task_that_is_hit_in_passing_does_not_take_anothers_turn():
 
 def test_a_task_that_has_become_too_short_is_still_listed():
     coverage = coverage_of({READ: 5, WRITE: 2})
-    coverage.record_job_finished_before_fault(READ, {WRITE: 2})
+    coverage.record_early_job_finish(READ, {WRITE: 2})
     assert list(targets(coverage)) == [WRITE]
     assert coverage.summary.endswith("not hit: task read (too short-lived)")
 
@@ -104,7 +104,7 @@ def test_a_failure_keeps_its_type_and_names_the_rest():
         raise WrongResultError("wrong")
 
 
-REPLICA = {"CPU": 0.1, f"{REPLICA_LIMIT_RESOURCE_PREFIX}a": 1}
+REPLICA = {"CPU": 0.1, f"{IMPLICIT_RESOURCE_PREFIX}a": 1}
 
 
 def demands(seconds, *, progresses=False, **details):

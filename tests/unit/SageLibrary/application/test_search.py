@@ -10,7 +10,7 @@ import pytest
 
 from sage_cli.waiting import Deadline
 from sage_results.recording.verdict import InconclusiveError, WrongResultError
-from SageLibrary.application.search import MAX_RUNS_WITHOUT_VERDICT, ScenarioAttempt, ScenarioSearch
+from SageLibrary.application.search import MAX_ATTEMPTS_WITHOUT_VERDICT, ScenarioAttempt, ScenarioSearch
 from SageLibrary.application.search_space import SearchSpace, generate_random_scenarios
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.moment import NO_DELAY
@@ -60,15 +60,15 @@ def test_a_failure_that_does_not_repeat_says_so():
 def test_the_deadline_ends_a_search_and_leaves_pairs_untested():
     search = search_of(lambda _: False, seconds=0)
     assert search.find_failure(rows()) is None
-    assert len(search.list_untested_combinations(PAIRS)) == len(PAIRS) - 1
+    assert len(search.list_untested_pairs(PAIRS)) == len(PAIRS) - 1
 
 
 def test_inconclusive_runs_test_nothing():
     search = ScenarioSearch(lambda row: ScenarioAttempt(row, InconclusiveError("missed")), Deadline(600))
     assert search.find_failure(rows()) is None
-    assert (search.recent_attempts_lack_verdict, len(search.attempts), search.list_untested_combinations(PAIRS)) == (
+    assert (search.has_no_recent_verdict, len(search.attempts), search.list_untested_pairs(PAIRS)) == (
         True,
-        MAX_RUNS_WITHOUT_VERDICT,
+        MAX_ATTEMPTS_WITHOUT_VERDICT,
         PAIRS,
     )
     assert str(search.attempts[0]).endswith("inconclusive (missed)")

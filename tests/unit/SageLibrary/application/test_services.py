@@ -193,7 +193,7 @@ def test_a_growing_backlog_is_overload_but_a_slow_answer_is_not(monkeypatch, end
         events += [Event(at, "asked", "", details), Event(at + latency(at), end, "", details)]
     found = describe_overload(build_history(events), 10)
     assert (symptom in found, bool(found)) == (True, bool(symptom))
-    monkeypatch.setattr("SageLibrary.waiting._slowdown", 2.0)
+    monkeypatch.setattr("SageLibrary.waiting._slowdown_factor", 2.0)
     on_slow_lab = describe_overload(build_history(events), 20)
     assert ("10 requests a second (rate=20, slowdown 2)" in on_slow_lab) == bool(symptom)
 

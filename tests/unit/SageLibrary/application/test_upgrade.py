@@ -15,7 +15,16 @@ from SageLibrary.work.history import History, Request, RequestOutcome
 @pytest.mark.parametrize("answer", ["v1", "v2", "other"])
 def test_both_versions_are_right_only_during_the_upgrade(asked, ended, right, answer):
     request = Request(
-        "1", "", "", asked, "v1", True, RequestOutcome.ANSWERED, ended, answer, upgraded_answer_pair=("v2", answer)
+        "1",
+        "",
+        "",
+        asked,
+        "v1",
+        True,
+        RequestOutcome.ANSWERED,
+        ended,
+        answer,
+        upgrade_expected_and_actual=("v2", answer),
     )
     broken = list(find_wrong_answers(History((request,), upgrade_start_time=10, upgrade_end_time=20)))
     assert bool(broken) == (answer not in right)

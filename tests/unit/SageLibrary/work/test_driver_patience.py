@@ -25,7 +25,7 @@ def test_slow_nodes_have_longer_for_an_answer(
 
     (tmp_path / "enough").touch()
     monkeypatch.setattr(driver, "SCRIPT_DIRECTORY", tmp_path)
-    for name in ("SLOW_SECONDS", "STABLE_PERIOD_SECONDS", "MAX_DRAIN_SECONDS"):
+    for name in ("SLOW_SECONDS", "MIN_STABLE_LATENCY_SECONDS", "STOP_GRACE_PERIOD_SECONDS"):
         monkeypatch.setattr(driver, name, 0.01)
     written: list[str] = []
     monkeypatch.setattr(driver, "print_event", lambda event, **_: written.append(event))
@@ -38,7 +38,7 @@ def test_a_fault_just_before_the_end_is_waited_out(monkeypatch, tmp_path):
     """Its first request fails at once, so nothing is late yet when the work is told to end."""
     monkeypatch.setattr(driver, "SCRIPT_DIRECTORY", tmp_path)
     monkeypatch.setattr(driver, "SLOW_SECONDS", 0.05)
-    monkeypatch.setattr(driver, "STABLE_PERIOD_SECONDS", 0.5)
+    monkeypatch.setattr(driver, "MIN_STABLE_LATENCY_SECONDS", 0.5)
     monkeypatch.setattr(driver, "is_ray_error", lambda _: True)
     written = []
     monkeypatch.setattr(driver, "print_event", lambda event, **_: written.append(event))

@@ -107,11 +107,11 @@ def test_a_history_is_judged_again_from_its_file(tmp_path: Path) -> None:
     written = begun(20)
     written.ask(100, 101)
     written.events.append(history.make_promises_event(100, ["lose nothing"]))
-    history.write(tmp_path / "history.jsonl", written.whole())
-    assert history.read(tmp_path / "history.jsonl") == written.as_history()
+    history.write_history(tmp_path / "history.jsonl", written.whole())
+    assert history.read_history(tmp_path / "history.jsonl") == written.as_history()
     (tmp_path / "empty.jsonl").write_text("")
     with pytest.raises(ValueError, match=r"empty\.jsonl is not a workload history"):
-        history.read(tmp_path / "empty.jsonl")
+        history.read_history(tmp_path / "empty.jsonl")
 
 
 def test_a_failure_ends_with_the_row_that_has_it_again() -> None:

@@ -53,7 +53,7 @@ def test_nothing_passes_without_requests(promises):
 @pytest.mark.parametrize(("promises", "status"), [(["lose nothing"], 1), ([], 4)])
 def test_check_gives_such_a_history_the_status_of_its_verdict(tmp_path, promises, status):
     file = tmp_path / "work.jsonl"
-    history.write(file, [*failing_before_asking(3).whole(), history.make_promises_event(100, promises)])
+    history.write_history(file, [*failing_before_asking(3).whole(), history.make_promises_event(100, promises)])
     assert CliRunner().invoke(main, ["check", str(file)]).exit_code == status
 
 
@@ -66,7 +66,7 @@ def test_the_driver_records_a_call_that_never_asks_and_an_answer_that_is_no_json
     driver.print_event("begun", work="tasks")
     asyncio.run(driver.Request(work, 0).perform())
     (tmp_path / "work.jsonl").write_text(capsys.readouterr().out)
-    (request,) = history.read(tmp_path / "work.jsonl").requests
+    (request,) = history.read_history(tmp_path / "work.jsonl").requests
     assert request.answer == "PosixPath('x')"
     assert request.ended_at - request.sent_at >= 0.02
 

@@ -51,7 +51,7 @@ def check_failed(written: Written) -> None:
 
 
 SPOILT = {
-    checks.find_failed_custom_checks: check_failed,
+    checks.find_reported_check_failures: check_failed,
     checks.find_early_exits: driver_died,
     checks.find_wrong_answers: wrong_answer,
     checks.find_duplicate_executions: second_execution,
