@@ -32,7 +32,7 @@ from benchmarks.command_starts import measure_cli_startup
 from benchmarks.controller.campaign import run_fault_rounds
 from benchmarks.errors import BenchmarkError
 from benchmarks.full_machines import MACHINE_COUNTS, measure_machine_boots
-from benchmarks.power_on import measure_power_on
+from benchmarks.power_on import measure_power_cut_recovery
 from benchmarks.repair import measure_repair
 from benchmarks.run import BENCHMARK_NAMES, run_benchmark_suite
 from sage_cluster import SageError
@@ -137,7 +137,7 @@ def fanout_command(lab: str, workers: int, repeat: int, quick: bool) -> None:
 
 @main.command("fanout-client")
 @click.argument("lab")
-@click.argument("client", type=click.Choice((*fanout.CLIENT_NAMES, fanout.ANSIBLE_CLIENT)))
+@click.argument("client", type=click.Choice((*fanout.PYTHON_CLIENT_NAMES, fanout.ANSIBLE_CLIENT)))
 @click.argument("kind", type=click.Choice(("fresh", "warm")))
 @click.argument("count", type=click.IntRange(min=1))
 def fanout_client_command(lab: str, client: str, kind: str, count: int) -> None:
@@ -168,7 +168,7 @@ def machine_boots_command(lab: str, machines: tuple[int, ...]) -> None:
 @repeat_option
 def power_on_command(lab: str, workers: int, repeat: int) -> None:
     """Time automatic and manual recovery of a service after a power cut."""
-    _print_json(measure_power_on(lab, workers, repeat))
+    _print_json(measure_power_cut_recovery(lab, workers, repeat))
 
 
 @main.command("commands")
@@ -234,7 +234,7 @@ def scale_command(workers: tuple[int, ...]) -> None:
 @click.option("--markdown", is_flag=True, help="A table of the longest waits instead of JSON.")
 @click.option(
     "--fault",
-    type=click.Choice([kind.value for kind in survival.FAULT_SECONDS_BY_KIND]),
+    type=click.Choice([kind.value for kind in survival.DURATION_SECONDS_BY_FAULT]),
     help="Measure only this fault.",
 )
 def survival_command(lab: str, rounds: int, markdown: bool, fault: str | None) -> None:

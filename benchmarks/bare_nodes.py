@@ -25,7 +25,7 @@ from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
 from sage_lab import Lab
 
 MANUAL_VARIANT = "by hand"
-PYTHON_VERSION, RAY_VERSION, PLATFORM = "3.13", "2.61", Platform("x86_64", 28)
+PYTHON_VERSION, RAY_VERSION, NODE_PLATFORM = "3.13", "2.61", Platform("x86_64", 28)
 ENVIRONMENTS_DIRECTORY = "/home/sage/.sage/environments"
 INSTALL_PREFIX = f"{ENVIRONMENTS_DIRECTORY}/current"
 COMMAND_TIMEOUT_SECONDS = 600.0
@@ -43,7 +43,9 @@ def measure_bare_nodes(lab_name: str, workers: int, repeat: int) -> dict[str, An
     """
     package_cache = PackageCache(DeployConfig(), log)
     package_files = list(
-        package_cache.fetch_files(package_cache.resolve_lockfile(PYTHON_VERSION, RAY_VERSION, PLATFORM), PLATFORM)
+        package_cache.fetch_files(
+            package_cache.resolve_lockfile(PYTHON_VERSION, RAY_VERSION, NODE_PLATFORM), NODE_PLATFORM
+        )
     )
     samples = []
     with temporary_lab(lab_name, workers) as lab:

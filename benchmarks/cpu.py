@@ -18,7 +18,7 @@ MAX_BACKGROUND_LOAD_CORES = 0.25
 The threshold is fixed, and does not depend on the measured times.
 """
 IDLE_THRESHOLD_CORES = 0.15
-LOAD_SAMPLE_SECONDS = 2.0
+LOAD_MEASUREMENT_SECONDS = 2.0
 WAIT_FOR_IDLE_TIMEOUT_SECONDS = 90.0
 
 
@@ -48,7 +48,7 @@ class CpuUsage:
             time.monotonic(),
         )
 
-    def background_cores_since(self, start_usage: CpuUsage) -> float:
+    def background_load_since(self, start_usage: CpuUsage) -> float:
         """Return the average number of cores that other programs have used since ``start_usage`` was read.
 
         "Other programs" means everything except the lab and this process. Kernel threads count as other programs. CPU
@@ -63,10 +63,10 @@ class CpuUsage:
 
 
 def measure_background_load(lab_name: str = "") -> float:
-    """Measure how many CPU cores other programs use, averaged over LOAD_SAMPLE_SECONDS."""
+    """Measure how many CPU cores other programs use, averaged over LOAD_MEASUREMENT_SECONDS."""
     start_usage = CpuUsage.now(lab_name)
-    time.sleep(LOAD_SAMPLE_SECONDS)  # the measurement interval
-    return CpuUsage.now(lab_name).background_cores_since(start_usage)
+    time.sleep(LOAD_MEASUREMENT_SECONDS)  # the measurement interval
+    return CpuUsage.now(lab_name).background_load_since(start_usage)
 
 
 def wait_for_idle_cpu(lab_name: str = "") -> float:

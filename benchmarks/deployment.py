@@ -27,11 +27,11 @@ from benchmarks.samples import Sample, measure_call, order_variants_for_round
 from sage_cluster import ClusterManager, ConfigManager
 from sage_lab import Lab
 
-FILE_COUNT, BYTES_PER_FILE = 200, 20_000
+PROJECT_FILE_COUNT, BYTES_PER_FILE = 200, 20_000
 DEPLOYMENT_CASES = ("fresh", "unchanged", "one file changed")
 MANAGER_VARIANT, RSYNC_VARIANT = "manager", "rsync"
 TUNED_RSYNC_VARIANT = "tuned rsync"
-RSYNC_AND_SSH_OPTIONS_BY_VARIANT = {
+OPTIONS_BY_RSYNC_VARIANT = {
     RSYNC_VARIANT: (["-az"], []),
     TUNED_RSYNC_VARIANT: (
         ["-a", "--whole-file", "--inplace"],
@@ -49,7 +49,7 @@ REQUIREMENTS_BY_SIZE = {
 }
 """The packages to deploy, keyed by their approximate installed size."""
 RSYNC_TIMEOUT_SECONDS = 120.0
-SUBPROCESS_TIMEOUT_SECONDS = 900.0
+PYTHON_COMMAND_TIMEOUT_SECONDS = 900.0
 PEAK_MEMORY_SCRIPT = """
 import re, sys
 from sage_cluster import ClusterManager, ConfigManager
@@ -129,7 +129,7 @@ def _run_round(lab: Lab, round_index: int, project_dirs: list[Path], site_packag
 
 def _run_python(*arguments: str) -> str:
     argv = [sys.executable, *arguments]
-    result = subprocess.run(argv, capture_output=True, text=True, timeout=SUBPROCESS_TIMEOUT_SECONDS, check=False)
+    result = subprocess.run(argv, capture_output=True, text=True, timeout=PYTHON_COMMAND_TIMEOUT_SECONDS, check=False)
     if result.returncode:
         raise BenchmarkError(result.stderr[-1000:], where="preparing the deployment", fix="see the message")
     return result.stdout
@@ -142,7 +142,7 @@ def _make_project(directory: Path, version: int) -> Path:
     """
     package = directory / "tree" / "bench_payload"
     package.mkdir(parents=True)
-    for file_index in range(FILE_COUNT):
+    for file_index in range(PROJECT_FILE_COUNT):
         seed = file_index if file_index else version * 1_000_000
         text = random.Random(seed).randbytes(BYTES_PER_FILE // 2 - 10).hex()
         name = "__init__.py" if file_index == 0 else f"part_{file_index}.py"
@@ -185,7 +185,7 @@ def _deploy_with_rsync(lab: Lab, site_packages: Path, tool: str) -> dict[str, An
     rsync_path = shutil.which("rsync")
     if not rsync_path:
         raise BenchmarkError("there is no rsync", where="this machine", fix="provision/controller/install.sh bench")
-    rsync_options, ssh_options = RSYNC_AND_SSH_OPTIONS_BY_VARIANT[tool]
+    rsync_options, ssh_options = OPTIONS_BY_RSYNC_VARIANT[tool]
     ssh_command = [
         "ssh",
         *ssh_options,

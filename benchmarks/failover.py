@@ -28,8 +28,8 @@ KEEPALIVE_BY_VARIANT = {FAST_KEEPALIVE_VARIANT: FAST_KEEPALIVE_SECONDS, RAY_DEFA
 OUTAGE_SECONDS_BY_CASE = {"never returns": None, "returns after 10 s": 10.0}
 THROUGHPUT_METRIC = "tasks per second"
 DRIVER_TIMEOUT_SECONDS = 900.0
-TASK_RETRY_WAIT_SECONDS = 25.0
-TASK_DELAY_SCRIPT = """
+WAIT_FOR_RETRY_SECONDS = 25.0
+FAILOVER_DELAY_SCRIPT = """
 import pathlib, sys, time, ray
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 name, mark = sys.argv[1:]
@@ -80,7 +80,7 @@ def measure_failover(lab_name: str, repeat: int) -> dict[str, Any]:
                     )
         for variant in KEEPALIVE_BY_VARIANT:
             with _running_cluster(lab, variant, workers):
-                for outage_case, seconds in _measure_task_delays_from_power_cuts(lab, workers):
+                for outage_case, seconds in _measure_failover_delays(lab, workers):
                     results_by_metric[outage_case][variant].append(seconds)
     finally:
         lab.down()
@@ -110,7 +110,7 @@ def _running_cluster(lab: Lab, variant: str, workers: list[str]) -> Iterator[Non
             manager.stop_cluster(force=True)
 
 
-def _measure_task_delays_from_power_cuts(lab: Lab, workers: list[str]) -> list[tuple[str, float]]:
+def _measure_failover_delays(lab: Lab, workers: list[str]) -> list[tuple[str, float]]:
     """Cut the power of each worker in turn while it runs a task, and return how long each task was delayed.
 
     Each task belongs to a separate job. The jobs start one after another, so that they do not compete for the CPU.
@@ -119,30 +119,30 @@ def _measure_task_delays_from_power_cuts(lab: Lab, workers: list[str]) -> list[t
         outage for outage in OUTAGE_SECONDS_BY_CASE for _ in range(len(workers) // len(OUTAGE_SECONDS_BY_CASE))
     ]
     with ThreadPoolExecutor(len(workers)) as pool:
-        jobs = [
+        delay_futures = [
             _cut_power_during_task(lab, pool, worker, OUTAGE_SECONDS_BY_CASE[outage])
             for worker, outage in zip(workers, outage_cases, strict=True)
         ]
     for worker, outage in zip(workers, outage_cases, strict=True):
         if OUTAGE_SECONDS_BY_CASE[outage] is None:
             lab.node(worker).power_on()
-    return [(outage, job.result()) for outage, job in zip(outage_cases, jobs, strict=True)]
+    return [(outage, delay_future.result()) for outage, delay_future in zip(outage_cases, delay_futures, strict=True)]
 
 
 def _cut_power_during_task(
     lab: Lab, pool: ThreadPoolExecutor, worker: str, outage_seconds: float | None
 ) -> Future[float]:
-    task_started_marker_path = f"/home/sage/started-{time.monotonic_ns()}"
-    job = pool.submit(_run_measurement_script, lab, TASK_DELAY_SCRIPT, worker, task_started_marker_path)
+    start_marker_path = f"/home/sage/started-{time.monotonic_ns()}"
+    job = pool.submit(_run_measurement_script, lab, FAILOVER_DELAY_SCRIPT, worker, start_marker_path)
     if not wait_until(
-        lambda: lab.run(worker, ["test", "-e", task_started_marker_path]).returncode == 0, 60, interval_seconds=0.2
+        lambda: lab.run(worker, ["test", "-e", start_marker_path]).returncode == 0, 60, interval_seconds=0.2
     ):
         raise BenchmarkError(f"the task did not start: {job.exception()}", where=worker, fix="see Ray's logs")
     lab.node(worker).power_off()
     if outage_seconds:
         time.sleep(outage_seconds)  # the outage
         lab.node(worker).power_on()
-        wait([job], TASK_RETRY_WAIT_SECONDS)  # the next job's start would compete with this one's retry for the CPU
+        wait([job], WAIT_FOR_RETRY_SECONDS)  # the next job's start would compete with this one's retry for the CPU
     return job
 
 

@@ -16,7 +16,7 @@ from benchmarks.samples import Sample, measure_call, order_variants_for_round
 from sage_cluster import ConfigManager
 from sage_lab import Lab, Topology
 
-CLIENT_NAMES = ("ours", "asyncssh", "parallel-ssh")
+PYTHON_CLIENT_NAMES = ("ours", "asyncssh", "parallel-ssh")
 ANSIBLE_CLIENT = "ansible"
 ANSIBLE_PLAYBOOK_EXECUTABLE = Path(sys.prefix) / "bin" / "ansible-playbook"
 CONNECTION_CASES = (("fresh", 50), ("fresh", 200), ("warm", 50))
@@ -32,7 +32,7 @@ def measure_fanout(lab_name: str, workers: int, repeat: int, cases: tuple[tuple[
     "asyncssh fresh 50".
     """
     samples: list[Sample] = []
-    clients = (*CLIENT_NAMES, *([ANSIBLE_CLIENT] if ANSIBLE_PLAYBOOK_EXECUTABLE.exists() else []))
+    clients = (*PYTHON_CLIENT_NAMES, *([ANSIBLE_CLIENT] if ANSIBLE_PLAYBOOK_EXECUTABLE.exists() else []))
     lab = Lab.up(Topology.of(workers=workers), name=lab_name, report=log)
     try:
         for round_index in range(repeat):

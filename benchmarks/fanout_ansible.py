@@ -38,8 +38,8 @@ def run_ansible(
         directory = Path(temp_dir)
         # Give each connection its own alias and socket; otherwise connections to the same host would be shared.
         inventory_lines = [
-            f"n{number} ansible_host={host} ansible_control_path={temp_dir}/n{number}"
-            for number, host in enumerate(hosts)
+            f"n{host_index} ansible_host={host} ansible_control_path={temp_dir}/n{host_index}"
+            for host_index, host in enumerate(hosts)
         ]
         (directory / "hosts").write_text("\n".join(inventory_lines) + "\n", encoding="utf-8")
         (directory / "play.yaml").write_text(PLAYBOOK_TEMPLATE.format(command="true"), encoding="utf-8")
@@ -58,12 +58,12 @@ def run_ansible(
         try:
             if reuse_connections:
                 _run_playbook(argv, environ)
-            started_at, cpu_before = time.monotonic(), _read_child_cpu_seconds()
+            started_at, cpu_seconds_before = time.monotonic(), _read_child_cpu_seconds()
             _run_playbook(argv, environ)
-            return {"wall": time.monotonic() - started_at, "cpu": _read_child_cpu_seconds() - cpu_before}
+            return {"wall": time.monotonic() - started_at, "cpu": _read_child_cpu_seconds() - cpu_seconds_before}
         finally:
-            for number, host in enumerate(hosts if reuse_connections else ()):
-                close_connection_command = ["ssh", "-O", "exit", "-o", f"ControlPath={temp_dir}/n{number}", host]
+            for host_index, host in enumerate(hosts if reuse_connections else ()):
+                close_connection_command = ["ssh", "-O", "exit", "-o", f"ControlPath={temp_dir}/n{host_index}", host]
                 subprocess.run(
                     close_connection_command, capture_output=True, timeout=PLAYBOOK_TIMEOUT_SECONDS, check=False
                 )

@@ -57,7 +57,7 @@ def run_with_ssh_pool(
     Each item of ``hosts`` gets its own pool. A shared pool would open only one connection to a host that is listed
     several times.
     """
-    connections = [(SshPool(lambda: ssh_config), Target(host)) for host in hosts]
+    pool_target_pairs = [(SshPool(lambda: ssh_config), Target(host)) for host in hosts]
 
     def run(connection: tuple[SshPool, Target]) -> int:
         pool, target = connection
@@ -68,10 +68,10 @@ def run_with_ssh_pool(
                 pool.close()
 
     if reuse_connections:
-        map_in_parallel(connections, run, CONCURRENCY)
+        map_in_parallel(pool_target_pairs, run, CONCURRENCY)
     with measure_time() as timing:
-        results = map_in_parallel(connections, run, CONCURRENCY)
-    for pool, _ in connections:
+        results = map_in_parallel(pool_target_pairs, run, CONCURRENCY)
+    for pool, _ in pool_target_pairs:
         pool.close()
     for _, exit_code_or_error in results:
         if isinstance(exit_code_or_error, SageError):

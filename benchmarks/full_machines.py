@@ -12,7 +12,7 @@ from sage_lab import Lab, Topology
 from sage_lab.topology import MIB
 
 MACHINE_COUNTS = (1, 3, 6, 12)
-IDLE_MEASUREMENT_SECONDS = 5.0
+IDLE_CPU_MEASUREMENT_SECONDS = 5.0
 
 
 def measure_machine_boots(lab_name: str, machine_counts: Sequence[int]) -> list[dict[str, Any]]:
@@ -31,9 +31,9 @@ def measure_machine_boots(lab_name: str, machine_counts: Sequence[int]) -> list[
 
         lab = Lab.up(Topology.of(workers=machine_count - 1), lab_name, record_cpu_usage, provider="uml")
         try:
-            usage_before_idle = CpuUsage.now(lab_name)
-            time.sleep(IDLE_MEASUREMENT_SECONDS)  # the measurement interval
-            usage_after_idle = CpuUsage.now(lab_name)
+            usage_at_idle_start = CpuUsage.now(lab_name)
+            time.sleep(IDLE_CPU_MEASUREMENT_SECONDS)  # the measurement interval
+            usage_at_idle_end = CpuUsage.now(lab_name)
             memory_bytes = sum(node.memory_used for node in lab.status())
         finally:
             lab.down()
@@ -45,8 +45,8 @@ def measure_machine_boots(lab_name: str, machine_counts: Sequence[int]) -> list[
                 "seconds": round(usage_after_boot.timestamp - usage_before_boot.timestamp, 1),
                 "cpu": round(usage_after_boot.lab_cpu_seconds - usage_before_boot.lab_cpu_seconds, 1),
                 "idle cores": round(
-                    (usage_after_idle.lab_cpu_seconds - usage_before_idle.lab_cpu_seconds)
-                    / (usage_after_idle.timestamp - usage_before_idle.timestamp),
+                    (usage_at_idle_end.lab_cpu_seconds - usage_at_idle_start.lab_cpu_seconds)
+                    / (usage_at_idle_end.timestamp - usage_at_idle_start.timestamp),
                     2,
                 ),
                 "memory": memory_bytes // MIB,

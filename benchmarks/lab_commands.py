@@ -29,7 +29,7 @@ def measure_lab_up_and_down(lab_name_prefix: str, worker_counts: list[int], repe
         ):
             node_count = int(worker_count) + 1
             lab_name = f"{lab_name_prefix}-{worker_count}"
-            initial_background_cpu_load = wait_for_idle_cpu()
+            background_load_before = wait_for_idle_cpu()
             start_lab = partial(_run_sage_lab, "up", "--workers", worker_count, "--name", lab_name)
             stop_lab = partial(_run_sage_lab, "down", "--name", lab_name)
             new_samples = [
@@ -38,7 +38,7 @@ def measure_lab_up_and_down(lab_name_prefix: str, worker_counts: list[int], repe
             ]
             # Measure the background load before and after the commands. It cannot be measured while they run, because
             # they are too short and cause too much kernel work.
-            background_cpu_load = max(initial_background_cpu_load, measure_background_load())
+            background_cpu_load = max(background_load_before, measure_background_load())
             samples += [replace(sample, others_cores=background_cpu_load) for sample in new_samples]
             for sample in samples[-2:]:
                 log(f"lab, round {round_index + 1}, {sample.way} nodes: {sample.seconds:.2f} s")

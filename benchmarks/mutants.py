@@ -89,11 +89,11 @@ def main(minutes: float, seed: int, modules: tuple[str, ...]) -> None:
             survivor_count += mutant_survives(mutants[tested_count])
             tested_count += 1
             click.echo(f"{module}: {tested_count} of {len(mutants)} tried, {survivor_count} survived", err=True)
-        killed_percentage_text = f"{100 * (tested_count - survivor_count) / max(1, tested_count):.0f} %"
+        mutation_score_text = f"{100 * (tested_count - survivor_count) / max(1, tested_count):.0f} %"
         table.add_row(
             module,
             *map(str, (len(mutants), tested_count, tested_count - survivor_count, survivor_count)),
-            killed_percentage_text,
+            mutation_score_text,
         )
     Console().print(table)
 

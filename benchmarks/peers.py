@@ -22,12 +22,12 @@ def build_ray_up_table(measurements: Measurements) -> Table:
     samples = [Sample.from_dict(sample) for sample in measurement.get("samples", [])]
     for operation in ("start", "stop") if samples else ():
         variants = f"{MANAGER_VARIANT} {operation}", f"{RAY_UP_VARIANT} {operation}"
-        manager_time_cell, ray_launcher_time_cell = (format_sample_times(samples, variant) for variant in variants)
+        manager_time_cell, launcher_time_cell = (format_sample_times(samples, variant) for variant in variants)
         table.add_row(
             str(measurement["workers"]),
             operation,
             manager_time_cell,
-            ray_launcher_time_cell,
+            launcher_time_cell,
             format_ratio(samples, variants[1], variants[0]),
         )
     return table
@@ -41,14 +41,14 @@ def build_deployments_table(measurements: Measurements) -> Table:
         samples = [Sample.from_dict(sample) for sample in measurement.get("samples", [])]
         memory_cell = f"{measurement['memory'] / MIB:.0f}" if "memory" in measurement else "-"
         for case in measurement.get("cases", []):
-            variant, megabytes_cell = f"{MANAGER_VARIANT} {case}", f"{measurement['bytes'] / 1e6:.0f}"
+            variant, project_size_cell = f"{MANAGER_VARIANT} {case}", f"{measurement['bytes'] / 1e6:.0f}"
             ratios = (
                 format_ratio(samples, variant, f"{rsync_variant} {case}")
                 for rsync_variant in (RSYNC_VARIANT, TUNED_RSYNC_VARIANT)
             )
             table.add_row(
                 str(measurement["workers"]),
-                megabytes_cell,
+                project_size_cell,
                 memory_cell,
                 case,
                 format_sample_times(samples, variant),

@@ -16,7 +16,7 @@ import matplotlib as mpl
 from matplotlib.figure import Figure
 
 from benchmarks.deployment import MANAGER_VARIANT, RSYNC_VARIANT
-from benchmarks.fanout import CLIENT_NAMES
+from benchmarks.fanout import PYTHON_CLIENT_NAMES
 from benchmarks.ray_up import RAY_UP_VARIANT
 from benchmarks.samples import Sample, compute_time_ratios
 
@@ -31,20 +31,24 @@ METRIC_PANELS = (
 def plot_scale(measurement: dict[str, Any], svg_path: Path) -> None:
     """Plot each metric against the number of workers, on log-log axes. The grey line shows linear growth."""
     figure = Figure(figsize=(11, 3.2), layout="constrained")
-    for axes, (metric_key, label, unit_factor) in zip(
+    for axes, (metric_key, label, unit_conversion_factor) in zip(
         figure.subplots(1, len(METRIC_PANELS)), METRIC_PANELS, strict=True
     ):
         for operation in sorted({row["operation"] for row in measurement["rows"]}):
             rows = [row for row in measurement["rows"] if row["operation"] == operation]
             worker_counts = [row["workers"] for row in rows]
-            axes.loglog(worker_counts, [row[metric_key] * unit_factor for row in rows], marker="o", label=operation)
-        reference_line_start_y = min(
-            row[metric_key] * unit_factor for row in measurement["rows"] if row["workers"] == measurement["sizes"][0]
+            axes.loglog(
+                worker_counts, [row[metric_key] * unit_conversion_factor for row in rows], marker="o", label=operation
+            )
+        linear_growth_start_y = min(
+            row[metric_key] * unit_conversion_factor
+            for row in measurement["rows"]
+            if row["workers"] == measurement["sizes"][0]
         )
         cluster_sizes = measurement["sizes"]
         axes.loglog(
             cluster_sizes,
-            [reference_line_start_y * cluster_size / cluster_sizes[0] for cluster_size in cluster_sizes],
+            [linear_growth_start_y * cluster_size / cluster_sizes[0] for cluster_size in cluster_sizes],
             color="grey",
             linestyle=":",
             label="linear",
@@ -83,20 +87,20 @@ def _save_svg(figure: Figure, svg_path: Path) -> None:
 
 def _iter_comparisons(measurements: dict[str, Any]) -> Iterator[tuple[str, list[float]]]:
     """Yield a (label, ratios) pair for each comparison. A ratio is another tool's time divided by sage-cluster's."""
-    sage_client, *other_clients = CLIENT_NAMES
+    sage_client, *other_clients = PYTHON_CLIENT_NAMES
     fanout_results = measurements.get("fanout", {})
     for case in fanout_results.get("cases", ()):
         for name in fanout_results.get("clients", other_clients):
             if name != sage_client:
                 yield (
                     f"{name}, {case}",
-                    _compute_measurement_ratios(fanout_results, f"{name} {case}", f"{sage_client} {case}"),
+                    _time_ratios_from_measurement(fanout_results, f"{name} {case}", f"{sage_client} {case}"),
                 )
     ray_up_results = measurements.get("ray-up", {})
     for operation in ("start", "stop"):
         yield (
             f"{RAY_UP_VARIANT}, {operation}",
-            _compute_measurement_ratios(
+            _time_ratios_from_measurement(
                 ray_up_results, f"{RAY_UP_VARIANT} {operation}", f"{MANAGER_VARIANT} {operation}"
             ),
         )
@@ -104,11 +108,11 @@ def _iter_comparisons(measurements: dict[str, Any]) -> Iterator[tuple[str, list[
     for case in deployment_results.get("cases", ()):
         yield (
             f"{RSYNC_VARIANT}, {case}",
-            _compute_measurement_ratios(deployment_results, f"{RSYNC_VARIANT} {case}", f"{MANAGER_VARIANT} {case}"),
+            _time_ratios_from_measurement(deployment_results, f"{RSYNC_VARIANT} {case}", f"{MANAGER_VARIANT} {case}"),
         )
 
 
-def _compute_measurement_ratios(measurement: dict[str, Any], variant: str, baseline: str) -> list[float]:
+def _time_ratios_from_measurement(measurement: dict[str, Any], variant: str, baseline: str) -> list[float]:
     return compute_time_ratios(
         [Sample.from_dict(sample) for sample in measurement.get("samples", ())], variant, baseline
     )

@@ -23,7 +23,7 @@ from sage_cluster.waiting import wait_until
 from sage_lab import Lab, Topology
 
 AUTOMATIC_RECOVERY_VARIANT, MANUAL_VARIANT = "unattended", "by hand"
-TIMEOUT_SECONDS = 900.0
+OPERATION_TIMEOUT_SECONDS = 900.0
 APP_DIRECTORY = "/home/sage/shop"
 SERVE_CONFIG = {
     "http_options": {"host": "0.0.0.0"},
@@ -40,7 +40,7 @@ ENABLE_LINGER_COMMAND = (
 )
 
 
-def measure_power_on(lab_name: str, workers: int, repeat: int) -> dict[str, Any]:
+def measure_power_cut_recovery(lab_name: str, workers: int, repeat: int) -> dict[str, Any]:
     """Cut the power of all machines and time their recovery, alternating between automatic and manual restarts.
 
     Raises BenchmarkError.
@@ -72,7 +72,7 @@ def measure_power_on(lab_name: str, workers: int, repeat: int) -> dict[str, Any]
 
 def _install_application(lab: Lab, manager: ClusterManager) -> None:
     manager.config.set("deploy.requirements", ["ray[serve]"])
-    manager.config.set("deploy.timeout", TIMEOUT_SECONDS)
+    manager.config.set("deploy.timeout", OPERATION_TIMEOUT_SECONDS)
     with lab.entered():
         platforms = manager.deployment.platforms()
     for platform in platforms:
@@ -100,11 +100,11 @@ def _start_cluster(lab: Lab, manager: ClusterManager, variant: str) -> None:
     manager.config.set("recovery.enabled", variant == AUTOMATIC_RECOVERY_VARIANT)
     manager.config.set("work.serve", SERVE_CONFIG if variant == AUTOMATIC_RECOVERY_VARIANT else None)
     if variant == AUTOMATIC_RECOVERY_VARIANT:
-        _require_success(manager.start_cluster(wait=TIMEOUT_SECONDS))
-        _require_success(manager.install_supervisor(on_head=True, wait=TIMEOUT_SECONDS))
+        _require_success(manager.start_cluster(wait=OPERATION_TIMEOUT_SECONDS))
+        _require_success(manager.install_supervisor(on_head=True, wait=OPERATION_TIMEOUT_SECONDS))
     else:
-        _require_success(manager.uninstall_supervisor(wait=TIMEOUT_SECONDS))
-        _require_success(manager.start_cluster(wait=TIMEOUT_SECONDS))
+        _require_success(manager.uninstall_supervisor(wait=OPERATION_TIMEOUT_SECONDS))
+        _require_success(manager.start_cluster(wait=OPERATION_TIMEOUT_SECONDS))
     for node in lab.nodes:
         _run_on_node(lab, node.name, ["sync"])
     manager.close()
@@ -120,10 +120,10 @@ def _power_on_and_wait_for_service(lab: Lab, manager: ClusterManager, variant: s
         env_assignments = f"PYTHONPATH={release_directory}/site RAY_AUTH_MODE=disabled"
         _run_on_node(lab, "head", ["sh", "-c", f"{env_assignments} {serve_command} deploy {APP_DIRECTORY}/serve.yaml"])
     if not wait_until(
-        partial(_service_responds, lab.node("head").control_address), TIMEOUT_SECONDS, interval_seconds=0.25
+        partial(_service_responds, lab.node("head").control_address), OPERATION_TIMEOUT_SECONDS, interval_seconds=0.25
     ):
         raise BenchmarkError(
-            f"no answer within {TIMEOUT_SECONDS:g} s", where=variant, fix="run robot/team.robot on such a lab"
+            f"no answer within {OPERATION_TIMEOUT_SECONDS:g} s", where=variant, fix="run robot/team.robot on such a lab"
         )
     return {}
 
@@ -136,7 +136,7 @@ def _service_responds(address: str) -> bool:
 
 
 def _run_on_node(lab: Lab, node: str, argv: Sequence[str], user: str = "sage", stdin: str | None = None) -> None:
-    result = lab.run(node, argv, user=user, timeout=TIMEOUT_SECONDS, stdin=stdin)
+    result = lab.run(node, argv, user=user, timeout=OPERATION_TIMEOUT_SECONDS, stdin=stdin)
     if result.returncode:
         raise BenchmarkError(result.stderr.strip()[-2000:], where=node, fix="run it alone")
 

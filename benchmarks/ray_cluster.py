@@ -11,35 +11,35 @@ from sage_lab import Lab
 from sage_results.recording.recording import ALIVE
 from SageLibrary.observers.ray_watch import NODE_QUERY_ERRORS, query_nodes
 
-NODES_ALIVE_TIMEOUT_SECONDS = 30.0
-POLL_SECONDS = 0.1
+WAIT_FOR_NODES_TIMEOUT_SECONDS = 30.0
+POLL_INTERVAL_SECONDS = 0.1
 QUERY_TIMEOUT_SECONDS = 5.0
 
 
 def wait_for_all_nodes_alive(
-    lab: Lab, config: Config, timeout: float = NODES_ALIVE_TIMEOUT_SECONDS
+    lab: Lab, config: Config, timeout: float = WAIT_FOR_NODES_TIMEOUT_SECONDS
 ) -> list[dict[str, Any]]:
     """Wait until all of the lab's nodes, and no others, are ALIVE in Ray. Raises BenchmarkError on timeout."""
     expected_names = sorted(node.name for node in lab.nodes)
     head_address = lab.node("head").cluster_address
     deadline = time.monotonic() + timeout
     while True:
-        alive_names_or_error: object
+        last_query_result: object
         try:
             all_node_rows = query_nodes(head_address, config.head.dashboard_port, timeout_seconds=QUERY_TIMEOUT_SECONDS)
             alive_node_rows = [row for row in all_node_rows if row["state"] == ALIVE]
-            alive_names_or_error = sorted(row["node_name"] for row in alive_node_rows)
-            if alive_names_or_error == expected_names:
+            last_query_result = sorted(row["node_name"] for row in alive_node_rows)
+            if last_query_result == expected_names:
                 return alive_node_rows
         except NODE_QUERY_ERRORS as error:
-            alive_names_or_error = error
+            last_query_result = error
         if time.monotonic() >= deadline:
             raise BenchmarkError(
-                f"not all nodes are ALIVE in Ray after {timeout:g} s; seen last: {alive_names_or_error}",
+                f"not all nodes are ALIVE in Ray after {timeout:g} s; seen last: {last_query_result}",
                 where=lab.name,
                 fix="look into raylet.out on the node that is missing",
             )
-        time.sleep(POLL_SECONDS)
+        time.sleep(POLL_INTERVAL_SECONDS)
 
 
 def get_last_registration_time(node_rows: list[dict[str, Any]]) -> float:

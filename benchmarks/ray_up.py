@@ -36,7 +36,7 @@ def measure_ray_up(lab_name: str, workers: int, repeat: int) -> dict[str, Any]:
     with temporary_lab(lab_name, workers) as lab, tempfile.TemporaryDirectory() as directory:
         starter = ClusterStarter(lab)
         launcher = RayClusterLauncher(lab, Path(directory))
-        start_and_stop_by_variant: dict[str, tuple[Callable[[], dict[str, Any]], Callable[[], dict[str, Any]]]] = {
+        operations_by_variant: dict[str, tuple[Callable[[], dict[str, Any]], Callable[[], dict[str, Any]]]] = {
             MANAGER_VARIANT: (
                 starter.wrap_with_smoke_test(starter.start_functions_by_variant[MANAGER_VARIANT]),
                 starter.stop,
@@ -46,21 +46,16 @@ def measure_ray_up(lab_name: str, workers: int, repeat: int) -> dict[str, Any]:
         try:
             starter.warm_up()
             for round_index in range(repeat):
-                for variant in order_variants_for_round(list(start_and_stop_by_variant), round_index):
+                for variant in order_variants_for_round(list(operations_by_variant), round_index):
                     wait_for_idle_cpu(lab.name)
-                    for operation, run_operation in zip(
-                        ("start", "stop"), start_and_stop_by_variant[variant], strict=True
-                    ):
+                    for operation, run_operation in zip(("start", "stop"), operations_by_variant[variant], strict=True):
                         samples.append(
                             measure_call(
                                 f"{variant} {operation}", round_index, run_operation, lab.name, include_children=True
                             )
                         )
-                        duration_or_error = samples[-1].error or f"{samples[-1].seconds:.2f} s"
-                        log(
-                            f"ray up, {workers} workers, round {round_index + 1}, {samples[-1].way}: "
-                            f"{duration_or_error}"
-                        )
+                        outcome_text = samples[-1].error or f"{samples[-1].seconds:.2f} s"
+                        log(f"ray up, {workers} workers, round {round_index + 1}, {samples[-1].way}: {outcome_text}")
                     starter.stop()  # remove leftovers, which the sample has already recorded
         except BenchmarkError as problem:
             error = str(problem)

@@ -16,35 +16,35 @@ RAYLET_DEATH_FAULTS = ("raylet killed", "raylet terminated")
 
 def summarise_runs(runs: Sequence[dict[str, Any]]) -> dict[str, Any]:
     """Compute the pass rate, its confidence interval, the flaky tests and timings in seconds over all runs."""
-    runs_by_test: dict[str, list[dict[str, Any]]] = {}
+    results_by_test: dict[str, list[dict[str, Any]]] = {}
     skipped_count = 0
     for run in runs:
         for name, test in run["tests"].items():
             if test["outcome"] == Outcome.SKIPPED:
                 skipped_count += 1
             else:
-                runs_by_test.setdefault(name, []).append({"run": run["run"], **test})
-    test_runs = [test for tests in runs_by_test.values() for test in tests]
-    passed_count = sum(map(has_passed, test_runs))
+                results_by_test.setdefault(name, []).append({"run": run["run"], **test})
+    all_test_results = [test for tests in results_by_test.values() for test in tests]
+    passed_count = sum(map(has_passed, all_test_results))
     faults_by_kind: dict[str, list[dict[str, Any]]] = {}
     for fault in (fault for run in runs for fault in run["faults"] if fault["took_effect"]):
         faults_by_kind.setdefault(fault["kind"], []).append(fault)
     return {
         "runs": len(runs),
         "broken_runs": {str(run["run"]): run["error"] for run in runs if run["error"]},
-        "test_runs": len(test_runs),
+        "test_runs": len(all_test_results),
         "passed": passed_count,
         "skipped": skipped_count,
-        "pass_rate": passed_count / len(test_runs) if test_runs else None,
-        "interval": compute_wilson_interval(passed_count, len(test_runs)),
-        "flaky": [name for name, tests in runs_by_test.items() if 0 < sum(map(has_passed, tests)) < len(tests)],
+        "pass_rate": passed_count / len(all_test_results) if all_test_results else None,
+        "interval": compute_wilson_interval(passed_count, len(all_test_results)),
+        "flaky": [name for name, tests in results_by_test.items() if 0 < sum(map(has_passed, tests)) < len(tests)],
         "failed": {
             name: [test for test in tests if not has_passed(test)]
-            for name, tests in runs_by_test.items()
+            for name, tests in results_by_test.items()
             if not all(map(has_passed, tests))
         },
         "test_seconds": {
-            name: summarise_values(test["seconds"] for test in tests) for name, tests in runs_by_test.items()
+            name: summarise_values(test["seconds"] for test in tests) for name, tests in results_by_test.items()
         },
         "noticed": {
             kind: summarise_values(fault["noticed"] for fault in faults) for kind, faults in faults_by_kind.items()
@@ -75,8 +75,8 @@ def drop_overlapping_faults(faults: Sequence[dict[str, Any]]) -> list[dict[str, 
 
     return [
         fault
-        for number, fault in enumerate(faults)
-        if not any(is_active_at(earlier_fault, fault["injected"]) for earlier_fault in faults[:number])
+        for fault_index, fault in enumerate(faults)
+        if not any(is_active_at(earlier_fault, fault["injected"]) for earlier_fault in faults[:fault_index])
     ]
 
 
@@ -87,13 +87,13 @@ def summarise_repair_time_ratios(runs: Iterable[dict[str, Any]]) -> dict[str, fl
     """
     ratios: list[float | None] = []
     for run in runs:
-        plain_start_durations = run["measures"].get(PLAIN_RAY_START_METRIC)
+        ray_start_durations = run["measures"].get(PLAIN_RAY_START_METRIC)
         for fault in run["faults"]:
-            if not plain_start_durations or fault["kind"] not in RAYLET_DEATH_FAULTS or len(fault["targets"]) > 1:
+            if not ray_start_durations or fault["kind"] not in RAYLET_DEATH_FAULTS or len(fault["targets"]) > 1:
                 continue
             was_detected_and_repaired = fault["repaired"] is not None and fault["noticed"] is not None
             ratios.append(
-                (fault["repaired"] - fault["noticed"]) / median(plain_start_durations)
+                (fault["repaired"] - fault["noticed"]) / median(ray_start_durations)
                 if was_detected_and_repaired
                 else None
             )

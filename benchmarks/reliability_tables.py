@@ -11,7 +11,7 @@ from rich.console import Console
 from rich.table import Table
 
 TARGET_PASS_RATE = 0.99
-MAX_REPAIR_TO_START_TIME_RATIO = 1.2
+MAX_REPAIR_TIME_RATIO = 1.2
 
 
 @dataclass(frozen=True)
@@ -66,8 +66,8 @@ def format_markdown(results: dict[str, Any]) -> str:
     """Format the pass rate, the failed tests and each fault's detection and repair times as Markdown."""
     lines = [format_pass_rate(results), ""]
     lines += [
-        f"- {name}: not passed in runs {', '.join(str(test['run']) for test in tests)}"
-        for name, tests in results["failed"].items()
+        f"- {name}: not passed in runs {', '.join(str(test['run']) for test in failed_runs)}"
+        for name, failed_runs in results["failed"].items()
     ]
     lines += ["", "| fault | times | noticed | budget | Ray noticed | repaired |", "|---|---|---|---|---|---|"]
     for kind, detection_statistics in sorted(results["noticed"].items()):
@@ -96,11 +96,11 @@ def print_results(results: dict[str, Any], console: Console) -> None:
     console.print(format_pass_rate(results), markup=False)
     for run_number, error in results["broken_runs"].items():
         console.print(f"run {run_number} broke: {error}", markup=False)
-    for name, tests in results["failed"].items():
+    for name, failed_runs in results["failed"].items():
         run_count = results["test_seconds"][name]["count"]
         kind = "flaky" if name in results["flaky"] else "never passed"
-        console.print(f"{kind}: {name}: not passed in {len(tests)} of {run_count} runs", markup=False)
-        for test in tests:
+        console.print(f"{kind}: {name}: not passed in {len(failed_runs)} of {run_count} runs", markup=False)
+        for test in failed_runs:
             first_line = (test["message"].strip().splitlines() or ["no message"])[0]
             console.print(f"    run {test['run']}, {test['outcome']}: {first_line}", markup=False)
     _print_table(console, "test times in seconds", results["test_seconds"], None)
@@ -120,7 +120,7 @@ def print_results(results: dict[str, Any], console: Console) -> None:
     _print_table(console, "other measurements, seconds", results["measures"], None)
     if results["repair_per_plain_start"]["count"]:
         repair_ratio_rows = {"repair of a dead raylet / plain ray start": results["repair_per_plain_start"]}
-        _print_table(console, "ratio", repair_ratio_rows, lambda _: MAX_REPAIR_TO_START_TIME_RATIO)
+        _print_table(console, "ratio", repair_ratio_rows, lambda _: MAX_REPAIR_TIME_RATIO)
 
 
 def _print_table(

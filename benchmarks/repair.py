@@ -13,7 +13,7 @@ from benchmarks.errors import BenchmarkError
 from benchmarks.lab import log, temporary_lab
 from benchmarks.ray_cluster import wait_for_all_nodes_alive
 from benchmarks.samples import measure_call, order_variants_for_round
-from benchmarks.start import BASELINE_VARIANT, MANAGER_VARIANT, ClusterStarter
+from benchmarks.start import MANAGER_VARIANT, PLAIN_RAY_START_VARIANT, ClusterStarter
 from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.nodes.spec import get_worker_nodes
 from sage_cluster.waiting import wait_until
@@ -22,7 +22,7 @@ from sage_results.recording.recording import ALIVE
 from SageLibrary.observers.ray_watch import query_nodes
 
 WORKER_COUNT = 2
-TIMEOUT_SECONDS = 60.0
+OPERATION_TIMEOUT_SECONDS = 60.0
 
 
 def measure_repair(lab_name: str, repeat: int) -> dict[str, Any]:
@@ -40,19 +40,21 @@ def measure_repair(lab_name: str, repeat: int) -> dict[str, Any]:
 
         try:
             for round_index in range(repeat):
-                for variant in order_variants_for_round((MANAGER_VARIANT, BASELINE_VARIANT), round_index):
-                    manager.workers.stop_workers(names=[worker.name], wait=TIMEOUT_SECONDS)
-                    if not (result := manager.start_cluster(wait=TIMEOUT_SECONDS)).success:
+                for variant in order_variants_for_round((MANAGER_VARIANT, PLAIN_RAY_START_VARIANT), round_index):
+                    manager.workers.stop_workers(names=[worker.name], wait=OPERATION_TIMEOUT_SECONDS)
+                    if not (result := manager.start_cluster(wait=OPERATION_TIMEOUT_SECONDS)).success:
                         raise BenchmarkError(result.message, where=variant, fix="see the logs of that node")
                     old_node_ids = {row["node_id"] for row in wait_for_all_nodes_alive(lab, starter.config)}
-                    if variant == BASELINE_VARIANT:
-                        manager.workers.stop_workers(names=[worker.name], wait=TIMEOUT_SECONDS)
+                    if variant == PLAIN_RAY_START_VARIANT:
+                        manager.workers.stop_workers(names=[worker.name], wait=OPERATION_TIMEOUT_SECONDS)
                     wait_for_idle_cpu(lab_name)
                     kill_raylet = partial(lab.run, worker.name, ["sh", "-c", "kill -KILL $(ps -C raylet -o pid=)"])
                     with ThreadPoolExecutor(max_workers=1) as executor:  # ALIVE comes before `ray start` returns
                         trigger_rejoin = partial(
                             executor.submit,
-                            partial(starter.run_ray_start, worker) if variant == BASELINE_VARIANT else kill_raylet,
+                            partial(starter.run_ray_start, worker)
+                            if variant == PLAIN_RAY_START_VARIANT
+                            else kill_raylet,
                         )
                         samples.append(
                             measure_call(
@@ -64,7 +66,7 @@ def measure_repair(lab_name: str, repeat: int) -> dict[str, Any]:
                         )
                     log(f"repair, round {round_index + 1}, {variant}: {samples[-1].seconds:.2f} s {samples[-1].error}")
         finally:
-            manager.stop_cluster(wait=TIMEOUT_SECONDS)
+            manager.stop_cluster(wait=OPERATION_TIMEOUT_SECONDS)
     return {"workers": WORKER_COUNT, "samples": [sample.to_dict() for sample in samples]}
 
 
@@ -80,9 +82,9 @@ def _run_until_node_rejoins(
             trigger_future.result()  # a failed `ray start` is more informative than the later timeout
         return any(
             row["state"] == ALIVE and row["node_id"] not in old_node_ids
-            for row in query_nodes(address, port, timeout_seconds=TIMEOUT_SECONDS)
+            for row in query_nodes(address, port, timeout_seconds=OPERATION_TIMEOUT_SECONDS)
         )
 
-    if not wait_until(has_rejoined, TIMEOUT_SECONDS, interval_seconds=0.1):
-        raise BenchmarkError(f"not ALIVE within {TIMEOUT_SECONDS:g} s", where=lab.name, fix="see the journal")
+    if not wait_until(has_rejoined, OPERATION_TIMEOUT_SECONDS, interval_seconds=0.1):
+        raise BenchmarkError(f"not ALIVE within {OPERATION_TIMEOUT_SECONDS:g} s", where=lab.name, fix="see the journal")
     return {}

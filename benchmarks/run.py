@@ -30,14 +30,14 @@ BENCHMARK_NAMES = (
     "commands",
     "power-on",
 )
-START_BENCHMARK_WORKER_COUNTS, QUICK_RUN_WORKER_COUNTS = {"start": 2, "start-many": 10}, (1,)
+WORKER_COUNT_BY_START_BENCHMARK, WORKER_COUNTS_IF_QUICK = {"start": 2, "start-many": 10}, (1,)
 SEQUENTIAL_START_WORKER_COUNTS = (1,)
 SIMULTANEOUS_START_ROUNDS = 10
-LARGE_WORKER_COUNT = 10
+LARGE_CLUSTER_WORKER_COUNT = 10
 TOOL_COMPARISON_WORKER_COUNT = 3
 LARGE_DEPLOYMENT_SIZES = ("100MB", "1GB")
-QUICK_SCALE_WORKER_COUNTS = (10, 100)
-LAB_WORKER_COUNTS, QUICK_LAB_WORKER_COUNTS = (3, 10), (3,)
+SCALE_WORKER_COUNTS_IF_QUICK = (10, 100)
+LAB_UP_WORKER_COUNTS, LAB_UP_WORKER_COUNTS_IF_QUICK = (3, 10), (3,)
 LAB_NAME_PREFIX = "bench"
 BENCHMARK_TIMEOUT_SECONDS = 3600.0
 
@@ -78,8 +78,8 @@ def _plan_benchmarks(
     repeat_option = ["--repeat", str(repeat)]
     for worker_count in sorted(
         {
-            QUICK_RUN_WORKER_COUNTS[0] if is_quick_run else worker_count
-            for benchmark_name, worker_count in START_BENCHMARK_WORKER_COUNTS.items()
+            WORKER_COUNTS_IF_QUICK[0] if is_quick_run else worker_count
+            for benchmark_name, worker_count in WORKER_COUNT_BY_START_BENCHMARK.items()
             if benchmark_name in benchmark_names
         }
     ):
@@ -92,7 +92,7 @@ def _plan_benchmarks(
         )
     simultaneous_start_options = [
         "--workers",
-        str(QUICK_RUN_WORKER_COUNTS[0] if is_quick_run else LARGE_WORKER_COUNT),
+        str(WORKER_COUNTS_IF_QUICK[0] if is_quick_run else LARGE_CLUSTER_WORKER_COUNT),
         "--repeat",
         str(repeat if is_quick_run else SIMULTANEOUS_START_ROUNDS),
     ]
@@ -112,7 +112,7 @@ def _plan_benchmarks(
         if benchmark_name in benchmark_names
     )
     if "status" in benchmark_names:
-        worker_count = QUICK_RUN_WORKER_COUNTS[0] if is_quick_run else LARGE_WORKER_COUNT
+        worker_count = WORKER_COUNTS_IF_QUICK[0] if is_quick_run else LARGE_CLUSTER_WORKER_COUNT
         lab_name = f"{LAB_NAME_PREFIX}-status"
         yield "status", [lab_name], ["status", "--lab", lab_name, "--workers", str(worker_count), *repeat_option]
     if "fanout" in benchmark_names:
@@ -121,10 +121,10 @@ def _plan_benchmarks(
         yield (
             "fanout",
             [lab_name],
-            ["fanout", "--lab", lab_name, "--workers", str(LARGE_WORKER_COUNT), *repeat_option, *quick_option],
+            ["fanout", "--lab", lab_name, "--workers", str(LARGE_CLUSTER_WORKER_COUNT), *repeat_option, *quick_option],
         )
     if "lab" in benchmark_names:
-        worker_counts = QUICK_LAB_WORKER_COUNTS if is_quick_run else LAB_WORKER_COUNTS
+        worker_counts = LAB_UP_WORKER_COUNTS_IF_QUICK if is_quick_run else LAB_UP_WORKER_COUNTS
         lab_names = [f"{LAB_NAME_PREFIX}-lab-{worker_count}" for worker_count in worker_counts]
         yield (
             "lab",
@@ -141,7 +141,7 @@ def _plan_benchmarks(
     for benchmark_name in ("ray-up", "deployment"):
         if benchmark_name in benchmark_names:
             worker_count, lab_name = (
-                QUICK_RUN_WORKER_COUNTS[0] if is_quick_run else TOOL_COMPARISON_WORKER_COUNT,
+                WORKER_COUNTS_IF_QUICK[0] if is_quick_run else TOOL_COMPARISON_WORKER_COUNT,
                 f"{LAB_NAME_PREFIX}-{benchmark_name}",
             )
             yield (
@@ -177,7 +177,11 @@ def _plan_benchmarks(
             [],
             [
                 "scale",
-                *([f"--workers={worker_count}" for worker_count in QUICK_SCALE_WORKER_COUNTS] if is_quick_run else []),
+                *(
+                    [f"--workers={worker_count}" for worker_count in SCALE_WORKER_COUNTS_IF_QUICK]
+                    if is_quick_run
+                    else []
+                ),
             ],
         )
 

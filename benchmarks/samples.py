@@ -67,13 +67,13 @@ def measure_call(
     details: dict[str, Any] = {}
     error = ""
     usage_before = CpuUsage.now(lab_name, include_children=include_children)
-    cpu_before = time.process_time()
+    cpu_seconds_before = time.process_time()
     started_at = time.monotonic()
     try:
         details = function()
     except (BenchmarkError, SageError, LabError) as problem:
         error = str(problem)
-    seconds, client_cpu_seconds = time.monotonic() - started_at, time.process_time() - cpu_before
+    seconds, client_cpu_seconds = time.monotonic() - started_at, time.process_time() - cpu_seconds_before
     usage_after = CpuUsage.now(lab_name, include_children=include_children)
     return Sample(
         variant,
@@ -81,7 +81,7 @@ def measure_call(
         seconds,
         client_cpu_seconds,
         usage_after.lab_cpu_seconds - usage_before.lab_cpu_seconds,
-        usage_after.background_cores_since(usage_before),
+        usage_after.background_load_since(usage_before),
         load_average,
         details,
         error,
@@ -96,7 +96,7 @@ def select_successful_samples(samples: Iterable[Sample], variant: str) -> list[S
     return [sample for sample in samples if sample.way == variant and not sample.error]
 
 
-def select_valid_samples(samples: Iterable[Sample], variant: str) -> list[Sample]:
+def select_reliable_samples(samples: Iterable[Sample], variant: str) -> list[Sample]:
     """Return the samples labelled ``variant`` that have no error and were taken on an otherwise idle machine."""
     return [sample for sample in select_successful_samples(samples, variant) if not sample.has_background_load]
 
@@ -106,7 +106,7 @@ def compute_median_seconds(samples: Sequence[Sample], variant: str) -> float | N
 
     Samples that failed or were taken under background load are ignored. Return None if no sample remains.
     """
-    values = [sample.seconds for sample in select_valid_samples(samples, variant)]
+    values = [sample.seconds for sample in select_reliable_samples(samples, variant)]
     return median(values) if values else None
 
 
@@ -116,11 +116,11 @@ def compute_time_ratios(samples: Sequence[Sample], variant: str, baseline_varian
     A round counts only if both variants succeeded without background load.
     """
     baseline_seconds_by_round = {
-        sample.round: sample.seconds for sample in select_valid_samples(samples, baseline_variant)
+        sample.round: sample.seconds for sample in select_reliable_samples(samples, baseline_variant)
     }
     return [
         variant_sample.seconds / baseline_seconds_by_round[variant_sample.round]
-        for variant_sample in select_valid_samples(samples, variant)
+        for variant_sample in select_reliable_samples(samples, variant)
         if variant_sample.round in baseline_seconds_by_round
     ]
 

@@ -18,15 +18,15 @@ LINEAR_GROWTH_METRICS = ("cpu", "watch_cores", "memory", "threads", "files")
 Wall time is excluded because other programs affect it. ``cpu_next`` (the CPU time of a repeated status call) is
 excluded because it is only 0.02 s for ten nodes, which is less than the noise between runs.
 """
-GROWTH_CHECK_EXEMPTION = ("supervise", "cpu")
+EXEMPT_OPERATION_AND_METRIC = ("supervise", "cpu")
 """The operation and metric that are exempt from the check for linear growth.
 
 During start-up, the supervisor already watches some nodes while it logs in to the rest.
 """
-LINEAR_GROWTH_TOLERANCE_FACTOR = 1.25
+GROWTH_TOLERANCE_FACTOR = 1.25
 """The factor by which a metric may exceed linear growth. Identical runs vary this much on a shared machine."""
-CLIENT_MODULE = "benchmarks.scale_client"
-CLIENT_TIMEOUT_SECONDS = 900.0
+MEASUREMENT_MODULE = "benchmarks.scale_client"
+MEASUREMENT_TIMEOUT_SECONDS = 900.0
 
 
 def measure_scale(worker_counts: list[int]) -> dict[str, Any]:
@@ -43,13 +43,16 @@ def measure_scale(worker_counts: list[int]) -> dict[str, Any]:
                 usage_before = CpuUsage.now(include_children=True)
                 try:
                     metrics = run_in_subprocess(
-                        str(config.path), operation, timeout_seconds=CLIENT_TIMEOUT_SECONDS, module=CLIENT_MODULE
+                        str(config.path),
+                        operation,
+                        timeout_seconds=MEASUREMENT_TIMEOUT_SECONDS,
+                        module=MEASUREMENT_MODULE,
                     )
                 except BenchmarkError as error:  # continue with the other measurements
                     errors.append(f"{operation}, {worker_count} workers: {error}")
                     continue
                 rows.append({"operation": operation, "workers": worker_count, **metrics})
-                rows[-1]["load"] = CpuUsage.now(include_children=True).background_cores_since(usage_before)
+                rows[-1]["load"] = CpuUsage.now(include_children=True).background_load_since(usage_before)
                 log(
                     f"scale, {operation}, {worker_count} workers: {rows[-1]['seconds']:.2f} s, "
                     f"{rows[-1]['cpu']:.2f} CPU-s"
@@ -62,17 +65,17 @@ def find_superlinear_growth(rows: list[dict[str, Any]]) -> list[str]:
     violations = []
     for operation in OPERATIONS:
         operation_rows = [row for row in rows if row["operation"] == operation]
-        for smaller_run, larger_run in pairwise(operation_rows):
-            worker_count_ratio = larger_run["workers"] / smaller_run["workers"]
+        for smaller_row, larger_row in pairwise(operation_rows):
+            worker_count_ratio = larger_row["workers"] / smaller_row["workers"]
             for metric in LINEAR_GROWTH_METRICS:
-                if (operation, metric) == GROWTH_CHECK_EXEMPTION:
+                if (operation, metric) == EXEMPT_OPERATION_AND_METRIC:
                     continue
                 if (
-                    metric in smaller_run
-                    and larger_run[metric] > smaller_run[metric] * worker_count_ratio * LINEAR_GROWTH_TOLERANCE_FACTOR
+                    metric in smaller_row
+                    and larger_row[metric] > smaller_row[metric] * worker_count_ratio * GROWTH_TOLERANCE_FACTOR
                 ):
                     violations.append(
-                        f"{operation}, {metric}: {smaller_run[metric]:.4g} with {smaller_run['workers']} workers, "
-                        f"{larger_run[metric]:.4g} with {larger_run['workers']}"
+                        f"{operation}, {metric}: {smaller_row[metric]:.4g} with {smaller_row['workers']} workers, "
+                        f"{larger_row[metric]:.4g} with {larger_row['workers']}"
                     )
     return violations

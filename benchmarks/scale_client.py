@@ -23,8 +23,8 @@ from sage_cluster.model import SupervisorView
 from sage_cluster.nodes.spec import get_worker_nodes
 from sage_cluster.supervision.supervisor import Supervisor
 
-POLL_SECONDS = 0.05
-STEADY_STATE_SECONDS = 10.0
+SAMPLING_INTERVAL_SECONDS = 0.05
+STEADY_STATE_DURATION_SECONDS = 10.0
 NODE_STATE_TIMEOUT_SECONDS = 300.0
 
 
@@ -46,7 +46,7 @@ class PeakUsageSampler(threading.Thread):
             self.peak_thread_count = max(self.peak_thread_count, threading.active_count() - 1)  # excluding this thread
             self.peak_open_file_count = max(self.peak_open_file_count, len(os.listdir("/proc/self/fd")) - 1)  # noqa: PTH208 - faster; -1 for its own fd
             self.own_cpu_seconds = time.thread_time()
-            if self._stop_event.wait(POLL_SECONDS):
+            if self._stop_event.wait(SAMPLING_INTERVAL_SECONDS):
                 return
 
     def stop(self) -> None:
@@ -133,20 +133,20 @@ class _NodeStateTracker:
             self._states = {name: state["state"] for name, state in states.items()}
             self._state_changed.notify_all()
 
-    def wait_for_state(self, names: list[str], state: str, *, until_state_is_left: bool = False) -> None:
+    def wait_for_state(self, names: list[str], state: str, *, negate: bool = False) -> None:
         """Wait until all named nodes are in ``state``. Raises BenchmarkError on timeout.
 
         If ``negate`` is true, wait instead until none of the named nodes is in ``state``.
         """
 
         def list_pending_nodes() -> list[str]:
-            return [name for name in names if (self._states.get(name) == state) is until_state_is_left]
+            return [name for name in names if (self._states.get(name) == state) is negate]
 
         with self._state_changed:
             if not self._state_changed.wait_for(lambda: not list_pending_nodes(), NODE_STATE_TIMEOUT_SECONDS):
                 pending_nodes = [f"{name}: {self._states.get(name)}" for name in list_pending_nodes()]
                 raise BenchmarkError(
-                    f"{len(pending_nodes)} nodes are {'still' if until_state_is_left else 'not'} {state} "
+                    f"{len(pending_nodes)} nodes are {'still' if negate else 'not'} {state} "
                     f"after {NODE_STATE_TIMEOUT_SECONDS:g} s: {pending_nodes[:5]}",
                     where="supervise",
                     fix="-",
@@ -173,7 +173,7 @@ def _measure_supervisor(config: ConfigManager) -> dict[str, Any]:
         state_tracker.wait_for_state(node_names, "running")
         startup_metrics = {"seconds": time.monotonic() - started_at, "cpu": time.process_time() - cpu_start}
         cpu_start, steady_state_start_time = time.process_time() - peak_sampler.own_cpu_seconds, time.monotonic()
-        time.sleep(STEADY_STATE_SECONDS)  # the measurement interval
+        time.sleep(STEADY_STATE_DURATION_SECONDS)  # the measurement interval
         metrics["watch_cores"] = (time.process_time() - peak_sampler.own_cpu_seconds - cpu_start) / (
             time.monotonic() - steady_state_start_time
         )
@@ -182,7 +182,7 @@ def _measure_supervisor(config: ConfigManager) -> dict[str, Any]:
         node_client.probe(worker_to_kill)  # log in now, so that it does not count as detection time
         killed_at = time.monotonic()
         node_client.kill_raylet(worker_to_kill)
-        state_tracker.wait_for_state(node_names[-1:], "running", until_state_is_left=True)
+        state_tracker.wait_for_state(node_names[-1:], "running", negate=True)
         metrics["noticed"] = time.monotonic() - killed_at
         state_tracker.wait_for_state(node_names[-1:], "running")
         metrics["repaired"] = time.monotonic() - killed_at

@@ -28,9 +28,9 @@ from sage_cluster.on_node.sessions import TEMP_DIR_VARIABLE
 from sage_cluster.on_node.start import build_ray_start_argv
 from sage_lab import Lab
 
-MANAGER_VARIANT, BASELINE_VARIANT, SAGE_SEQUENTIAL_VARIANT = "manager", "floor", "today"
-SEQUENTIAL_START_DELAY_SECONDS = 10.0
-MAX_ATTEMPTS_PER_REQUESTED_ROUND = 2
+MANAGER_VARIANT, PLAIN_RAY_START_VARIANT, SAGE_SEQUENTIAL_VARIANT = "manager", "floor", "today"
+DELAY_BETWEEN_WORKERS_SECONDS = 10.0
+MAX_ROUNDS_FACTOR = 2
 DRIVER_TIMEOUT_SECONDS = 180.0
 
 
@@ -53,7 +53,7 @@ class ClusterStarter:
         self._workers = get_worker_nodes(self.config)
         self.start_functions_by_variant: dict[str, Callable[[], dict[str, Any]]] = {
             MANAGER_VARIANT: self._start_with_manager,
-            BASELINE_VARIANT: self._start_manually,
+            PLAIN_RAY_START_VARIANT: self._start_with_plain_ray,
             SAGE_SEQUENTIAL_VARIANT: self._start_sequentially,
         }
 
@@ -144,7 +144,7 @@ class ClusterStarter:
             "nodes": {node.name: round(node.elapsed, 3) for node in result.nodes},
         }
 
-    def _start_manually(self) -> dict[str, Any]:
+    def _start_with_plain_ray(self) -> dict[str, Any]:
         """Run `ray start` on the head, then on the workers in parallel.
 
         At most ``cluster.start_concurrency`` workers start at once, because raylets abort when too many compete for the
@@ -161,9 +161,9 @@ class ClusterStarter:
         seconds_by_node = {self._head.name: self.run_ray_start(self._head)}
         for worker in self._workers:
             seconds_by_node[worker.name] = self.run_ray_start(worker)
-            time.sleep(SEQUENTIAL_START_DELAY_SECONDS)  # SAGE's fixed delay, which is part of the measurement
+            time.sleep(DELAY_BETWEEN_WORKERS_SECONDS)  # SAGE's fixed delay, which is part of the measurement
         wait_for_all_nodes_alive(self._lab, self.config)
-        return {"nodes": seconds_by_node, "asleep": SEQUENTIAL_START_DELAY_SECONDS * len(self._workers)}
+        return {"nodes": seconds_by_node, "asleep": DELAY_BETWEEN_WORKERS_SECONDS * len(self._workers)}
 
     def run_ray_start(self, node: RayNode) -> float:
         """Run `ray start` on a node as the user "sage", without SSH. Return the elapsed seconds."""
@@ -233,9 +233,9 @@ def measure_start(
     includes the samples of all rounds.
     """
     variants = (
-        [MANAGER_VARIANT, BASELINE_VARIANT, SAGE_SEQUENTIAL_VARIANT]
+        [MANAGER_VARIANT, PLAIN_RAY_START_VARIANT, SAGE_SEQUENTIAL_VARIANT]
         if include_sequential
-        else [MANAGER_VARIANT, BASELINE_VARIANT]
+        else [MANAGER_VARIANT, PLAIN_RAY_START_VARIANT]
     )
     samples: list[Sample] = []
     error = ""
@@ -245,8 +245,7 @@ def measure_start(
             starter.warm_up()
             round_index = 0
             while round_index < repeat or (
-                count_rounds_without_background_load(samples) < repeat
-                and round_index < MAX_ATTEMPTS_PER_REQUESTED_ROUND * repeat
+                count_rounds_without_background_load(samples) < repeat and round_index < MAX_ROUNDS_FACTOR * repeat
             ):
                 for variant in order_variants_for_round(variants, round_index):
                     samples.append(starter.measure_variant(variant, round_index))

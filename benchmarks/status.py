@@ -16,9 +16,9 @@ from sage_lab import Lab
 
 FIRST_CALL_VARIANT = "first call"
 LATER_CALLS_VARIANT = "next calls"
-BARE_PYTHON_VARIANT = "python start"
+EMPTY_PYTHON_PROGRAM_VARIANT = "python start"
 NOOP_COMMAND_VARIANT = "true"
-CALLS_PER_ROUND = 20
+LATER_CALLS_PER_ROUND = 20
 
 
 def measure_status(lab_name: str, workers: int, repeat: int) -> dict[str, Any]:
@@ -38,12 +38,12 @@ def measure_status(lab_name: str, workers: int, repeat: int) -> dict[str, Any]:
             usage_before = CpuUsage.now(lab.name)
             round_samples = [*_measure_status_calls(lab, round_index), *_measure_baseline_commands(lab, round_index)]
             # One call is too short to measure other programs' load, so it is measured over the whole round.
-            background_cpu_load = CpuUsage.now(lab.name).background_cores_since(usage_before)
+            background_cpu_load = CpuUsage.now(lab.name).background_load_since(usage_before)
             samples += [replace(sample, others_cores=background_cpu_load) for sample in round_samples]
             log(f"status, {workers} workers, round {round_index + 1}: {samples[-1].seconds:.3f} s for the last command")
         manager.stop_cluster()
         manager.close()
-    return {"workers": workers, "calls": CALLS_PER_ROUND, "samples": [sample.to_dict() for sample in samples]}
+    return {"workers": workers, "calls": LATER_CALLS_PER_ROUND, "samples": [sample.to_dict() for sample in samples]}
 
 
 def _measure_status_calls(lab: Lab, round_index: int) -> list[Sample]:
@@ -57,7 +57,9 @@ def _measure_status_calls(lab: Lab, round_index: int) -> list[Sample]:
         return {}
 
     samples = [measure_call(FIRST_CALL_VARIANT, round_index, query_status, lab.name)]
-    samples += [measure_call(LATER_CALLS_VARIANT, round_index, query_status, lab.name) for _ in range(CALLS_PER_ROUND)]
+    samples += [
+        measure_call(LATER_CALLS_VARIANT, round_index, query_status, lab.name) for _ in range(LATER_CALLS_PER_ROUND)
+    ]
     manager.close()
     return samples
 
@@ -73,7 +75,7 @@ def _measure_baseline_commands(lab: Lab, round_index: int) -> list[Sample]:
     with SshPool(lambda: config.ssh) as pool:
         for variant, build_argv in (
             (NOOP_COMMAND_VARIANT, lambda _: ["true"]),
-            (BARE_PYTHON_VARIANT, lambda python: [python, "-I", "-S", "-c", "pass"]),
+            (EMPTY_PYTHON_PROGRAM_VARIANT, lambda python: [python, "-I", "-S", "-c", "pass"]),
         ):
 
             def run_on_all_nodes(build_argv: Any = build_argv) -> dict[str, Any]:  # noqa: ANN401
@@ -90,5 +92,7 @@ def _measure_baseline_commands(lab: Lab, round_index: int) -> list[Sample]:
                 return {}
 
             run_on_all_nodes()  # opens the connections
-            samples += [measure_call(variant, round_index, run_on_all_nodes, lab.name) for _ in range(CALLS_PER_ROUND)]
+            samples += [
+                measure_call(variant, round_index, run_on_all_nodes, lab.name) for _ in range(LATER_CALLS_PER_ROUND)
+            ]
     return samples

@@ -21,10 +21,10 @@ from SageLibrary.work.judge import WorkloadEvaluation, evaluate_history
 from SageLibrary.work.running import RunningWorkloads
 
 MIXED_WORKLOAD = Workload.parse("tasks, actors, named actor, placement groups")
-TARGET_NODE = "worker-3"
+FAULT_TARGET_NODE = "worker-3"
 """The node that receives the faults. It is the last worker, which hosts the workload's named actor."""
 WORKER_COUNT = 3
-FAULT_SECONDS_BY_KIND = {
+DURATION_SECONDS_BY_FAULT = {
     FaultKind.WORKER_PROCESS_KILLED: 0.0,
     FaultKind.RAYLET_KILLED: 0.0,
     FaultKind.POWER_CUT: 5.0,
@@ -33,7 +33,7 @@ FAULT_SECONDS_BY_KIND = {
     FaultKind.REJECTING: 5.0,
 }
 """The duration of each fault, in seconds."""
-WARM_UP_SECONDS = 2.0
+WORKLOAD_WARM_UP_SECONDS = 2.0
 SUPERVISED_VARIANT, UNSUPERVISED_VARIANT = "supervised", "unsupervised"
 
 
@@ -45,7 +45,7 @@ def measure_survival(lab_name: str, rounds: int, selected_fault: FaultKind | Non
     supervisor. The result also lists the workload checks that failed.
     """
     samples_by_case: dict[tuple[str, str, str], list[dict[str, Any]]] = defaultdict(list)
-    violations: dict[tuple[str, str], list[str]] = defaultdict(list)
+    violations_by_case: dict[tuple[str, str], list[str]] = defaultdict(list)
     with temporary_lab(lab_name, WORKER_COUNT) as lab:
         manager = ClusterManager(ConfigManager(lab.config_path))
         try:
@@ -57,12 +57,12 @@ def measure_survival(lab_name: str, rounds: int, selected_fault: FaultKind | Non
                 ):
                     _start_cluster(manager, variant)
                     for kind, duration in (
-                        {selected_fault: FAULT_SECONDS_BY_KIND[selected_fault]}
+                        {selected_fault: DURATION_SECONDS_BY_FAULT[selected_fault]}
                         if selected_fault
-                        else FAULT_SECONDS_BY_KIND
+                        else DURATION_SECONDS_BY_FAULT
                     ).items():
                         evaluation = _run_with_fault(lab, manager, kind, duration)
-                        violations[kind.value, variant] += [item.message for item in evaluation.violations]
+                        violations_by_case[kind.value, variant] += [item.message for item in evaluation.violations]
                         for workload_stats in evaluation.workload_stats:
                             samples_by_case[kind.value, variant, workload_stats.name].append(asdict(workload_stats))
                         stall_summary = ", ".join(
@@ -74,14 +74,14 @@ def measure_survival(lab_name: str, rounds: int, selected_fault: FaultKind | Non
             manager.stop_cluster()
             manager.close()
     rows = [
-        {"fault": kind, "way": variant, "work": workload_name, "rounds": len(samples), **_compute_medians(samples)}
+        {"fault": kind, "way": variant, "work": workload_name, "rounds": len(samples), **_summarise_samples(samples)}
         for (kind, variant, workload_name), samples in samples_by_case.items()
     ]
     return {
         "workers": WORKER_COUNT,
-        "lasting": {fault_kind.value: seconds for fault_kind, seconds in FAULT_SECONDS_BY_KIND.items()},
+        "lasting": {fault_kind.value: seconds for fault_kind, seconds in DURATION_SECONDS_BY_FAULT.items()},
         "rows": rows,
-        "broken": _format_violations(violations),
+        "broken": _format_violations(violations_by_case),
     }
 
 
@@ -121,16 +121,16 @@ def _run_with_fault(lab: Lab, manager: ClusterManager, kind: FaultKind, duration
     config = manager.config.load()
     gcs_address = f"{lab.node('head').cluster_address}:{config.head.head_port}"
     workload = RunningWorkloads(lab, MIXED_WORKLOAD.programs, lab.node("head").python, gcs_address, {})
-    time.sleep(WARM_UP_SECONDS)
+    time.sleep(WORKLOAD_WARM_UP_SECONDS)
     injected_at = time.monotonic()
-    with inject(lab, kind, TARGET_NODE, duration=duration or None):
+    with inject(lab, kind, FAULT_TARGET_NODE, duration=duration or None):
         time.sleep(duration)
-    fault = Fault("", kind.value, (TARGET_NODE,), injected_at, healed=time.monotonic())
+    fault = Fault("", kind.value, (FAULT_TARGET_NODE,), injected_at, healed=time.monotonic())
     events = [*workload.stop(), history.fault_to_event(fault)]
     return evaluate_history(history.build_history(sorted(events, key=lambda event: event.at)))
 
 
-def _compute_medians(samples: Sequence[dict[str, Any]]) -> dict[str, float]:
+def _summarise_samples(samples: Sequence[dict[str, Any]]) -> dict[str, float]:
     metric_names = ("asked", "failed", "lost", "stall")
     return {key: round(median(sample[key] for sample in samples), 2) for key in metric_names} | {
         "worst stall": round(max(sample["stall"] for sample in samples), 2)

@@ -10,10 +10,15 @@ from rich.console import Console
 from rich.table import Table
 
 from benchmarks import peers, power_on
-from benchmarks.fanout import CLIENT_NAMES
-from benchmarks.samples import Sample, format_ratio, format_sample_times, select_valid_samples
-from benchmarks.start import BASELINE_VARIANT, MANAGER_VARIANT, SAGE_SEQUENTIAL_VARIANT
-from benchmarks.status import BARE_PYTHON_VARIANT, FIRST_CALL_VARIANT, LATER_CALLS_VARIANT, NOOP_COMMAND_VARIANT
+from benchmarks.fanout import PYTHON_CLIENT_NAMES
+from benchmarks.samples import Sample, format_ratio, format_sample_times, select_reliable_samples
+from benchmarks.start import MANAGER_VARIANT, PLAIN_RAY_START_VARIANT, SAGE_SEQUENTIAL_VARIANT
+from benchmarks.status import (
+    EMPTY_PYTHON_PROGRAM_VARIANT,
+    FIRST_CALL_VARIANT,
+    LATER_CALLS_VARIANT,
+    NOOP_COMMAND_VARIANT,
+)
 from benchmarks.targets import build_targets_table
 
 
@@ -55,13 +60,13 @@ def _build_start_table(measurements: dict[str, Any]) -> Table:
     for measurement in _select_measurements(measurements, "start"):
         samples = _load_samples(measurement)
         cpu_cell = " / ".join(
-            _format_median([sample.lab_cpu for sample in select_valid_samples(samples, variant)], 0)
-            for variant in (MANAGER_VARIANT, BASELINE_VARIANT)
+            _format_median([sample.lab_cpu for sample in select_reliable_samples(samples, variant)], 0)
+            for variant in (MANAGER_VARIANT, PLAIN_RAY_START_VARIANT)
         )
         table.add_row(
             str(measurement["workers"]),
-            *(format_sample_times(samples, variant) for variant in (MANAGER_VARIANT, BASELINE_VARIANT)),
-            format_ratio(samples, MANAGER_VARIANT, BASELINE_VARIANT),
+            *(format_sample_times(samples, variant) for variant in (MANAGER_VARIANT, PLAIN_RAY_START_VARIANT)),
+            format_ratio(samples, MANAGER_VARIANT, PLAIN_RAY_START_VARIANT),
             format_sample_times(samples, SAGE_SEQUENTIAL_VARIANT),
             format_ratio(samples, SAGE_SEQUENTIAL_VARIANT, MANAGER_VARIANT),
             cpu_cell,
@@ -76,16 +81,16 @@ def _build_status_table(measurements: dict[str, Any]) -> Table:
         samples = _load_samples(measurement)
         labels_by_variant = {
             NOOP_COMMAND_VARIANT: "only `true` on each node",
-            BARE_PYTHON_VARIANT: "only a Python start on each node",
+            EMPTY_PYTHON_PROGRAM_VARIANT: "only a Python start on each node",
         }
-        for variant in (FIRST_CALL_VARIANT, LATER_CALLS_VARIANT, BARE_PYTHON_VARIANT, NOOP_COMMAND_VARIANT):
-            call_durations = [sample.seconds for sample in select_valid_samples(samples, variant)]
+        for variant in (FIRST_CALL_VARIANT, LATER_CALLS_VARIANT, EMPTY_PYTHON_PROGRAM_VARIANT, NOOP_COMMAND_VARIANT):
+            call_durations = [sample.seconds for sample in select_reliable_samples(samples, variant)]
             if call_durations:
                 timing_cells = (
                     f"{value:.3f}" for value in (median(call_durations), min(call_durations), max(call_durations))
                 )
                 cpu_cell = _format_median(
-                    [valid_sample.client_cpu for valid_sample in select_valid_samples(samples, variant)],
+                    [valid_sample.client_cpu for valid_sample in select_reliable_samples(samples, variant)],
                     3,
                 )
                 label = labels_by_variant.get(variant, f"status_cluster, {variant}")
@@ -100,10 +105,16 @@ def _build_fanout_table(measurements: dict[str, Any]) -> Table:
     for measurement in _select_measurements(measurements, "fanout"):
         samples = _load_samples(measurement)
         for case in measurement["cases"]:
-            for name in measurement.get("clients", CLIENT_NAMES):
+            for name in measurement.get("clients", PYTHON_CLIENT_NAMES):
                 variant = f"{name} {case}"
-                cpu_cell = _format_median([sample.client_cpu for sample in select_valid_samples(samples, variant)], 2)
-                ratio = "" if name == CLIENT_NAMES[0] else format_ratio(samples, variant, f"{CLIENT_NAMES[0]} {case}")
+                cpu_cell = _format_median(
+                    [sample.client_cpu for sample in select_reliable_samples(samples, variant)], 2
+                )
+                ratio = (
+                    ""
+                    if name == PYTHON_CLIENT_NAMES[0]
+                    else format_ratio(samples, variant, f"{PYTHON_CLIENT_NAMES[0]} {case}")
+                )
                 table.add_row(case, name, format_sample_times(samples, variant), cpu_cell, ratio)
     return table
 

@@ -8,22 +8,22 @@ from rich.table import Table
 
 from benchmarks.ray_up import RAY_UP_VARIANT
 from benchmarks.samples import Sample, format_ratio
-from benchmarks.start import BASELINE_VARIANT, MANAGER_VARIANT
+from benchmarks.start import MANAGER_VARIANT, PLAIN_RAY_START_VARIANT
 from benchmarks.survival import SUPERVISED_VARIANT, UNSUPERVISED_VARIANT
 
 MIB = 1 << 20
-SIMULATED_WORKER_COUNT = 1000
+SCALE_TARGET_WORKER_COUNT = 1000
 TIME_RATIO_TARGETS = (
     (
         "start 2",
         "first task on every node / bare ray start; 2 workers, shared cores",
         MANAGER_VARIANT,
-        BASELINE_VARIANT,
+        PLAIN_RAY_START_VARIANT,
         0.85,
     ),
-    ("pinned", "the same with a core for each node; 1 worker", MANAGER_VARIANT, BASELINE_VARIANT, 0.70),
+    ("pinned", "the same with a core for each node; 1 worker", MANAGER_VARIANT, PLAIN_RAY_START_VARIANT, 0.70),
     ("ray-up", "the same / ray up; 3 workers", f"{MANAGER_VARIANT} start", f"{RAY_UP_VARIANT} start", 0.65),
-    ("repair", "killed raylet until ALIVE / plain ray start", MANAGER_VARIANT, BASELINE_VARIANT, 0.90),
+    ("repair", "killed raylet until ALIVE / plain ray start", MANAGER_VARIANT, PLAIN_RAY_START_VARIANT, 0.90),
 )
 
 
@@ -49,7 +49,7 @@ def build_targets_table(measurements: dict[str, Any]) -> Table:
             "never worse with it",
         )
     for row in measurements.get("scale", {}).get("rows", ()):
-        if (row["operation"], row["workers"]) == ("supervise", SIMULATED_WORKER_COUNT):
+        if (row["operation"], row["workers"]) == ("supervise", SCALE_TARGET_WORKER_COUNT):
             summary = f"{row['watch_cores']:.2f} cores, {row['noticed']:.2f} s to detect, {row['memory'] / MIB:.0f} MiB"
             table.add_row("supervisor of 1,000 simulated nodes", summary, "0.2 cores, 0.3 s, 180 MiB")
     return table

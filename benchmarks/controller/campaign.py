@@ -61,24 +61,24 @@ def _run_round(simulation_config: ConfigManager, directory: Path, rng: Random, k
     mount_point = directory / "disk"
     mount_point.mkdir(exist_ok=True)
     kernel.mount("sage-controller", mount_point, "tmpfs", options=TMPFS_OPTIONS)
-    controller = _create_controller_harness(simulation_config, mount_point / "config.yaml", directory / "output")
+    harness = _create_controller_harness(simulation_config, mount_point / "config.yaml", directory / "output")
     try:
         # In half of the rounds, the killed operations also start and stop a supervisor.
-        controller.config.set("recovery.enabled", rng.random() < 0.5)  # noqa: PLR2004
-        run_and_kill_commands(controller, rng, kill_count)
-        controller.config.set("recovery.enabled", True)
+        harness.config.set("recovery.enabled", rng.random() < 0.5)  # noqa: PLR2004
+        run_and_kill_commands(harness, rng, kill_count)
+        harness.config.set("recovery.enabled", True)
         for inject_fault in rng.sample(FAULT_INJECTORS, len(FAULT_INJECTORS)):
-            controller.run_checked("start")
-            inject_fault(controller, rng)
-            controller.wait_for_node_states("running")
-            controller.check_no_data_lost(inject_fault.__name__)
-        controller.run_checked("stop")
-        controller.wait_for_node_states("stopped")
-        return f"supervisor {supervisor_pids} is left" if (supervisor_pids := controller.find_supervisor_pids()) else ""
+            harness.run_checked("start")
+            inject_fault(harness, rng)
+            harness.wait_for_node_states("running")
+            harness.check_no_data_lost(inject_fault.__name__)
+        harness.run_checked("stop")
+        harness.wait_for_node_states("stopped")
+        return f"supervisor {supervisor_pids} is left" if (supervisor_pids := harness.find_supervisor_pids()) else ""
     except BenchmarkError as error:
         return str(error)
     finally:
-        controller.kill_supervisors()
+        harness.kill_supervisors()
         kernel.umount(mount_point, kernel.MNT_DETACH)
 
 

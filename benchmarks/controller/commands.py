@@ -28,7 +28,7 @@ MAX_FILES_IN_CONFIG_DIRECTORY = 16
 
 This allows for state files, locks, and the temporary files that one killed command leaves behind.
 """
-UNREADABLE_SUFFIX = ".unreadable"
+CORRUPT_STATE_FILE_SUFFIX = ".unreadable"
 
 
 class ControllerHarness:
@@ -118,21 +118,23 @@ class ControllerHarness:
         The error message names ``last_fault`` as the fault that preceded the loss.
         """
         config_text = self.config.path.read_text()
-        losses = [f"the line '{line}'" for line in sorted(self.required_comments - set(config_text.splitlines()))]
-        losses += [
+        loss_descriptions = [
+            f"the line '{line}'" for line in sorted(self.required_comments - set(config_text.splitlines()))
+        ]
+        loss_descriptions += [
             f"worker {worker}" for worker in sorted(self.required_workers - set(self.config.get_workers_ssh_hosts()))
         ]
         journal_content = self.paths.journal.read_bytes() if self.paths.journal.exists() else b""
         if not journal_content.startswith(self._last_journal_content):
-            losses.append("events of the journal")
+            loss_descriptions.append("events of the journal")
         self._last_journal_content = journal_content
         file_names = [file.name for file in self.config.path.parent.iterdir()]
-        if any(name.endswith(UNREADABLE_SUFFIX) for name in file_names):
-            losses.append(f"a state file that had to be put aside: {file_names}")
+        if any(name.endswith(CORRUPT_STATE_FILE_SUFFIX) for name in file_names):
+            loss_descriptions.append(f"a state file that had to be put aside: {file_names}")
         if len(file_names) > MAX_FILES_IN_CONFIG_DIRECTORY:
-            losses.append(f"cleanup of temporary files, {file_names}")
-        if losses:
-            raise _make_error(f"lost after {last_fault}: {', '.join(losses)}", config_text)
+            loss_descriptions.append(f"cleanup of temporary files, {file_names}")
+        if loss_descriptions:
+            raise _make_error(f"lost after {last_fault}: {', '.join(loss_descriptions)}", config_text)
 
     def reset_data_loss_check(self) -> None:
         """Make `check_no_data_lost` ignore the damage done so far. Call this after corrupting files on purpose.
@@ -142,7 +144,7 @@ class ControllerHarness:
         """
         self._last_journal_content = self.paths.journal.read_bytes()
         for file in self.config.path.parent.iterdir():
-            if file.name.endswith(UNREADABLE_SUFFIX):
+            if file.name.endswith(CORRUPT_STATE_FILE_SUFFIX):
                 file.unlink()
 
     def find_supervisor_pids(self) -> list[int]:

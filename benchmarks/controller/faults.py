@@ -49,17 +49,17 @@ def run_and_kill_commands(controller: ControllerHarness, rng: Random, kill_count
         "scale remove": ["scale", "remove", controller.spare_host],
         "config set": ["config", "set", "monitor.refresh_interval"],
     }
-    seconds_by_operation = {}
+    duration_by_operation = {}
     for name, argv in argv_by_operation.items():
         started_at = time.monotonic()
         controller.run_checked(*argv, *_make_random_arguments(name, rng))
-        seconds_by_operation[name] = time.monotonic() - started_at
+        duration_by_operation[name] = time.monotonic() - started_at
         controller.run_checked("start")
-    kill_order = [name for name in argv_by_operation for _ in range(kill_count)]
-    rng.shuffle(kill_order)
-    for name in kill_order:
+    operations_to_kill = [name for name in argv_by_operation for _ in range(kill_count)]
+    rng.shuffle(operations_to_kill)
+    for name in operations_to_kill:
         process = controller.start_command(*argv_by_operation[name], *_make_random_arguments(name, rng))
-        kill_delay = rng.uniform(0.0, seconds_by_operation[name])
+        kill_delay = rng.uniform(0.0, duration_by_operation[name])
         process.join(kill_delay)
         process.kill()
         process.join()
@@ -80,7 +80,7 @@ def inject_supervisor_kill(controller: ControllerHarness, _: Random) -> None:
         )
 
 
-def inject_suspend(controller: ControllerHarness, rng: Random) -> None:
+def inject_machine_suspend(controller: ControllerHarness, rng: Random) -> None:
     """Simulate a machine suspend: pause the supervisor and a running `restart --rolling` with SIGSTOP.
 
     The pause must not cause any node to be reported as lost.
@@ -117,9 +117,9 @@ def inject_clock_jump(controller: ControllerHarness, rng: Random) -> None:
     fake_proc_stat_path.write_text("\n".join(shifted_lines) + "\n")
     kernel.mount(str(fake_proc_stat_path), Path("/proc/stat"), flags=kernel.MS_BIND)
     try:
-        original_pid = controller.supervisor_process.pid()
+        original_supervisor_pid = controller.supervisor_process.pid()
         controller.run_checked("start")
-        if [original_pid] != controller.find_supervisor_pids():
+        if [original_supervisor_pid] != controller.find_supervisor_pids():
             raise BenchmarkError(
                 "another supervisor started", where=f"clock set by {jump_seconds} s", fix="see its lock"
             )
@@ -159,15 +159,15 @@ def inject_state_corruption(controller: ControllerHarness, rng: Random) -> None:
     for name in STATE_FILES_TO_CORRUPT:
         file: Path = getattr(controller.paths, name)
         content = file.read_bytes() if file.exists() else b""
-        corrupt_contents = [
+        corrupted_versions = [
             content[: rng.randint(0, len(content))],
             b"",
             b"\0" * len(content),
             rng.randbytes(200),
             b'{"head": 3}',
         ]
-        file.write_bytes(rng.choice(corrupt_contents))
-    if rng.random() < 1 / len(corrupt_contents):
+        file.write_bytes(rng.choice(corrupted_versions))
+    if rng.random() < 1 / len(corrupted_versions):
         controller.paths.supervisor_lock.unlink(missing_ok=True)
     controller.run_command("status")
     controller.run_checked("stop")
@@ -198,7 +198,7 @@ def inject_concurrent_edits(controller: ControllerHarness, rng: Random) -> None:
 
 FAULT_INJECTORS = (
     inject_supervisor_kill,
-    inject_suspend,
+    inject_machine_suspend,
     inject_clock_jump,
     inject_full_disk,
     inject_state_corruption,

@@ -92,8 +92,8 @@ class SimulatedCluster:
     def _stop_node(self, address: str, _: JsonObject) -> JsonObject:
         raylet = self._raylets_by_address.pop(address, None)
         stopped_pids = [1] if raylet else []
-        empty_fields: JsonObject = {"forced": [], "remaining": [], "sessions_removed": [], "logs_waiting": []}
-        return {"was_running": bool(raylet), "stopped": stopped_pids, **empty_fields}
+        empty_reply_fields: JsonObject = {"forced": [], "remaining": [], "sessions_removed": [], "logs_waiting": []}
+        return {"was_running": bool(raylet), "stopped": stopped_pids, **empty_reply_fields}
 
     def _drain_node(self, _: str, spec: JsonObject) -> JsonObject:
         """Simulate draining a node. Its raylet is removed immediately, because it has no work to finish."""

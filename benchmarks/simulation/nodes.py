@@ -17,7 +17,7 @@ from benchmarks.simulation.server import SSH_USER, make_loopback_addresses
 from sage_cluster import ConfigManager
 
 SHUTDOWN_TIMEOUT_SECONDS = 30.0
-TIMEOUT_SECONDS = 60.0
+NODE_RESPONSE_TIMEOUT_SECONDS = 60.0
 """The timeout for simulated nodes. It is generous, because they share one process and can be slower than real nodes."""
 
 
@@ -57,12 +57,16 @@ def _write_config(directory: Path, worker_count: int, port: int) -> Path:
             "user": SSH_USER,
             "key_path": str(directory / "key"),
             "known_hosts": str(directory / "known_hosts"),
-            "connect_timeout": TIMEOUT_SECONDS,
+            "connect_timeout": NODE_RESPONSE_TIMEOUT_SECONDS,
         },
         # start_concurrency matches ssh.max_connections; its default is meant for nodes that really run Ray.
-        "cluster": {"start_concurrency": 50, "answer_timeout": TIMEOUT_SECONDS, "start_timeout": 600},
+        "cluster": {"start_concurrency": 50, "answer_timeout": NODE_RESPONSE_TIMEOUT_SECONDS, "start_timeout": 600},
         # Do not start a supervisor automatically: it is measured separately.
-        "recovery": {"enabled": False, "suspect_after": TIMEOUT_SECONDS, "silent_after": 2 * TIMEOUT_SECONDS},
+        "recovery": {
+            "enabled": False,
+            "suspect_after": NODE_RESPONSE_TIMEOUT_SECONDS,
+            "silent_after": 2 * NODE_RESPONSE_TIMEOUT_SECONDS,
+        },
         "workers_ssh_hosts": ",".join(f"{host}:{port}" for host in worker_addresses),
     }
     path = directory / "config.yaml"

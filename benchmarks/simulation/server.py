@@ -83,8 +83,8 @@ async def _handle_command(cluster: SimulatedCluster, process: asyncssh.SSHServer
     """Send a simulated reply to an SSH command, without executing the command."""
     arguments = SHELL_ARGUMENT_PATTERN.findall(process.command or "")
     # Skip the shell's name and the program's source, because shlex is slow to parse that source.
-    first_argument_index = arguments.index(shlex.quote(LAUNCHER_SCRIPT)) + 3
-    command, request, nonce = shlex.split(" ".join(arguments[first_argument_index : first_argument_index + 3]))
+    command_index = arguments.index(shlex.quote(LAUNCHER_SCRIPT)) + 3
+    command, request, nonce = shlex.split(" ".join(arguments[command_index : command_index + 3]))
     address, spec = str(process.get_extra_info("sockname")[0]), json.loads(request)
 
     if command == "watch":
@@ -118,11 +118,11 @@ async def _send_heartbeats(
 
     unregister_callback = cluster.add_raylet_exit_callback(address, lambda: send({"ended": "raylet", "pid": 1}))
     try:
-        stdin_reader = asyncio.ensure_future(process.stdin.read())
-        while not stdin_reader.done():
+        stdin_eof_future = asyncio.ensure_future(process.stdin.read())
+        while not stdin_eof_future.done():
             send({"heartbeat": cluster.build_heartbeat(address, spec)})
-            await asyncio.wait([stdin_reader], timeout=spec["heartbeat_interval"])
-        await stdin_reader
+            await asyncio.wait([stdin_eof_future], timeout=spec["heartbeat_interval"])
+        await stdin_eof_future
     finally:
         unregister_callback()
     process.exit(0)
