@@ -100,9 +100,9 @@ def draw_diagram() -> str:
         for importer, dependency in find_import_edges(root_package, list(position_by_package)):
             (x1, y1), (x2, y2) = position_by_package[importer], position_by_package[dependency]
             x1, x2, y1 = x1 + BOX_WIDTH / 2, x2 + BOX_WIDTH / 2, y1 + 30
-            control_point_offset = (y2 - y1) / 2
+            bezier_control_offset = (y2 - y1) / 2
             arrow_path_data = (
-                f"M{x1:g},{y1:g} C{x1:g},{y1 + control_point_offset:g} {x2:g},{y2 - control_point_offset:g} "
+                f"M{x1:g},{y1:g} C{x1:g},{y1 + bezier_control_offset:g} {x2:g},{y2 - bezier_control_offset:g} "
                 f"{x2:g},{y2:g}"
             )
             svg_elements.append(f'<path d="{arrow_path_data}" marker-end="url(#head)"/>')
@@ -110,14 +110,16 @@ def draw_diagram() -> str:
             svg_elements.append(f'<rect x="{x:g}" y="{y:g}" width="{BOX_WIDTH}" height="30" rx="4"/>')
             svg_elements.append(f'<text x="{x + BOX_WIDTH / 2:g}" y="{y + 20:g}">{escape(package)}</text>')
         y_offset += len(layers) * LAYER_HEIGHT
-    arrow_head = '<marker id="head" viewBox="0 0 8 8" refX="7" refY="4" markerWidth="7" markerHeight="7" orient="auto">'
+    arrowhead_marker_tag = (
+        '<marker id="head" viewBox="0 0 8 8" refX="7" refY="4" markerWidth="7" markerHeight="7" orient="auto">'
+    )
     return "\n".join(
         [
             f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {y_offset}" '
             'role="img" aria-labelledby="title">',
             '<title id="title">The packages by layer; arrows point to imported packages</title>',
             f"<style>{SVG_STYLESHEET}</style>",
-            f'<defs>{arrow_head}<path d="M0,0 L8,4 L0,8 z"/></marker></defs>',
+            f'<defs>{arrowhead_marker_tag}<path d="M0,0 L8,4 L0,8 z"/></marker></defs>',
             *svg_elements,
             "</svg>",
             "",

@@ -77,15 +77,17 @@ def _format_members(cls: type) -> Iterator[tuple[str, str]]:
     for base in cls.__mro__:
         if not base.__module__.startswith("sage_") or base.__module__.endswith(".compat"):
             continue
-        for node, next_node in pairwise([*_parse_definitions(base.__module__)[base.__name__].body, None]):
+        for node, following_statement in pairwise([*_parse_definitions(base.__module__)[base.__name__].body, None]):
             if isinstance(node, ast.AnnAssign):
-                docstring = ast.literal_eval(next_node.value) if isinstance(next_node, ast.Expr) else None
+                docstring = (
+                    ast.literal_eval(following_statement.value) if isinstance(following_statement, ast.Expr) else None
+                )
                 yield ast.unparse(node.target), _format_list_item(ast.unparse(node), docstring)
             elif isinstance(node, ast.FunctionDef):
-                item = _format_list_item(_format_signature(node, cls.__name__), ast.get_docstring(node))
+                list_item = _format_list_item(_format_signature(node, cls.__name__), ast.get_docstring(node))
                 if node.name == "__init__" and (attributes := _find_public_attributes(node)):
-                    item += "\n- Attributes: " + ", ".join(f"`{name}`" for name in attributes)
-                yield node.name, item
+                    list_item += "\n- Attributes: " + ", ".join(f"`{name}`" for name in attributes)
+                yield node.name, list_item
 
 
 def _format_class(cls: type) -> Iterator[str]:
@@ -104,7 +106,7 @@ def _format_class(cls: type) -> Iterator[str]:
     yield "\n".join(list_item_by_member.values())
 
 
-def _format_entry(name: str, value: object) -> Iterator[str]:
+def _format_api_entry(name: str, value: object) -> Iterator[str]:
     yield f"### {name}"
     if isinstance(value, type):
         yield from _format_class(value)
@@ -123,7 +125,7 @@ def render_page() -> str:
     for package in map(importlib.import_module, PUBLIC_PACKAGES):
         parts += [f"## {package.__name__}", _to_markdown(package.__doc__)]
         for name in sorted(package.__all__, key=lambda name: (name.endswith("Error"), name)):
-            parts += _format_entry(name, getattr(package, name))
+            parts += _format_api_entry(name, getattr(package, name))
     return "\n\n".join(filter(None, parts)) + "\n"
 
 

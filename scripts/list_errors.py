@@ -27,7 +27,7 @@ SECTION_TITLES_BY_PACKAGE = {
     "sage_results": "Reports",
     "sage_cli": "All commands",
 }
-VARIABLE_TEXT_PLACEHOLDER = "…"
+RUNTIME_VALUE_PLACEHOLDER = "…"
 ERROR_CLASS_SUFFIXES = ("Error", "SkipExecution", "ClickException")
 EXTERNAL_ERROR_DESCRIPTIONS = {
     "AssertionError": "A check failed. The message gives the actual and the expected value.",
@@ -71,22 +71,29 @@ def find_error_messages(package: str) -> Iterator[ErrorMessage]:
         tree = ast.parse(path.read_text(encoding="utf-8"))
         string_constants = _find_string_constants(tree)
         for call in (node for node in ast.walk(tree) if isinstance(node, ast.Call)):
-            error_name = call.func.attr if isinstance(call.func, ast.Attribute) else getattr(call.func, "id", "")
-            if not error_name.endswith(ERROR_CLASS_SUFFIXES) or not error_name[:1].isupper() or not call.args:
+            callee_name = call.func.attr if isinstance(call.func, ast.Attribute) else getattr(call.func, "id", "")
+            if not callee_name.endswith(ERROR_CLASS_SUFFIXES) or not callee_name[:1].isupper() or not call.args:
                 continue
-            message, *advice = _split_message_and_advice(call.args[0], tree)
-            message_text = _render_expression(message, string_constants)
+            message_expression, *advice_expressions = _split_message_and_advice(call.args[0], tree)
+            message_text = _expression_to_message_text(message_expression, string_constants)
             if _has_literal_text(message_text):  # otherwise it only forwards another error's message
                 fix = next(
                     (
-                        _render_expression(argument, string_constants)
-                        for argument in (*advice, *(keyword.value for keyword in call.keywords if keyword.arg == "fix"))
+                        _expression_to_message_text(argument, string_constants)
+                        for argument in (
+                            *advice_expressions,
+                            *(keyword.value for keyword in call.keywords if keyword.arg == "fix"),
+                        )
                     ),
                     "",
                 )
                 location = f"{path.relative_to(REPOSITORY_ROOT)}:{call.lineno}"
                 yield ErrorMessage(
-                    package, error_name, " ".join(message_text.split()), fix if _has_literal_text(fix) else "", location
+                    package,
+                    callee_name,
+                    " ".join(message_text.split()),
+                    fix if _has_literal_text(fix) else "",
+                    location,
                 )
 
 
@@ -159,7 +166,7 @@ def _format_messages_with_fixes(
 
 
 def _has_literal_text(text: str) -> bool:
-    return bool(text.replace(VARIABLE_TEXT_PLACEHOLDER, "").strip(" :;,.()'\n"))
+    return bool(text.replace(RUNTIME_VALUE_PLACEHOLDER, "").strip(" :;,.()'\n"))
 
 
 def _format_cause(text: str, fixes_and_causes: dict[str, dict[str, str]]) -> str:
@@ -167,7 +174,7 @@ def _format_cause(text: str, fixes_and_causes: dict[str, dict[str, str]]) -> str
 
 
 def _format_cell(text: str) -> str:
-    text = re.sub(f"{VARIABLE_TEXT_PLACEHOLDER}+", VARIABLE_TEXT_PLACEHOLDER, " ".join(text.split()))
+    text = re.sub(f"{RUNTIME_VALUE_PLACEHOLDER}+", RUNTIME_VALUE_PLACEHOLDER, " ".join(text.split()))
     return text.replace("|", "\\|").replace("<", "&lt;").replace("*", "\\*")
 
 
@@ -184,11 +191,11 @@ def _split_message_and_advice(node: ast.expr, tree: ast.Module) -> list[ast.expr
         for statement in ast.walk(tree)
         if isinstance(statement, ast.Assign) and statement.lineno < node.lineno
     )
-    value_by_variable = {
+    last_value_by_variable = {
         ast.unparse(statement.targets[0]): statement.value
         for statement in sorted(assignments, key=lambda statement: statement.lineno)
     }
-    return [value_by_variable.get(ast.unparse(argument), argument) for argument in node.args]
+    return [last_value_by_variable.get(ast.unparse(argument), argument) for argument in node.args]
 
 
 def _find_string_constants(tree: ast.Module) -> dict[str, str]:
@@ -201,19 +208,19 @@ def _find_string_constants(tree: ast.Module) -> dict[str, str]:
     }
 
 
-def _render_expression(node: ast.expr, constants: dict[str, str]) -> str:
+def _expression_to_message_text(node: ast.expr, constants: dict[str, str]) -> str:
     if isinstance(node, ast.Constant) and isinstance(node.value, str):
         return node.value
     if isinstance(node, ast.Name) and node.id in constants:
         return constants[node.id]
     if isinstance(node, ast.JoinedStr):
         return "".join(
-            _render_expression(part.value if isinstance(part, ast.FormattedValue) else part, constants)
+            _expression_to_message_text(part.value if isinstance(part, ast.FormattedValue) else part, constants)
             for part in node.values
         )
     if isinstance(node, ast.BinOp) and isinstance(node.op, ast.Add):
-        return _render_expression(node.left, constants) + _render_expression(node.right, constants)
-    return VARIABLE_TEXT_PLACEHOLDER
+        return _expression_to_message_text(node.left, constants) + _expression_to_message_text(node.right, constants)
+    return RUNTIME_VALUE_PLACEHOLDER
 
 
 if __name__ == "__main__":

@@ -25,14 +25,14 @@ def main(report_paths: list[Path]) -> None:
     """Print one line per skip reason, most frequent first."""
     for report_path in filter(Path.exists, report_paths):
         count_by_reason = Counter(" ".join(reason.split()) for reason in read_skip_reasons(report_path))
-        test_category = "acceptance" if report_path.stem == "output" else report_path.stem
+        test_type_label = "acceptance" if report_path.stem == "output" else report_path.stem
         for reason, count in count_by_reason.most_common():
-            hint = (
+            other_lab_hint = (
                 " ('sage-lab faults matrix' names a lab that can)"
                 if any(phrase in reason for phrase in LAB_LIMITATION_PHRASES)
                 else ""
             )
-            sys.stdout.write(f"skipped {count:3} {test_category}: {reason}{hint}\n")
+            sys.stdout.write(f"skipped {count:3} {test_type_label}: {reason}{other_lab_hint}\n")
 
 
 if __name__ == "__main__":

@@ -109,12 +109,12 @@ def find_journal_events(source_texts: Iterable[str]) -> dict[str, set[str]]:
     for module in (ast.parse(source) for source in source_texts if "journal.record(" in source):
         for call in ast.walk(module):
             if isinstance(call, ast.Call) and ast.unparse(call.func).endswith("journal.record"):
-                keys = [
+                key_lists = [
                     [keyword.arg] if keyword.arg else _find_possible_string_values(keyword.value, module)
                     for keyword in call.keywords
                 ]
                 for event in _find_possible_string_values(call.args[0], module):
-                    keys_by_event.setdefault(event, set()).update(*keys)
+                    keys_by_event.setdefault(event, set()).update(*key_lists)
     return keys_by_event
 
 
@@ -125,8 +125,8 @@ def _build_description_rows(descriptions: dict[str, str], expected_names: Iterab
     together, are exactly ``expected_names``.
     """
     rows = [(names.split(", "), text) for names, text in descriptions.items()]
-    if mismatched_names := {name for names, _ in rows for name in names} ^ set(expected_names):
-        raise ValueError(f"add to docs/state.yaml, or remove from it: {', '.join(sorted(mismatched_names))}")
+    if missing_or_extra_names := {name for names, _ in rows for name in names} ^ set(expected_names):
+        raise ValueError(f"add to docs/state.yaml, or remove from it: {', '.join(sorted(missing_or_extra_names))}")
     return rows
 
 

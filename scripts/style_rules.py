@@ -36,7 +36,7 @@ KEYWORD_LIBRARIES = (
 )
 COMMAND_ARG_INDEX_BY_KEYWORD = {"runonnode": 1, "在节点上执行": 1, "executecommand": 0, "startcommand": 0}
 """Maps each keyword that runs a shell command to the index of the first argument that may contain the command."""
-SUGGESTED_KEYWORD_BY_PATTERN = {
+KEYWORD_BY_SHELL_COMMAND_REGEX = {
     r"\bray\s+stop\b": "Stop Workers",
     r"\bray\s+start\b": "Start Workers",
     r"\b(pkill|killall|kill)\b": "Inject Fault    raylet killed",
@@ -53,10 +53,10 @@ QUOTED_TEXT_PATTERN = re.compile(
 """Matches here-documents, escaped characters and quoted text. Semicolons and newlines in them do not end a command."""
 COMMAND_SEPARATOR_PATTERN = re.compile(r";(?!;)(?<!;;)|\n")
 BLOCK_DELIMITER_PATTERN = re.compile(r"(do|done|then|elif|else|fi|esac)\b|[})]")
-UNFINISHED_COMMAND_PATTERN = re.compile(r"(&|\||[{(]|;;|(^|\s)(do|then|else|in))$")
-SHELL_FAILURE_HANDLER_PATTERN = re.compile(r"\|\|\s*(true|:|break|continue|exit( \d+)?)$")
+COMMAND_CONTINUATION_PATTERN = re.compile(r"(&|\||[{(]|;;|(^|\s)(do|then|else|in))$")
+OR_FALLBACK_PATTERN = re.compile(r"\|\|\s*(true|:|break|continue|exit( \d+)?)$")
 SET_ERREXIT_PATTERN = re.compile(r"set -[a-z]*e")
-ERREXIT_EXEMPT_PATTERN = re.compile(r"^!|&&")
+IGNORED_BY_ERREXIT_PATTERN = re.compile(r"^!|&&")
 
 
 class StepsOutOfOrderRule(Rule):
@@ -149,23 +149,23 @@ class NodeScriptChecker(VisitorChecker):
         if node.type == Token.DOCUMENTATION:
             return
         cells = node.get_tokens(Token.KEYWORD, Token.NAME, Token.ARGUMENT)
-        call_indexes = [
+        run_on_node_indexes = [
             index
             for index, cell in enumerate(cells)
             if _split_step_prefix_and_keyword(cell.value)[2] in RUN_ON_NODE_KEYWORDS
         ]
         if node.type in {Token.TEMPLATE, Token.TEST_TEMPLATE}:
-            self._has_run_on_node_template = bool(call_indexes)
+            self._has_run_on_node_template = bool(run_on_node_indexes)
         elif isinstance(node, TemplateArguments) and self._has_run_on_node_template:
             self._check_script(cells)
-        for index in call_indexes:
+        for index in run_on_node_indexes:
             self._check_script(cells[index + 1 :])
         self._record_variable(node)
 
     def _check_script(self, arguments: Sequence[Token]) -> None:
-        named_command_arguments = [token for token in arguments if token.value.startswith(("command=", "命令="))]
-        for script_token in named_command_arguments or arguments[1:2]:
-            text = script_token.value.partition("=")[2] if named_command_arguments else script_token.value
+        command_kwarg_tokens = [token for token in arguments if token.value.startswith(("command=", "命令="))]
+        for script_token in command_kwarg_tokens or arguments[1:2]:
+            text = script_token.value.partition("=")[2] if command_kwarg_tokens else script_token.value
             for command in _find_commands_with_ignored_failure(unescape(self._expand_variables(text))):
                 self.ignored_command_failure.report(command=command, node=script_token)
 
@@ -236,33 +236,31 @@ class SuiteStyleChecker(VisitorChecker):
             prefix, prefix_kind, _ = _split_step_prefix_and_keyword(call.keyword)
             if not prefix_kind:
                 continue
-            misplacement_description = ""
+            invalid_position = ""
             if prefix_kind in {"and", "but"}:
-                misplacement_description = "" if current_phase else "first"
+                invalid_position = "" if current_phase else "first"
             elif prefix_kind == "given" and current_phase in {"when", "then"}:
-                misplacement_description = f"after {current_phase.title()}"
+                invalid_position = f"after {current_phase.title()}"
             else:
                 current_phase = prefix_kind
-            if misplacement_description:
-                self.steps_out_of_order.report(
-                    word=prefix, where=misplacement_description, node=call.get_token(Token.KEYWORD)
-                )
+            if invalid_position:
+                self.steps_out_of_order.report(word=prefix, where=invalid_position, node=call.get_token(Token.KEYWORD))
 
     def _report_replaceable_commands(self, call: KeywordCall) -> None:
         command_arg_index = COMMAND_ARG_INDEX_BY_KEYWORD.get(_split_step_prefix_and_keyword(call.keyword)[2])
         if command_arg_index is None:
             return
         for token in call.get_tokens(Token.ARGUMENT)[command_arg_index:]:
-            for pattern, suggested_keyword in SUGGESTED_KEYWORD_BY_PATTERN.items():
+            for pattern, suggested_keyword in KEYWORD_BY_SHELL_COMMAND_REGEX.items():
                 if match := re.search(pattern, token.value):
                     self.command_instead_of_keyword.report(command=match[0], word=suggested_keyword, node=token)
 
     def _check_column_names(self, node: TestCase) -> None:
         rows = [item for item in node.body if isinstance(item, TemplateArguments)]
-        has_column_names = (
+        has_header_comment = (
             any(isinstance(item, Comment) and item.lineno < rows[0].lineno for item in node.body) if rows else True
         )
-        if len(rows) > 1 and not has_column_names:
+        if len(rows) > 1 and not has_header_comment:
             self.table_without_column_names.report(test=node.name, node=node.header)
 
     def _check_teardown(self, node: TestCase, steps: list[KeywordCall | Setup]) -> None:
@@ -290,18 +288,18 @@ def _find_commands_with_ignored_failure(script: str) -> Iterator[str]:
         for start_index, end_index in command_spans
     ]
     is_errexit_set = False
-    for (command, original_text), (next_command, _) in pairwise(
+    for (masked_command, original_command), (next_masked_command, _) in pairwise(
         pair for pair in masked_and_original_commands if pair[0]
     ):
-        is_errexit_set |= bool(SET_ERREXIT_PATTERN.match(command))
-        exits_on_failure = is_errexit_set and not ERREXIT_EXEMPT_PATTERN.search(command)
+        is_errexit_set |= bool(SET_ERREXIT_PATTERN.match(masked_command))
+        exits_on_failure = is_errexit_set and not IGNORED_BY_ERREXIT_PATTERN.search(masked_command)
         if not (
             exits_on_failure
-            or BLOCK_DELIMITER_PATTERN.match(next_command)
-            or UNFINISHED_COMMAND_PATTERN.search(command)
-            or SHELL_FAILURE_HANDLER_PATTERN.search(command)
+            or BLOCK_DELIMITER_PATTERN.match(next_masked_command)
+            or COMMAND_CONTINUATION_PATTERN.search(masked_command)
+            or OR_FALLBACK_PATTERN.search(masked_command)
         ):
-            yield " ".join(original_text.split())
+            yield " ".join(original_command.split())
 
 
 @cache

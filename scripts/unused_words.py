@@ -22,11 +22,11 @@ from SageLibrary.arguments.vocabulary import normalise_name
 REPOSITORY_ROOT = Path(__file__).resolve().parents[1]
 FREE_FORM_VALUE_KINDS = {"argument", "time", "node"}
 """The kinds of value that have no fixed set of members. They are exempt from the check."""
-TRAILING_ARGUMENT_PATTERN = re.compile(
+PHRASE_PARAMETER_PATTERN = re.compile(
     r" \d.*|(?<=the node of actor) .*|(?<=log says) .*|(?<=a replica of) .*|(?<=with label) .*|(?<=^dependency) .*"
 )
 """Matches the argument that follows a fixed phrase, such as the duration in 'stall at most 5 s'."""
-ALLOWED_UNUSED_TERMS = {
+EXPECTED_UNUSED_TERMS = {
     "corrupting": "needs sch_netem, which container hosts often lack; tests/integration covers it",
     "duplicating": "as corrupting",
     "reordering": "as corrupting",
@@ -64,7 +64,7 @@ class KeywordUsageListener:
                 for term in re.split(r",| \+ ", re.sub(r"^\w+=", "", str(item))):
                     self.used_argument_values |= {
                         normalise_name(term),
-                        TRAILING_ARGUMENT_PATTERN.sub("", normalise_name(term)),
+                        PHRASE_PARAMETER_PATTERN.sub("", normalise_name(term)),
                     }
 
 
@@ -90,11 +90,11 @@ def main(*suites: str) -> int:
             else [REPOSITORY_ROOT / "robot", *(REPOSITORY_ROOT / "resources").glob("*.robot")]
         )
     )
-    for term in sorted(unused_terms - set(ALLOWED_UNUSED_TERMS)):
+    for term in sorted(unused_terms - set(EXPECTED_UNUSED_TERMS)):
         click.echo(f"no suite uses '{term}': use it in a test, or add a reason to {Path(__file__).name}")
-    for term in sorted(set(ALLOWED_UNUSED_TERMS) - unused_terms):
+    for term in sorted(set(EXPECTED_UNUSED_TERMS) - unused_terms):
         click.echo(f"'{term}' is used by a suite now: take it out of {Path(__file__).name}")
-    return int(unused_terms != set(ALLOWED_UNUSED_TERMS))
+    return int(unused_terms != set(EXPECTED_UNUSED_TERMS))
 
 
 if __name__ == "__main__":

@@ -51,7 +51,9 @@ def test_what_no_suite_says_is_found(check: ModuleType, tmp_path: Path) -> None:
 def test_a_new_word_and_one_that_is_used_now_are_reported(
     check: ModuleType, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(check, "find_unused_terms", lambda *_: {*check.ALLOWED_UNUSED_TERMS, "disk eaten"} - {"broken"})
+    monkeypatch.setattr(
+        check, "find_unused_terms", lambda *_: {*check.EXPECTED_UNUSED_TERMS, "disk eaten"} - {"broken"}
+    )
     assert check.main() == 1
     output = capsys.readouterr().out
     assert "no suite uses 'disk eaten'" in output
