@@ -23,7 +23,7 @@ from sage_cluster import ClusterManager, ConfigManager
 from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.protocol import NodeSpec
-from sage_cluster.on_node.ray_arguments import RANDOM_AGENT_PORT_OPTIONS
+from sage_cluster.on_node.ray_arguments import DYNAMIC_AGENT_PORT_OPTIONS
 from sage_cluster.on_node.sessions import TEMP_DIR_VARIABLE
 from sage_cluster.on_node.start import build_ray_start_argv
 from sage_lab import Lab
@@ -131,7 +131,7 @@ class ClusterStarter:
             if [
                 argument
                 for argument in node_result.details["command"]
-                if not argument.startswith(RANDOM_AGENT_PORT_OPTIONS)
+                if not argument.startswith(DYNAMIC_AGENT_PORT_OPTIONS)
             ] != self._build_start_command(node):
                 raise BenchmarkError(
                     f"the manager ran {node_result.details['command']}, "

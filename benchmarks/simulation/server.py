@@ -14,7 +14,7 @@ from typing import Any
 import asyncssh
 
 from benchmarks.simulation.answers import SimulatedCluster
-from sage_cluster.nodes.program import ANSWER_PREFIX, LAUNCHER_SCRIPT
+from sage_cluster.nodes.program import ANSWER_PREFIX, PYTHON_LAUNCHER_SCRIPT
 
 SSH_USER = "sage"
 MAX_CONCURRENT_LOGINS = 100
@@ -83,7 +83,7 @@ async def _handle_command(cluster: SimulatedCluster, process: asyncssh.SSHServer
     """Send a simulated reply to an SSH command, without executing the command."""
     arguments = SHELL_ARGUMENT_PATTERN.findall(process.command or "")
     # Skip the shell's name and the program's source, because shlex is slow to parse that source.
-    command_index = arguments.index(shlex.quote(LAUNCHER_SCRIPT)) + 3
+    command_index = arguments.index(shlex.quote(PYTHON_LAUNCHER_SCRIPT)) + 3
     command, request, nonce = shlex.split(" ".join(arguments[command_index : command_index + 3]))
     address, spec = str(process.get_extra_info("sockname")[0]), json.loads(request)
 

@@ -16,7 +16,7 @@ from sage_cluster.config.definition import AUTH_TOKEN_KEY, WORKER_ENTRY_SECTION,
 from sage_cluster.config.schema import parse_worker, parse_workers
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.intent import FORMER_HEAD_PREFIX, PAUSED_KEY, SUPERVISOR_CONFIG_DIGEST_KEY
+from sage_cluster.coordination.intent import FORMER_HEAD_KEY_PREFIX, REPAIRS_PAUSED_KEY, SUPERVISOR_CONFIG_DIGEST_KEY
 from sage_cluster.errors import ConfigError, NodeError, SageError, SshError
 from sage_cluster.head_manager import HeadManager
 from sage_cluster.head_move import HeadMove
@@ -25,7 +25,7 @@ from sage_cluster.nodes.agent import StartRequest
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.on_node.ports import join_host_port
 from sage_cluster.operation import Kind, Operation, format_flags, get_operation_kind
-from sage_cluster.operations.operations import OperationBody, run_and_collect_results
+from sage_cluster.operations.operations import OperationFunction, run_and_collect_results
 from sage_cluster.options import validate_operation_options
 from sage_cluster.progress import ProgressCallback, log_progress
 from sage_cluster.state.holder import current_timestamp
@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from sage_cluster.supervision.service import HeadService
 
 
-@accept_deprecated_arguments(compat.convert_cluster_arguments)
+@accept_deprecated_arguments(compat.convert_cluster_manager_args)
 class ClusterManager:
     """Manages the cluster that a configuration file describes.
 
@@ -104,7 +104,7 @@ class ClusterManager:
         if (
             current_operation is not None and get_operation_kind(current_operation) is Kind.REPAIR
         ):  # a hung repair would never release the cluster lock
-            _run_and_capture_error("end the supervisor", self.supervision.end)
+            _run_as_operation_result("end the supervisor", self.supervision.end)
         return self._run_operation(_make_cluster_operation("stop", force=force), wait, lambda: self._stop(force))
 
     @accept_deprecated_positional("wait")
@@ -145,7 +145,7 @@ class ClusterManager:
             if environment_rollout := self._make_environment_rollout(is_restart=True, check=check):
                 environment_rollout.install_and_deploy()
             self._shared_config.mark_edited([AUTH_TOKEN_KEY] if auth else [])
-            was_auth_just_enabled = auth and self.config.require_token()
+            did_enable_auth = auth and self.config.require_token()
             try:
                 with (
                     self._shared_config.use_environment(environment_rollout.target_environment)
@@ -154,7 +154,7 @@ class ClusterManager:
                 ):
                     self.head.check_restart(nodes=check)
             except NodeError:
-                if was_auth_just_enabled:
+                if did_enable_auth:
                     self.config.unset("cluster.auth_token_path")
                 raise
             stop_results = self._stop_for_restart()
@@ -179,7 +179,7 @@ class ClusterManager:
         validate_operation_options(wait=wait, dry_run=dry_run, from_file=from_file)
         pack_declared_workloads(self._shared_config)
 
-        def get_keys_to_override() -> list[SettingKey]:
+        def get_keys_where_file_wins() -> list[SettingKey]:
             return (
                 list(self._shared_config.compare().newer_cluster_settings)
                 if from_file
@@ -187,7 +187,7 @@ class ClusterManager:
             )
 
         def make_plan() -> Sequence[NodeResult]:
-            with self._shared_config.assume_edited(get_keys_to_override()):
+            with self._shared_config.assume_edited(get_keys_where_file_wins()):
                 return self._plan_start(self._planner.plan_reconcile)
 
         if dry_run:
@@ -195,9 +195,9 @@ class ClusterManager:
 
         def reconcile() -> list[OperationResult]:
             if (
-                keys_to_override := get_keys_to_override()
+                keys_where_file_wins := get_keys_where_file_wins()
             ) and not self._shared_config.adopted_edits:  # adopted edits come from another operator's file
-                self._shared_config.mark_edited(keys_to_override)
+                self._shared_config.mark_edited(keys_where_file_wins)
                 self._coordinator.publish_running_operation()
             warnings = FormerHeadTracker(self._context).stop_reachable_heads()
             results = self._start(is_reconcile=True)
@@ -246,12 +246,12 @@ class ClusterManager:
                 self._coordinator.check_head_not_moved()
                 return self._start(may_upgrade_environment=False)
             if is_new_move := not head_move.is_recorded_in_shared_state:
-                if install_failures := self._install_environment([head_move.new_head]):
+                if install_failures := self._install_managed_environment([head_move.new_head]):
                     return [OperationResult("install", install_failures)]
                 head_move.record_in_shared_state(check=check)
             stop_results = []
             if is_new_move or head_move.is_state_transfer_pending():
-                stop_results.append(self._stop_supervisor_unless_service())
+                stop_results.append(self._stop_non_systemd_supervisor())
                 head_move.stop_old_cluster()
             if not head_move.transfer_state_to_new_head():
                 return [*stop_results, self._start_supervisor()]
@@ -283,7 +283,7 @@ class ClusterManager:
                 return [*LocalService(self._context).install()]
             return [
                 *_make_head_service(self._context).install(),
-                self._stop_supervisor_unless_service(),
+                self._stop_non_systemd_supervisor(),
             ]  # frees the supervisor lease
 
         cli_arguments = ("supervisor", "install", *(("--on", "head") if on_head else ()))
@@ -300,14 +300,14 @@ class ClusterManager:
         self._shared_config.load()
 
         def uninstall() -> list[NodeResult]:
-            local_results, desired_state = LocalService(self._context).uninstall(), self._coordinator.intent
-            was_installed_only_locally = local_results and not any(
-                key.startswith((SUPERVISOR_CONFIG_DIGEST_KEY, FORMER_HEAD_PREFIX)) for key in desired_state.entries
+            local_uninstall_results, desired_state = LocalService(self._context).uninstall(), self._coordinator.intent
+            was_installed_only_locally = local_uninstall_results and not any(
+                key.startswith((SUPERVISOR_CONFIG_DIGEST_KEY, FORMER_HEAD_KEY_PREFIX)) for key in desired_state.entries
             )
             return (
-                local_results
+                local_uninstall_results
                 if was_installed_only_locally
-                else [*local_results, *_make_head_service(self._context).uninstall()]
+                else [*local_uninstall_results, *_make_head_service(self._context).uninstall()]
             )
 
         return self.operations.run(
@@ -339,7 +339,7 @@ class ClusterManager:
         if dry_run:
             make_plan = {"add": self._plan_adding_workers, "remove": self.workers.plan_to_remove}[action]
             return self._dry_run(f"{action} workers", lambda: make_plan(address))
-        if action == "remove" and self._is_former_head(address):
+        if action == "remove" and self._is_unstopped_former_head(address):
             return self._run_operation(f"forget former head {address}", wait, lambda: self._forget_former_head(address))
 
         def scale() -> list[OperationResult]:
@@ -394,12 +394,14 @@ class ClusterManager:
         """Close the connections to the nodes. The cluster keeps running."""
         self._context.close()
 
-    def _dry_run(self, operation: str, make_plan: OperationBody) -> OperationResult:
+    def _dry_run(self, operation: str, make_plan: OperationFunction) -> OperationResult:
         """Call ``make_plan`` and return the planned steps. The cluster lock and the journal are not used."""
         self._coordinator.fetch_shared_config()
         return run_and_collect_results(operation, make_plan, dry_run=True)
 
-    def _run_operation(self, operation: Operation | str, wait: float, operation_body: OperationBody) -> OperationResult:
+    def _run_operation(
+        self, operation: Operation | str, wait: float, operation_body: OperationFunction
+    ) -> OperationResult:
         self._shared_config.load()  # report an invalid configuration before waiting for the lock
         return self.operations.run(operation, operation_body, wait=wait)
 
@@ -412,8 +414,8 @@ class ClusterManager:
             deploy_result = self.deployment.deploy_to(workers)
             deployed_addresses = [
                 worker_address
-                for worker_address, node in zip(address.split(","), deploy_result.nodes, strict=False)
-                if node.success
+                for worker_address, node_result in zip(address.split(","), deploy_result.nodes, strict=False)
+                if node_result.success
             ]
             if deploy_result.error or not deployed_addresses:
                 return [deploy_result]
@@ -424,7 +426,7 @@ class ClusterManager:
     def _add_workers_without_deploy(self, address: str) -> OperationResult:
         install_failure_by_node = {
             result.name: result
-            for result in self._install_environment(resolve_nodes_to_add(self._shared_config, address))
+            for result in self._install_managed_environment(resolve_nodes_to_add(self._shared_config, address))
         }
         result = self.workers.add_worker(address)
         return replace(result, nodes=tuple(install_failure_by_node.get(node.name, node) for node in result.nodes))
@@ -440,7 +442,7 @@ class ClusterManager:
 
         return EnvironmentRollout(self._context, is_restart=is_restart, check=check)
 
-    def _install_environment(self, nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
+    def _install_managed_environment(self, nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
         """Install the cluster's Python and Ray versions on new nodes, and return a result for each failure.
 
         Does nothing if the nodes provide their own Python and Ray.
@@ -470,14 +472,14 @@ class ClusterManager:
             else result
         )
 
-    def _is_former_head(self, host: str) -> bool:
+    def _is_unstopped_former_head(self, host: str) -> bool:
         """Return whether the host is a former head that still has to be stopped.
 
         A former head that has rejoined the cluster as a worker does not count.
         """
         if host in self.workers.list_workers():
             return False
-        return bool(self._coordinator.intent.value(f"{FORMER_HEAD_PREFIX}{host}"))
+        return bool(self._coordinator.intent.value(f"{FORMER_HEAD_KEY_PREFIX}{host}"))
 
     def _forget_former_head(self, host: str) -> list[OperationResult]:
         FormerHeadTracker(self._context).forget_head(host)
@@ -487,7 +489,7 @@ class ClusterManager:
         validate_operation_options(wait=wait)
 
         def record_pause_state() -> list[OperationResult]:
-            if not self._coordinator.record_intent({PAUSED_KEY: pause_timestamp}, send_immediately=True):
+            if not self._coordinator.record_intent({REPAIRS_PAUSED_KEY: pause_timestamp}, send_immediately=True):
                 raise NodeError(
                     "neither the head nor one of the first two workers has recorded it, so only this controller knows",
                     where=self._shared_config.load().head.host,
@@ -509,14 +511,14 @@ class ClusterManager:
                 for failure in _make_head_service(self._context).update_config_if_outdated():
                     raise NodeError(f"the supervisor on the head cannot repair {failure.error}")
 
-        return _run_and_capture_error("update supervisor", update_head_service)
+        return _run_as_operation_result("update supervisor", update_head_service)
 
-    def _stop_supervisor_unless_service(self) -> OperationResult:
+    def _stop_non_systemd_supervisor(self) -> OperationResult:
         """Stop the supervisor process, unless it is a systemd service.
 
         It is safe to leave a service running, because a supervisor never restarts nodes that an operator has stopped.
         """
-        return _run_and_capture_error(
+        return _run_as_operation_result(
             "end the supervisor", lambda: self.supervision.is_service() or self.supervision.end()
         )
 
@@ -525,8 +527,10 @@ class ClusterManager:
             f"other controllers may not see this one, as on {lease_save_error}"
             for lease_save_error in self._coordinator.lease_save_errors
         ]
-        if self._coordinator.intent.value(PAUSED_KEY):
-            warnings.append(f"{self._coordinator.intent.author(PAUSED_KEY)} has paused repairs: sage-cluster resume")
+        if self._coordinator.intent.value(REPAIRS_PAUSED_KEY):
+            warnings.append(
+                f"{self._coordinator.intent.author(REPAIRS_PAUSED_KEY)} has paused repairs: sage-cluster resume"
+            )
         return [*warnings, *self._shared_config.get_warnings()]
 
     def _start(
@@ -540,13 +544,13 @@ class ClusterManager:
         if not (environment_rollout := prepared_rollout or self._make_environment_rollout()):
             return start_nodes()
         if not prepared_rollout:
-            environment_rollout.install_and_deploy(may_upgrade=may_upgrade_environment)
+            environment_rollout.install_and_deploy(may_change_versions=may_upgrade_environment)
         return environment_rollout.start(start_nodes, self._stop_for_restart)
 
     def _stop_for_restart(self) -> list[OperationResult]:
-        nodes_that_should_run = self._context.membership.read_wanted_nodes()
+        desired_node_names = self._context.membership.read_wanted_nodes()
         stop_results = self._stop(force=False)
-        self._context.membership.mark_wanted(nodes_that_should_run)  # the supervisor repairs nodes that fail to restart
+        self._context.membership.mark_wanted(desired_node_names)  # the supervisor repairs nodes that fail to restart
         return stop_results
 
     def _start_nodes_jobs_and_apps(self, *, is_reconcile: bool) -> list[OperationResult]:
@@ -578,7 +582,7 @@ class ClusterManager:
             ]
         if supervisor_processes:
             results.append(
-                _run_and_capture_error("supervise", lambda: self.supervision.await_running(supervisor_processes[0]))
+                _run_as_operation_result("supervise", lambda: self.supervision.await_running(supervisor_processes[0]))
             )
         return results
 
@@ -590,7 +594,7 @@ class ClusterManager:
         if not self._needs_supervisor():
             return OperationResult("supervise")
         process = self.supervision.begin()
-        return _run_and_capture_error("supervise", lambda: self.supervision.await_running(process))
+        return _run_as_operation_result("supervise", lambda: self.supervision.await_running(process))
 
     def _stop(self, force: bool) -> list[OperationResult]:
         """Stop the supervisor and all nodes.
@@ -598,7 +602,7 @@ class ClusterManager:
         If the supervisor cannot be stopped, the error is reported and the nodes are still stopped. This is safe because
         the supervisor never restarts nodes that an operator has stopped.
         """
-        supervisor_result = self._stop_supervisor_unless_service()
+        supervisor_result = self._stop_non_systemd_supervisor()
         self._context.membership.mark_all_unwanted()
         workers_result, head_result = self.workers.stop_workers(force), self.head.stop(force=force)
         return [
@@ -635,7 +639,7 @@ def _with_warnings(result: OperationResult, warnings: Sequence[str]) -> Operatio
     return replace(result, nodes=tuple(nodes)) if warnings else result
 
 
-def _run_and_capture_error(operation_name: str, action: Callable[[], object]) -> OperationResult:
+def _run_as_operation_result(operation_name: str, action: Callable[[], object]) -> OperationResult:
     try:
         action()
     except SageError as error:

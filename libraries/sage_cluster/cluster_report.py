@@ -9,7 +9,13 @@ from contextlib import suppress
 
 from sage_cluster.config.definition import JOB_AND_SERVE_SECTIONS
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.intent import FORMER_HEAD_PREFIX, NEW_HEAD_KEY, PAUSED_KEY, WORK_DIGEST_KEY, Intent
+from sage_cluster.coordination.intent import (
+    FORMER_HEAD_KEY_PREFIX,
+    NEW_HEAD_HOST_KEY,
+    REPAIRS_PAUSED_KEY,
+    WORK_DIGEST_KEY,
+    Intent,
+)
 from sage_cluster.coordination.lease import (
     OPERATION_LEASE_NAME,
     SUPERVISOR_LEASE_NAME,
@@ -23,8 +29,8 @@ from sage_cluster.coordination.witnesses import find_latest_lease, merge_record_
 from sage_cluster.errors import ConfigError, SageError
 from sage_cluster.model import ClusterStatus, NodeState, SupervisedBy, SupervisorView, WorkStatus
 from sage_cluster.nodes.fingerprint import find_changed_settings
-from sage_cluster.nodes.status import build_cluster_node_statuses, select_unknown_nodes
-from sage_cluster.on_node.intent import ALL_NODES_KEY, merge_entries
+from sage_cluster.nodes.status import build_all_node_statuses, select_unknown_nodes
+from sage_cluster.on_node.intent import CLUSTER_STOP_KEY, merge_entries
 from sage_cluster.on_node.protocol import LeaseState
 from sage_cluster.operation import Kind, get_operation_kind
 from sage_cluster.ssh.text import escape_control_characters
@@ -34,7 +40,7 @@ from sage_cluster.supervision.incidents import MAX_EVENTS_TO_SCAN, find_last_inc
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_cluster.work_manager import compute_workloads_digest, load_declared_workloads
 
-MAX_LISTED_NODES = 5
+MAX_NODE_NAMES_PER_WARNING = 5
 
 
 class ClusterReport:
@@ -57,20 +63,22 @@ class ClusterReport:
         self._supervisor_lease = self._find_lease(SUPERVISOR_LEASE_NAME)
 
     def build_status(self) -> ClusterStatus:
-        head, workers, nodes_listed_by_ray = build_cluster_node_statuses(self._probe_results)
-        pause_timestamp = self._desired_state.value(PAUSED_KEY)
+        head, workers, nodes_listed_by_ray = build_all_node_statuses(self._probe_results)
+        pause_timestamp = self._desired_state.value(REPAIRS_PAUSED_KEY)
         return ClusterStatus(
             head=head,
             workers=workers,
             unknown_nodes=tuple(node.name for node in select_unknown_nodes(nodes_listed_by_ray, [head, *workers])),
             problem=head.problem,
-            supervisor=self._get_supervised_node_states(),
+            supervisor=self._get_states_from_supervisor(),
             incidents=find_last_incidents(self._context.journal.last(MAX_EVENTS_TO_SCAN)),
             warnings=tuple(
                 self._collect_warnings({node.name for node in (head, *workers) if node.state is NodeState.STOPPED})
             ),
             supervised_by=self._get_active_supervisor(),
-            paused=f"by {self._desired_state.author(PAUSED_KEY)} since {pause_timestamp}" if pause_timestamp else "",
+            paused=f"by {self._desired_state.author(REPAIRS_PAUSED_KEY)} since {pause_timestamp}"
+            if pause_timestamp
+            else "",
             work=self._get_job_and_app_statuses(),
             elapsed=time.monotonic() - self._start_time,
         )
@@ -97,9 +105,9 @@ class ClusterReport:
         locally_started_nodes = {
             name
             for name in self._context.membership.read_wanted_nodes()
-            if name in running_node_names or not self._desired_state.is_stopped(name)
+            if name in running_node_names or not self._desired_state.is_marked_stopped(name)
         }
-        return locally_started_nodes | self._desired_state.wanted_nodes
+        return locally_started_nodes | self._desired_state.wanted_node_names
 
     def _get_active_supervisor(self) -> SupervisedBy | None:
         if self._supervisor_lease is None:
@@ -110,7 +118,7 @@ class ClusterReport:
             holder["user"], holder["host"], holder["pid"], is_service, lease_age, self._supervisor_lease["is_live"]
         )
 
-    def _get_supervised_node_states(self) -> dict[str, SupervisorView]:
+    def _get_states_from_supervisor(self) -> dict[str, SupervisorView]:
         """Return each node's state as the supervisor reports it, or {} if there is no up-to-date report."""
         if self._supervisor_lease is None or not self._is_held_by_other_controller(self._supervisor_lease):
             return (
@@ -146,14 +154,14 @@ class ClusterReport:
         )
         with suppress(ConfigError):  # reported as a warning
             configured_workloads = load_declared_workloads(self._context.config)
-            application_entries = [
+            application_kinds_and_names = [
                 ("application", application.get("name", "default"))
                 for application in (configured_workloads["serve"] or {}).get("applications", ())
             ]
             return tuple(
                 WorkStatus(kind, name, state)
                 for kind, name in (
-                    *application_entries,
+                    *application_kinds_and_names,
                     *(("job", job_name) for job_name in configured_workloads["jobs"]),
                 )
             )
@@ -228,29 +236,29 @@ class ClusterReport:
 
     def _iter_desired_state_warnings(self, stopped_node_names: set[str]) -> Iterator[str]:
         desired_state = self._desired_state
-        if new_head_host := desired_state.value(NEW_HEAD_KEY):
+        if new_head_host := desired_state.value(NEW_HEAD_HOST_KEY):
             yield (
-                f"{desired_state.author(NEW_HEAD_KEY)} moved the head to {new_head_host}: sage-cluster head "
+                f"{desired_state.author(NEW_HEAD_HOST_KEY)} moved the head to {new_head_host}: sage-cluster head "
                 f"move {new_head_host} follows it"
             )
-        for host in desired_state.values_with_prefix(FORMER_HEAD_PREFIX):
+        for host in desired_state.values_with_prefix(FORMER_HEAD_KEY_PREFIX):
             fix = f"if it is gone for good: sage-cluster scale remove {host}"
             yield f"the former head {host} may still run, and is stopped when it answers; {fix}"
         stopped_nodes_by_operator: dict[str, list[str]] = {}
-        for name in sorted(filter(desired_state.is_stopped, stopped_node_names)):
+        for name in sorted(filter(desired_state.is_marked_stopped, stopped_node_names)):
             stopped_nodes_by_operator.setdefault(desired_state.get_node_entry(name)[3], []).append(name)
         for operator, names in stopped_nodes_by_operator.items():
             if operator != get_user_at_host():
-                is_cluster_stopped = desired_state.value(ALL_NODES_KEY) and not desired_state.wanted_nodes
+                is_cluster_stopped = desired_state.value(CLUSTER_STOP_KEY) and not desired_state.wanted_node_names
                 stopped_nodes_text = "all nodes" if is_cluster_stopped else _format_truncated_list(names)
                 yield f"{operator} stopped or removed {stopped_nodes_text}"
 
     def _iter_config_drift_warnings(self) -> Iterator[str]:
-        nodes_by_changed_settings: dict[str, list[str]] = {}
+        node_names_by_drift: dict[str, list[str]] = {}
         for node, probe in self._successful_probes:
             if changed_settings := find_changed_settings(node, probe.get("fingerprint", "")):
-                nodes_by_changed_settings.setdefault(", ".join(changed_settings), []).append(node.name)
-        for changed_settings_text, names in nodes_by_changed_settings.items():
+                node_names_by_drift.setdefault(", ".join(changed_settings), []).append(node.name)
+        for changed_settings_text, names in node_names_by_drift.items():
             node_names_text = _format_truncated_list(names)
             yield (
                 f"this configuration differs from the running one in {changed_settings_text} ({node_names_text}): "
@@ -273,5 +281,5 @@ class ClusterReport:
 
 
 def _format_truncated_list(names: list[str]) -> str:
-    suffix = f" and {len(names) - MAX_LISTED_NODES} more" if len(names) > MAX_LISTED_NODES else ""
-    return ", ".join(names[:MAX_LISTED_NODES]) + suffix
+    suffix = f" and {len(names) - MAX_NODE_NAMES_PER_WARNING} more" if len(names) > MAX_NODE_NAMES_PER_WARNING else ""
+    return ", ".join(names[:MAX_NODE_NAMES_PER_WARNING]) + suffix

@@ -9,17 +9,17 @@ from typing import Any
 
 from sage_cli.deprecation import rename_deprecated_kwargs, warn_deprecated
 
-_RESOURCES_INDEX = 12
+_RESOURCES_ARGUMENT_INDEX = 12
 """The number of NodeStatus fields before ``resources``."""
 
 
-def convert_cluster_arguments(args: list[Any], kwargs: dict[str, Any]) -> None:
+def convert_cluster_manager_args(args: list[Any], kwargs: dict[str, Any]) -> None:
     """Convert the deprecated ``pool`` and ``operations`` arguments of ClusterManager to a ``context`` argument."""
     if kwargs.keys() & {"pool", "operations"}:
         _convert_to_context(args, kwargs)
 
 
-def convert_manager_arguments(args: list[Any], kwargs: dict[str, Any]) -> None:
+def convert_sub_manager_args(args: list[Any], kwargs: dict[str, Any]) -> None:
     """Convert the deprecated ``pool``, ``operations`` and ``report`` arguments to a ``context`` argument.
 
     This applies to the managers other than ClusterManager, such as HeadManager.
@@ -39,9 +39,9 @@ def convert_node_status_arguments(args: list[Any], _: dict[str, Any]) -> None:
     ``resources`` was added between the fields ``ports`` and ``load``. Older code therefore passes ``load`` in the
     position that now belongs to ``resources``.
     """
-    if len(args) > _RESOURCES_INDEX and not isinstance(args[_RESOURCES_INDEX], Mapping):
+    if len(args) > _RESOURCES_ARGUMENT_INDEX and not isinstance(args[_RESOURCES_ARGUMENT_INDEX], Mapping):
         warn_deprecated("passing load to NodeStatus by position", "keyword arguments", stack_depth=2)
-        args.insert(_RESOURCES_INDEX, {})
+        args.insert(_RESOURCES_ARGUMENT_INDEX, {})
 
 
 class CallableJournal:

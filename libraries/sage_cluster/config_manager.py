@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 
 import sage_cluster.config
 from sage_cli.formats import UPGRADE_ADVICE, describe_unsupported_format
-from sage_cluster.config.check import format_value, reject_ignored_hosts_and_commands, validate_document
+from sage_cluster.config.check import format_value, reject_skipped_entries, validate_document
 from sage_cluster.config.document import Document, parse, read_text
 from sage_cluster.config.edit import are_strictly_equal, edit_yaml, to_plain_data
 from sage_cluster.config.exposure import generate_token_path
@@ -21,7 +21,7 @@ from sage_cluster.config.foreign import convert_foreign_file, make_foreign_forma
 from sage_cluster.config.importers.ansible_ini import is_ini_inventory
 from sage_cluster.config.schema import RENAMED_KEYS, Config
 from sage_cluster.config.workers import (
-    SSH_PORT,
+    DEFAULT_SSH_PORT,
     Worker,
     add_to_worker_list,
     assign_worker_names,
@@ -38,8 +38,8 @@ DEFAULT_CONFIG_PATHS = ("~/.sage/config.yaml", "~/.sage/cluster.yaml")
 
 If neither file exists, the first path is used. The second path is the default of newer SAGE releases.
 """
-TOKEN_PATH_PLACEHOLDER_LINE = "# auth_token_path: ~/.sage/token"  # noqa: S105 - a comment of the first file
-AUTH_FALLBACK_YAML_LINE = "auth_fallback: true         # a Ray before 2.52, which has no tokens, starts without one"
+COMMENTED_TOKEN_PATH_LINE = "# auth_token_path: ~/.sage/token"  # noqa: S105 - a comment of the first file
+ENABLE_AUTH_FALLBACK_LINE = "auth_fallback: true         # a Ray before 2.52, which has no tokens, starts without one"
 
 ConfigData = dict[str, Any]
 ResultT = TypeVar("ResultT")
@@ -91,7 +91,7 @@ class ConfigManager:
         such hosts and commands.
         """
         document, config = self._load_document_and_config()
-        reject_ignored_hosts_and_commands(self._path, document, config)
+        reject_skipped_entries(self._path, document, config)
         return config
 
     def load_config(self) -> ConfigData:
@@ -143,8 +143,8 @@ class ConfigManager:
             for depth, part in enumerate(parts[:-1], start=1):
                 if isinstance(parent, dict):
                     parent[part] = _expand_to_mapping(parent.get(part), parts[:depth])
-                parent = parent[_require_key_or_index(parent, part, key, self._path)]
-            parent[_require_key_or_index(parent, _get_key_name_in_file(parent, parts), key, self._path)] = value
+                parent = parent[_require_settable_key(parent, part, key, self._path)]
+            parent[_require_settable_key(parent, _get_key_name_in_file(parent, parts), key, self._path)] = value
 
         self._update_file(set_value)
 
@@ -164,7 +164,7 @@ class ConfigManager:
         return self._update_file(remove_key)
 
     def add_worker_ssh_host(
-        self, host: str, port: int = SSH_PORT, *, name: str | None = None, user: str | None = None
+        self, host: str, port: int = DEFAULT_SSH_PORT, *, name: str | None = None, user: str | None = None
     ) -> bool:
         """Add a worker to the configuration file. Returns False if the worker is already listed.
 
@@ -180,14 +180,14 @@ class ConfigManager:
                 return False
             config.name_of(worker)  # raises if the name is taken
             default_name = config.worker_names([unnamed_worker])[unnamed_worker.place]
-            section, key = _find_worker_lists(data)[0]
+            section, key = _locate_worker_lists(data)[0]
             entry = unnamed_worker if name in (None, default_name) else unnamed_worker.model_copy(update={"name": name})
             section[key] = add_to_worker_list(section.get(key), entry)
             return True
 
         return self._update_file(add_worker)
 
-    def remove_worker_ssh_host(self, host: str, port: int = SSH_PORT, *, name: str | None = None) -> bool:
+    def remove_worker_ssh_host(self, host: str, port: int = DEFAULT_SSH_PORT, *, name: str | None = None) -> bool:
         """Remove a worker from the configuration file. Returns False if the worker is not listed.
 
         ``name`` is required if several workers share the host and port. The other workers keep their names.
@@ -198,14 +198,14 @@ class ConfigManager:
         def remove_worker(data: ConfigData, document: Document) -> bool:
             if worker.place not in validate_document(self._path, document).worker_names():
                 return False
-            worker_lists = _find_worker_lists(data)
-            for section, key in worker_lists:
+            list_locations = _locate_worker_lists(data)
+            for section, key in list_locations:
                 if key in section:
                     section[key] = remove_from_worker_list(section[key], worker)
-            ignored_hosts = data.get("workers_ssh_hosts")
-            if ignored_hosts and "workers" in [key for section, key in worker_lists if not section.get(key)]:
+            top_level_worker_list = data.get("workers_ssh_hosts")
+            if top_level_worker_list and "workers" in [key for section, key in list_locations if not section.get(key)]:
                 # Otherwise the list ignored so far would take effect, and suddenly add its workers.
-                data["workers_ssh_hosts"] = type(ignored_hosts)()
+                data["workers_ssh_hosts"] = type(top_level_worker_list)()
             return True
 
         return self._update_file(remove_worker)
@@ -230,8 +230,8 @@ class ConfigManager:
         cluster's Ray version supports it.
         """
         text = resources.files(sage_cluster.config).joinpath("default.yaml").read_text("utf-8")
-        auth_yaml = f"{AUTH_FALLBACK_YAML_LINE}\n  auth_token_path: {generate_token_path()}"
-        return self._create_file(text.replace(TOKEN_PATH_PLACEHOLDER_LINE, auth_yaml) if auth else text)
+        auth_yaml = f"{ENABLE_AUTH_FALLBACK_LINE}\n  auth_token_path: {generate_token_path()}"
+        return self._create_file(text.replace(COMMENTED_TOKEN_PATH_LINE, auth_yaml) if auth else text)
 
     def import_config(self, source: str | os.PathLike[str], *, pool: str = "", auth: bool = False) -> Path:
         """Convert another tool's cluster file to a new configuration file, and return the new file's path.
@@ -297,7 +297,7 @@ class ConfigManager:
                 for worker_identity, name in names_after_removal.items()
                 if name != current_names[worker_identity]
             }:
-                for section, key in _find_worker_lists(data):
+                for section, key in _locate_worker_lists(data):
                     section[key] = assign_worker_names(section.get(key), names_to_keep)
 
         self._update_file(pin_names)
@@ -312,14 +312,14 @@ class ConfigManager:
         with lock_for_writing(self._path, self._lock_timeout) as locked_path:
             while True:
                 file_version = get_file_version(locked_path)
-                is_missing = create_if_missing and not os.path.lexists(locked_path)
-                old_document = parse(self._path, "" if is_missing else read_text(self._path))
+                is_new_file = create_if_missing and not os.path.lexists(locked_path)
+                old_document = parse(self._path, "" if is_new_file else read_text(self._path))
                 if problem := describe_unsupported_format(old_document.data):
                     raise NewerFormatError(problem, where=str(self._path), fix=UPGRADE_ADVICE)
                 data = self._copy_document_data(old_document)
                 result = edit_data(data, old_document)
                 new_data = to_plain_data(data, self._path)
-                if are_strictly_equal(new_data, old_document.data) and not is_missing:
+                if are_strictly_equal(new_data, old_document.data) and not is_new_file:
                     return result
                 new_document = self._edit_document(old_document, new_data)
                 self._validate_edited_document(old_document, new_document)
@@ -365,7 +365,7 @@ def _find_default_path() -> str:
     return next(existing_paths, DEFAULT_CONFIG_PATHS[0])
 
 
-def _find_worker_lists(data: ConfigData) -> list[tuple[ConfigData, str]]:
+def _locate_worker_lists(data: ConfigData) -> list[tuple[ConfigData, str]]:
     """Return the locations of the worker lists that the configuration uses, as (mapping, key) pairs.
 
     For example, ``ssh.workers`` is returned as ``(data["ssh"], "workers")``. New workers belong in the first list.
@@ -424,7 +424,7 @@ def _find_key_or_index(container: object, key_part: str) -> str | int | None:
     return key_part if isinstance(container, dict) and key_part in container else None
 
 
-def _require_key_or_index(container: object, key_part: str, dotted_key: str, config_path: Path) -> str | int:
+def _require_settable_key(container: object, key_part: str, dotted_key: str, config_path: Path) -> str | int:
     if isinstance(container, dict):
         return key_part
     if (key_or_index := _find_key_or_index(container, key_part)) is not None:

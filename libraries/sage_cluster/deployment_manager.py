@@ -23,7 +23,7 @@ from sage_cluster.deployment.platform import NodePlatform, check_versions_match_
 from sage_cluster.deployment.requirements import read_requirements
 from sage_cluster.deployment.session import NodeDeployer, NodeSession
 from sage_cluster.deployment.source_tree import (
-    DEPLOY_EXCLUDE_MATCH_REASON,
+    DEPLOY_EXCLUDE_REASON,
     OmittedPath,
     read_source_tree,
     summarize_omitted_paths,
@@ -42,11 +42,11 @@ from sage_cluster.ssh.pool import map_in_parallel
 from sage_cluster.steps.addresses import resolve_worker_nodes
 from sage_cluster.steps.parallel import run_on_nodes
 
-CONFIG_FILE_NAME = "config.yaml"
+NODE_CONFIG_FILE_NAME = "config.yaml"
 CONTROLLER_PROGRESS_LABEL = "controller"
 
 
-@accept_deprecated_arguments(compat.convert_manager_arguments)
+@accept_deprecated_arguments(compat.convert_sub_manager_args)
 class DeploymentManager:
     """Deploys projects to the configured nodes. Pass ``context`` to share connections with other managers.
 
@@ -196,9 +196,9 @@ class DeploymentManager:
             return self._deploy_to_nodes(get_nodes(), project, dry_run)
         installer = Installer(self._context)
         results = {result.name: result for result in installer.install_current_environment(get_nodes())}
-        ready_nodes = [node for node in get_nodes() if node.name not in results]
-        results |= {result.name: result for result in self._deploy_to_nodes(ready_nodes, project, dry_run)}
-        installer.activate_environment(ready_nodes)
+        nodes_with_environment = [node for node in get_nodes() if node.name not in results]
+        results |= {result.name: result for result in self._deploy_to_nodes(nodes_with_environment, project, dry_run)}
+        installer.activate_environment(nodes_with_environment)
         return tuple(results[node.name] for node in get_nodes())
 
     def _deploy_to_nodes(
@@ -210,7 +210,7 @@ class DeploymentManager:
         wheel_name = wheel.path.name if wheel else ""
         self._context.journal.record("package", wheel=wheel_name, left_out=[item.path for item in omitted_paths])
         omitted_paths_summary = list(
-            summarize_omitted_paths(entry for entry in omitted_paths if entry.reason != DEPLOY_EXCLUDE_MATCH_REASON)
+            summarize_omitted_paths(entry for entry in omitted_paths if entry.reason != DEPLOY_EXCLUDE_REASON)
         )
         head = get_head_node(config)
         nodes_to_connect = {node.name: node for node in (head, *nodes)}
@@ -223,29 +223,29 @@ class DeploymentManager:
                 )
                 return session_stack.enter_context(session), NodePlatform.of(session.wait_for_python_info())
 
-            sessions_by_node = {
+            open_results_by_node = {
                 node.name: item
                 for node, item in map_in_parallel(nodes_to_connect.values(), open_session, config.ssh.max_connections)
             }
-            platforms = {item[1] for item in sessions_by_node.values() if not isinstance(item, SageError)}
-            package_by_platform = {
+            platforms = {item[1] for item in open_results_by_node.values() if not isinstance(item, SageError)}
+            package_or_error_by_platform = {
                 platform: self._try_build_package(wheel, omitted_paths, platform) for platform in platforms
             }
             config_data = self._context.config.load_as_dict()
 
             def deploy_to_node(node: RayNode) -> Mapping[str, object]:
-                node_session, head_session = sessions_by_node[node.name], sessions_by_node[head.name]
-                if isinstance(node_session, SageError):
-                    raise node_session
-                session, node_platform = node_session
-                if not isinstance(head_session, SageError):
-                    check_versions_match_head(node.name, node_platform, head.name, head_session[1])
-                package = package_by_platform[node_platform]
+                node_open_result, head_open_result = open_results_by_node[node.name], open_results_by_node[head.name]
+                if isinstance(node_open_result, SageError):
+                    raise node_open_result
+                session, node_platform = node_open_result
+                if not isinstance(head_open_result, SageError):
+                    check_versions_match_head(node.name, node_platform, head.name, head_open_result[1])
+                package = package_or_error_by_platform[node_platform]
                 if isinstance(package, DeploymentError):
                     raise NodeError(package.what, where=f"{node.name}: {package.where}", fix=package.fix)
                 result = self._node_deployer.deploy(
                     session,
-                    package.with_text_file(CONFIG_FILE_NAME, render_node_config(config_data, node)),
+                    package.with_text_file(NODE_CONFIG_FILE_NAME, render_node_config(config_data, node)),
                     timeout=timeout,
                     report=partial(self._context.report, node.name),
                     dry_run=dry_run,

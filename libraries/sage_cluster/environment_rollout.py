@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
 from sage_cluster.config.environment import (
-    VERSION_KEYS,
+    PYTHON_AND_RAY_VERSION_KEYS,
     EnvironmentSelection,
     describe_environment,
     has_requested_versions,
@@ -53,13 +53,13 @@ class EnvironmentRollout:
             self._choose_target_environment(save_lockfile=False)
 
         def plan_installation(node: RayNode) -> Mapping[str, object]:
-            is_ready = (
+            needs_no_install = (
                 not self.target_environment
                 or NodeEnvironment(self._context, node, self.target_environment).query_installation_state().is_installed
             )
             return (
                 {}
-                if is_ready
+                if needs_no_install
                 else {
                     "steps": [f"install {describe_environment(self.target_environment)}", "check the node", "start Ray"]
                 }
@@ -72,28 +72,28 @@ class EnvironmentRollout:
             running_phase="checking",
             success_phase="checked",
         )
-        unready_node_results = {result.name: result for result in results if result.details or not result.success}
-        if self._head.name in unready_node_results:
+        pending_or_failed_results = {result.name: result for result in results if result.details or not result.success}
+        if self._head.name in pending_or_failed_results:
             return [
-                unready_node_results.get(result.name) or replace(result, details={"steps": ["start Ray"]})
+                pending_or_failed_results.get(result.name) or replace(result, details={"steps": ["start Ray"]})
                 for result in results
             ]
         with self._context.config.use_environment(self.target_environment):
-            return [unready_node_results.get(result.name, result) for result in plan_without_install()]
+            return [pending_or_failed_results.get(result.name, result) for result in plan_without_install()]
 
-    def install_and_deploy(self, *, may_upgrade: bool = True) -> None:
+    def install_and_deploy(self, *, may_change_versions: bool = True) -> None:
         """Install the environment and deploy the project on all nodes, without starting or stopping Ray.
 
         Raises NodeError or DeploymentError.
         """
         coordinator = self._context.coordinator
         coordinator.is_operation_refused = True  # stays set if any step below raises
-        if may_upgrade:
+        if may_change_versions:
             self._choose_target_environment()
         if self._is_changing_environment and self._should_check:
-            self._check_deployed_code_not_lost()
+            self._check_switch_keeps_project()
         install_results = self.installer.install(self.target_environment, self._nodes)
-        self._record_failures_and_raise_if_fatal(install_results)
+        self._record_failures_or_abort(install_results)
         node_names_to_deploy = [
             result.name
             for result in install_results
@@ -104,7 +104,7 @@ class EnvironmentRollout:
                 deploy_result = DeploymentManager(context=self._context).deploy(names=node_names_to_deploy)
             if deploy_result.error:
                 raise DeploymentError(deploy_result.error)
-            self._record_failures_and_raise_if_fatal(deploy_result.nodes)
+            self._record_failures_or_abort(deploy_result.nodes)
         coordinator.is_operation_refused = False
 
     def start(self, start_cluster: ClusterAction, stop_cluster: ClusterAction) -> list[OperationResult]:
@@ -114,11 +114,11 @@ class EnvironmentRollout:
         """
         environment_selection = self._initial_selection
         if self._is_changing_environment:
-            working_environment = (
+            environment_in_use = (
                 environment_selection.current if environment_selection.current or self._was_head_running else None
             )
             previous_environment = (
-                working_environment if environment_selection.is_proven else environment_selection.previous
+                environment_in_use if environment_selection.is_proven else environment_selection.previous
             )
             environment_selection = EnvironmentSelection(
                 current=self.target_environment,
@@ -138,7 +138,7 @@ class EnvironmentRollout:
                 self.installer.save_environment_selection(environment_selection.model_copy(update={"is_proven": True}))
                 self.installer.drop_unused_lockfiles()
             if has_requested_versions(self.target_environment, self._context.config.load()):
-                self._context.coordinator.record_applied_edits(VERSION_KEYS.__contains__)
+                self._context.coordinator.record_applied_edits(PYTHON_AND_RAY_VERSION_KEYS.__contains__)
             self.installer.activate_environment(node for node in self._nodes if node.name not in self._failures_by_node)
         return results
 
@@ -160,7 +160,7 @@ class EnvironmentRollout:
             if self._is_restart or not self._was_head_running:
                 self.target_environment = self.installer.resolve_requested_environment(save_lockfile=save_lockfile)
 
-    def _check_deployed_code_not_lost(self) -> None:
+    def _check_switch_keeps_project(self) -> None:
         if self._context.config.load().deploy.content:
             return
         old_environment, new_environment = (
@@ -178,7 +178,7 @@ class EnvironmentRollout:
                 fix="name it in deploy.project or deploy.requirements, or go without it: restart --no-check",
             )
 
-    def _record_failures_and_raise_if_fatal(self, results: Sequence[NodeResult]) -> None:
+    def _record_failures_or_abort(self, results: Sequence[NodeResult]) -> None:
         self._failures_by_node |= {result.name: result for result in results if not result.success}
         if self._head.name in self._failures_by_node:
             outcome_text = "Ray was neither stopped nor started"

@@ -19,7 +19,7 @@ from sage_cluster.nodes.status import build_head_status, try_probe
 from sage_cluster.on_node.authentication import AUTH_DISABLED_ENVIRON
 from sage_cluster.on_node.protocol import DashboardStatus
 from sage_cluster.operation import Kind, Operation, format_flags
-from sage_cluster.operations.operations import OperationBody
+from sage_cluster.operations.operations import OperationFunction
 from sage_cluster.options import validate_operation_options
 from sage_cluster.state.auth_token import read_token
 from sage_cluster.steps.head import check_dashboard, start_head
@@ -27,7 +27,7 @@ from sage_cluster.steps.restart_check import prepare_restart
 from sage_cluster.steps.worker_steps import WorkerSteps
 
 
-@accept_deprecated_arguments(compat.convert_manager_arguments)
+@accept_deprecated_arguments(compat.convert_sub_manager_args)
 class HeadManager:
     """Manages the head node. Pass ``context`` to share connections with other managers."""
 
@@ -66,11 +66,11 @@ class HeadManager:
         """Stop the head and verify that no process is left; ``force`` sends SIGKILL at once."""
         validate_operation_options(wait=wait, force=force)
 
-        def stop() -> list[NodeResult]:
+        def stop_head() -> list[NodeResult]:
             self._context.membership.mark_unwanted([self._config.load().head.host])
             return [self._stop(force)]
 
-        return self._run_operation("stop", wait, stop, force=force)
+        return self._run_operation("stop", wait, stop_head, force=force)
 
     @accept_deprecated_positional("wait")
     def restart(self, *, wait: float = 0.0, check: bool = True) -> OperationResult:
@@ -81,12 +81,12 @@ class HeadManager:
         """
         validate_operation_options(wait=wait, check=check)
 
-        def restart() -> list[NodeResult | OperationResult]:
+        def restart_head() -> list[NodeResult | OperationResult]:
             self.check_restart(nodes=check)
             stop_result = self._stop(force=False)  # the head stays wanted, so the supervisor retries a failed start
             return [start_head(self._context, StartRequest()).result if stop_result.success else stop_result]
 
-        return self._run_operation("restart", wait, restart, no_check=not check)
+        return self._run_operation("restart", wait, restart_head, no_check=not check)
 
     def check_restart(self, *, nodes: bool = True) -> None:
         """Check that the head and the running workers could start again after a stop. Raises NodeError if not.
@@ -178,7 +178,7 @@ class HeadManager:
         self._nodes.follow_log(get_head_node(self._config.load()), name, on_output, seconds, lines, containing)
 
     def _run_operation(
-        self, action: str, wait_seconds: float, operation_body: OperationBody, **cli_flags: bool
+        self, action: str, wait_seconds: float, operation_body: OperationFunction, **cli_flags: bool
     ) -> OperationResult:
         self._config.load()  # a wrong configuration is reported at once, not after the wait
         operation = Operation(Kind.NODES, f"{action} head", ("head", action, *format_flags(**cli_flags)))

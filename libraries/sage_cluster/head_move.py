@@ -12,9 +12,9 @@ from sage_cluster.config.schema import Config
 from sage_cluster.config.workers import Worker
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.intent import (
-    FORMER_HEAD_PREFIX,
-    NEW_HEAD_KEY,
-    PAUSED_KEY,
+    FORMER_HEAD_KEY_PREFIX,
+    NEW_HEAD_HOST_KEY,
+    REPAIRS_PAUSED_KEY,
     SUPERVISOR_CONFIG_DIGEST_KEY,
     WORK_DIGEST_KEY,
     Intent,
@@ -22,7 +22,7 @@ from sage_cluster.coordination.intent import (
 from sage_cluster.coordination.unfinished import list_unfinished_operations
 from sage_cluster.coordination.witnesses import get_witnesses, is_majority, merge_record_entries
 from sage_cluster.errors import NodeError, SshError
-from sage_cluster.nodes.spec import RayNode, copy_node_with_next_head, get_head_node, get_worker_nodes
+from sage_cluster.nodes.spec import RayNode, copy_node_for_new_cluster, get_head_node, get_worker_nodes
 from sage_cluster.on_node.intent import FINISHED_JOB_KEY_PREFIX
 from sage_cluster.operation import Kind
 from sage_cluster.steps.restart_check import prepare_restart
@@ -56,13 +56,13 @@ class HeadMove:
         if self._config.head.dashboard_host == self._old_head.name:
             self._new_head_settings["dashboard_host"] = target.host
         self._new_config = self._build_new_config()
-        self._former_head_key = f"{FORMER_HEAD_PREFIX}{self._old_head.name}"
+        self._former_head_key = f"{FORMER_HEAD_KEY_PREFIX}{self._old_head.name}"
         self._is_old_head_stopped = False
 
     @property
     def is_recorded_in_shared_state(self) -> bool:
         """Whether the cluster's shared state already names the target host as the new head."""
-        return self._coordinator.intent.value(NEW_HEAD_KEY) == self._target.host
+        return self._coordinator.intent.value(NEW_HEAD_HOST_KEY) == self._target.host
 
     @property
     def new_head(self) -> RayNode:
@@ -74,11 +74,11 @@ class HeadMove:
         This queries the nodes that store the state after the move: the new head and the first two workers. Returns
         False if fewer than a majority of them respond.
         """
-        witnesses = get_witnesses(self._new_config)
-        records = self._coordinator.read_witness_records(self._new_config, witnesses)
+        new_witnesses = get_witnesses(self._new_config)
+        records = self._coordinator.read_witness_records(self._new_config, new_witnesses)
         last_transfer_version = Intent(merge_record_entries(records.values())).version(self._former_head_key)
-        return is_majority(witnesses, records) and last_transfer_version < self._coordinator.intent.version(
-            NEW_HEAD_KEY
+        return is_majority(new_witnesses, records) and last_transfer_version < self._coordinator.intent.version(
+            NEW_HEAD_HOST_KEY
         )
 
     def record_in_shared_state(self, *, check: bool) -> None:
@@ -89,12 +89,12 @@ class HeadMove:
         self._coordinator.check_head_not_moved()
         workers = [node for node in get_worker_nodes(self._config) if node.name != self._target.host]
         prepare_restart(self._context, get_head_node(self._new_config), workers, "the head was not moved", check=check)
-        has_responding_witness = bool(self._coordinator.responding_witnesses)
+        has_responding_witness = bool(self._coordinator.responding_witness_names)
         if (
-            not self._coordinator.record_intent({NEW_HEAD_KEY: self._target.host}, send_immediately=True)
+            not self._coordinator.record_intent({NEW_HEAD_HOST_KEY: self._target.host}, send_immediately=True)
             and has_responding_witness
         ):
-            self._coordinator.record_intent({NEW_HEAD_KEY: ""})
+            self._coordinator.record_intent({NEW_HEAD_HOST_KEY: ""})
             raise NodeError(
                 "no node has recorded the move, so it was not made", where=self._old_head.name, fix=CHECK_STATUS_ADVICE
             )
@@ -105,10 +105,10 @@ class HeadMove:
         self._context.membership.mark_all_unwanted()
         nodes_to_stop = [
             *get_worker_nodes(self._config),
-            *([old_head] if old_head.name in self._coordinator.responding_witnesses else []),
+            *([old_head] if old_head.name in self._coordinator.responding_witness_names else []),
         ]
         stop_results = WorkerSteps(self._context).stop(
-            [copy_node_with_next_head(node, self._target.host) for node in nodes_to_stop], force=True
+            [copy_node_for_new_cluster(node, self._target.host) for node in nodes_to_stop], force=True
         )
         self._is_old_head_stopped = any(result.success and result.name == old_head.name for result in stop_results)
         self._coordinator.check_lease_held()
@@ -127,37 +127,40 @@ class HeadMove:
         """
         coordinator, old_intent = self._coordinator, self._coordinator.intent
         coordinator.move_lease_to_new_head(self._new_config)
-        if coordinator.intent.version(self._former_head_key) < old_intent.version(NEW_HEAD_KEY):
+        if coordinator.intent.version(self._former_head_key) < old_intent.version(NEW_HEAD_HOST_KEY):
             with suppress(NodeError, SshError):  # the target may still run as a former head; the start reports errors
                 self._nodes.stop(
-                    copy_node_with_next_head(get_head_node(self._new_config), self._target.host), grace=0.0
+                    copy_node_for_new_cluster(get_head_node(self._new_config), self._target.host), grace_seconds=0.0
                 )
-            inherited_keys = (
-                key for key in old_intent.entries if key.startswith((FINISHED_JOB_KEY_PREFIX, FORMER_HEAD_PREFIX))
+            job_and_former_head_keys = (
+                key for key in old_intent.entries if key.startswith((FINISHED_JOB_KEY_PREFIX, FORMER_HEAD_KEY_PREFIX))
             )
-            values_to_transfer = {key: old_intent.value(key) for key in (*inherited_keys, PAUSED_KEY, WORK_DIGEST_KEY)}
+            values_to_transfer = {
+                key: old_intent.value(key) for key in (*job_and_former_head_keys, REPAIRS_PAUSED_KEY, WORK_DIGEST_KEY)
+            }
             values_to_transfer[self._former_head_key] = (
                 "" if self._is_old_head_stopped else str(self._old_head.target.port)
             )
             coordinator.mark_operation_unfinished(
-                values_to_transfer | dict.fromkeys((NEW_HEAD_KEY, f"{FORMER_HEAD_PREFIX}{self._target.host}"), "")
+                values_to_transfer
+                | dict.fromkeys((NEW_HEAD_HOST_KEY, f"{FORMER_HEAD_KEY_PREFIX}{self._target.host}"), "")
             )
         self._update_config_file()
         new_intent = coordinator.intent
-        self._context.membership.record_remote_starts_and_stops(new_intent.wanted_nodes, lambda _: True)
+        self._context.membership.record_remote_starts_and_stops(new_intent.wanted_node_names, lambda _: True)
         if new_intent.value(self._former_head_key):
             self.warnings.append(f"{self._old_head.name} may still run its jobs; it is stopped when it answers again")
         if old_intent.value(SUPERVISOR_CONFIG_DIGEST_KEY):
             self.warnings.append(
                 "the supervisor was installed on the old head: sage-cluster supervisor install --on head"
             )
-        return not new_intent.value(NEW_HEAD_KEY) and any(
+        return not new_intent.value(NEW_HEAD_HOST_KEY) and any(
             entry.kind == Kind.MOVE for entry in list_unfinished_operations(new_intent)
         )
 
     def _build_new_config(self) -> Config:
         data = apply_overrides(
-            self._config, {}, {(WORKER_ENTRY_SECTION, self._target.host): None}, flag_logins_from_cluster=False
+            self._config, {}, {(WORKER_ENTRY_SECTION, self._target.host): None}, mark_logins_from_cluster=False
         )
         head = self._config.head.model_copy(update={**self._new_head_settings, "bind_host": None})
         return (

@@ -21,15 +21,15 @@ from sage_cluster.model import NodeResult, OperationResult, WorkStatus
 from sage_cluster.nodes.spec import get_head_node
 from sage_cluster.on_node.job_retries import record_and_retry_failed_jobs
 from sage_cluster.on_node.protocol import ApplyWorkSpec, FailedJob, JobRetrySpec, PackageUploadSpec
-from sage_cluster.on_node.work import FALLBACK_WORK_CONFIG_KEY, WORK_CONFIG_FILE_NAME, apply_work
-from sage_cluster.on_node.work_packages import CHUNK_DATA_KEY, store_package
+from sage_cluster.on_node.work import FALLBACK_WORK_ENV_KEY, WORK_CONFIG_FILE_NAME, apply_work
+from sage_cluster.on_node.work_packages import CHUNK_ENV_KEY, store_package_chunk
 
 if TYPE_CHECKING:
     from sage_cluster.deployment.archive import Archive
     from sage_cluster.deployment.local_work import PackedWorkloads
 
 log = logging.getLogger(__name__)
-START_WORKLOADS_OPERATION_LABEL = "start work"
+START_WORK_LABEL = "start work"
 UPLOAD_CHUNK_BYTES = 8 * 1024**2
 FAILURE_ADVICE_BY_WORKLOAD_KIND = {
     "application": "see 'sage-cluster dashboard'; its code needs a working_dir, or 'sage-cluster deploy'",
@@ -58,14 +58,16 @@ def pack_declared_workloads(config: ConfigManager | SharedConfig) -> PackedWorkl
     """
     from sage_cluster.deployment.local_work import pack_workload_files  # noqa: PLC0415 - it would slow down `status`
 
-    config_file = config.file if isinstance(config, SharedConfig) else config
-    return pack_workload_files(config_file, load_declared_workloads(config_file), load_declared_workloads(config))
+    local_config_manager = config.file if isinstance(config, SharedConfig) else config
+    return pack_workload_files(
+        local_config_manager, load_declared_workloads(local_config_manager), load_declared_workloads(config)
+    )
 
 
 def compute_workloads_digest(workloads: dict[str, Any]) -> str:
     """Return a short hash of the declared jobs and applications, or an empty string if there are none."""
-    text = json.dumps(workloads, sort_keys=True).encode()
-    return hashlib.sha256(text).hexdigest()[:8] if any(workloads.values()) else ""
+    json_bytes = json.dumps(workloads, sort_keys=True).encode()
+    return hashlib.sha256(json_bytes).hexdigest()[:8] if any(workloads.values()) else ""
 
 
 class WorkManager:
@@ -88,7 +90,7 @@ class WorkManager:
         workloads, start_time = load_declared_workloads(self._context.config), time.monotonic()
         digest = compute_workloads_digest(workloads)
         if not digest and not (remove_if_empty and self._coordinator.intent.value(WORK_DIGEST_KEY)):
-            return OperationResult(START_WORKLOADS_OPERATION_LABEL)
+            return OperationResult(START_WORK_LABEL)
         self._context.report("work", "starting")
         try:
             has_dashboard = self._context.config.load().head.dashboard
@@ -97,12 +99,12 @@ class WorkManager:
             )
         except (ConfigError, DeploymentError, NodeError, SshError) as error:
             self._context.report("work", "starting failed")
-            return OperationResult(START_WORKLOADS_OPERATION_LABEL, error=str(error))
+            return OperationResult(START_WORK_LABEL, error=str(error))
         self._coordinator.record_intent({WORK_DIGEST_KEY: digest})
         self._coordinator.record_applied_edits(lambda key: key[0] in JOB_AND_SERVE_SECTIONS)
         self._context.report("work", "running" if all(status.is_well for status in statuses) else "starting failed")
         return OperationResult(
-            START_WORKLOADS_OPERATION_LABEL,
+            START_WORK_LABEL,
             tuple(_to_node_result(status, time.monotonic() - start_time) for status in statuses),
         )
 
@@ -168,14 +170,12 @@ class WorkManager:
             "size": len(archive.data),
             "offset": 0,
         }
-        if self._nodes.call(head, store_package, spec, timeout)["is_complete"]:
+        if self._nodes.call(head, store_package_chunk, spec, timeout)["is_complete"]:
             return
         for offset in range(0, len(archive.data), UPLOAD_CHUNK_BYTES):
             spec["offset"] = offset
-            spec["env"] = {
-                CHUNK_DATA_KEY: base64.b64encode(archive.data[offset : offset + UPLOAD_CHUNK_BYTES]).decode()
-            }
-            self._nodes.call(head, store_package, spec, timeout)
+            spec["env"] = {CHUNK_ENV_KEY: base64.b64encode(archive.data[offset : offset + UPLOAD_CHUNK_BYTES]).decode()}
+            self._nodes.call(head, store_package_chunk, spec, timeout)
 
     def _get_recorded_workloads(self) -> dict[str, Any] | None:
         """Return the jobs and applications that are recorded in the cluster's shared state.
@@ -190,15 +190,20 @@ class WorkManager:
     def _submit_workloads_to_head(self, workloads: dict[str, Any], *, is_restore: bool) -> list[WorkStatus]:
         config = self._context.config.load()
         head, timeout = get_head_node(config), config.work.timeout
-        workload_payloads = {
+        workloads_json_by_env_key = {
             WORK_CONFIG_FILE_NAME: _serialise_without_retry_limits(workloads),
-            FALLBACK_WORK_CONFIG_KEY: _serialise_without_retry_limits(self._get_recorded_workloads()),
+            FALLBACK_WORK_ENV_KEY: _serialise_without_retry_limits(self._get_recorded_workloads()),
         }
-        spec: ApplyWorkSpec = {**head.spec, "env": workload_payloads, "timeout": timeout, "restores": is_restore}
+        spec: ApplyWorkSpec = {
+            **head.spec,
+            "env": workloads_json_by_env_key,
+            "timeout": timeout,
+            "restores": is_restore,
+        }
         self._coordinator.check_lease_held()
-        timeout_multiplier = 1 if is_restore else 3  # for old jobs to stop, for the work, and for a rollback
+        timed_phase_count = 1 if is_restore else 3  # for old jobs to stop, for the work, and for a rollback
         response = self._nodes.call(
-            head, apply_work, spec, timeout_multiplier * timeout + 2 * config.cluster.answer_timeout
+            head, apply_work, spec, timed_phase_count * timeout + 2 * config.cluster.answer_timeout
         )
         return [WorkStatus(**row) for row in response["work"]]
 

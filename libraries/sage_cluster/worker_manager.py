@@ -13,7 +13,7 @@ from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError, SshError
 from sage_cluster.model import NodeResult, NodeStatus, OperationResult
 from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes, get_worker_nodes_by_name
-from sage_cluster.nodes.status import build_cluster_node_statuses
+from sage_cluster.nodes.status import build_all_node_statuses
 from sage_cluster.operation import Kind, Operation, format_flags
 from sage_cluster.options import validate_operation_options
 from sage_cluster.ssh.connection import CommandResult
@@ -21,12 +21,12 @@ from sage_cluster.ssh.target import Target
 from sage_cluster.steps.addresses import make_scale_operation, resolve_nodes_to_add, resolve_nodes_to_remove
 from sage_cluster.steps.parallel import run_on_nodes
 from sage_cluster.steps.plan import DryRunPlanner
-from sage_cluster.steps.rolling_restart import WAITING_PHASE, RollingRestart
+from sage_cluster.steps.rolling_restart import RESTART_NOT_BEGUN_PHASE, RollingRestart
 from sage_cluster.steps.survey import probe_cluster
 from sage_cluster.steps.worker_steps import WorkerSteps
 
 
-@accept_deprecated_arguments(compat.convert_manager_arguments)
+@accept_deprecated_arguments(compat.convert_sub_manager_args)
 class WorkerManager:
     """Manages the worker nodes. Pass ``context`` to share connections with other managers."""
 
@@ -99,10 +99,10 @@ class WorkerManager:
             results = RollingRestart(self._context).run(
                 nodes, names_expected_to_run & set(self.list_workers()), names_to_skip_if_down=names_to_skip_if_down
             )
-            self._membership.mark_wanted(result.name for result in results if result.phase != WAITING_PHASE)
+            self._membership.mark_wanted(result.name for result in results if result.phase != RESTART_NOT_BEGUN_PHASE)
             return results
 
-        def restart(nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
+        def run_parallel_restart(nodes: Sequence[RayNode]) -> tuple[NodeResult, ...]:
             self._config.check_no_conflicts()
             results = (
                 {result.name: result for result in planner.plan_worker_start(nodes, restart=True)} if check else {}
@@ -119,7 +119,12 @@ class WorkerManager:
             return tuple(results.values())
 
         return self._run_worker_operation(
-            names, "restart", run_rolling_restart if rolling else restart, wait, rolling=rolling, no_check=not check
+            names,
+            "restart",
+            run_rolling_restart if rolling else run_parallel_restart,
+            wait,
+            rolling=rolling,
+            no_check=not check,
         )
 
     def status_workers(self) -> list[NodeStatus]:
@@ -127,7 +132,7 @@ class WorkerManager:
 
         All nodes are queried in parallel.
         """
-        return list(build_cluster_node_statuses(probe_cluster(self._context))[1])
+        return list(build_all_node_statuses(probe_cluster(self._context))[1])
 
     @accept_deprecated_positional("wait")
     def add_worker(self, address: str, *, wait: float = 0.0) -> OperationResult:
@@ -148,15 +153,15 @@ class WorkerManager:
             )
             nodes = resolve_nodes_to_add(self._config, address)  # their names may have been taken during the wait
             results = self._worker_steps.start(nodes)
-            started_names = {result.name for result in results if result.details.get("already_running") is False}
+            newly_started_names = {result.name for result in results if result.details.get("already_running") is False}
             try:
                 for worker, node, result in zip(new_workers, nodes, results, strict=True):
                     if result.success:
                         self._add_to_config(worker, node.name, was_cluster_member=node.name in existing_worker_names)
                         self._membership.mark_wanted([node.name])
             finally:  # an unconfigured worker would keep running unsupervised
-                unconfigured_names = started_names - set(self.list_workers())
-                self._worker_steps.stop([node for node in nodes if node.name in unconfigured_names], force=True)
+                started_unconfigured_names = newly_started_names - set(self.list_workers())
+                self._worker_steps.stop([node for node in nodes if node.name in started_unconfigured_names], force=True)
             return results
 
         return self._run_operation(operation, start_and_register_workers, wait=wait)
@@ -180,7 +185,7 @@ class WorkerManager:
                 configured_names |= {
                     key[1] for key in self._config.compare().recorded_settings if key[0] == WORKER_ENTRY_SECTION
                 }
-            supervised_names = self._membership.read_wanted_nodes()
+            previously_supervised_names = self._membership.read_wanted_nodes()
             self._membership.mark_unwanted(node.name for node in nodes)
             results = run_on_nodes(
                 self._context,
@@ -193,7 +198,7 @@ class WorkerManager:
                 if result.success:
                     self._context.coordinator.update_shared_config({(WORKER_ENTRY_SECTION, node.name): None})
                     self._config.file.remove_worker_ssh_host(node.target.host, node.target.port, name=node.name)
-                elif node.name in supervised_names:
+                elif node.name in previously_supervised_names:
                     self._membership.mark_wanted([node.name])
             return results
 

@@ -7,7 +7,7 @@
   caught_by: lifecycle / Stop Leaves Nothing Behind
 - name: a stop leaves the workers
   file: steps/worker_steps.py
-  find: "lambda node: self._nodes.stop(node, grace=grace_seconds),"
+  find: "lambda node: self._nodes.stop(node, grace_seconds=grace_seconds),"
   put: "lambda node: {},"
   harm: Ray goes on on every worker after a stop that says it worked.
   caught_by: lifecycle / Stop Leaves Nothing Behind
@@ -45,8 +45,8 @@
   caught_by: scaling / Worker Is Not Added If It Cannot Join
 - name: a worker whose removal failed is given up
   file: worker_manager.py
-  find: "                elif node.name in supervised_names:"
-  put: "                elif not supervised_names:"
+  find: "                elif node.name in previously_supervised_names:"
+  put: "                elif not previously_supervised_names:"
   harm: The worker runs on, and is not repaired any more.
   caught_by: scaling / Powered-Off Worker Can Be Removed Once Ray Marks It Dead
   subtle: true
@@ -96,8 +96,8 @@
   caught_by: connection / Remote Command Reports Success Or Failure
 - name: a token that the group can read is accepted
   file: state/auth_token.py
-  find: "GROUP_AND_OTHER_PERMISSIONS = stat.S_IRWXG | stat.S_IRWXO"
-  put: "GROUP_AND_OTHER_PERMISSIONS = stat.S_IRWXO"
+  find: "GROUP_OR_WORLD_ACCESS_MASK = stat.S_IRWXG | stat.S_IRWXO"
+  put: "GROUP_OR_WORLD_ACCESS_MASK = stat.S_IRWXO"
   harm: Everyone in the group can run code on the nodes, and nobody is warned.
   caught_by: command-line / Token File With Insecure Permissions Is Refused
   subtle: true
@@ -151,7 +151,7 @@
   subtle: true
 - name: a worker whose removal failed is watched from then on
   file: worker_manager.py
-  find: "                elif node.name in supervised_names:"
+  find: "                elif node.name in previously_supervised_names:"
   put: "                else:"
   harm: The supervisor starts a worker that an operator had stopped, and failed to remove.
   caught_by: scaling / Removing An Unknown Worker Is Refused
@@ -172,7 +172,7 @@
   subtle: true
 - name: a supervisor that hangs in a repair keeps the cluster from being stopped
   file: cluster_manager.py
-  find: "_run_and_capture_error(\"end the supervisor\", self.supervision.end)"
+  find: "_run_as_operation_result(\"end the supervisor\", self.supervision.end)"
   put: pass
   harm: Whoever wants to stop the cluster is told that it is busy, until that process is killed by hand.
   caught_by: recovery / Hung Supervisor Does Not Block A Stop

@@ -104,7 +104,7 @@
   subtle: true
 - name: sage-cluster ssh goes to port 22
   file: cli/login.py
-  find: "\"Port\": \"\" if target.port == SSH_PORT else str(target.port)"
+  find: "\"Port\": \"\" if target.port == DEFAULT_SSH_PORT else str(target.port)"
   put: "\"Port\": \"\""
   harm: A person ends up on another machine than the managers, or on none.
   caught_by: connection / Custom SSH Port Is Used For Key Setup And Login

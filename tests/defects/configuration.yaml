@@ -74,8 +74,8 @@
   subtle: true
 - name: the last worker's removal brings in others
   file: config_manager.py
-  find: "            if ignored_hosts and \"workers\" in [key for section, key in worker_lists if not section.get(key)]:"
-  put: "            if ignored_hosts and \"workers\" in [key for section, key in worker_lists if section.get(key)]:"
+  find: "            if top_level_worker_list and \"workers\" in [key for section, key in list_locations if not section.get(key)]:"
+  put: "            if top_level_worker_list and \"workers\" in [key for section, key in list_locations if section.get(key)]:"
   harm: "Where both lists have workers, those that did not count so far are all in the cluster at the next start."
   caught_by: configuration / Removing A Worker Preserves The Rest Of The Config File
   subtle: true
@@ -164,7 +164,7 @@
 - name: long names are cut to one
   file: config/workers.py
   find: "else f\"{zlib.crc32(name.encode()):08x}\""
-  put: "else safe_name[:MAX_PATH_SAFE_NAME_LENGTH]"
+  put: "else safe_name[:MAX_NODE_NAME_LENGTH_IN_PATH]"
   harm: Two workers on one machine whose long names begin alike share Ray's directory, and a stop of one hits both.
   caught_by: configuration / Ambiguous Or Duplicate Worker Names Are Refused
   subtle: true

@@ -14,8 +14,8 @@
   subtle: true
 - name: secrets are packaged
   file: deployment/source_tree.py
-  find: "if is_unwanted_data or self._is_denylisted(relative_path):"
-  put: "if is_unwanted_data:"
+  find: "if is_excluded_data_path or self._is_denylisted(relative_path):"
+  put: "if is_excluded_data_path:"
   harm: Passwords of a developer's machine lie on every node.
   caught_by: deployment / Only Changed Files Are Sent
   subtle: true
@@ -76,7 +76,7 @@
   subtle: true
 - name: a node with another Ray gets the project too
   file: deployment_manager.py
-  find: "                if not isinstance(head_session, SageError):\n                    check_versions_match_head(node.name, node_platform, head.name, head_session[1])\n"
+  find: "                if not isinstance(head_open_result, SageError):\n                    check_versions_match_head(node.name, node_platform, head.name, head_open_result[1])\n"
   put: ""
   harm: The deployment succeeds on a node that can never join.
   caught_by: deployment / Deployment Uses Each Node's Own Settings
@@ -109,8 +109,8 @@
   caught_by: deployment / A Damaged Archive Is Refused
 - name: every node gets the package that suits the head
   file: deployment_manager.py
-  find: "package = package_by_platform[node_platform]"
-  put: "package = package_by_platform[node_platform if isinstance(head_session, SageError) else head_session[1]]"
+  find: "package = package_or_error_by_platform[node_platform]"
+  put: "package = package_or_error_by_platform[node_platform if isinstance(head_open_result, SageError) else head_open_result[1]]"
   harm: A node that lacks what is installed on the head does not get it.
   caught_by: deployment / Each Node Gets Its Missing Dependencies
   subtle: true

@@ -66,7 +66,7 @@
   subtle: true
 - name: the deadline of a stop leaves out the time that Ray is given to end
   file: nodes/agent.py
-  find: "spec, grace + 2 * node.spec[\"answer_timeout\"])"
+  find: "spec, grace_seconds + 2 * node.spec[\"answer_timeout\"])"
   put: "spec, 2 * node.spec[\"answer_timeout\"])"
   harm: A node with much to write ends well, but the stop is reported as failed, and its rest is not cleared away.
   caught_by: status / Slow Shutdown Is Limited By The Stop Timeout
@@ -134,8 +134,8 @@
   subtle: true
 - name: the dry run of a restart spares the workers
   file: steps/plan.py
-  find: fence=restart, session=session
-  put: fence=False, session=session
+  find: "fence=restart, session=ray_session_name"
+  put: "fence=False, session=ray_session_name"
   harm: The plan says that nothing would be done to the workers; the restart then ends all jobs there.
   caught_by: command-line / Dry Run Lists Every Step
   subtle: true

@@ -8,8 +8,8 @@
   subtle: true
 - name: a taken port is not seen
   file: on_node/start.py
-  find: "    preflight.check_ports(spec, preflight_result.environment)\n    address = addresses.choose_node_address(spec)\n    command = _build_start_command(spec, preflight_result, address)\n    # "
-  put: "    address = addresses.choose_node_address(spec)\n    command = _build_start_command(spec, preflight_result, address)\n    # "
+  find: "    preflight.check_ports(spec, preflight_result.environment)\n    address = addresses.choose_node_address(spec)\n    command = _build_start_argv_with_ports(spec, preflight_result, address)\n    # "
+  put: "    address = addresses.choose_node_address(spec)\n    command = _build_start_argv_with_ports(spec, preflight_result, address)\n    # "
   harm: Ray fails late, and does not say which program has its port.
   caught_by: lifecycle / A Taken Head Port Is Named
 - name: what runs is started again
@@ -87,20 +87,20 @@
   subtle: true
 - name: a hung raylet counts as running when a node is started
   file: on_node/preflight.py
-  find: "    unsuspended_roles = {process.role for process in running_processes if process.state != \"T\"}"
-  put: "    unsuspended_roles = {process.role for process in running_processes}"
+  find: "    active_process_roles = {process.role for process in running_processes if process.state != \"T\"}"
+  put: "    active_process_roles = {process.role for process in running_processes}"
   harm: The status calls a node hung, `start` says 'already running', and nothing gets better.
   caught_by: status / Hung Raylet Does Not Block Starting Or Stopping
 - name: without a dashboard Ray calls no node ALIVE
   file: on_node/gcs_nodes.py
-  find: "\"DEAD\" if node.get_integer(STATE_FIELD) else \"ALIVE\""
+  find: "\"DEAD\" if node.get_integer(NODE_STATE_FIELD) else \"ALIVE\""
   put: '"DEAD"'
   harm: With head.dashboard false no cluster starts, and while a dashboard is repaired all nodes count as dead.
   caught_by: command-line / Failed Restart Does Not Disable Automatic Repair
   subtle: true
 - name: a full disk is not noticed before the start
   file: on_node/preflight.py
-  find: "    if free_bytes < MIN_FREE_BYTES:"
+  find: "    if free_bytes < MIN_DISK_BYTES:"
   put: "    if free_bytes < 0:"
   harm: Ray fails late, in words that do not say which disk is full.
   caught_by: scaling / Worker Is Not Added If It Cannot Join
@@ -201,8 +201,8 @@
   subtle: true
 - name: the log of a session that has ended is shown while another one runs
   file: on_node/logs.py
-  find: "live_log_dirs or list_unarchived_logs(spec[\"temp_dir\"]) or saved_log_dirs"
-  put: "saved_log_dirs or list_unarchived_logs(spec[\"temp_dir\"]) or live_log_dirs"
+  find: "live_log_dirs or list_unarchived_log_dirs(spec[\"temp_dir\"]) or saved_log_dirs"
+  put: "saved_log_dirs or list_unarchived_log_dirs(spec[\"temp_dir\"]) or live_log_dirs"
   harm: After each restart one reads yesterday's log and wonders.
   caught_by: command-line / Logs Of Earlier Sessions Are Kept
   subtle: true
@@ -345,8 +345,8 @@
   subtle: true
 - name: labels are in the plan but not in the start
   file: on_node/start.py
-  find: "*get_fast_ray_cli_prefix(environment, environ), *command]"
-  put: "*get_fast_ray_cli_prefix(environment, environ), *(word for word in command if not word.startswith(\"--labels\"))]"
+  find: "*get_ray_launcher_argv(environment, environ), *command]"
+  put: "*get_ray_launcher_argv(environment, environ), *(word for word in command if not word.startswith(\"--labels\"))]"
   harm: Tasks that select a label wait forever, though a dry run shows it.
   caught_by: scaling / New Worker Has The Configured Resources
   subtle: true

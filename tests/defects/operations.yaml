@@ -1,8 +1,8 @@
 # One operation at a time, and what the journal says of it.
 - name: no operation is refused
   file: operations/operations.py
-  find: "                interrupted_holder = stack.enter_context(self._lock.hold_exclusively(operation, wait_seconds))"
-  put: "                interrupted_holder = None"
+  find: "                dead_holder = stack.enter_context(self._lock.hold_exclusively(operation, wait_seconds))"
+  put: "                dead_holder = None"
   harm: Two people start and stop one cluster at once.
   caught_by: scaling / Scaling During Another Operation Requires The Wait Option
 - name: the journal has no results

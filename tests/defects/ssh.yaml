@@ -46,8 +46,8 @@
   caught_by: connection / Many Commands Run In Parallel
 - name: who is refused a session breaks the connection of all
   file: ssh/connection.py
-  find: "                if was_only_command and is_only_command:\n"
-  put: "                if not was_only_command:\n"
+  find: "                if was_refused_while_idle and is_refused_while_idle:\n"
+  put: "                if not was_refused_while_idle:\n"
   harm: On a busy day commands fail for no reason that anybody sees.
   caught_by: connection / Many Commands Run In Parallel
   subtle: true
@@ -121,14 +121,14 @@
   subtle: true
 - name: a node that failed once is never tried again
   file: ssh/pool.py
-  find: "if other_thread_error := attempt.get_error_since(called_at):"
-  put: "if other_thread_error := attempt.error:"
+  find: "if concurrent_attempt_error := attempt.get_error_since(called_at):"
+  put: "if concurrent_attempt_error := attempt.error:"
   harm: "After a power cut a node stays lost until the supervisor, or the user's program, is started anew."
   caught_by: recovery / Start Command Reports A Worker That Loses Power
   subtle: true
 - name: the keys of the SSH agent are tried in the agent's order
   file: ssh/identities.py
-  find: "key=lambda key: key.blob not in configured_public_keys"
+  find: "key=lambda key: key.blob not in key_file_public_blobs"
   put: "key=lambda key: 0"
   harm: Who has many keys in the agent is refused by each node, while `ssh` gets in.
   caught_by: connection / Login Uses The User's SSH Config And Agent
@@ -163,7 +163,7 @@
   subtle: true
 - name: the known hosts file of ~/.ssh/config beats the configured one
   file: ssh/client_config.py
-  find: "    if \"known_hosts\" not in explicit_fields and \"userknownhostsfile\" in options:"
+  find: "    if \"known_hosts\" not in explicitly_set_fields and \"userknownhostsfile\" in options:"
   put: "    if \"userknownhostsfile\" in options:"
   harm: With any HostName or User in ~/.ssh/config, ssh.known_hosts is ignored, and every node is "not known".
   caught_by: configuration / Configuration File Overrides The User's SSH Config
@@ -191,7 +191,7 @@
   subtle: true
 - name: a private key that the group can read is used
   file: ssh/identities.py
-  find: "stat.S_IMODE(file_stat.st_mode) & GROUP_AND_OTHER_PERMISSIONS"
+  find: "stat.S_IMODE(file_stat.st_mode) & GROUP_OR_WORLD_ACCESS_MASK"
   put: "stat.S_IMODE(file_stat.st_mode) & stat.S_IRWXO"
   harm: Nobody is told that other users can log in to all nodes.
   caught_by: connection / SSH Key With Insecure Permissions Is Refused

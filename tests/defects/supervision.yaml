@@ -80,15 +80,15 @@
   subtle: true
 - name: a person's start does not forgive earlier repairs
   file: supervision/health.py
-  find: "self.attempts, self.dashboard_restart_count, self.next_repair_time, self.attempted_repairs = 0, 0, 0.0, []"
-  put: "self.dashboard_restart_count, self.next_repair_time, self.attempted_repairs = 0, 0.0, []"
+  find: "self.attempts, self.dashboard_restart_count, self.next_repair_time, self.repair_history = 0, 0, 0.0, []"
+  put: "self.dashboard_restart_count, self.next_repair_time, self.repair_history = 0, 0.0, []"
   harm: "A node that was mended and started again is quarantined at its first hiccup, without a repair."
   caught_by: recovery / Worker That Keeps Crashing Is Quarantined Until An Operator Starts It
   subtle: true
 - name: hung nodes are left out of a repair
   file: supervision/repair.py
-  find: "            for should_kill_first in (False, True):\n"
-  put: "            for should_kill_first in (False,):\n"
+  find: "            for should_fence in (False, True):\n"
+  put: "            for should_fence in (False,):\n"
   harm: "A hung worker is 'recovering' five times, then quarantined; nothing was ever done to it."
   caught_by: failure / Processes
   subtle: true
@@ -101,8 +101,8 @@
   subtle: true
 - name: a person's start leaves the time until the next repair as it was
   file: supervision/health.py
-  find: "self.attempts, self.dashboard_restart_count, self.next_repair_time, self.attempted_repairs = 0, 0, 0.0, []"
-  put: "self.attempts, self.dashboard_restart_count, self.attempted_repairs = 0, 0, []"
+  find: "self.attempts, self.dashboard_restart_count, self.next_repair_time, self.repair_history = 0, 0, 0.0, []"
+  put: "self.attempts, self.dashboard_restart_count, self.repair_history = 0, 0, []"
   harm: A worker that was started by hand after some failures, and dies once more, stays dead for minutes.
   caught_by: recovery / Starting A Worker Manually Resets The Delay Between Repairs
   subtle: true
@@ -115,14 +115,14 @@
   subtle: true
 - name: a node that is only busy is fenced as soon as a stopped one
   file: supervision/health.py
-  find: "SLOW_AGENT_TIMEOUT_FACTOR * settings.hung_after"
+  find: "AGENT_HANG_TIMEOUT_MULTIPLIER * settings.hung_after"
   put: "settings.hung_after"
   harm: The busier a worker is, the sooner its tasks are ended.
   caught_by: recovery / Briefly Unresponsive Node Is Not Restarted
   subtle: true
 - name: the supervisor is not told the passphrase that was typed
   file: supervision/process.py
-  find: "[*argv, KEYS_ON_STDIN_OPTION] if key_file.decrypted_keys else argv"
+  find: "[*argv, KEYS_ON_STDIN_OPTION] if key_file.decrypted_keys_by_path else argv"
   put: "argv"
   harm: Where keys have passphrases the start works, and then every node is lost and none is repaired.
   caught_by: recovery / Supervisor Reuses The Key Passphrase From The Start Command
@@ -206,8 +206,8 @@
   subtle: true
 - name: repairs are never forgotten
   file: supervision/supervisor.py
-  find: "record.attempts, record.dashboard_restart_count, record.attempted_repairs = 0, 0, []"
-  put: "record.dashboard_restart_count, record.attempted_repairs = 0, []"
+  find: "record.attempts, record.dashboard_restart_count, record.repair_history = 0, 0, []"
+  put: "record.dashboard_restart_count, record.repair_history = 0, []"
   harm: A node that crashes once a week is quarantined in the sixth week.
   caught_by: recovery / Repair Count Is Reset Once A Worker Is Stable
   subtle: true

@@ -73,7 +73,7 @@ def outcome(cluster, name):
     with operator.operations.exclusive("read the record"):
         coordinator = operator.operations.coordination
     recorded = {key: entry.value for key, entry in coordinator.config.compare().recorded_settings.items()}
-    return cluster.state(), operator.config.path.read_text(), coordinator.intent.wanted_nodes, recorded, warnings
+    return cluster.state(), operator.config.path.read_text(), coordinator.intent.wanted_node_names, recorded, warnings
 
 
 def check_every_interruption(tmp_path, monkeypatch, command, repeater):

@@ -44,7 +44,7 @@ class SimulatedCluster:
         connection = SimpleNamespace(peer_address="192.0.2.1", user="sage", host_key="key")
         for owner, name, replacement in (
             (os, "fsync", lambda _: None),
-            (witnesses, "WAIT_AFTER_MAJORITY_REPLY_SECONDS", 30),  # no request may outlive its operation
+            (witnesses, "GRACE_AFTER_MAJORITY_SECONDS", 30),  # no request may outlive its operation
             (state_files, "STATE_ROOT", ""),
             (SshPool, "get_connection", lambda *_: connection),
             (SshPool, "query_persistent_command", lambda *_: None),
@@ -150,7 +150,7 @@ class SimulatedCluster:
     def _rollback(self, node, operation_id, **_):
         with self._state("rollback"):
             store = self._store(node)
-            store.set_current_release(store.get_previous_release(store.get_release_to_roll_back(operation_id)))
+            store.set_current_release(store.get_previous_release(store.get_release_to_undo(operation_id)))
         return {}
 
 

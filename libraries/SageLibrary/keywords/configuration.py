@@ -26,7 +26,7 @@ from sage_cluster import ConfigManager
 from sage_cluster.cli import main
 from sage_cluster.cli.config import is_known_key, make_unknown_key_error
 from sage_cluster.config.document import parse_value
-from sage_cluster.config.importers.draft import NEW_CLUSTER_DEFAULTS
+from sage_cluster.config.importers.draft import INITIAL_CLUSTER_SECTION
 from sage_cluster.config.workers import parse_worker
 from sage_cluster.errors import ClusterBusyError, ConfigError
 from sage_cluster.operations.journal import Journal
@@ -399,7 +399,7 @@ class ConfigFileKeywords(Component):
         expected_with_defaults = {
             **FORMAT_VERSION_ENTRY,
             **expected_data,
-            "cluster": NEW_CLUSTER_DEFAULTS | expected_data.get("cluster", {}),
+            "cluster": INITIAL_CLUSTER_SECTION | expected_data.get("cluster", {}),
         }
         if actual not in (expected_data, {**FORMAT_VERSION_ENTRY, **expected_data}, expected_with_defaults):
             raise AssertionError(f"the configuration was {actual}, should be {expected_data}")

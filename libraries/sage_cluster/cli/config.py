@@ -22,15 +22,15 @@ if TYPE_CHECKING:
 _MISSING_VALUE = object()
 EMPTY_VALUES: tuple[object, ...] = (None, [], {})
 """Values that all mean "not set" in a configuration file. 0 and false are real values."""
-INVALID_VALUE_LABEL = "an invalid value"
-KEYS_NEEDING_RESTART = (
+INVALID_VALUE_PLACEHOLDER = "an invalid value"
+KEYS_REQUIRING_RAY_RESTART = (
     *("cluster.keepalive", "cluster.python_version", "cluster.ray_version"),
     *("head", "worker", "remote", "worker_groups", "workers_ssh_hosts", "ssh.workers"),
     *("cluster.auth_token_path", "recovery.keep_workers"),
 )
 """Configuration keys whose changes take effect only when Ray restarts. Their subkeys are included."""
 
-NO_WORKERS_HINT = "but it names no workers: add some with 'sage-cluster scale add HOST:PORT'"
+NO_WORKERS_SUMMARY_SUFFIX = "but it names no workers: add some with 'sage-cluster scale add HOST:PORT'"
 
 
 def _complete_config_key(
@@ -64,9 +64,11 @@ def config_init(call: CliInvocation, force: bool, no_auth: bool) -> None:
     """
     manager = call.config_manager
     if force and manager.path.is_file():
-        file = manager.path.resolve()
-        candidate_backup_paths = (file.with_name(f"{file.name}.{number}.bak") for number in count(1))
-        click.echo(f"backup: {file.rename(next(path for path in candidate_backup_paths if not path.exists()))}")
+        existing_path = manager.path.resolve()
+        candidate_backup_paths = (existing_path.with_name(f"{existing_path.name}.{number}.bak") for number in count(1))
+        click.echo(
+            f"backup: {existing_path.rename(next(path for path in candidate_backup_paths if not path.exists()))}"
+        )
     click.echo(f"written: {manager.create_default_config(auth=not no_auth)}")
 
 
@@ -145,7 +147,7 @@ def config_set(call: CliInvocation, key: str, value: str, force: bool) -> None:
     if not force and not is_known_key(key) and is_probable_typo(key):
         raise make_unknown_key_error(key, "; --force writes it anyway")
     manager = call.config_manager
-    old_value = _get_previous_value(manager, key)
+    old_value = _get_value_before_edit(manager, key)
     with track_explicit_edits(manager, key):
         manager.set(key, parse_value(key, value))
     _print_change(key, old_value, manager.get(key))
@@ -159,7 +161,7 @@ def config_unset(call: CliInvocation, key: str) -> None:
     from sage_cluster.coordination.explicit_edits import track_explicit_edits
 
     manager = call.config_manager
-    old_value = _get_previous_value(manager, key)
+    old_value = _get_value_before_edit(manager, key)
     with track_explicit_edits(manager, key) as edited_keys:
         was_in_file = manager.unset(key)
     if not edited_keys and not was_in_file:
@@ -227,7 +229,7 @@ def _validate_and_print_summary(manager: ConfigManager, *, show_sources: bool = 
     if wants_json():
         print_json([asdict(node) for node in nodes])
         return
-    workers_summary = f"{len(loaded_config.workers)} workers" if loaded_config.workers else NO_WORKERS_HINT
+    workers_summary = f"{len(loaded_config.workers)} workers" if loaded_config.workers else NO_WORKERS_SUMMARY_SUFFIX
     click.echo(f"{manager.path}: good, {workers_summary}")
     (print_setting_sources if show_sources else print_settings)(nodes)
 
@@ -265,10 +267,10 @@ def is_probable_typo(key: str) -> bool:
     from sage_cluster.config.reference import get_default_settings
 
     known_keys = get_default_settings()
-    has_known_section = key.partition(".")[0] in {name.partition(".")[0] for name in known_keys}
+    is_in_builtin_section = key.partition(".")[0] in {name.partition(".")[0] for name in known_keys}
     lacks_section_prefix = key in {name.rpartition(".")[2] for name in known_keys if "_" in name}
     return (
-        has_known_section
+        is_in_builtin_section
         or lacks_section_prefix
         or bool(difflib.get_close_matches(key, known_keys, n=1, cutoff=MIN_TYPO_SIMILARITY))
     )
@@ -285,7 +287,7 @@ def make_unknown_key_error(key: str, extra_advice: str = "") -> ConfigError:
     return ConfigError(f"{key} is not a known key", fix=f"correct it: {hint}{extra_advice}")
 
 
-def _get_previous_value(manager: ConfigManager, key: str) -> object:
+def _get_value_before_edit(manager: ConfigManager, key: str) -> object:
     """Return the current value of a key that is about to be edited.
 
     If the configuration is invalid, return a placeholder. No error is raised, because the user may be making this edit
@@ -296,12 +298,12 @@ def _get_previous_value(manager: ConfigManager, key: str) -> object:
     except ConfigNotFoundError:
         raise
     except ConfigError:
-        return INVALID_VALUE_LABEL
+        return INVALID_VALUE_PLACEHOLDER
 
 
 def _print_change(key: str, old_value: object, new_value: object) -> None:
     """Print a key's old and new values, and say when the change takes effect."""
-    needs_restart = f"{key}.".startswith(tuple(f"{prefix}." for prefix in KEYS_NEEDING_RESTART))
+    needs_restart = f"{key}.".startswith(tuple(f"{prefix}." for prefix in KEYS_REQUIRING_RAY_RESTART))
     takes_effect_text = "when Ray starts again" if needs_restart and "health_check" not in key else "from now on"
     if (key == "recovery.enabled" and new_value) or key.partition(".")[0] == "work":
         takes_effect_text = "from the next 'sage-cluster start' on"

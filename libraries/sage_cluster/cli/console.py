@@ -190,18 +190,18 @@ def print_incidents(incidents: Mapping[str, Incident]) -> None:
     """Print each node's most recent incident, with its duration and its timestamps in local time."""
     rows = []
     for name, incident in incidents.items():
-        repair_time_or_status = format_local_time(incident.repaired)
+        repaired_column_text = format_local_time(incident.repaired)
         if incident.quarantined and not incident.over:
-            repair_time_or_status = "gave up" if incident.decided else "quarantined"
+            repaired_column_text = "gave up" if incident.decided else "quarantined"
         elif incident.over and not incident.repaired:
-            repair_time_or_status = f"over {format_local_time(incident.over)}"
+            repaired_column_text = f"over {format_local_time(incident.over)}"
         rows.append(
             (
                 name,
                 incident.reason.partition("\n")[0],
                 format_local_time(incident.noticed),
                 " ".join(filter(None, (format_local_time(incident.decided), incident.action))) or "-",
-                repair_time_or_status or "-",
+                repaired_column_text or "-",
                 "-" if incident.seconds is None else f"{incident.seconds:.1f} s",
             )
         )

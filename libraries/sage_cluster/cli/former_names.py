@@ -27,11 +27,11 @@ addresses_argument = click.argument("addresses", nargs=-1, required=True, metava
 def register_legacy_aliases(root_group: click.Group) -> None:
     """Register the former command and option names as hidden aliases."""
     _add_legacy_options(root_group)
-    for former_name, name in COMMAND_ALIASES.items():
-        alias = copy.copy(_find_command(root_group, name))
+    for former_name, current_name in COMMAND_ALIASES.items():
+        alias = copy.copy(_find_command(root_group, current_name))
         alias.hidden = True
-        group, _, alias_name = former_name.rpartition(" ")
-        cast(click.Group, _find_command(root_group, group)).add_command(alias, alias_name)
+        group_path, _, alias_name = former_name.rpartition(" ")
+        cast(click.Group, _find_command(root_group, group_path)).add_command(alias, alias_name)
     for group_name, commands in {
         "": (_print_version,),
         "head": (_print_head_logs, _print_version),
@@ -65,11 +65,11 @@ def _add_legacy_options(root_group: click.Group) -> None:
 def _make_ignored_option(names: list[str], advice: str, *, is_flag: bool = True) -> click.Option:
     """Create a hidden option that has no effect except to print a warning. The option's value is never printed."""
 
-    def warn(context: click.Context, _: click.Parameter, value: object) -> None:
+    def warn_ignored(context: click.Context, _: click.Parameter, value: object) -> None:
         if value and not context.resilient_parsing:
             click.echo(f"warning: {names[0]} is ignored: {advice}", err=True)
 
-    return click.Option(names, is_flag=is_flag, hidden=True, expose_value=False, callback=warn, help="Ignored.")
+    return click.Option(names, is_flag=is_flag, hidden=True, expose_value=False, callback=warn_ignored, help="Ignored.")
 
 
 def _store_config_path(context: click.Context, _: click.Parameter, path: Path | None) -> None:

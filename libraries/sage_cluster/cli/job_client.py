@@ -31,7 +31,7 @@ class JobClient:
     timeout_seconds: float
     token: str = field(repr=False)
 
-    def run_ray_job_command(self, command: str, *arguments: str) -> int:
+    def run_ray_job_command(self, subcommand: str, *arguments: str) -> int:
         """Run a subcommand of `ray job`, and return its exit status."""
         address = f"http://127.0.0.1:{self.local_port}"
         no_proxy = ",".join(filter(None, (os.environ.get("no_proxy") or os.environ.get("NO_PROXY"), "127.0.0.1")))
@@ -39,7 +39,7 @@ class JobClient:
         environ |= {"RAY_AUTH_MODE": "token" if self.token else "disabled", "PYTHONUNBUFFERED": "1"}
         if self.token:  # older Ray clients lack token support, so they need the explicit header
             environ |= {"RAY_AUTH_TOKEN": self.token, "RAY_JOB_HEADERS": json.dumps(self._auth_headers)}
-        ray_command = [sys.executable, "-P", "-m", "ray.scripts.scripts", "job", command, "--address", address]
+        ray_command = [sys.executable, "-P", "-m", "ray.scripts.scripts", "job", subcommand, "--address", address]
         return subprocess.run([*ray_command, *arguments], env=environ, check=False).returncode
 
     def list_jobs(self) -> list[dict[str, Any]]:
@@ -53,15 +53,15 @@ class JobClient:
         submitted job matches.
         """
         if response_body := self._request("GET", f"jobs/{quote(name or ' ', safe='')}"):
-            jobs = [json.loads(response_body)]
+            matching_jobs = [json.loads(response_body)]
         else:
-            jobs = [
+            matching_jobs = [
                 job
                 for job in self.list_jobs()
                 if (job.get("metadata") or {}).get("sage_job", "/-").rpartition("-")[0] == name
             ]
-        if jobs and not jobs[-1].get("submission_id"):
-            driver_info = jobs[-1].get("driver_info") or {}
+        if matching_jobs and not matching_jobs[-1].get("submission_id"):
+            driver_info = matching_jobs[-1].get("driver_info") or {}
             pid_and_host = escape_control_characters(
                 f"{driver_info.get('pid')} on {driver_info.get('node_ip_address')}"
             )
@@ -70,9 +70,9 @@ class JobClient:
                 where="head",
                 fix=f"to end it, kill process {pid_and_host}",
             )
-        if not jobs:
+        if not matching_jobs:
             raise NodeError(f"there is no submitted job '{name}'", where="head", fix="see 'sage-cluster job list'")
-        return str(jobs[-1]["submission_id"])
+        return str(matching_jobs[-1]["submission_id"])
 
     def upload_archive(self, archive: Archive) -> str:
         """Upload an archive and return its URI. The upload is skipped if Ray already has the archive."""

@@ -10,7 +10,7 @@ from sage_cli import json_option, print_table
 from sage_cli.command import Group
 from sage_cluster.cli.call import CliInvocation, print_json_or_text
 
-LISTED_JOB_FIELDS = (
+JOB_LIST_OUTPUT_FIELDS = (
     "submission_id",
     "job_id",
     "status",
@@ -50,7 +50,7 @@ def list_jobs(call: CliInvocation) -> None:
     from sage_cluster.ssh.text import escape_control_characters
 
     with open_job_client(call) as client:
-        jobs = [{key: job_info.get(key) for key in LISTED_JOB_FIELDS} for job_info in client.list_jobs()]
+        jobs = [{key: job_info.get(key) for key in JOB_LIST_OUTPUT_FIELDS} for job_info in client.list_jobs()]
     rows = []
     for job_info in jobs:
         start_time = format_local_time(datetime.fromtimestamp((job_info["start_time"] or 0) / 1000, UTC).isoformat())
@@ -65,7 +65,7 @@ def list_jobs(call: CliInvocation) -> None:
 @click.pass_obj
 def status(call: CliInvocation, name: str) -> None:
     """Show the state of a job."""
-    _run_job_command(call, name, "status")
+    _run_ray_job_subcommand(call, name, "status")
 
 
 @job.command()
@@ -74,7 +74,7 @@ def status(call: CliInvocation, name: str) -> None:
 @click.pass_obj
 def logs(call: CliInvocation, follow: bool, name: str) -> None:
     """Print the output of a job."""
-    _run_job_command(call, name, "logs", *["--follow"] * follow)
+    _run_ray_job_subcommand(call, name, "logs", *["--follow"] * follow)
 
 
 @job.command()
@@ -83,10 +83,10 @@ def logs(call: CliInvocation, follow: bool, name: str) -> None:
 @click.pass_obj
 def stop(call: CliInvocation, no_wait: bool, name: str) -> None:
     """Stop a job and wait until it has ended."""
-    _run_job_command(call, name, "stop", *["--no-wait"] * no_wait)
+    _run_ray_job_subcommand(call, name, "stop", *["--no-wait"] * no_wait)
 
 
-def _run_job_command(call: CliInvocation, name: str, *command: str) -> None:
+def _run_ray_job_subcommand(call: CliInvocation, name: str, *command: str) -> None:
     from sage_cluster.cli.job_client import open_job_client
 
     with open_job_client(call) as client:

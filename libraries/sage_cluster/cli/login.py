@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from sage_cluster.nodes.spec import RayNode
     from sage_cluster.ssh.target import Target
 
-COMMAND_NOT_FOUND_STATUS = 127
+COMMAND_NOT_FOUND_EXIT_STATUS = 127
 LOAD_RAY_ENV_SCRIPT = 'eval "$("$@" 3>&1 >/dev/null 2>&1 </dev/null)"; '
 """Shell code that loads Ray's environment variables by running `export_environ`.
 
@@ -29,7 +29,7 @@ RUN_COMMAND_SCRIPT = 'SHLVL=1 exec "${SHELL:-sh}" -c "$0"'
 Setting SHLVL stops bash from rereading ~/.bashrc, which could put a different Python first on PATH.
 """
 LOGIN_SHELL_SCRIPT = 'case $SHELL in *csh) exec "$SHELL" -l;; esac; sage_ray_path=$PATH exec "${SHELL:-sh}" -l -c "$0"'
-SHELL_WITH_RAY_PATH_SCRIPT = """exec sh -c 'PATH=$sage_ray_path:$PATH; unset sage_ray_path; exec "${SHELL:-sh}"'"""
+RESTORE_RAY_PATH_SCRIPT = """exec sh -c 'PATH=$sage_ray_path:$PATH; unset sage_ray_path; exec "${SHELL:-sh}"'"""
 """Shell code that restores Ray's PATH after login. On Debian, /etc/profile overwrites PATH."""
 
 
@@ -66,7 +66,7 @@ def ssh(call: CliInvocation, node: str, command: tuple[str, ...]) -> None:
       sage-cluster ssh worker-1 ray status
       sage-cluster ssh head 'ps aux | grep raylet'
     """
-    from sage_cluster.config.workers import SSH_PORT
+    from sage_cluster.config.workers import DEFAULT_SSH_PORT
 
     target, settings = call.get_node(node).target, call.config_manager.load().ssh
     user, known_hosts = get_user_and_known_hosts(target, settings)
@@ -76,20 +76,22 @@ def ssh(call: CliInvocation, node: str, command: tuple[str, ...]) -> None:
         "IdentityFile": key_path,
         "IdentitiesOnly": "yes" if key_path else "",  # trying the agent's other keys could exceed sshd's MaxAuthTries
         "UserKnownHostsFile": known_hosts,
-        "Port": "" if target.port == SSH_PORT else str(target.port),
+        "Port": "" if target.port == DEFAULT_SSH_PORT else str(target.port),
         "StrictHostKeyChecking": "accept-new" if settings.host_keys == "accept-new" else "yes",
         "ConnectTimeout": str(max(1, int(settings.connect_timeout))),
     }
-    flags = [flag for name, value in options.items() if value for flag in ("-o", f"{name}={quote_ssh_value(value)}")]
+    ssh_arguments = [
+        flag for name, value in options.items() if value for flag in ("-o", f"{name}={quote_ssh_value(value)}")
+    ]
     remote_command = build_remote_command(command)
-    flags += [] if remote_command or not sys.stdin.isatty() else ["-t"]
+    ssh_arguments += [] if remote_command or not sys.stdin.isatty() else ["-t"]
     remote_command = [_wrap_in_ray_environment(call.get_node(node), remote_command)]
     sys.stdout.flush()
     try:
-        os.execvp("ssh", ["ssh", *flags, "--", target.host, *remote_command])  # noqa: S606 - avoids a shell on purpose
+        os.execvp("ssh", ["ssh", *ssh_arguments, "--", target.host, *remote_command])  # noqa: S606 - avoids a shell on purpose
     except FileNotFoundError:
         click.echo("ssh: command not found; install openssh-client", err=True)
-        sys.exit(COMMAND_NOT_FOUND_STATUS)
+        sys.exit(COMMAND_NOT_FOUND_EXIT_STATUS)
 
 
 def _wrap_in_ray_environment(node: RayNode, remote_command: list[str]) -> str:
@@ -104,10 +106,10 @@ def _wrap_in_ray_environment(node: RayNode, remote_command: list[str]) -> str:
     env_assignments = (
         [] if node.auth_token_path else [f"{name}={value}" for name, value in AUTH_DISABLED_ENVIRON.items()]
     )
-    script = (
+    script_and_args = (
         [LOAD_RAY_ENV_SCRIPT + RUN_COMMAND_SCRIPT, *remote_command]
         if remote_command
-        else [LOAD_RAY_ENV_SCRIPT + LOGIN_SHELL_SCRIPT, SHELL_WITH_RAY_PATH_SCRIPT]
+        else [LOAD_RAY_ENV_SCRIPT + LOGIN_SHELL_SCRIPT, RESTORE_RAY_PATH_SCRIPT]
     )
-    export_command = build_command_line(node.spec["pythons"], export_environ, node.spec, "")
-    return shlex.join(["env", *env_assignments, "sh", "-c", *script, *export_command])
+    export_environ_argv = build_command_line(node.spec["pythons"], export_environ, node.spec, "")
+    return shlex.join(["env", *env_assignments, "sh", "-c", *script_and_args, *export_environ_argv])

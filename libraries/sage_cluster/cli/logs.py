@@ -35,8 +35,10 @@ def logs(call: CliInvocation, nodes: tuple[str, ...], log: str | None, lines: in
       sage-cluster logs head --log dashboard.log
     """
     selected_nodes = [call.get_node(name) for name in nodes] or list(call.get_nodes().values())
-    name_width = max(len(node.name) for node in selected_nodes) if len(selected_nodes) > 1 else 0
-    readers = [_LogReader(node, log or DEFAULT_LOG_BY_ROLE[node.role], grep, name_width) for node in selected_nodes]
+    node_name_width = max(len(node.name) for node in selected_nodes) if len(selected_nodes) > 1 else 0
+    readers = [
+        _LogReader(node, log or DEFAULT_LOG_BY_ROLE[node.role], grep, node_name_width) for node in selected_nodes
+    ]
 
     def read_logs(manager: ClusterManager) -> None:
         if follow:
@@ -68,11 +70,11 @@ def logs(call: CliInvocation, nodes: tuple[str, ...], log: str | None, lines: in
 class _LogReader:
     """Reads one log of one node, and prints it line by line."""
 
-    def __init__(self, node: RayNode, log_name: str, search_text: str, name_width: int) -> None:
+    def __init__(self, node: RayNode, log_name: str, search_text: str, node_name_width: int) -> None:
         self._node = node
         self._log_name = log_name
         self._search_text = search_text
-        self._prefix = f"{node.name:{name_width}}  " if name_width else ""
+        self._prefix = f"{node.name:{node_name_width}}  " if node_name_width else ""
         self._partial_line = ""
         self.has_failed = False
 

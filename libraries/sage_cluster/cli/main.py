@@ -34,7 +34,7 @@ from sage_cluster.cli.submit import submit
 from sage_cluster.cli.supervision import pause, resume, supervise, supervisor
 from sage_cluster.errors import SageError
 
-OPEN_FILE_LIMIT = 65536
+DESIRED_OPEN_FILE_LIMIT = 65536
 """The open-file limit to request.
 
 Each SSH connection uses a file descriptor, and the default limit of 1,024 is too low to restart 500 workers.
@@ -211,7 +211,9 @@ def _increase_open_file_limit() -> None:
     A supervisor that is started later inherits the new limit.
     """
     soft_limit, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
-    new_limit = OPEN_FILE_LIMIT if hard_limit == resource.RLIM_INFINITY else min(OPEN_FILE_LIMIT, hard_limit)
+    new_limit = (
+        DESIRED_OPEN_FILE_LIMIT if hard_limit == resource.RLIM_INFINITY else min(DESIRED_OPEN_FILE_LIMIT, hard_limit)
+    )
     if soft_limit != resource.RLIM_INFINITY and soft_limit < new_limit:
         resource.setrlimit(resource.RLIMIT_NOFILE, (new_limit, hard_limit))
 

@@ -36,19 +36,19 @@ def ask_for_passphrases(call: CliInvocation) -> None:
 
     config = call.config_manager.load()
     settings = config.ssh
-    seen_ssh_key_settings = set()
+    checked_key_settings = set()
     for node in (get_head_node(config), *get_worker_nodes(config)):
         with suppress(SageError):
             connection_settings = resolve_route(
                 node.target.host, node.target.port, apply_target_overrides(node.target, settings)
             )
-            ssh_key_settings = replace(
+            key_only_settings = replace(
                 connection_settings, host="", port=0, user="", known_hosts=(), host_key_alias="", proxy_command=""
             )
-            if ssh_key_settings in seen_ssh_key_settings:
+            if key_only_settings in checked_key_settings:
                 continue
-            seen_ssh_key_settings.add(ssh_key_settings)
-            with closing(LoginKeys(ssh_key_settings, node.name, settings.connect_timeout)) as login_keys:
+            checked_key_settings.add(key_only_settings)
+            with closing(LoginKeys(key_only_settings, node.name, settings.connect_timeout)) as login_keys:
                 try:
                     next(login_keys.iter_keys())
                 except PassphraseWantedError as error:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from sage_cli import print_table
-from sage_cluster.config.environment import VERSION_KEYS, get_requested_versions
+from sage_cluster.config.environment import PYTHON_AND_RAY_VERSION_KEYS, get_requested_versions
 from sage_cluster.config.node_settings import merge_settings
 from sage_cluster.config.schema import Config
 from sage_cluster.errors import SshError
@@ -15,11 +15,11 @@ from sage_cluster.nodes.spec import RayNode, get_head_node, get_worker_nodes
 from sage_cluster.ssh.client_config import resolve_route
 from sage_cluster.ssh.target import Target, apply_target_overrides
 
-RAY_LOCATION_KEYS = ("ray_command", "python_path", "conda_env")
+RAY_INSTALLATION_KEYS = ("ray_command", "python_path", "conda_env")
 RESOURCE_KEYS = ("num_cpus", "num_gpus", "memory", "object_store_memory", "resources", "labels")
 SettingsWithSources = Mapping[str, tuple[Any, str]]
 """Maps each setting's name to its value and the source of that value."""
-SSH_CONFIG_SOURCE_LABEL = "as `ssh` does (~/.ssh/config)"
+FROM_OPENSSH_CONFIG_LABEL = "as `ssh` does (~/.ssh/config)"
 
 
 @dataclass(frozen=True)
@@ -52,10 +52,11 @@ def resolve_nodes(config: Config, *, include_ssh_settings: bool) -> list[Resolve
         }
         if versions := get_requested_versions(config):
             effective_settings = {
-                key: value for key, value in effective_settings.items() if key not in RAY_LOCATION_KEYS
+                key: value for key, value in effective_settings.items() if key not in RAY_INSTALLATION_KEYS
             }
             effective_settings |= {
-                key: (version, section) for (section, key), version in zip(VERSION_KEYS, versions, strict=True)
+                key: (version, section)
+                for (section, key), version in zip(PYTHON_AND_RAY_VERSION_KEYS, versions, strict=True)
             }
         nodes.append(ResolvedNode(node.name, node.role, target.host, target.port, effective_settings))
     return nodes
@@ -65,16 +66,24 @@ def print_settings(nodes: Sequence[ResolvedNode]) -> None:
     """Print a table with each node's address, Ray installation and resources."""
     rows = []
     for node in nodes:
-        values = {key: value for key, (value, _) in node.settings.items()}
-        user_prefix = f"{values['user']}@" if "user" in values else ""
+        value_by_setting = {key: value for key, (value, _) in node.settings.items()}
+        user_prefix = f"{value_by_setting['user']}@" if "user" in value_by_setting else ""
         ray_installation_text = next(
-            (f"{key} {values[key]}" for key in ("ray_version", *RAY_LOCATION_KEYS) if values.get(key)), "the PATH"
+            (
+                f"{key} {value_by_setting[key]}"
+                for key in ("ray_version", *RAY_INSTALLATION_KEYS)
+                if value_by_setting.get(key)
+            ),
+            "the PATH",
         )
         resources = (
-            ", ".join(f"{key} {values[key]}" for key in RESOURCE_KEYS if values.get(key) is not None) or "all it has"
+            ", ".join(
+                f"{key} {value_by_setting[key]}" for key in RESOURCE_KEYS if value_by_setting.get(key) is not None
+            )
+            or "all it has"
         )
         address = f"{user_prefix}{Target(node.host, node.port)}"
-        rows.append((node.name, node.role, address, ray_installation_text, values["temp_dir"], resources))
+        rows.append((node.name, node.role, address, ray_installation_text, value_by_setting["temp_dir"], resources))
     print_table(("NODE", "ROLE", "SSH", "RAY BY", "TEMP_DIR", "OFFERS"), rows)
 
 
@@ -106,8 +115,8 @@ def _resolve_ssh_settings(config: Config, target: Target, settings: SettingsWith
     try:
         connection_settings = resolve_route(target.host, target.port, apply_target_overrides(target, config.ssh))
     except SshError as error:
-        return {"ssh": (str(error), SSH_CONFIG_SOURCE_LABEL)}
-    resolved_target = Target(connection_settings.host, connection_settings.port)
+        return {"ssh": (str(error), FROM_OPENSSH_CONFIG_LABEL)}
+    target_after_ssh_config = Target(connection_settings.host, connection_settings.port)
     explicitly_set_fields = config.ssh.model_fields_set
     source_by_setting = {
         key: f"ssh.{key}" for key in ("user", "key_path", "known_hosts") if key in explicitly_set_fields
@@ -119,24 +128,24 @@ def _resolve_ssh_settings(config: Config, target: Target, settings: SettingsWith
     )
     ssh_settings = {
         "ssh address": (
-            str(resolved_target),
-            "" if resolved_target == Target(target.host, target.port) else SSH_CONFIG_SOURCE_LABEL,
+            str(target_after_ssh_config),
+            "" if target_after_ssh_config == Target(target.host, target.port) else FROM_OPENSSH_CONFIG_LABEL,
         ),
         "ssh user": (
             connection_settings.user,
-            settings["user"][1] if "user" in settings else source_by_setting.get("user", SSH_CONFIG_SOURCE_LABEL),
+            settings["user"][1] if "user" in settings else source_by_setting.get("user", FROM_OPENSSH_CONFIG_LABEL),
         ),
         "ssh keys": (
             str(key_paths_text),
             settings["key_path"][1]
             if "key_path" in settings
-            else source_by_setting.get("key_path", SSH_CONFIG_SOURCE_LABEL),
+            else source_by_setting.get("key_path", FROM_OPENSSH_CONFIG_LABEL),
         ),
         "known hosts": (
             ", ".join(map(str, connection_settings.known_hosts)),
-            source_by_setting.get("known_hosts", SSH_CONFIG_SOURCE_LABEL),
+            source_by_setting.get("known_hosts", FROM_OPENSSH_CONFIG_LABEL),
         ),
-        "known as": (connection_settings.host_key_alias, SSH_CONFIG_SOURCE_LABEL),
-        "proxy": (connection_settings.proxy_command, SSH_CONFIG_SOURCE_LABEL),
+        "known as": (connection_settings.host_key_alias, FROM_OPENSSH_CONFIG_LABEL),
+        "proxy": (connection_settings.proxy_command, FROM_OPENSSH_CONFIG_LABEL),
     }
     return {key: value for key, value in ssh_settings.items() if value[0]}

@@ -17,8 +17,8 @@ from sage_cluster.errors import AuthenticationError, HostKeyUnknownError, SageEr
 if TYPE_CHECKING:
     from sage_cluster.nodes.spec import RayNode
 
-GENERATED_KEY_PATH = "~/.ssh/id_ed25519"
-MISSING_SSH_KEY_ERRORS = (AuthenticationError, HostKeyUnknownError)
+NEW_PRIVATE_KEY_PATH = "~/.ssh/id_ed25519"
+ERRORS_FIXED_BY_SSH_COPY_ID = (AuthenticationError, HostKeyUnknownError)
 
 
 @click.command("setup-ssh")
@@ -39,18 +39,18 @@ def setup_ssh(call: CliInvocation) -> None:
             _run_command(["ssh-keygen", "-t", "ed25519", "-N", "", "-f", str(key_path)])
             click.echo(f"{key_path}: {'made' if key_path.exists() else 'could not be made'}")
     login_errors = _collect_login_errors(call)
-    copy_key_commands = [
-        _build_copy_key_command(call, nodes[name], key_path_by_node[name])
+    ssh_copy_id_commands = [
+        _build_ssh_copy_id_command(call, nodes[name], key_path_by_node[name])
         for name, error in login_errors.items()
-        if isinstance(error, MISSING_SSH_KEY_ERRORS)
+        if isinstance(error, ERRORS_FIXED_BY_SSH_COPY_ID)
     ]
-    if copy_key_commands and sys.stdin.isatty():
-        for command in copy_key_commands:
+    if ssh_copy_id_commands and sys.stdin.isatty():
+        for command in ssh_copy_id_commands:
             _run_command(command)
         login_errors = _collect_login_errors(call)
-    elif copy_key_commands:
+    elif ssh_copy_id_commands:
         click.echo("run these commands in a terminal, then run setup-ssh again:")
-        for command in copy_key_commands:
+        for command in ssh_copy_id_commands:
             click.echo(f"  {shlex.join(command)}")
     for name in nodes:
         click.echo(login_errors.get(name) or f"{name}: login works")  # an error names the node itself
@@ -68,7 +68,7 @@ def _choose_private_key(call: CliInvocation) -> Path:
     if configured_path := call.config_manager.load().ssh.key_path:
         return Path(configured_path).expanduser()
     default_paths = (Path(path).expanduser() for path in DEFAULT_KEY_FILES)
-    return next((path for path in default_paths if path.exists()), Path(GENERATED_KEY_PATH).expanduser())
+    return next((path for path in default_paths if path.exists()), Path(NEW_PRIVATE_KEY_PATH).expanduser())
 
 
 def _collect_login_errors(call: CliInvocation) -> dict[str, SageError]:
@@ -86,17 +86,17 @@ def _collect_login_errors(call: CliInvocation) -> dict[str, SageError]:
     return {node.name: result for node, result in results if isinstance(result, SageError)}
 
 
-def _build_copy_key_command(call: CliInvocation, node: RayNode, key_path: Path) -> list[str]:
+def _build_ssh_copy_id_command(call: CliInvocation, node: RayNode, key_path: Path) -> list[str]:
     """Build the `ssh-copy-id` command that installs a public key on a node.
 
     If the node's port is the default, 22, the ``-p`` option is omitted. A port set in ~/.ssh/config then applies, as it
     does for all other connections of sage-cluster.
     """
-    from sage_cluster.config.workers import SSH_PORT
+    from sage_cluster.config.workers import DEFAULT_SSH_PORT
 
     user, known_hosts = get_user_and_known_hosts(node.target, call.config_manager.load().ssh)
     known_hosts_option = ["-o", f"UserKnownHostsFile={quote_ssh_value(known_hosts)}"] if known_hosts else []
-    port_option = [] if node.target.port == SSH_PORT else ["-p", str(node.target.port)]
+    port_option = [] if node.target.port == DEFAULT_SSH_PORT else ["-p", str(node.target.port)]
     destination = f"{user}@{node.target.host}" if user else node.target.host
     return ["ssh-copy-id", "-i", str(_ensure_public_key(key_path)), *port_option, *known_hosts_option, destination]
 

@@ -13,11 +13,11 @@ from sage_cli import json_option, print_json, wants_json
 from sage_cluster.cli.call import CliInvocation, SecondsParamType, complete_node_name, query_cluster
 from sage_cluster.model import ClusterStatus, NodeState
 
-REFRESH_SECONDS = 2.0
+WATCH_INTERVAL_SECONDS = 2.0
 
 
 @click.command()
-@click.option("--watch", "-w", is_flag=True, help=f"Refresh every {REFRESH_SECONDS:g} s, until Ctrl-C.")
+@click.option("--watch", "-w", is_flag=True, help=f"Refresh every {WATCH_INTERVAL_SECONDS:g} s, until Ctrl-C.")
 @json_option()
 @click.pass_obj
 def status(call: CliInvocation, watch: bool) -> None:
@@ -28,7 +28,7 @@ def status(call: CliInvocation, watch: bool) -> None:
     cluster_status = query_cluster(
         call, lambda manager: _watch_status(manager.status_cluster) if watch else manager.status_cluster()
     )
-    _print_status_or_json(cluster_status)
+    _print_status_as_text_or_json(cluster_status)
     sys.exit(0 if cluster_status.healthy and all(work_status.is_well for work_status in cluster_status.work) else 1)
 
 
@@ -71,11 +71,11 @@ def _watch_status(fetch_status: Callable[[], ClusterStatus]) -> NoReturn:
     while True:
         cluster_status = fetch_status()
         click.clear()
-        _print_status_or_json(cluster_status)
-        time.sleep(REFRESH_SECONDS)
+        _print_status_as_text_or_json(cluster_status)
+        time.sleep(WATCH_INTERVAL_SECONDS)
 
 
-def _print_status_or_json(cluster_status: ClusterStatus) -> None:
+def _print_status_as_text_or_json(cluster_status: ClusterStatus) -> None:
     from sage_cluster.cli.console import print_status
 
     if wants_json():

@@ -35,7 +35,7 @@ def _reject_unsupported_option(_context: click.Context, _option: click.Parameter
         raise click.BadParameter("omit it: the job goes over SSH to the cluster of --config, with its token")
 
 
-JSON_OPTION_KWARGS: dict[str, Any] = {"metavar": "JSON", "callback": _validate_json_object}
+JSON_VALUED_OPTION_KWARGS: dict[str, Any] = {"metavar": "JSON", "callback": _validate_json_object}
 UNSUPPORTED_OPTION_KWARGS: dict[str, Any] = {
     "help": "Not supported: the connection uses SSH.",
     "hidden": True,
@@ -52,8 +52,8 @@ class SubmitCommand(click.Command):
     """
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        command = self.make_parser(ctx).parse_args(list(args))[0].get("arguments")
-        command_index = len(args) - len(command) if isinstance(command, tuple) else len(args)
+        job_command = self.make_parser(ctx).parse_args(list(args))[0].get("arguments")
+        command_index = len(args) - len(job_command) if isinstance(job_command, tuple) else len(args)
         submit_args, job_args, remaining_args = args[:command_index], [], iter(args[command_index:])
         if "--" in submit_args:
             return super().parse_args(ctx, args)
@@ -81,14 +81,16 @@ class SubmitCommand(click.Command):
 @click.option(
     "--runtime-env", type=click.Path(exists=True, dir_okay=False), help="YAML file with a Ray runtime environment."
 )
-@click.option("--runtime-env-json", **JSON_OPTION_KWARGS, help="Ray runtime environment.")
+@click.option("--runtime-env-json", **JSON_VALUED_OPTION_KWARGS, help="Ray runtime environment.")
 @click.option("--submission-id", "--job-id", metavar="ID", help="Name of the job.  [default: a random one]")
-@click.option("--metadata-json", **JSON_OPTION_KWARGS, help="Metadata to attach to the job.")
+@click.option("--metadata-json", **JSON_VALUED_OPTION_KWARGS, help="Metadata to attach to the job.")
 @click.option("--entrypoint-num-cpus", type=click.FloatRange(min=0), metavar="N", help="CPUs for the command itself.")
 @click.option("--entrypoint-num-gpus", type=click.FloatRange(min=0), metavar="N", help="GPUs for the command itself.")
 @click.option("--entrypoint-memory", type=click.IntRange(min=0), metavar="BYTES", help="Memory for the command itself.")
-@click.option("--entrypoint-resources", **JSON_OPTION_KWARGS, help="Custom resources for the command itself.")
-@click.option("--entrypoint-label-selector", **JSON_OPTION_KWARGS, help="Labels of the node that runs the command.")
+@click.option("--entrypoint-resources", **JSON_VALUED_OPTION_KWARGS, help="Custom resources for the command itself.")
+@click.option(
+    "--entrypoint-label-selector", **JSON_VALUED_OPTION_KWARGS, help="Labels of the node that runs the command."
+)
 @click.option("--log-style", type=click.Choice(["auto", "record", "pretty"]), help="Format of Ray's messages.")
 @click.option("--log-color", type=click.Choice(["auto", "false", "true"]), help="Colour in Ray's messages.")
 @click.option("--verbose", "-v", count=True, help="Print more of Ray's messages.")
@@ -172,15 +174,15 @@ def _pack_directories(call: CliInvocation, runtime_env: dict[str, Any]) -> list[
 
     archives = []
     for path_reference in find_path_references({"serve": None, "jobs": {"": {"runtime_env": runtime_env}}}).values():
-        if not (path_reference.refers_to_code and path_reference.is_local):
+        if not (path_reference.refers_to_code and path_reference.is_controller_path):
             continue
-        path, is_module = Path(path_reference.value).expanduser(), path_reference.field == "py_modules"
+        path, is_py_module = Path(path_reference.value).expanduser(), path_reference.field == "py_modules"
         if path.is_dir():
-            archive = pack_archive(path, call.config_manager, runtime_env.get("excludes") or [], is_module=is_module)
+            archive = pack_archive(path, call.config_manager, runtime_env.get("excludes") or [], is_module=is_py_module)
             for line in archive.omission_summary:
                 click.secho(f"not uploaded from {path.absolute()}: {line}", fg="yellow", err=True)
             archives.append((path_reference, archive))
-        elif path.is_file() and (is_module or {".zip", ".tar", ".tgz"} & set(path.suffixes)):
+        elif path.is_file() and (is_py_module or {".zip", ".tar", ".tgz"} & set(path.suffixes)):
             path_reference.set_value(str(path))
         else:
             raise click.UsageError(

@@ -30,7 +30,7 @@ def supervise(call: CliInvocation, service: bool, keys_on_stdin: bool) -> None:
     from sage_cluster.supervision.process import SupervisorProcess
 
     if keys_on_stdin:
-        key_file.decrypted_keys.update(json.load(sys.stdin))
+        key_file.decrypted_keys_by_path.update(json.load(sys.stdin))
     else:
         ask_for_passphrases(call)
     SupervisorProcess(call.config_manager.path).run(is_service=service)

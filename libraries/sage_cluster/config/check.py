@@ -27,7 +27,7 @@ from sage_cluster.config.shell.redaction import redact_secrets
 from sage_cluster.config.unexpanded import iter_unexpanded_variable_warnings
 from sage_cluster.config.unread_hosts import find_unknown_keys_with_hosts
 from sage_cluster.errors import ConfigError, NewerFormatError
-from sage_cluster.on_node.keepalive import is_keepalive_interval_set
+from sage_cluster.on_node.keepalive import has_user_keepalive_interval
 from sage_cluster.on_node.ray_arguments import get_gpu_count_error, get_worker_port_warning
 
 MAX_SHOWN_VALUE_LENGTH = 80
@@ -75,15 +75,15 @@ def validate_document(path: Path, document: Document) -> Config:
         _warn_once(path, text, f"{path}: {text}")
     _warn_about_unknown_keys(path, document)
     unsafe_setup_commands = find_unsafe_setup_commands(document)
-    for skipped_command in unsafe_setup_commands:
-        text = _format_skipped_command(path, document, skipped_command)
+    for unsafe_command in unsafe_setup_commands:
+        text = _format_skipped_command(path, document, unsafe_command)
         _warn_once(path, text, text)
     return (
         Config.model_validate(remove_skipped_commands(data, unsafe_setup_commands)) if unsafe_setup_commands else config
     )
 
 
-def reject_ignored_hosts_and_commands(path: Path, document: Document, config: Config) -> None:
+def reject_skipped_entries(path: Path, document: Document, config: Config) -> None:
     """Raise ConfigError if the configuration lists hosts under an unknown key, or has unsafe setup commands.
 
     `validate_document` only skips such entries with a warning, so that `status` and `stop` still work with the file.
@@ -154,7 +154,7 @@ def get_keepalive_advice(config: Config) -> str:
     if (
         not config.workers
         or config.cluster.keepalive
-        or is_keepalive_interval_set(config.head.ray_args, config.head.env)
+        or has_user_keepalive_interval(config.head.ray_args, config.head.env)
     ):
         return ""
     return (
@@ -178,10 +178,12 @@ def format_value(value: object) -> str:
 def _format_validation_error(
     path: Path, document: Document, key: tuple[Any, ...], validation_error: Mapping[str, Any]
 ) -> str:
-    reason = validation_error.get("ctx", {}).get("error")
+    validator_exception = validation_error.get("ctx", {}).get("error")
     field_description = _describe_expected_value(key)
     expected_value_text = (
-        str(reason) if reason else (field_description or validation_error["msg"].removeprefix("Input should be "))
+        str(validator_exception)
+        if validator_exception
+        else (field_description or validation_error["msg"].removeprefix("Input should be "))
     )
     key = key[:-1] if key[-1:] == (PYDANTIC_INVALID_KEY_MARKER,) else key
     location = f"{path}:{document.get_line_number(key)}"
@@ -210,15 +212,15 @@ def _describe_expected_value(key: KeyPath) -> str:
     if format_key_path(key) in RENAMED_KEYS:
         key = tuple(RENAMED_KEYS[format_key_path(key)].split("."))
     annotation: Any = Config
-    description = key_description = ""
+    description = dict_key_description = ""
     for part in key:
         if part == PYDANTIC_INVALID_KEY_MARKER:
-            return key_description
+            return dict_key_description
         if isinstance(part, int):
             description = "a mapping with host and port" if _find_pydantic_model(annotation) else "text"
             continue
         if get_origin(annotation) is dict:
-            key_description, annotation = _describe_annotation(get_args(annotation)[0]), get_args(annotation)[1]
+            dict_key_description, annotation = _describe_annotation(get_args(annotation)[0]), get_args(annotation)[1]
             description = _describe_annotation(annotation) or "a mapping of keys and values"
             continue
         model = _find_pydantic_model(annotation)
@@ -275,9 +277,9 @@ def _warn_about_unknown_keys(path: Path, document: Document) -> None:
         _warn_once(path, name, text)
 
 
-def _warn_once(path: Path, warning_key: str, text: str) -> None:
+def _warn_once(path: Path, deduplication_key: str, text: str) -> None:
     with _issued_warnings_lock:
-        if (str(path), warning_key) in _issued_warnings:
+        if (str(path), deduplication_key) in _issued_warnings:
             return
-        _issued_warnings.add((str(path), warning_key))
+        _issued_warnings.add((str(path), deduplication_key))
     warnings.warn(text, ConfigWarning, stacklevel=3)

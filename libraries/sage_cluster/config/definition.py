@@ -29,7 +29,7 @@ SECTIONS_AFFECTING_WORKERS = ("worker", "remote", WORKER_GROUPS_SECTION)
 JOB_AND_SERVE_SECTIONS = (JOB_SECTION, APPLICATION_SECTION, SERVE_SECTION)
 AUTH_TOKEN_KEY: SettingKey = ("cluster", "auth_token_path")
 """The key that records whether the cluster requires a token. The path is not shared, because it differs by operator."""
-LOGIN_FROM_CLUSTER_FLAG = "is_learned"
+IS_LOGIN_FROM_CLUSTER_KEY = "is_learned"
 """The flag for a worker whose SSH address and user were read from the cluster and are not in the local file."""
 
 _DICT_VALUED_SETTINGS = ("env", "resources", "labels")
@@ -96,7 +96,7 @@ def apply_overrides(
     file_settings: Mapping[SettingKey, Any],
     cluster_overrides: Mapping[SettingKey, Any],
     *,
-    flag_logins_from_cluster: bool,
+    mark_logins_from_cluster: bool,
 ) -> dict[str, Any]:
     """Return ``config`` as a dict, overridden with settings that were read from the cluster.
 
@@ -108,7 +108,7 @@ def apply_overrides(
     ``mark_logins_from_cluster`` is true, the entry of each such worker gets ``is_learned: True``.
     """
     config_data, worker_entries = _dump_explicit_settings(config), _dump_workers_by_name(config)
-    configured_logins = {_get_ssh_login(worker_entry) for worker_entry in worker_entries.values()}
+    logins_in_local_file = {_get_ssh_login(worker_entry) for worker_entry in worker_entries.values()}
     for key, value in cluster_overrides.items():
         if key == AUTH_TOKEN_KEY:
             _set_nested_value(
@@ -135,12 +135,12 @@ def apply_overrides(
     for name, worker_entry in worker_entries.items():
         group = worker_entry.pop("group", None)
         hosts = groups.setdefault(group, {"hosts": []})["hosts"] if group else config_data["workers_ssh_hosts"]
-        from_cluster_flag = (
-            {LOGIN_FROM_CLUSTER_FLAG: True}
-            if flag_logins_from_cluster and _get_ssh_login(worker_entry) not in configured_logins
+        login_origin_entry = (
+            {IS_LOGIN_FROM_CLUSTER_KEY: True}
+            if mark_logins_from_cluster and _get_ssh_login(worker_entry) not in logins_in_local_file
             else {}
         )
-        hosts.append({**worker_entry, "name": None if name == worker_entry["host"] else name, **from_cluster_flag})
+        hosts.append({**worker_entry, "name": None if name == worker_entry["host"] else name, **login_origin_entry})
     return config_data
 
 
@@ -160,9 +160,9 @@ def _dump_workers_by_name(config: Config) -> dict[str, dict[str, Any]]:
         for name, group in config.worker_groups.items()
         for worker in group.hosts or ()
     }
-    names_by_place = config.names_by_place
+    name_by_worker_identity = config.names_by_place
     return {
-        names_by_place[worker.place]: {
+        name_by_worker_identity[worker.place]: {
             **group_settings_by_worker.get(worker.place, {}),
             **_dump_explicit_settings(worker),
             "port": worker.port,

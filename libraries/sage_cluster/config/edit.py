@@ -20,7 +20,7 @@ from sage_cli.yaml_typos import contains_ascii_lookalike
 from sage_cluster.errors import ConfigError
 
 _MERGE_TAG = "tag:yaml.org,2002:merge"
-_UNLIMITED_WIDTH = 1 << 30
+_UNLIMITED_LINE_WIDTH = 1 << 30
 
 
 def are_strictly_equal(first_value: object, second_value: object) -> bool:
@@ -112,7 +112,7 @@ class _YamlEditor:
             (None if key.tag == _MERGE_TAG else _key_node_to_dict_key(key, old_data), key, value)
             for key, value in node.value
         ]
-        existing_names = {name for name, key, _ in entries if key.tag != _MERGE_TAG}
+        existing_keys = {name for name, key, _ in entries if key.tag != _MERGE_TAG}
         keep_flags = [key.tag == _MERGE_TAG or name in new_data for name, key, _ in entries]
         if not any(keep_flags) and not (node.value == [] and node.flow_style):
             self._replace_node(node, new_data, offset_after_colon)
@@ -132,7 +132,7 @@ class _YamlEditor:
         new_entries = {
             name: value
             for name, value in new_data.items()
-            if name not in existing_names and not (name in old_data and are_strictly_equal(old_data[name], value))
+            if name not in existing_keys and not (name in old_data and are_strictly_equal(old_data[name], value))
         }
         if new_entries and node.flow_style:
             self._append_to_flow_collection(node, entry_spans, _dump_in_flow_style(new_entries)[1:-1])
@@ -209,8 +209,8 @@ class _YamlEditor:
             and isinstance(new_data, dict)
             and new_data
         ):
-            line = self.text[self._find_line_start(offset_after_colon) : offset_after_colon]
-            indent = " " * (len(line) - len(line.lstrip(" -")) + 2)
+            text_through_colon = self.text[self._find_line_start(offset_after_colon) : offset_after_colon]
+            indent = " " * (len(text_through_colon) - len(text_through_colon.lstrip(" -")) + 2)
             self._insert_lines(offset_after_colon, _dump_in_block_style(new_data, self.newline + indent), indent)
             return
         quote_style = node.style if isinstance(node, ScalarNode) and node.style in ("'", '"') else None
@@ -279,8 +279,8 @@ class _YamlEditor:
             return len(self.text[:end].rstrip())
         return end
 
-    def _find_line_start(self, index: int) -> int:
-        return self.text.rfind("\n", 0, index) + 1
+    def _find_line_start(self, offset: int) -> int:
+        return self.text.rfind("\n", 0, offset) + 1
 
 
 class _QuotingDumper(yaml.SafeDumper):
@@ -307,7 +307,7 @@ def _dump_in_flow_style(value: object) -> str:
         [value],
         Dumper=_QuotingDumper,
         default_flow_style=True,
-        width=_UNLIMITED_WIDTH,
+        width=_UNLIMITED_LINE_WIDTH,
         allow_unicode=True,
         sort_keys=False,
     )
@@ -315,7 +315,9 @@ def _dump_in_flow_style(value: object) -> str:
 
 
 def _dump_scalar(value: str, style: str | None) -> str:
-    text: str = yaml.dump(value, Dumper=_QuotingDumper, default_style=style, width=_UNLIMITED_WIDTH, allow_unicode=True)
+    text: str = yaml.dump(
+        value, Dumper=_QuotingDumper, default_style=style, width=_UNLIMITED_LINE_WIDTH, allow_unicode=True
+    )
     return text.removesuffix("\n").removesuffix("\n...")
 
 
@@ -327,7 +329,7 @@ def _dump_in_block_style(value: object, newline: str) -> str:
         value,
         Dumper=_QuotingDumper,
         default_flow_style=False,
-        width=_UNLIMITED_WIDTH,
+        width=_UNLIMITED_LINE_WIDTH,
         allow_unicode=True,
         sort_keys=False,
     )

@@ -15,7 +15,7 @@ from sage_cluster.errors import ConfigError
 
 ENVIRONMENT_SECTION = "environment"
 ENVIRONMENT_SELECTION_KEY = (ENVIRONMENT_SECTION, "selection")
-VERSION_KEYS = (("cluster", "python_version"), ("cluster", "ray_version"))
+PYTHON_AND_RAY_VERSION_KEYS = (("cluster", "python_version"), ("cluster", "ray_version"))
 ENVIRONMENT_NAME_PATTERN = re.compile(r"python([0-9.]+)-ray([0-9.]+)-[0-9a-f]{6}")
 UNMANAGED_ENVIRONMENT_NAME = ""
 """The environment name that stands for the Python and Ray already installed on the nodes."""

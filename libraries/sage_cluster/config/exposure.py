@@ -9,8 +9,8 @@ from pathlib import Path
 from sage_cluster.config.schema import Config
 from sage_cluster.on_node.ray_arguments import (
     AGENT_LISTEN_PORT_OPTION,
-    CLIENT_PORT_OPTION,
     DEFAULT_PORT_BY_OPTION,
+    RAY_CLIENT_PORT_OPTION,
     get_port_option,
 )
 
@@ -30,7 +30,9 @@ def format_open_ports_warning(config: Config, config_path: Path) -> str:
     """Return a warning that lists Ray's unauthenticated ports and explains how to protect them."""
     head = config.head
     client_port = get_port_option(
-        head.ray_args, CLIENT_PORT_OPTION, head.ray_client_server_port or DEFAULT_PORT_BY_OPTION[CLIENT_PORT_OPTION]
+        head.ray_args,
+        RAY_CLIENT_PORT_OPTION,
+        head.ray_client_server_port or DEFAULT_PORT_BY_OPTION[RAY_CLIENT_PORT_OPTION],
     )
     ports = [f"{head.head_port} (GCS)", f"{client_port} (Ray Client)"]
     ports += [f"{head.dashboard_port} (dashboard, on {head.dashboard_host})"] if head.dashboard else []

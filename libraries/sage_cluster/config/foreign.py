@@ -17,13 +17,13 @@ from sage_cluster.config.importers.skypilot import import_skypilot_pool
 from sage_cluster.config.schema import Config
 from sage_cluster.errors import ConfigError
 
-FORMAT_DESCRIPTIONS = {
+TOOL_DESCRIPTION_BY_FORMAT = {
     "ray": "Ray's launcher (`ray up`)",
     "skypilot": "SkyPilot",
     "sage": "SAGE in its later format (provider, auth, ray, remote)",
     "ansible": "Ansible (an inventory)",
 }
-_NODE_SECTIONS = frozenset({"head", "ssh", "workers_ssh_hosts", "worker_groups"})
+_NATIVE_NODE_SECTIONS = frozenset({"head", "ssh", "workers_ssh_hosts", "worker_groups"})
 
 
 def detect_foreign_format(data: Mapping[Any, Any]) -> str:
@@ -33,23 +33,23 @@ def detect_foreign_format(data: Mapping[Any, Any]) -> str:
     """
     if is_inventory(data):  # checked first, because an inventory's groups may be named head and worker
         return "ansible"
-    has_config_keys = bool(data.keys() & Config.model_fields.keys())
+    has_sage_cluster_keys = bool(data.keys() & Config.model_fields.keys())
     provider = data.get("provider")
     has_machine_addresses = isinstance(provider, dict) and bool(provider.keys() & {"head_ip", "worker_ips"})
     if (
         isinstance(provider, dict)
-        and not data.keys() & _NODE_SECTIONS
-        and (has_machine_addresses or not has_config_keys)
+        and not data.keys() & _NATIVE_NODE_SECTIONS
+        and (has_machine_addresses or not has_sage_cluster_keys)
     ):
         return "sage" if data.keys() & SECTIONS_UNIQUE_TO_SAGE else "ray"
     skypilot_pools = [pool for pool in data.values() if isinstance(pool, dict) and "hosts" in pool]
-    return "skypilot" if skypilot_pools and len(skypilot_pools) == len(data) and not has_config_keys else ""
+    return "skypilot" if skypilot_pools and len(skypilot_pools) == len(data) and not has_sage_cluster_keys else ""
 
 
 def make_foreign_format_error(path: Path, format_name: str) -> ConfigError:
     """Build the error for a configuration file in another tool's format. It tells the user to run `config import`."""
     return ConfigError(
-        f"is a cluster file of {FORMAT_DESCRIPTIONS[format_name]}",
+        f"is a cluster file of {TOOL_DESCRIPTION_BY_FORMAT[format_name]}",
         where=str(path),
         fix=f"convert it: sage-cluster --config NEW.yaml config import {path}",
     )

@@ -7,7 +7,7 @@ from typing import Any
 
 from sage_cli.formats import FORMAT_VERSION_KEY
 
-_CONFIG_KEY_BY_COMMON_OPTION = {
+_COMMON_OPTION_REPLACEMENTS = {
     "--node-ip-address": "bind_host",
     "--temp-dir": "temp_dir",
     "--node-name": "",
@@ -15,13 +15,13 @@ _CONFIG_KEY_BY_COMMON_OPTION = {
 }
 _OPTION_REPLACEMENTS_BY_SECTION = {
     "head": {
-        **_CONFIG_KEY_BY_COMMON_OPTION,
+        **_COMMON_OPTION_REPLACEMENTS,
         "--port": "head_port",
         "--include-dashboard": "dashboard",
         "--dashboard-host": "dashboard_host",
         "--dashboard-port": "dashboard_port",
     },
-    "worker": _CONFIG_KEY_BY_COMMON_OPTION,
+    "worker": _COMMON_OPTION_REPLACEMENTS,
 }
 """Maps each option that is no longer allowed in ``ray_args`` to the key that replaces it, or to "" if none does."""
 _TRUE_STRINGS = {"1", "true", "t", "yes", "y", "on"}
@@ -43,12 +43,12 @@ def migrate_config(data: Mapping[str, Any]) -> tuple[dict[str, Any], list[tuple[
             or not all(isinstance(argument, str) for argument in ray_args)
         ):
             continue
-        migrated_data[section_name] = new_section = {**data[section_name], "ray_args": []}
+        migrated_data[section_name] = migrated_section = {**data[section_name], "ray_args": []}
         for option, value, original_arguments in _split_options(ray_args, config_key_by_option):
             if option not in config_key_by_option or not value:
-                new_section["ray_args"] += original_arguments
+                migrated_section["ray_args"] += original_arguments
             elif config_key := config_key_by_option[option]:
-                new_section[config_key] = value.lower() in _TRUE_STRINGS if config_key == "dashboard" else value
+                migrated_section[config_key] = value.lower() in _TRUE_STRINGS if config_key == "dashboard" else value
                 migration_notes.append(
                     (section_name, f"{option} is read as {section_name}.{config_key}; set that key instead")
                 )

@@ -110,8 +110,8 @@ def merge_settings(layers: Iterable[tuple[str, Section]]) -> dict[str, tuple[Any
             if key in settings and isinstance(value, dict):
                 settings[key] = ({**value, **settings[key][0]}, f"{settings[key][1]}, {section_name}")
             elif key in settings and isinstance(value, HealthCheck):
-                overrides = settings[key][0].model_dump(exclude_unset=True, exclude_none=True)
-                settings[key] = (value.model_copy(update=overrides), f"{settings[key][1]}, {section_name}")
+                specific_check_fields = settings[key][0].model_dump(exclude_unset=True, exclude_none=True)
+                settings[key] = (value.model_copy(update=specific_check_fields), f"{settings[key][1]}, {section_name}")
             elif value is not None:
                 settings.setdefault(key, (value, section_name))
     return settings

@@ -25,12 +25,12 @@ class RayYamlConstructor(SafeConstructor):
 
     def construct_mapping(self, node: MappingNode, deep: bool = False) -> dict[Any, Any]:
         mapping = super().construct_mapping(node, deep)
-        variables = {key.value: value for key, value in node.value}.get(ENV_VARS_KEY)
-        if isinstance(variables, MappingNode):
-            self.flatten_mapping(variables)
+        env_vars_node = {key.value: value for key, value in node.value}.get(ENV_VARS_KEY)
+        if isinstance(env_vars_node, MappingNode):
+            self.flatten_mapping(env_vars_node)
             mapping[ENV_VARS_KEY] = {
-                name.value: value.value if isinstance(value, ScalarNode) else self.construct_object(value)
-                for name, value in variables.value
+                name_node.value: value.value if isinstance(value, ScalarNode) else self.construct_object(value)
+                for name_node, value in env_vars_node.value
             }
         return mapping
 

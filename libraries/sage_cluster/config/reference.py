@@ -51,8 +51,8 @@ def render_reference() -> str:
     page_parts = [PAGE_INTRODUCTION, _render_section_table("Settings of every node", NodeSettings)]
     top_level_rows: list[str] = []
     for name, field in Config.model_fields.items():
-        if section := _get_section_class(field):
-            page_parts.append(_render_section_table(name, section))
+        if section_class := _get_section_class(field):
+            page_parts.append(_render_section_table(name, section_class))
         else:
             top_level_rows.append(_render_row(name, field, _read_field_docstrings(Config)[name]))
     page_parts += [
@@ -75,14 +75,16 @@ def _render_section_table(title: str, section: type[Section]) -> str:
     """
     descriptions = _read_field_docstrings(section)
     has_node_settings = issubclass(section, NodeSettings) and section is not NodeSettings
-    common_descriptions = _read_field_docstrings(NodeSettings) if has_node_settings else {}
-    section_fields = {
-        key: field for key, field in section.model_fields.items() if common_descriptions.get(key) != descriptions[key]
+    node_setting_descriptions = _read_field_docstrings(NodeSettings) if has_node_settings else {}
+    fields_to_list = {
+        key: field
+        for key, field in section.model_fields.items()
+        if node_setting_descriptions.get(key) != descriptions[key]
     }
     return _render_table(
         f"## {title}",
         inspect.getdoc(section) or "",
-        [_render_row(key, section_fields[key], descriptions[key]) for key in section_fields],
+        [_render_row(key, fields_to_list[key], descriptions[key]) for key in fields_to_list],
     )
 
 

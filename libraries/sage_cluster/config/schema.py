@@ -21,7 +21,7 @@ from sage_cluster.config.node_settings import NodeSettings, Section, merge_setti
 from sage_cluster.config.values import PositiveInt, RetryCount, StrictBool
 from sage_cluster.config.work import WorkConfig
 from sage_cluster.config.workers import (
-    SSH_PORT,
+    DEFAULT_SSH_PORT,
     Worker,
     WorkerGroups,
     WorkerIdentity,
@@ -35,8 +35,8 @@ from sage_cluster.config.workers import (
 from sage_cluster.errors import ConfigError
 from sage_cluster.on_node.ray_arguments import (
     ALL_PORT_OPTIONS,
-    CLIENT_PORT_OPTION,
     DEFAULT_PORT_BY_OPTION,
+    RAY_CLIENT_PORT_OPTION,
     WORKER_PORT_LIST_OPTION,
     WORKER_PORT_RANGE_DEFAULTS,
     get_option_value,
@@ -80,8 +80,8 @@ FAST_KEEPALIVE_SECONDS = 10
 
 
 # "head:" with nothing below it is how people leave a section at its defaults.
-_COERCE_NONE_TO_EMPTY = BeforeValidator(lambda value: {} if value is None else value)
-_COERCE_NON_DICT_TO_EMPTY = BeforeValidator(lambda value: value if isinstance(value, dict) else {})
+_COERCE_NONE_TO_EMPTY_DICT = BeforeValidator(lambda value: {} if value is None else value)
+_COERCE_NON_DICT_TO_EMPTY_DICT = BeforeValidator(lambda value: value if isinstance(value, dict) else {})
 # For keys that are validated against other keys, and so need validation even when they have their default value.
 _VALIDATE_DEFAULT = Field(validate_default=True)
 
@@ -89,7 +89,7 @@ _VALIDATE_DEFAULT = Field(validate_default=True)
 class _HeadNetworkSettings(Section):
     host: values.Host = "localhost"
     """Host of the head. It is reached over SSH, even if it is this machine."""
-    ssh_port: values.Port = SSH_PORT
+    ssh_port: values.Port = DEFAULT_SSH_PORT
     """SSH port of the head."""
     head_port: values.Port = 6379
     """Port of Ray's GCS, which the workers connect to."""
@@ -136,7 +136,8 @@ class HeadConfig(NodeSettings, _HeadNetworkSettings):
         port_keys = ["head_port", "dashboard_port"] if info.data.get("dashboard") else ["head_port"]
         setting_by_port = {info.data[key]: f"head.{key}" for key in port_keys if key in info.data}
         default_ports = DEFAULT_PORT_BY_OPTION | {
-            CLIENT_PORT_OPTION: info.data.get("ray_client_server_port") or DEFAULT_PORT_BY_OPTION[CLIENT_PORT_OPTION]
+            RAY_CLIENT_PORT_OPTION: info.data.get("ray_client_server_port")
+            or DEFAULT_PORT_BY_OPTION[RAY_CLIENT_PORT_OPTION]
         }
         for option in ALL_PORT_OPTIONS:
             port = get_port_option(ray_args, option, default_ports.get(option, 0))
@@ -345,18 +346,18 @@ class JobManagerConfig(Section):
 class Config(Section):
     """The whole configuration file."""
 
-    head: Annotated[HeadConfig, _COERCE_NONE_TO_EMPTY] = HeadConfig()
-    worker: Annotated[WorkerConfig, _COERCE_NONE_TO_EMPTY] = WorkerConfig()
-    ssh: Annotated[SshConfig, _COERCE_NONE_TO_EMPTY] = Field(default_factory=SshConfig)
-    remote: Annotated[RemoteConfig, _COERCE_NONE_TO_EMPTY] = RemoteConfig()
-    cluster: Annotated[ClusterConfig, _COERCE_NONE_TO_EMPTY] = ClusterConfig()
-    recovery: Annotated[RecoveryConfig, _COERCE_NONE_TO_EMPTY] = RecoveryConfig()
-    deploy: Annotated[DeployConfig, _COERCE_NONE_TO_EMPTY] = DeployConfig()
-    work: Annotated[WorkConfig, _COERCE_NON_DICT_TO_EMPTY] = WorkConfig()
-    daemon: Annotated[DaemonConfig, _COERCE_NON_DICT_TO_EMPTY] = DaemonConfig()
-    output: Annotated[OutputConfig, _COERCE_NON_DICT_TO_EMPTY] = OutputConfig()
-    monitor: Annotated[MonitorConfig, _COERCE_NON_DICT_TO_EMPTY] = MonitorConfig()
-    jobmanager: Annotated[JobManagerConfig, _COERCE_NON_DICT_TO_EMPTY] = JobManagerConfig()
+    head: Annotated[HeadConfig, _COERCE_NONE_TO_EMPTY_DICT] = HeadConfig()
+    worker: Annotated[WorkerConfig, _COERCE_NONE_TO_EMPTY_DICT] = WorkerConfig()
+    ssh: Annotated[SshConfig, _COERCE_NONE_TO_EMPTY_DICT] = Field(default_factory=SshConfig)
+    remote: Annotated[RemoteConfig, _COERCE_NONE_TO_EMPTY_DICT] = RemoteConfig()
+    cluster: Annotated[ClusterConfig, _COERCE_NONE_TO_EMPTY_DICT] = ClusterConfig()
+    recovery: Annotated[RecoveryConfig, _COERCE_NONE_TO_EMPTY_DICT] = RecoveryConfig()
+    deploy: Annotated[DeployConfig, _COERCE_NONE_TO_EMPTY_DICT] = DeployConfig()
+    work: Annotated[WorkConfig, _COERCE_NON_DICT_TO_EMPTY_DICT] = WorkConfig()
+    daemon: Annotated[DaemonConfig, _COERCE_NON_DICT_TO_EMPTY_DICT] = DaemonConfig()
+    output: Annotated[OutputConfig, _COERCE_NON_DICT_TO_EMPTY_DICT] = OutputConfig()
+    monitor: Annotated[MonitorConfig, _COERCE_NON_DICT_TO_EMPTY_DICT] = MonitorConfig()
+    jobmanager: Annotated[JobManagerConfig, _COERCE_NON_DICT_TO_EMPTY_DICT] = JobManagerConfig()
     workers_ssh_hosts: WorkerList = None
     """The workers, by SSH host and port. A worker's name is its host, unless it has a `name`."""
 
@@ -409,12 +410,12 @@ class Config(Section):
         The sections are given as (dotted key, section) pairs. The worker's own entry comes first, followed by its
         worker group if it has one.
         """
-        group_sections_by_hosts_key = {
+        group_sections_by_list_key = {
             f"worker_groups.{name}.hosts": [(f"worker_groups.{name}", group)]
             for name, group in self.worker_groups.items()
         }
         return {
-            worker.place: [(f"{key}[{index}]", worker), *group_sections_by_hosts_key.get(key, [])]
+            worker.place: [(f"{key}[{index}]", worker), *group_sections_by_list_key.get(key, [])]
             for key, workers in self.worker_lists.items()
             for index, worker in enumerate(workers)
         }
@@ -475,7 +476,7 @@ class Config(Section):
         return name
 
     @model_validator(mode="after")
-    def _check_nodes_are_distinct(self) -> Self:
+    def _check_names_and_worker_settings(self) -> Self:
         check_no_duplicate_workers(self.workers)
         names = [self.head.host, *self.names_by_place.values()]
         duplicate_name = next((name for name, count in Counter(names).items() if count > 1), None)
@@ -491,7 +492,7 @@ class Config(Section):
         return self
 
     @model_validator(mode="after")
-    def _check_jobs_and_apps_have_dashboard(self) -> Self:
+    def _require_dashboard_for_work(self) -> Self:
         if self.work.has_apps_or_jobs and not self.head.dashboard:
             raise ValueError("head.dashboard to be true: the section work needs Ray's Serve and Jobs APIs")
         return self

@@ -19,7 +19,7 @@ from sage_cluster.config.shell.syntax import CompoundStatement, ShellSyntaxError
 
 SETUP_COMMANDS_KEY = "setup_commands"
 _NODE_SECTIONS = ("head", "worker", "ssh", "workers_ssh_hosts", "worker_groups")
-_LEGACY_CONFIG_HEADER_PATTERN = re.compile(r"^# Made of .* by 'sage-cluster config import'\.\s*$", re.MULTILINE)
+_LEGACY_IMPORT_HEADER_PATTERN = re.compile(r"^# Made of .* by 'sage-cluster config import'\.\s*$", re.MULTILINE)
 """Matches the comment that release 0.1.0 wrote at the top of an imported configuration."""
 
 
@@ -45,7 +45,7 @@ def find_unsafe_setup_commands(document: Document) -> list[SkippedCommand]:
     also unsafe unless it is known to be harmless, because that release copied commands unchecked.
     """
     unsafe_commands = []
-    is_legacy_import = bool(_LEGACY_CONFIG_HEADER_PATTERN.search(document.text))
+    is_legacy_import = bool(_LEGACY_IMPORT_HEADER_PATTERN.search(document.text))
     for key, command in (
         entry
         for section_name in _NODE_SECTIONS
@@ -73,14 +73,16 @@ def remove_skipped_commands(data: Mapping[str, Any], skipped_commands: list[Skip
     """
     safe_parts_by_key = {entry.key: entry.safe_parts for entry in skipped_commands}
 
-    def copy_with_replacements(value: object, key: KeyPath) -> object:
+    def copy_with_replacements(value: object, setting_path: KeyPath) -> object:
         if isinstance(value, Mapping):
-            return {name: copy_with_replacements(item, (*key, name)) for name, item in value.items()}
+            return {name: copy_with_replacements(item, (*setting_path, name)) for name, item in value.items()}
         if isinstance(value, list):
             return [
                 new_item
                 for index, item in enumerate(value)
-                for new_item in safe_parts_by_key.get((*key, index), [copy_with_replacements(item, (*key, index))])
+                for new_item in safe_parts_by_key.get(
+                    (*setting_path, index), [copy_with_replacements(item, (*setting_path, index))]
+                )
             ]
         return value
 

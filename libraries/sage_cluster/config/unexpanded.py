@@ -17,14 +17,14 @@ def iter_unexpanded_variable_warnings(config: Config) -> Iterator[str]:
     never its value.
     """
     all_node_settings = [config.head, *map(config.worker_settings, config.workers)]
-    unexpanded_variable_names = (
+    names_with_unexpanded_values = (
         name
         for node_settings in all_node_settings
         if node_settings.expand_env is None
         for name, value in node_settings.env.items()
         if SHELL_EXPANSION_PATTERN.search(value)
     )
-    for name in dict.fromkeys(unexpanded_variable_names):
+    for name in dict.fromkeys(names_with_unexpanded_values):
         yield (
             f"{name} in env has '$' or '~', and reaches Ray as it is written; "
             "set expand_env to true beside it to expand these on the node, or to false to keep them"

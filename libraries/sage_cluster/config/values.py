@@ -21,9 +21,7 @@ from sage_cluster.on_node.ray_arguments import get_option_value
 
 VALID_HOST_DESCRIPTION = "a host name (letters, digits, '.', '-', '_') or an IP address"
 VALID_PORT_DESCRIPTION = "a port from 1 to 65535"
-VALID_DIRECTORY_DESCRIPTION = (
-    "an absolute path of a dedicated directory (not a system directory), such as /tmp/ray_head"
-)
+VALID_TEMP_DIR_DESCRIPTION = "an absolute path of a dedicated directory (not a system directory), such as /tmp/ray_head"
 SINGLE_LINE_DESCRIPTION = "text of one line"
 
 _SYSTEM_DIRECTORIES_TEXT = """
@@ -37,14 +35,14 @@ MAX_SOCKET_PATH_BYTES = 107
 
 This limits the length of temp_dir, because Ray 2.60 creates its sockets below that directory.
 """
-SAMPLE_SOCKET_DIRECTORY = "/session_2026-01-31_12-34-56_123456_4194304/sockets/"
+LONGEST_SOCKET_SUBDIRECTORY = "/session_2026-01-31_12-34-56_123456_4194304/sockets/"
 LONGEST_SOCKET_NAME = "plasma_store"
 """The longest file name among the Unix sockets that Ray creates on every node."""
-MAX_PATH_SAFE_NAME_LENGTH = 16
-MAX_LENGTH_BY_PLACEHOLDER = {"{user}": 12, "{name}": MAX_PATH_SAFE_NAME_LENGTH}
+MAX_NODE_NAME_LENGTH_IN_PATH = 16
+MAX_LENGTH_BY_PLACEHOLDER = {"{user}": 12, "{name}": MAX_NODE_NAME_LENGTH_IN_PATH}
 """Maps each placeholder in temp_dir to the maximum length of the text that replaces it."""
 
-RESERVED_RAY_OPTIONS = {
+ADVICE_BY_RESERVED_OPTION = {
     "--head": "the configuration sets the node's role",
     "--address": "head.host sets the head's address",
     "--port": "set head.head_port instead",
@@ -97,7 +95,7 @@ def _check_temp_dir(value: str) -> str:
     # normpath keeps a leading "//": strip it, so that "//usr" is seen as "/usr".
     normalized_path = "/" + posixpath.normpath(value).lstrip("/")
     if not value.startswith("/") or not value.isprintable() or ".." in parts or normalized_path in SYSTEM_DIRECTORIES:
-        raise ValueError(VALID_DIRECTORY_DESCRIPTION)
+        raise ValueError(VALID_TEMP_DIR_DESCRIPTION)
     if not value.isascii():  # Ray 2.60: UnicodeEncodeError in every client of the cluster
         raise ValueError("a path of ASCII letters: Ray starts with other characters, but every job then fails")
     return check_socket_path_length(value, LONGEST_SOCKET_NAME)
@@ -112,7 +110,7 @@ def check_socket_path_length(temp_dir: str, socket_name: str) -> str:
     for placeholder, max_characters in MAX_LENGTH_BY_PLACEHOLDER.items():
         longest_expanded_dir = longest_expanded_dir.replace(placeholder, "x" * max_characters)
     length = len(longest_expanded_dir.encode())
-    max_length = MAX_SOCKET_PATH_BYTES - len(f"{SAMPLE_SOCKET_DIRECTORY}{socket_name}")
+    max_length = MAX_SOCKET_PATH_BYTES - len(f"{LONGEST_SOCKET_SUBDIRECTORY}{socket_name}")
     if length > max_length:
         raise ValueError(
             f"a path of at most {max_length} bytes (it has {length}), because Ray's socket paths start with it"
@@ -126,15 +124,15 @@ def check_ray_start_args(arguments: tuple[str, ...], settings: Mapping[str, obje
     Raises ValueError for an option that sage-cluster sets itself. This includes any option that duplicates one of the
     node's ``settings``: for example, ``--num-cpus`` is rejected if ``num_cpus`` is set.
     """
-    configured_options = {
+    key_by_configured_option = {
         option: key for option, key in CONFIG_KEY_BY_RAY_OPTION.items() if settings.get(key) not in (None, {})
     }
-    reserved_options = RESERVED_RAY_OPTIONS | {
-        option: f"{key} beside it sets it" for option, key in configured_options.items()
+    advice_by_option = ADVICE_BY_RESERVED_OPTION | {
+        option: f"{key} beside it sets it" for option, key in key_by_configured_option.items()
     }
-    for option, reason in reserved_options.items():
+    for option, advice in advice_by_option.items():
         if get_option_value(arguments, option) is not None:
-            raise ValueError(f"no {option}, which the managers decide: {reason}")
+            raise ValueError(f"no {option}, which the managers decide: {advice}")
     return arguments
 
 
@@ -161,7 +159,7 @@ def _parse_size(value: object) -> object:
 
 COERCE_STRING_TO_NUMBER = BeforeValidator(coerce_to_number)
 COERCE_NUMBER_TO_STRING = BeforeValidator(_coerce_number_to_string)
-_COERCE_TO_STRING = BeforeValidator(format_yaml_scalar)
+_COERCE_SCALAR_TO_STRING = BeforeValidator(format_yaml_scalar)
 
 Host = Annotated[str, COERCE_NUMBER_TO_STRING, AfterValidator(check_host), Field(description=VALID_HOST_DESCRIPTION)]
 OptionalHost = Annotated[Host | None, Field(description="a host name or an IP address, or null")]
@@ -174,12 +172,12 @@ Seconds = Annotated[
 OptionalPort = Annotated[Port | None, Field(description="a port from 1 to 65535, or null")]
 Text = Annotated[str, Field(description="text")]
 SingleLineText = Annotated[str, AfterValidator(_check_single_line), Field(description=SINGLE_LINE_DESCRIPTION)]
-CoercedSingleLineText = Annotated[SingleLineText, COERCE_NUMBER_TO_STRING]
-OptionalSingleLineText = Annotated[CoercedSingleLineText | None, Field(description=SINGLE_LINE_DESCRIPTION)]
-TempDir = Annotated[str, AfterValidator(_check_temp_dir), Field(description=VALID_DIRECTORY_DESCRIPTION)]
-OptionalTempDir = Annotated[TempDir | None, Field(description=VALID_DIRECTORY_DESCRIPTION)]
-LocalPath = Annotated[CoercedSingleLineText, AfterValidator(os.path.expanduser), Field(description="a path")]
-OptionalSshKeyPath = Annotated[CoercedSingleLineText | None, Field(description="a path, or null")]
+SingleLineTextOrNumber = Annotated[SingleLineText, COERCE_NUMBER_TO_STRING]
+OptionalSingleLineText = Annotated[SingleLineTextOrNumber | None, Field(description=SINGLE_LINE_DESCRIPTION)]
+TempDir = Annotated[str, AfterValidator(_check_temp_dir), Field(description=VALID_TEMP_DIR_DESCRIPTION)]
+OptionalTempDir = Annotated[TempDir | None, Field(description=VALID_TEMP_DIR_DESCRIPTION)]
+LocalPath = Annotated[SingleLineTextOrNumber, AfterValidator(os.path.expanduser), Field(description="a path")]
+OptionalSshKeyPath = Annotated[SingleLineTextOrNumber | None, Field(description="a path, or null")]
 OptionalLocalPath = Annotated[LocalPath | None, Field(description="a path, or null")]
 User = Annotated[
     str,
@@ -210,12 +208,12 @@ LabelName = Annotated[
 LabelValue = Annotated[
     str,
     Field(pattern=rf"^({_LABEL_REGEX})?$", description="up to 63 letters, digits, '.', '-', '_'"),
-    _COERCE_TO_STRING,
+    _COERCE_SCALAR_TO_STRING,
 ]
 Labels = Annotated[dict[LabelName, LabelValue], Field(description="a mapping of names to strings")]
 EnvVariableName = Annotated[str, Field(pattern=r"^[A-Za-z_][A-Za-z0-9_]*$", description="a variable's name")]
 EnvVariables = Annotated[
-    dict[EnvVariableName, Annotated[Text, _COERCE_TO_STRING]],
+    dict[EnvVariableName, Annotated[Text, _COERCE_SCALAR_TO_STRING]],
     Field(description="a mapping of variable names to strings"),
 ]
 ShellCommands = Annotated[tuple[SingleLineText, ...], Field(description="a list of one-line commands")]

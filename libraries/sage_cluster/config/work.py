@@ -31,21 +31,23 @@ def check_serve_config(config: object) -> object:
     return stringify_dates_and_env_vars(config)
 
 
-def read_serve_config(config_path: Path, serve_config_path: str) -> object:
+def read_serve_config(cluster_config_path: Path, serve_config_path: str) -> object:
     """Read a Serve config file. Raises ConfigError.
 
     A relative ``serve_config_path`` is resolved against the directory that contains ``cluster_config_path``.
     """
-    path = config_path.resolve().parent / Path(serve_config_path).expanduser()
-    fix = "set work.serve to a Serve config, as written by 'serve build'"
+    path = cluster_config_path.resolve().parent / Path(serve_config_path).expanduser()
+    fix_advice = "set work.serve to a Serve config, as written by 'serve build'"
     try:
         _, content = YamlReader(ConfigError, RayYamlConstructor).read(path)
     except OSError as error:
-        raise ConfigError(f"the Serve config cannot be read: {error.strerror}", where=str(path), fix=fix) from error
+        raise ConfigError(
+            f"the Serve config cannot be read: {error.strerror}", where=str(path), fix=fix_advice
+        ) from error
     try:
         return check_serve_config(content if isinstance(content, dict) else {})
     except ValueError as error:
-        raise ConfigError(f"expected {error}", where=str(path), fix=fix) from error
+        raise ConfigError(f"expected {error}", where=str(path), fix=fix_advice) from error
 
 
 class DeclaredJob(Section):

@@ -12,7 +12,7 @@ from pydantic import AfterValidator, BeforeValidator, Field, ValidationError
 from sage_cluster.config.node_settings import NodeSettings
 from sage_cluster.config.values import (
     COERCE_NUMBER_TO_STRING,
-    MAX_PATH_SAFE_NAME_LENGTH,
+    MAX_NODE_NAME_LENGTH_IN_PATH,
     VALID_HOST_DESCRIPTION,
     VALID_PORT_DESCRIPTION,
     Host,
@@ -21,7 +21,7 @@ from sage_cluster.config.values import (
 )
 from sage_cluster.errors import ConfigError
 
-SSH_PORT = 22
+DEFAULT_SSH_PORT = 22
 WorkerIdentity = tuple[str, int, str]
 ADDRESS_FORMAT_ADVICE = "name it as host:port, such as worker-1:22, or as name=host:port where several are on one host"
 NODE_NAME_DESCRIPTION = "a node's name (letters, digits, '.', '-', '_', ':')"
@@ -42,7 +42,7 @@ class Worker(NodeSettings):
 
     host: Host
     """Host name or IP address."""
-    port: Port = SSH_PORT
+    port: Port = DEFAULT_SSH_PORT
     """SSH port."""
     name: Annotated[NodeName | None, Field(description=NODE_NAME_DESCRIPTION)] = None
     """Node name. Default: the host, or host:port if another node already has that name."""
@@ -68,8 +68,8 @@ def split_worker_address(text: str) -> dict[str, Any]:
 
     Raises ValueError if a part is empty, or if an IPv6 address is not in brackets, which makes the port ambiguous.
     """
-    name, equals_sign, login = text.rpartition("=")
-    user, at_sign, address = login.rpartition("@")
+    name, equals_sign, user_and_address = text.rpartition("=")
+    user, at_sign, address = user_and_address.rpartition("@")
     if (equals_sign and not name) or (at_sign and not user) or address.endswith(":"):
         raise ValueError(f"name=user@host:port with nothing left empty, got {text!r}")
     optional_fields = {key: value for key, value in (("name", name), ("user", user)) if value}
@@ -82,7 +82,7 @@ def split_worker_address(text: str) -> dict[str, Any]:
         host, colon, port_text = address.partition(":")
         port = port_text if colon else None
     if port is None:
-        return {"host": host, "port": SSH_PORT, **optional_fields}
+        return {"host": host, "port": DEFAULT_SSH_PORT, **optional_fields}
     is_port_numeric = port.isascii() and port.isdigit() and len(port) <= len("65535")
     return {"host": host, "port": int(port) if is_port_numeric else port, **optional_fields}
 
@@ -112,12 +112,12 @@ def make_worker(host: str, port: int, **settings: Any) -> Worker:  # noqa: ANN40
     except ValidationError as error:
         first_error = error.errors(include_url=False)[0]
         invalid_field = first_error["loc"][0]
-        valid_value_description = {"port": VALID_PORT_DESCRIPTION, "host": VALID_HOST_DESCRIPTION}.get(
+        expected_format = {"port": VALID_PORT_DESCRIPTION, "host": VALID_HOST_DESCRIPTION}.get(
             str(invalid_field), first_error["msg"]
         )
         value = {"host": host, "port": port, **settings}.get(str(invalid_field))
         raise ConfigError(
-            f"{invalid_field} is {value!r}, expected {valid_value_description}",
+            f"{invalid_field} is {value!r}, expected {expected_format}",
             where=f"worker {host}:{port}",
             fix=ADDRESS_FORMAT_ADVICE,
         ) from error
@@ -133,21 +133,21 @@ def split_worker_addresses(value: object) -> object:
 
 def check_no_duplicate_workers(workers: tuple[Worker, ...]) -> tuple[Worker, ...]:
     """Check that no worker is listed twice, and return the workers. Raises ValueError for a duplicate."""
-    seen_workers: set[WorkerIdentity] = set()
+    seen_identities: set[WorkerIdentity] = set()
     for worker in workers:
-        if worker.place in seen_workers:
+        if worker.place in seen_identities:
             raise ValueError(f"each worker once, but {worker} is there twice: two on one host need names (name=host)")
-        seen_workers.add(worker.place)
+        seen_identities.add(worker.place)
     return workers
 
 
 def to_path_safe_name(name: str) -> str:
     """Make a node name safe for use in a directory name.
 
-    Special characters become hyphens. A name longer than MAX_PATH_SAFE_NAME_LENGTH is replaced by its checksum.
+    Special characters become hyphens. A name longer than MAX_NODE_NAME_LENGTH_IN_PATH is replaced by its checksum.
     """
     safe_name = re.sub(r"[^A-Za-z0-9_.-]+", "-", name).strip("-")
-    return safe_name if len(safe_name) <= MAX_PATH_SAFE_NAME_LENGTH else f"{zlib.crc32(name.encode()):08x}"
+    return safe_name if len(safe_name) <= MAX_NODE_NAME_LENGTH_IN_PATH else f"{zlib.crc32(name.encode()):08x}"
 
 
 def choose_node_names(head_name: str, workers: Iterable[Worker]) -> dict[WorkerIdentity, str]:
@@ -172,14 +172,14 @@ def assign_worker_names(worker_list: object, name_by_identity: Mapping[WorkerIde
     """
     if not any(_parse_worker_identity(entry) in name_by_identity for entry in _split_worker_list(worker_list)):
         return worker_list
-    named_entries = []
+    updated_entries = []
     for entry in _split_worker_list(worker_list):
         name = name_by_identity.get(_parse_worker_identity(entry))
         entry_fields = split_worker_address(entry.strip()) if isinstance(entry, str) else entry
-        named_entries.append(
+        updated_entries.append(
             {**entry_fields, "name": name} if name else entry_fields if isinstance(worker_list, str) else entry
         )
-    return named_entries
+    return updated_entries
 
 
 def add_to_worker_list(worker_list: object, worker: Worker) -> object:
@@ -209,9 +209,9 @@ def remove_from_worker_list(worker_list: object, worker: Worker) -> object:
     entries = list(_WORKER_ENTRY_PATTERN.finditer(worker_list))
     for index, entry in enumerate(entries):
         if _parse_worker_identity(entry[0]) == worker.place:
-            start = entries[index - 1].end() if index else entry.start()
-            end = entries[1].start() if index == 0 and len(entries) > 1 else entry.end()
-            return worker_list[:start] + worker_list[end:]
+            removal_start = entries[index - 1].end() if index else entry.start()
+            removal_end = entries[1].start() if index == 0 and len(entries) > 1 else entry.end()
+            return worker_list[:removal_start] + worker_list[removal_end:]
     return worker_list
 
 

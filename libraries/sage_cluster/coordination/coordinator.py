@@ -13,7 +13,13 @@ from contextlib import contextmanager, suppress
 from sage_cluster.config.definition import SettingKey
 from sage_cluster.config.schema import Config
 from sage_cluster.config_manager import ConfigManager
-from sage_cluster.coordination.intent import NEW_HEAD_KEY, PAUSED_KEY, UNFINISHED_OPERATIONS_KEY, Intent, IntentCache
+from sage_cluster.coordination.intent import (
+    NEW_HEAD_HOST_KEY,
+    REPAIRS_PAUSED_KEY,
+    UNFINISHED_OPERATIONS_KEY,
+    Intent,
+    IntentCache,
+)
 from sage_cluster.coordination.lease import (
     OPERATION_LEASE_NAME,
     SUPERVISOR_LEASE_NAME,
@@ -32,7 +38,7 @@ from sage_cluster.coordination.unfinished import (
 from sage_cluster.coordination.witnesses import WitnessClient, find_latest_lease, get_witnesses, merge_record_entries
 from sage_cluster.errors import ClusterBusyError, ConfigError, NodeError, SageError
 from sage_cluster.nodes.agent import RayNodes
-from sage_cluster.nodes.spec import RayNode, copy_node_with_next_head
+from sage_cluster.nodes.spec import RayNode, copy_node_for_new_cluster
 from sage_cluster.on_node.intent import INTENT_STOPPED, NODE_KEY_PREFIX, merge_entries, pack_entries
 from sage_cluster.on_node.protocol import LeaseHolder, SharedStateRecord
 from sage_cluster.operation import Kind, Operation, get_operation_kind
@@ -47,7 +53,7 @@ OPERATIONS_ALLOWED_AFTER_HEAD_MOVE = (Kind.MOVE, Kind.REPAIR, Kind.UNINSTALL)
 A repair is harmless in that case, because all nodes are marked as stopped.
 """
 LEASE_RETRY_DELAY_SECONDS = 0.5
-PROGRESS_MESSAGE_DELAY_SECONDS = 1.5
+SLOW_LEASE_NOTICE_SECONDS = 1.5
 MAX_RETRIES_AFTER_LEASE_TIE = 4
 """The maximum number of retries after two controllers tie for the lease and both back off."""
 log = logging.getLogger(__name__)
@@ -87,7 +93,7 @@ class Coordinator:
         return self._intent_cache.read((lease.config if lease else self.config.load()).head.host)
 
     @property
-    def responding_witnesses(self) -> set[str]:
+    def responding_witness_names(self) -> set[str]:
         """The names of the nodes that responded to the last lease request."""
         return set(self._lease.records_by_witness) if self._lease else set()
 
@@ -110,33 +116,33 @@ class Coordinator:
 
         Raises ClusterBusyError if the lease cannot be acquired within ``wait`` seconds.
         """
-        initial_lease, initial_operations_json, self.is_operation_refused = None, "", False
+        initial_lease, initial_unfinished_json, self.is_operation_refused = None, "", False
         try:
             self._begin_operation(operation, wait)
-            initial_lease, initial_operations_json = self._lease, self.intent.value(UNFINISHED_OPERATIONS_KEY)
+            initial_lease, initial_unfinished_json = self._lease, self.intent.value(UNFINISHED_OPERATIONS_KEY)
             self.is_resuming_operation = bool(find_operation_to_resume(self.intent, operation))
-            proposal = ConfigEditProposal(self.config, operation)
+            edit_proposal = ConfigEditProposal(self.config, operation)
             if self.is_resuming_operation or self.intent.value(
-                NEW_HEAD_KEY
+                NEW_HEAD_HOST_KEY
             ):  # after the handover, only the new cluster lists a head move as unfinished
-                self.config.adopted_edits = proposal.get_edits_by_other_operators(int(self.operation_id or 0))
+                self.config.adopted_edits = edit_proposal.get_edits_by_other_operators(int(self.operation_id or 0))
             self.publish_running_operation()
             yield
             if operation.applies_config_edits and not self.is_operation_refused:
                 with suppress(ConfigError):  # the result stands even if the file has since become invalid
-                    self.update_shared_config(proposal.build_update_clearing_edits())
+                    self.update_shared_config(edit_proposal.build_update_to_clear_edits())
                     if not (comparison := self.config.compare()).has_initial_settings_record:
                         self.update_shared_config(
                             {UNAPPLIED_INITIAL_SETTINGS_KEY: list(comparison.get_unrecorded_edits())}
                         )
             self._save_unfinished_operations_on_release(
-                initial_operations_json
+                initial_unfinished_json
                 if self.is_operation_refused
                 else encode_unfinished_operations_without(self.intent, operation)
             )
         except SageError:  # the operation was refused, not interrupted
             if self._lease is initial_lease:
-                self._save_unfinished_operations_on_release(initial_operations_json)
+                self._save_unfinished_operations_on_release(initial_unfinished_json)
             raise
         finally:
             self.config.adopted_edits = {}
@@ -148,11 +154,14 @@ class Coordinator:
         If the operation is interrupted, another operator can then complete it.
         """
         if (lease := self._lease) and lease.operation.applies_config_edits:
-            proposal = ConfigEditProposal(self.config, lease.operation)
-            if pending_edits_update := proposal.build_update_saving_edits():
+            edit_proposal = ConfigEditProposal(self.config, lease.operation)
+            if pending_edits_update := edit_proposal.build_update_to_save_edits():
                 self.read_witness_records(
                     lease.config,
-                    [copy_node_with_next_head(node, lease.config.head.host) for node in proposal.get_edited_workers()],
+                    [
+                        copy_node_for_new_cluster(node, lease.config.head.host)
+                        for node in edit_proposal.get_edited_workers()
+                    ],
                 )
                 self.update_shared_config(pending_edits_update)
         self.mark_operation_unfinished({})
@@ -189,7 +198,7 @@ class Coordinator:
         This lets the running operation continue after the head has moved. Raises ClusterBusyError.
         """
         if lease := self._lease:
-            head_move_timestamp, _ = self.intent.version(NEW_HEAD_KEY)
+            head_move_timestamp, _ = self.intent.version(NEW_HEAD_HOST_KEY)
             self._save_unfinished_operations_on_release("")
             self._end_operation()
             self.config.copy_to_new_head(lease.config.head.host, config.head.host, head_move_timestamp)
@@ -215,7 +224,7 @@ class Coordinator:
 
     def get_stop_request_version(self, node: str) -> list[int]:
         intent = self.intent
-        return list(intent.get_node_entry(node)[:2]) if intent.is_stopped(node) else []
+        return list(intent.get_node_entry(node)[:2]) if intent.is_marked_stopped(node) else []
 
     def record_intent(self, values: Mapping[str, str], *, send_immediately: bool = False) -> bool:
         """Record decisions, such as stopping a node, in the cluster's shared state.
@@ -240,7 +249,9 @@ class Coordinator:
         Does nothing during a repair.
         """
         if values and self._lease and not self.is_repairing and not self._lease_loss_reason:
-            self.config.cache_values(values, (self._lease.clock, next(self._sequence_counter)), get_user_at_host())
+            self.config.add_values_to_cache(
+                values, (self._lease.clock, next(self._sequence_counter)), get_user_at_host()
+            )
 
     def publish_shared_config(self) -> None:
         """Send the shared configuration immediately to the nodes that store it.
@@ -269,12 +280,14 @@ class Coordinator:
 
     def read_witness_records(self, config: Config, witnesses: Sequence[RayNode]) -> dict[str, SharedStateRecord]:
         """Read the shared state from the given nodes without taking the lease. The result is keyed by node name."""
-        node_client, timeout = RayNodes(self.pool, self), config.cluster.answer_timeout
+        node_client, request_timeout = RayNodes(self.pool, self), config.cluster.answer_timeout
         shared_config_checksum = self.config.cache.read(config.head.host).checksum
-        total_timeout = config.ssh.connect_timeout + timeout
+        total_timeout = config.ssh.connect_timeout + request_timeout
         return WitnessClient().query_in_parallel(
             witnesses,
-            lambda node: node_client.sync_shared_state(node, pack_entries({}), None, timeout, shared_config_checksum),
+            lambda node: node_client.sync_shared_state(
+                node, pack_entries({}), None, request_timeout, shared_config_checksum
+            ),
             total_timeout,
         )
 
@@ -296,9 +309,9 @@ class Coordinator:
         running.
         """
         intent = self.intent
-        if new_head_host := intent.value(NEW_HEAD_KEY):
+        if new_head_host := intent.value(NEW_HEAD_HOST_KEY):
             raise ConfigError(
-                f"{intent.author(NEW_HEAD_KEY)} moved the head of this cluster to {new_head_host}",
+                f"{intent.author(NEW_HEAD_HOST_KEY)} moved the head of this cluster to {new_head_host}",
                 where=str(self.config.path),
                 fix=f"follow the move: sage-cluster head move {new_head_host}",
             )
@@ -322,7 +335,7 @@ class Coordinator:
     ) -> None:
         self._lease, self._lease_loss_reason = (lease := self.create_lease(OPERATION_LEASE_NAME, operation, config)), ""
         lease.clock = min_timestamp
-        with call_on_timeout(PROGRESS_MESSAGE_DELAY_SECONDS, lambda: self._report("cluster", "taking the lease")):
+        with call_on_timeout(SLOW_LEASE_NOTICE_SECONDS, lambda: self._report("cluster", "taking the lease")):
             self._acquire_lease(lease, wait_seconds)
         if operation.kind not in OPERATIONS_ALLOWED_AFTER_HEAD_MOVE:
             self.check_head_not_moved()
@@ -333,13 +346,13 @@ class Coordinator:
             target=self._run_lease_renewal_loop, args=(lease, self._stop_renewal_event), name="lease", daemon=True
         ).start()
 
-    def _save_unfinished_operations_on_release(self, operations_json: str) -> None:
+    def _save_unfinished_operations_on_release(self, unfinished_json: str) -> None:
         if (lease := self._lease) and lease.operation.arguments and not self._lease_loss_reason:
             lease.entries_on_release = {
                 UNFINISHED_OPERATIONS_KEY: (
                     lease.clock,
                     next(self._sequence_counter),
-                    operations_json,
+                    unfinished_json,
                     get_user_at_host(),
                 )
             }
@@ -352,12 +365,12 @@ class Coordinator:
                 lease.release()
 
     def _acquire_lease(self, lease: Lease, wait_seconds: float) -> None:
-        deadline, tie_count, awaited_holder_id = Deadline(wait_seconds), 0, ""
-        while other_holder := lease.try_acquire(is_waiting=not self.is_repairing):
+        deadline, tie_count, previous_holder_id = Deadline(wait_seconds), 0, ""
+        while other_holder := lease.try_acquire(announce_waiting=not self.is_repairing):
             is_tie = any(record["outcome"] == "released" for record in lease.records_by_witness.values())
             tie_count += is_tie
             if (
-                other_holder["id"] != awaited_holder_id
+                other_holder["id"] != previous_holder_id
                 and get_operation_kind(other_holder) is Kind.REPAIR
                 and not self.is_repairing
             ):
@@ -366,9 +379,9 @@ class Coordinator:
                 )  # a repair yields
             if deadline.has_expired() and not (is_tie and tie_count <= MAX_RETRIES_AFTER_LEASE_TIE):
                 raise _make_busy_error(lease, other_holder)
-            if other_holder["id"] != awaited_holder_id and not deadline.has_expired():
+            if other_holder["id"] != previous_holder_id and not deadline.has_expired():
                 self._report("cluster", f"waiting for '{other_holder['operation']}' by {describe_holder(other_holder)}")
-            awaited_holder_id = other_holder["id"]
+            previous_holder_id = other_holder["id"]
             time.sleep(LEASE_RETRY_DELAY_SECONDS * random.uniform(0.5, 1.5))  # noqa: S311 - breaks ties, no secret
 
     def _find_reason_not_to_repair(self, lease: Lease) -> str:
@@ -382,7 +395,7 @@ class Coordinator:
             return f"{describe_holder(supervisor_lease['holder'])} supervises"
         if self._quorum_wait_deadline and not self._quorum_wait_deadline.has_expired():
             return "most witnesses are silent, and may know of a stop"
-        return "repairs are paused" if self.intent.value(PAUSED_KEY) else ""
+        return "repairs are paused" if self.intent.value(REPAIRS_PAUSED_KEY) else ""
 
     def _run_lease_renewal_loop(self, lease: Lease, stop_event: threading.Event) -> None:
         while not stop_event.wait(lease.renewal_interval_seconds):
@@ -395,12 +408,12 @@ class Coordinator:
         if self._lease_loss_reason:
             return
         is_still_held = lease.renew(wait_for_all=wait_for_all)
-        lease_state = find_latest_lease(lease.records_by_witness.values(), OPERATION_LEASE_NAME)
+        latest_lease_state = find_latest_lease(lease.records_by_witness.values(), OPERATION_LEASE_NAME)
         if lease is not self._lease:
             return
         if not is_still_held:
             self._lease_loss_reason = "another controller took the cluster over while this one was cut off or asleep"
-        elif self.is_repairing and lease_state and lease_state["is_awaited"]:
+        elif self.is_repairing and latest_lease_state and latest_lease_state["is_awaited"]:
             self._lease_loss_reason = "an operator waits for the cluster"
         if self._lease_loss_reason and self.is_repairing:
             self.yield_to_operator()

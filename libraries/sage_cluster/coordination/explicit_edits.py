@@ -19,7 +19,7 @@ def track_explicit_edits(config_manager: ConfigManager, dotted_key: str) -> Iter
     value stays the same. Yields a list that is filled with the affected keys when the block ends.
     """
     shared_config = SharedConfig(config_manager)
-    shared_dotted_key = dotted_key.replace("work.jobs.", f"{JOB_SECTION}.", 1)
+    key_in_shared_config = dotted_key.replace("work.jobs.", f"{JOB_SECTION}.", 1)
     old_file_settings = None
     with suppress(ConfigError):  # the edit may repair the file
         old_file_settings = shared_config.compare().file_settings
@@ -31,6 +31,6 @@ def track_explicit_edits(config_manager: ConfigManager, dotted_key: str) -> Iter
         edited_keys += [
             key
             for key in all_settings
-            if old_file_settings.get(key) != comparison.file_settings.get(key) or ".".join(key) == shared_dotted_key
+            if old_file_settings.get(key) != comparison.file_settings.get(key) or ".".join(key) == key_in_shared_config
         ]
         shared_config.record_explicit_edits(edited_keys)

@@ -14,7 +14,7 @@ from typing import Any
 from sage_cluster.coordination.membership import Membership
 from sage_cluster.errors import ConfigError, NewerFormatError
 from sage_cluster.on_node.intent import (
-    ALL_NODES_KEY,
+    CLUSTER_STOP_KEY,
     EMPTY_ENTRY,
     EPOCH_KEY,
     INTENT_RUN,
@@ -31,11 +31,11 @@ from sage_cluster.state.paths import StatePaths
 from sage_cluster.state.writing import get_file_version
 
 VersionedEntry = tuple[int, int, str, str]
-PAUSED_KEY = "paused"
+REPAIRS_PAUSED_KEY = "paused"
 """Key for the time at which repairs were paused."""
-NEW_HEAD_KEY = "moved to"
+NEW_HEAD_HOST_KEY = "moved to"
 """Key for the host that has replaced this cluster's head."""
-FORMER_HEAD_PREFIX = "former head "
+FORMER_HEAD_KEY_PREFIX = "former head "
 """Key prefix, followed by a host. The value is the SSH port of a replaced head that is not yet stopped."""
 UNFINISHED_OPERATIONS_KEY = "unfinished"
 """Key for the list of operations that have not ended; see `sage_cluster.coordination.unfinished`."""
@@ -75,11 +75,11 @@ class Intent:
     def get_node_entry(self, node_name: str) -> VersionedEntry:
         return get_node_entry(self.entries, node_name)
 
-    def is_stopped(self, node_name: str) -> bool:
+    def is_marked_stopped(self, node_name: str) -> bool:
         return self.get_node_entry(node_name)[2] == INTENT_STOPPED
 
     @property
-    def wanted_nodes(self) -> set[str]:
+    def wanted_node_names(self) -> set[str]:
         return {node for node, value in self.values_with_prefix(NODE_KEY_PREFIX).items() if value == INTENT_RUN}
 
     def should_file_override_settings(self, file_mtime_ms: int) -> bool:
@@ -90,18 +90,19 @@ class Intent:
         - The file was saved after the cluster was stopped. ``file_mtime_ms`` is its modification time.
         - No settings have been recorded on the cluster since.
         """
-        cluster_stop_timestamp = self.version(ALL_NODES_KEY)[0]
+        cluster_stop_timestamp = self.version(CLUSTER_STOP_KEY)[0]
         if (
             not 0 < cluster_stop_timestamp <= file_mtime_ms
-            or self.value(NEW_HEAD_KEY)
+            or self.value(NEW_HEAD_HOST_KEY)
             or self.value(UNFINISHED_OPERATIONS_KEY)
         ):
             return False
         # Release 0.2.0 records no settings when it starts a node. Such a start can be recognised because it leaves the
         # list of unfinished operations unchanged.
-        last_operation_timestamp = self.version(UNFINISHED_OPERATIONS_KEY)[0]
+        unfinished_list_timestamp = self.version(UNFINISHED_OPERATIONS_KEY)[0]
         return all(
-            self.get_node_entry(node)[0] > max(file_mtime_ms, last_operation_timestamp) for node in self.wanted_nodes
+            self.get_node_entry(node)[0] > max(file_mtime_ms, unfinished_list_timestamp)
+            for node in self.wanted_node_names
         )
 
     @cached_property
@@ -129,21 +130,21 @@ class SharedStateCache:
         self._cached_reads: dict[str, tuple[object, Intent]] = {}
         self._lock = threading.Lock()
 
-    def get_change_token(self) -> object:
+    def get_revision(self) -> object:
         """Return a value that changes whenever the cached entries change."""
         return get_file_version(self._file.path), self._change_count
 
     def read(self, head_host: str) -> Intent:
         """Return the cached entries of a cluster. ``head_host`` is the host name of its head."""
-        change_token, (cached_change_token, intent) = (
-            self.get_change_token(),
+        current_revision, (last_read_revision, intent) = (
+            self.get_revision(),
             self._cached_reads.get(head_host, (None, Intent())),
         )
-        if change_token != cached_change_token:  # cached, because an operation reads the entries for every node
+        if current_revision != last_read_revision:  # cached, because an operation reads the entries for every node
             intent = Intent(
                 merge_entries(self._file.read().get(head_host, {}), self._unsaved_entries.get(head_host, {}))
             )
-            self._cached_reads[head_host] = change_token, intent
+            self._cached_reads[head_host] = current_revision, intent
         return intent
 
     def add(
@@ -225,10 +226,10 @@ class IntentCache(SharedStateCache):
             return new_intent.get_node_entry(node) != old_intent.get_node_entry(node)
 
         if any(
-            key in (ALL_NODES_KEY, EPOCH_KEY) or key.startswith(NODE_KEY_PREFIX)
+            key in (CLUSTER_STOP_KEY, EPOCH_KEY) or key.startswith(NODE_KEY_PREFIX)
             for key, _ in new_intent.entries.items() - old_intent.entries.items()
         ):
-            wanted_node_names = new_intent.wanted_nodes
+            wanted_node_names = new_intent.wanted_node_names
             self._membership.record_remote_starts_and_stops(
                 filter(has_entry_changed, wanted_node_names),
                 lambda node: has_entry_changed(node) and node not in wanted_node_names,

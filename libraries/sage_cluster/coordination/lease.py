@@ -90,7 +90,7 @@ class Lease:
         config: Config,
         shared_config: SharedConfig,
         node_client: RayNodes,
-        cache: IntentCache,
+        intent_cache: IntentCache,
         timeout: float,
     ) -> None:
         self.config = config
@@ -112,7 +112,7 @@ class Lease:
         """Entries that take effect when the lease is released. They are discarded if this process dies first."""
         self._name = name
         self._node_client = node_client
-        self._intent_cache = cache
+        self._intent_cache = intent_cache
         self._shared_config = shared_config
         self._config_checksum_by_witness: dict[str, str] = {}
         self._request_timeout = timeout
@@ -137,7 +137,7 @@ class Lease:
         """Whether at least one node saved the last lease update."""
         return any("problem" not in record for record in self.records_by_witness.values())
 
-    def try_acquire(self, *, is_waiting: bool = False) -> LeaseHolder | None:
+    def try_acquire(self, *, announce_waiting: bool = False) -> LeaseHolder | None:
         """Try to acquire the lease. Return None on success, or the current holder on failure.
 
         If ``announce_waiting`` is true, the current holder is told that this process is waiting for the lease.
@@ -145,7 +145,7 @@ class Lease:
         with self._request_lock:
             self._is_released = False
             self.clock = max(self.clock or time.time_ns() // 1_000_000, self._get_latest_cached_timestamp() + 1)
-            self._send_request(is_waiting=is_waiting)
+            self._send_request(announce_waiting=announce_waiting)
             if (other_holder := self._find_competing_holder()) and has_holder_exited(other_holder):
                 self._send_request(dead_holder_id=other_holder["id"])
             self._granting_witnesses = self._get_witnesses_with_outcome("taken", "kept")
@@ -171,16 +171,16 @@ class Lease:
         """
         with self._request_lock:
             self._send_request(witnesses_to_wait_for=None if wait_for_all else set(self.records_by_witness))
-            supporting_witnesses = self._get_witnesses_with_outcome("kept")
+            witnesses_keeping_lease = self._get_witnesses_with_outcome("kept")
             refusing_witnesses = self._get_witnesses_with_outcome("refused")
-            opposing_witnesses = refusing_witnesses | (
+            witnesses_reporting_loss = refusing_witnesses | (
                 self._get_witnesses_with_outcome("taken") & self._granting_witnesses
             )
             self._granting_witnesses |= self._get_witnesses_with_outcome("taken", "kept")
             witnesses = get_witnesses(self.config)
-            return not opposing_witnesses or sum_voting_weights(
-                node for node in witnesses if node.name in supporting_witnesses
-            ) > sum_voting_weights(node for node in witnesses if node.name in opposing_witnesses)
+            return not witnesses_reporting_loss or sum_voting_weights(
+                node for node in witnesses if node.name in witnesses_keeping_lease
+            ) > sum_voting_weights(node for node in witnesses if node.name in witnesses_reporting_loss)
 
     def release(self) -> None:
         """Release the lease. On a node that misses the request, the lease expires by itself."""
@@ -197,7 +197,7 @@ class Lease:
         witnesses_to_wait_for: Collection[str] | None = None,
         is_release: bool = False,
         dead_holder_id: str = "",
-        is_waiting: bool = False,
+        announce_waiting: bool = False,
     ) -> None:
         config, head_host = self.config, self.config.head.host
         packed_intent = pack_entries(merge_entries(self._intent_cache.read(head_host).entries, self.entries_on_release))
@@ -217,7 +217,7 @@ class Lease:
                 "clock": self.clock,
                 "note": self.note,
                 "replaces": dead_holder_id,
-                "waits": is_waiting,
+                "waits": announce_waiting,
             }
             # The shared configuration is large, so it is sent only after a response shows that the witness lacks it.
             # Releasing the lease is the last request, so it cannot wait for such a response.
@@ -232,11 +232,11 @@ class Lease:
             self._config_checksum_by_witness[node.name] = record.get("definition_tag", "")
             return record
 
-        timeout = config.ssh.connect_timeout + config.cluster.answer_timeout
+        total_timeout = config.ssh.connect_timeout + config.cluster.answer_timeout
         self.records_by_witness = self._witness_client.query_in_parallel(
             witnesses,
             query_witness,
-            min(timeout, RELEASE_TIMEOUT_SECONDS) if is_release else timeout,
+            min(total_timeout, RELEASE_TIMEOUT_SECONDS) if is_release else total_timeout,
             witnesses_to_wait_for,
         )
         self._merge_responses(witnesses)

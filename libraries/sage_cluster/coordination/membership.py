@@ -23,7 +23,7 @@ class NodeStartRecord(NamedTuple):
     start_time: float
 
 
-StartsByNode = dict[str, NodeStartRecord]
+StartRecordsByNode = dict[str, NodeStartRecord]
 
 
 class Membership:
@@ -35,22 +35,22 @@ class Membership:
 
     def __init__(self, config_path: Path) -> None:
         path = StatePaths.for_config(config_path).wanted
-        self._file: JsonFile[StartsByNode] = JsonFile(
-            path, _parse_starts_by_node, {}, "nothing is repaired until a start"
+        self._file: JsonFile[StartRecordsByNode] = JsonFile(
+            path, _parse_start_records, {}, "nothing is repaired until a start"
         )
 
     def read_wanted_nodes(self) -> frozenset[str]:
         """Return the names of the nodes that should be running. The set is empty before the first start."""
         return frozenset(self.read_last_starts())
 
-    def read_last_starts(self) -> StartsByNode:
+    def read_last_starts(self) -> StartRecordsByNode:
         """Return the latest `NodeStartRecord` of each node that should be running, keyed by node name."""
         return self._file.read()
 
     def mark_wanted(self, names: Iterable[str]) -> None:
         """Record that the named nodes should be running. Raises ConfigError if the state file cannot be written."""
-        new_starts = dict.fromkeys(names, NodeStartRecord(os.getpid(), time.monotonic()))
-        self._file.update(lambda old_starts: {**old_starts, **new_starts})
+        new_start_records = dict.fromkeys(names, NodeStartRecord(os.getpid(), time.monotonic()))
+        self._file.update(lambda old_starts: {**old_starts, **new_start_records})
 
     def mark_unwanted(self, names: Iterable[str]) -> None:
         """Record that the named nodes should be stopped. Raises ConfigError if the state file cannot be written."""
@@ -59,14 +59,19 @@ class Membership:
             lambda old_starts: {name: start for name, start in old_starts.items() if name not in removed_names}
         )
 
-    def record_remote_starts_and_stops(self, started_names: Iterable[str], is_stopped: Callable[[str], bool]) -> None:
+    def record_remote_starts_and_stops(
+        self, started_names: Iterable[str], was_stopped_remotely: Callable[[str], bool]
+    ) -> None:
         """Record the node starts and stops that another operator has made.
 
         Raises ConfigError if the state file cannot be written.
         """
-        new_starts = dict.fromkeys(started_names, NodeStartRecord(0, time.monotonic()))
+        new_start_records = dict.fromkeys(started_names, NodeStartRecord(0, time.monotonic()))
         self._file.update(
-            lambda old_starts: {name: start for name, start in old_starts.items() if not is_stopped(name)} | new_starts
+            lambda old_starts: (
+                {name: start for name, start in old_starts.items() if not was_stopped_remotely(name)}
+                | new_start_records
+            )
         )
 
     def mark_all_unwanted(self) -> None:
@@ -74,7 +79,7 @@ class Membership:
         self._file.update(lambda _: {})
 
 
-def _parse_starts_by_node(content: Any) -> StartsByNode:  # noqa: ANN401 - whatever a file says
+def _parse_start_records(content: Any) -> StartRecordsByNode:  # noqa: ANN401 - whatever a file says
     try:
         return {name: NodeStartRecord(int(pid), float(start_time)) for name, (pid, start_time) in content.items()}
     except (AttributeError, TypeError, ValueError, OverflowError) as error:

@@ -9,11 +9,11 @@ from pydantic import TypeAdapter
 
 from sage_cluster.config.definition import WORKER_ENTRY_SECTION, SettingKey
 from sage_cluster.coordination.lease import get_user_at_host
-from sage_cluster.coordination.shared_config import PROPOSAL_SECTION, SharedConfig
+from sage_cluster.coordination.shared_config import EDIT_PROPOSAL_SECTION, SharedConfig
 from sage_cluster.nodes.spec import RayNode, get_worker_nodes
 from sage_cluster.operation import Operation
 
-_PROPOSAL_ADAPTER = TypeAdapter(tuple[str, list[tuple[SettingKey, Any]]])
+_OWNER_AND_EDITS_ADAPTER = TypeAdapter(tuple[str, list[tuple[SettingKey, Any]]])
 
 
 class ConfigEditProposal:
@@ -25,7 +25,7 @@ class ConfigEditProposal:
 
     def __init__(self, shared_config: SharedConfig, operation: Operation) -> None:
         self._shared_config = shared_config
-        self._key: SettingKey = (PROPOSAL_SECTION, operation.command)
+        self._key: SettingKey = (EDIT_PROPOSAL_SECTION, operation.command)
         self._owner = f"{get_user_at_host()} {shared_config.path.resolve()}"
 
     def get_edits_by_other_operators(self, min_timestamp: int) -> dict[SettingKey, Any]:
@@ -41,7 +41,7 @@ class ConfigEditProposal:
         comparison = self._shared_config.compare()
         if (saved_proposal := comparison.edit_proposals.get(self._key)) and saved_proposal.clock >= min_timestamp:
             with suppress(ValueError):  # withdrawn, or damaged
-                owner, edits = _PROPOSAL_ADAPTER.validate_python(saved_proposal.value)
+                owner, edits = _OWNER_AND_EDITS_ADAPTER.validate_python(saved_proposal.value)
                 superseded_keys = {
                     *comparison.get_unrecorded_edits(),
                     *(
@@ -57,7 +57,7 @@ class ConfigEditProposal:
                 }
         return {}
 
-    def build_update_saving_edits(self) -> dict[SettingKey, object]:
+    def build_update_to_save_edits(self) -> dict[SettingKey, object]:
         """Build an update for `Coordinator.update_shared_config` that saves the local file's pending edits.
 
         Another operator needs these edits to resume the command. If there are no edits, or the cluster has never been
@@ -68,9 +68,9 @@ class ConfigEditProposal:
         if comparison.adopted_edits:
             return {}
         edits = comparison.get_unrecorded_edits() if comparison.recorded_settings else {}
-        return {self._key: [self._owner, list(edits.items())]} if edits else self.build_update_clearing_edits()
+        return {self._key: [self._owner, list(edits.items())]} if edits else self.build_update_to_clear_edits()
 
-    def build_update_clearing_edits(self) -> dict[SettingKey, object]:
+    def build_update_to_clear_edits(self) -> dict[SettingKey, object]:
         """Build an update that deletes a finished command's pending edits from the cluster's shared configuration."""
         saved_proposal = self._shared_config.compare().edit_proposals.get(self._key)
         return {self._key: None} if saved_proposal and saved_proposal.value else {}

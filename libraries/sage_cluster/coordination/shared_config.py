@@ -43,7 +43,7 @@ from sage_cluster.state.writing import get_file_version
 
 OUTDATED_FILE_ADVICE = "get a current copy, or make this file count with 'sage-cluster reconcile --from-file'"
 MAX_KEYS_IN_WARNING = 8
-PROPOSAL_SECTION = "proposal"
+EDIT_PROPOSAL_SECTION = "proposal"
 
 
 @dataclass
@@ -59,7 +59,7 @@ class ConfigComparison:
     """The cluster's values for the settings that are out of date in the local file."""
     possibly_removed_keys: list[SettingKey] = field(default_factory=list)
     """The keys that are missing from the local file and may have been removed on purpose."""
-    new_baseline_digests: dict[SettingKey, str] = field(default_factory=dict)
+    baseline_digest_updates: dict[SettingKey, str] = field(default_factory=dict)
     """Digests of the local file's values, to be saved for detecting later edits."""
     edit_proposals: dict[SettingKey, RecordedSetting] = field(default_factory=dict)
     """The pending configuration edits of unfinished operations."""
@@ -115,7 +115,7 @@ class SharedConfig:
             self.file.load(),
             comparison.file_settings,
             comparison.newer_cluster_settings | comparison.adopted_edits,
-            flag_logins_from_cluster=False,
+            mark_logins_from_cluster=False,
         )
 
     def compare(self) -> ConfigComparison:
@@ -132,7 +132,7 @@ class SharedConfig:
             id(config),
             config,
             [get_file_version(file) for file in config_paths[1:]],
-            self.cache.get_change_token(),
+            self.cache.get_revision(),
             self._keys_assumed_edited,
             self.adopted_edits,
             self.candidate_environment,
@@ -178,10 +178,8 @@ class SharedConfig:
         keys_text = ", ".join(outdated_keys[:MAX_KEYS_IN_WARNING]) + (
             f" and {len(outdated_keys) - MAX_KEYS_IN_WARNING} more" if outdated_keys[MAX_KEYS_IN_WARNING:] else ""
         )
-        consequence_text = "conflict with it" if comparison.conflict_message else "stay in effect"
-        return [
-            f"this file predates changes by {authors}, which {consequence_text} ({keys_text}); {OUTDATED_FILE_ADVICE}"
-        ]
+        effect_phrase = "conflict with it" if comparison.conflict_message else "stay in effect"
+        return [f"this file predates changes by {authors}, which {effect_phrase} ({keys_text}); {OUTDATED_FILE_ADVICE}"]
 
     def save_baseline(self, intent: Intent) -> None:
         """Save the local configuration file's current values as the baseline for detecting later edits.
@@ -194,7 +192,7 @@ class SharedConfig:
         if not has_baseline and intent.should_file_override_settings(comparison.file_mtime_ms):
             self.mark_edited(comparison.recorded_settings)
         else:
-            self._save_baseline_digests(comparison.new_baseline_digests)
+            self._save_baseline_digests(comparison.baseline_digest_updates)
 
     def mark_edited(self, keys: Iterable[SettingKey]) -> None:
         """Mark the keys as deliberately edited, so that the local file overrides the values recorded on the cluster."""
@@ -212,7 +210,7 @@ class SharedConfig:
         edits = {
             json.dumps(key): (now_ms, 0, compute_value_digest(comparison.file_settings.get(key)), "") for key in keys
         }
-        self.cache.add(_get_edits_cache_key(comparison.config.head.host), edits)
+        self.cache.add(_get_explicit_edits_cache_key(comparison.config.head.host), edits)
 
     def mark_unedited(self, keys: Iterable[SettingKey]) -> None:
         """Mark the keys as unedited, so that the values recorded on the cluster override the local file."""
@@ -240,15 +238,15 @@ class SharedConfig:
         finally:
             self.candidate_environment = None
 
-    def cache_values(self, values: Mapping[SettingKey, Any], version: tuple[int, int], author: str) -> None:
+    def add_values_to_cache(self, values: Mapping[SettingKey, Any], version: tuple[int, int], author: str) -> None:
         """Add values to the local cache of the shared configuration. A value of None removes its key."""
         comparison, entries = self.compare(), {}
-        has_earlier_settings = any(entry.clock < version[0] for entry in comparison.recorded_settings.values())
+        has_older_recorded_settings = any(entry.clock < version[0] for entry in comparison.recorded_settings.values())
         for key, value in values.items():
             initial_history = (
                 [compute_value_digest(comparison.file_settings.get(key))]
                 if value is None
-                else [ABSENT_VALUE_DIGEST] * has_earlier_settings
+                else [ABSENT_VALUE_DIGEST] * has_older_recorded_settings
             )
             history = (
                 comparison.recorded_settings[key].history if key in comparison.recorded_settings else initial_history
@@ -280,11 +278,11 @@ class SharedConfig:
             with suppress(ValidationError):
                 comparison.environment_selection = environment.EnvironmentSelection.model_validate(recorded_selection)
         if (
-            name := comparison.environment_selection.current
+            environment_name := comparison.environment_selection.current
             if comparison.environment_selection and self.candidate_environment is None
             else self.candidate_environment
         ):
-            comparison.config = comparison.config.with_environment_name(name)
+            comparison.config = comparison.config.with_environment_name(environment_name)
         return comparison
 
     def _build_comparison(self, config: Config, config_paths: list[Path]) -> ConfigComparison:
@@ -292,7 +290,7 @@ class SharedConfig:
         serve_config = config.work.serve
         file_mtime_ms = 0
         baseline_digests = self.cache.read(_get_baseline_cache_key(config.head.host))
-        explicit_edits = self.cache.read(_get_edits_cache_key(config.head.host))
+        explicit_edits = self.cache.read(_get_explicit_edits_cache_key(config.head.host))
         if initial_settings_record := recorded_entries.pop(UNAPPLIED_INITIAL_SETTINGS_KEY, None):
             recorded_entries |= infer_removed_settings(initial_settings_record, recorded_entries, baseline_digests)
         try:
@@ -306,7 +304,7 @@ class SharedConfig:
             with suppress(OSError):
                 file_mtime_ms = max(file_mtime_ms, file.stat().st_mtime_ns // 1_000_000)
         edit_proposals = {
-            key: recorded_entries.pop(key) for key in list(recorded_entries) if key[0] == PROPOSAL_SECTION
+            key: recorded_entries.pop(key) for key in list(recorded_entries) if key[0] == EDIT_PROPOSAL_SECTION
         }
         environment_records = {
             key: recorded_entries.pop(key).value
@@ -334,14 +332,14 @@ class SharedConfig:
                 and explicit_edits.value(json_key) == file_digest
                 and explicit_edits.version(json_key)[0] >= entry.clock
             )
-            if not is_explicitly_edited and entry.is_newer_than(file_digest, baseline_digest, file_mtime_ms):
+            if not is_explicitly_edited and entry.is_newer_than_file_value(file_digest, baseline_digest, file_mtime_ms):
                 comparison.newer_cluster_settings[key] = entry.value
             if entry.is_possibly_removed_from_file(file_digest, baseline_digest, file_mtime_ms):
                 comparison.possibly_removed_keys.append(key)
             elif file_digest != baseline_digest and (
                 key in comparison.newer_cluster_settings or file_digest == entry.history[-1]
             ):
-                comparison.new_baseline_digests[key] = file_digest
+                comparison.baseline_digest_updates[key] = file_digest
         newer_worker_entries = {
             key: value for key, value in comparison.newer_cluster_settings.items() if key[0] == WORKER_ENTRY_SECTION
         }
@@ -351,7 +349,7 @@ class SharedConfig:
         ):
             try:
                 comparison.config = Config.model_validate(
-                    apply_overrides(config, comparison.file_settings, overrides, flag_logins_from_cluster=True)
+                    apply_overrides(config, comparison.file_settings, overrides, mark_logins_from_cluster=True)
                 )
                 break
             except ValidationError as error:
@@ -367,5 +365,5 @@ def _get_baseline_cache_key(head_host: str) -> str:
     return f"bases of {head_host}"
 
 
-def _get_edits_cache_key(head_host: str) -> str:
+def _get_explicit_edits_cache_key(head_host: str) -> str:
     return f"edits of {head_host}"

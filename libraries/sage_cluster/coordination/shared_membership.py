@@ -7,7 +7,7 @@ from pathlib import Path
 
 from sage_cluster.coordination.coordinator import Coordinator
 from sage_cluster.coordination.membership import Membership
-from sage_cluster.on_node.intent import ALL_NODES_KEY, INTENT_RUN, INTENT_STOPPED
+from sage_cluster.on_node.intent import CLUSTER_STOP_KEY, INTENT_RUN, INTENT_STOPPED
 
 
 class SharedMembership(Membership):
@@ -21,7 +21,7 @@ class SharedMembership(Membership):
         names = list(names)
         self._coordinator.record_desired_state(names, INTENT_RUN)
         intent = self._coordinator.intent  # an operation that lost its lease may have been overruled
-        super().mark_wanted(name for name in names if not intent.is_stopped(name))
+        super().mark_wanted(name for name in names if not intent.is_marked_stopped(name))
 
     def mark_unwanted(self, names: Iterable[str]) -> None:
         names = list(names)
@@ -30,4 +30,4 @@ class SharedMembership(Membership):
 
     def mark_all_unwanted(self) -> None:
         super().mark_all_unwanted()
-        self._coordinator.record_intent({ALL_NODES_KEY: INTENT_STOPPED}, send_immediately=True)
+        self._coordinator.record_intent({CLUSTER_STOP_KEY: INTENT_STOPPED}, send_immediately=True)

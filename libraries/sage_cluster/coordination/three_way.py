@@ -19,7 +19,7 @@ MAX_SETTING_HISTORY_LENGTH = 50
 UNAPPLIED_INITIAL_SETTINGS_KEY: SettingKey = ("origin", "unapplied")
 """Key for the settings in the cluster's first configuration file that the first operation did not apply."""
 _SETTING_KEY_ADAPTER = TypeAdapter(SettingKey)
-_SETTING_KEYS_ADAPTER = TypeAdapter(set[SettingKey])
+_SETTING_KEY_SET_ADAPTER = TypeAdapter(set[SettingKey])
 _VALUE_AND_HISTORY_ADAPTER = TypeAdapter(tuple[Any, list[str]])
 
 
@@ -42,7 +42,7 @@ class RecordedSetting:
     clock: int
     author: str
 
-    def is_newer_than(self, file_digest: str, baseline_digest: str, file_mtime_ms: int) -> bool:
+    def is_newer_than_file_value(self, file_digest: str, baseline_digest: str, file_mtime_ms: int) -> bool:
         """Return whether the cluster's value of this setting is newer than the local configuration file's value.
 
         ``file_digest`` is the digest of the setting's value in the file now. ``baseline_digest`` is the same digest
@@ -88,11 +88,11 @@ def infer_removed_settings(
     """
     removed_settings = {}
     with suppress(ValueError):  # a damaged entry
-        known_keys = _SETTING_KEYS_ADAPTER.validate_python(initial_settings_record.value).union(
+        retained_keys = _SETTING_KEY_SET_ADAPTER.validate_python(initial_settings_record.value).union(
             recorded_keys, [UNAPPLIED_INITIAL_SETTINGS_KEY]
         )
         for json_key in baseline.entries:
-            if (key := _SETTING_KEY_ADAPTER.validate_json(json_key)) not in known_keys:
+            if (key := _SETTING_KEY_ADAPTER.validate_json(json_key)) not in retained_keys:
                 history = [baseline.value(json_key), ABSENT_VALUE_DIGEST]
                 removed_settings[key] = RecordedSetting(
                     None, history, initial_settings_record.clock, initial_settings_record.author

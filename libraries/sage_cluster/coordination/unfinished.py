@@ -12,7 +12,7 @@ from sage_cluster.coordination.lease import get_user_at_host
 from sage_cluster.operation import Kind, Operation
 
 MAX_UNFINISHED_OPERATIONS = 10
-SUPERSEDED_OPERATION_KINDS = {
+SUPERSEDED_KINDS_BY_KIND = {
     Kind.CLUSTER: (Kind.CLUSTER, Kind.NODES, Kind.SCALE, Kind.MOVE),
     Kind.MOVE: (Kind.MOVE,),
     Kind.DEPLOY: (Kind.DEPLOY,),
@@ -65,7 +65,7 @@ def encode_unfinished_operations_without(intent: Intent, operation: Operation) -
     Superseded operations are removed too: for example, an uninstall supersedes an interrupted install. Returns an empty
     string if no operation remains.
     """
-    superseded_kinds = SUPERSEDED_OPERATION_KINDS.get(operation.kind, ())
+    superseded_kinds = SUPERSEDED_KINDS_BY_KIND.get(operation.kind, ())
     remaining_entries = [
         entry
         for entry in list_unfinished_operations(intent)

@@ -21,7 +21,7 @@ from sage_cluster.on_node.protocol import LeaseState, SharedStateRecord
 from sage_cluster.waiting import SIGNAL_POLL_SECONDS, Deadline
 
 WITNESS_WORKER_COUNT = 2
-WAIT_AFTER_MAJORITY_REPLY_SECONDS = 0.3
+GRACE_AFTER_MAJORITY_SECONDS = 0.3
 """Seconds to wait for the remaining witnesses once a majority has answered."""
 
 
@@ -35,13 +35,13 @@ def sum_voting_weights(nodes: Iterable[RayNode]) -> int:
 
 
 def merge_record_entries(
-    records: Iterable[SharedStateRecord], record_key: Literal["entries", "definition"] = "entries"
+    records: Iterable[SharedStateRecord], field_name: Literal["entries", "definition"] = "entries"
 ) -> dict[str, VersionedEntry]:
     """Merge the copies of the cluster's shared state that several nodes returned. Malformed copies are skipped."""
     entries_per_witness = []
     for record in records:
         with suppress(ValueError):
-            entries_per_witness.append(unpack_entries(record.get(record_key, "")))
+            entries_per_witness.append(unpack_entries(record.get(field_name, "")))
     return merge_entries(*entries_per_witness)
 
 
@@ -89,7 +89,7 @@ class WitnessClient:
             if record is not None:
                 records[node.name] = record
             if is_majority(witnesses, records):
-                deadline = Deadline(min(deadline.remaining_seconds(), WAIT_AFTER_MAJORITY_REPLY_SECONDS))
+                deadline = Deadline(min(deadline.remaining_seconds(), GRACE_AFTER_MAJORITY_SECONDS))
         return records
 
 

@@ -56,14 +56,14 @@ class IgnoreRules:
         for directory, pattern in self._iter_negated_patterns():
             path_parts, pattern_parts = path.relative_to(directory).parts, pattern.strip("/").split("/")
             can_match_descendants = len(pattern_parts) > len(path_parts) or "**" in pattern_parts
-            leading_pattern_parts = (
+            parts_before_double_star = (
                 pattern_parts[: pattern_parts.index("**")] if "**" in pattern_parts else pattern_parts
             )
             if (
-                leading_pattern_parts
-                and leading_pattern_parts[0].strip("*")
+                parts_before_double_star
+                and parts_before_double_star[0].strip("*")
                 and can_match_descendants
-                and all(map(fnmatchcase, path_parts, leading_pattern_parts))
+                and all(map(fnmatchcase, path_parts, parts_before_double_star))
             ):
                 return True
         return False

@@ -28,7 +28,7 @@ class PackedWorkloads:
 
 
 def pack_workload_files(
-    config: ConfigManager, local_work_settings: dict[str, Any], declared_work_settings: dict[str, Any]
+    config: ConfigManager, local_work_settings: dict[str, Any], effective_work_settings: dict[str, Any]
 ) -> PackedWorkloads:
     """Pack the local files that jobs and Serve applications refer to.
 
@@ -41,11 +41,11 @@ def pack_workload_files(
 
     Raises ConfigError or DeploymentError.
     """
-    packed_work = PackedWorkloads(deepcopy(declared_work_settings))
+    packed_work = PackedWorkloads(deepcopy(effective_work_settings))
     local_references = find_path_references(local_work_settings)
     for key, reference in find_path_references(packed_work.work_settings).items():
         local_reference = local_references.get(key)
-        if not (local_reference and local_reference.is_local and local_reference.value == reference.value):
+        if not (local_reference and local_reference.is_controller_path and local_reference.value == reference.value):
             continue
         base_dir = _get_workload_base_dir(config, key[0])
         if not local_reference.refers_to_code:
@@ -68,8 +68,8 @@ def pack_workload_files(
 
 def _get_workload_base_dir(config: ConfigManager, workload_kind: str) -> Path:
     config_dir, serve_setting = config.path.resolve().parent, config.load().work.serve
-    is_in_serve_file = workload_kind == "application" and isinstance(serve_setting, str)
-    return (config_dir / Path(serve_setting).expanduser()).parent if is_in_serve_file else config_dir
+    is_defined_in_serve_file = workload_kind == "application" and isinstance(serve_setting, str)
+    return (config_dir / Path(serve_setting).expanduser()).parent if is_defined_in_serve_file else config_dir
 
 
 def _read_requirements_file(base_dir: Path, reference: PathReference) -> list[str]:

@@ -39,11 +39,11 @@ DENYLISTED_FILE_PATTERNS = """
 DATA_FILE_PATTERNS = "*.log *.sqlite* *.db *.parquet *.h5 *.ckpt *.safetensors".split()
 DATA_DIRECTORIES = ("data/", "datasets/")
 """Directories of data files. They are omitted from a deployment, but included in a job's working directory."""
-SECRET_KEYWORDS = "credential credentials secret secrets password passwords passwd apikey apikeys".split()
-SECRET_KEYWORDS += (
+SECRET_FILE_NAME_WORDS = "credential credentials secret secrets password passwords passwd apikey apikeys".split()
+SECRET_FILE_NAME_WORDS += (
     "api_key api_keys api-key api-keys access_key access_keys access-key access-keys accesskeys auth_token".split()
 )
-SECRET_FILE_STEMS = "token tokens auth oauth oauth_token access_token refresh_token service_account keys".split()
+EXACT_SECRET_FILE_STEMS = "token tokens auth oauth oauth_token access_token refresh_token service_account keys".split()
 """File stems that indicate a secret only if they match exactly. For example, tokenizer.json is not a secret."""
 SECRET_FILE_STEM_ENDINGS = "token pat pass pwd creds api_tokens access_tokens auth_tokens secret_key secretkey".split()
 SECRET_FILE_STEM_ENDINGS += (
@@ -63,7 +63,7 @@ Requiring a stage name avoids matching conda files such as env.yaml.
 CONFIG_SUFFIXES = (
     ".json .yaml .yml .ini .toml .txt .cfg .conf .config .env .xml .properties .csv .enc .bak .old .sh".split()
 )
-ALLOWED_SOURCE_FILE_PATTERNS = "!*.py !*.pyi !*.pyx !*.pxd !*.c !*.h !*.cpp !*.rs !*.go !*.js !*.ts".split()
+SOURCE_FILE_EXEMPTION_PATTERNS = "!*.py !*.pyi !*.pyx !*.pxd !*.c !*.h !*.cpp !*.rs !*.go !*.js !*.ts".split()
 """Patterns that exempt source files from the name check, because a module such as credentials.py is not a secret.
 
 The content of source files is still checked.
@@ -72,9 +72,12 @@ The content of source files is still checked.
 _ENV_FILE_SUFFIXES = ["", ".local", ".txt", ".sh", ".bak"]
 _ALL_DENYLISTED_FILE_PATTERNS = [
     *DENYLISTED_FILE_PATTERNS,
-    *(f"{keyword}{suffix}" for keyword, suffix in product(SECRET_KEYWORDS + SECRET_FILE_STEMS, CONFIG_SUFFIXES)),
-    *(f"*[-_.]{keyword}{suffix}" for keyword, suffix in product(SECRET_KEYWORDS, ["", *CONFIG_SUFFIXES])),
-    *(f"{keyword}[-_.]*{suffix}" for keyword, suffix in product(SECRET_KEYWORDS, CONFIG_SUFFIXES)),
+    *(
+        f"{keyword}{suffix}"
+        for keyword, suffix in product(SECRET_FILE_NAME_WORDS + EXACT_SECRET_FILE_STEMS, CONFIG_SUFFIXES)
+    ),
+    *(f"*[-_.]{keyword}{suffix}" for keyword, suffix in product(SECRET_FILE_NAME_WORDS, ["", *CONFIG_SUFFIXES])),
+    *(f"{keyword}[-_.]*{suffix}" for keyword, suffix in product(SECRET_FILE_NAME_WORDS, CONFIG_SUFFIXES)),
     *(
         f"{prefix}{keyword}{suffix}"
         for prefix, keyword, suffix in product(["", "*[-_.]"], SECRET_FILE_STEM_ENDINGS, ["", *CONFIG_SUFFIXES])
@@ -86,12 +89,14 @@ _ALL_DENYLISTED_FILE_PATTERNS = [
     *(f"{stage}[-_.]env{env_suffix}" for stage, env_suffix in product(DEPLOYMENT_STAGE_NAMES, _ENV_FILE_SUFFIXES)),
     *(
         f"{prefix}{keyword}.{stage}"
-        for prefix, keyword, stage in product(["", "*[-_.]"], [*SECRET_KEYWORDS, "token"], DEPLOYMENT_STAGE_NAMES)
+        for prefix, keyword, stage in product(
+            ["", "*[-_.]"], [*SECRET_FILE_NAME_WORDS, "token"], DEPLOYMENT_STAGE_NAMES
+        )
     ),
     *(f"*token[-_.]{stage}{suffix}" for stage, suffix in product(DEPLOYMENT_STAGE_NAMES, ["", ".txt", ".json"])),
     *"env.bak env.old env.backup dotenv *.dotenv .flaskenv *.env.bak *.env.old".split(),
-    *SECRET_KEYWORDS,
-    *ALLOWED_SOURCE_FILE_PATTERNS,
+    *SECRET_FILE_NAME_WORDS,
+    *SOURCE_FILE_EXEMPTION_PATTERNS,
 ]
 
 _PEM_HEADER_REGEX = rb"-----BEGIN (?:[A-Z0-9]+ )*PRIVATE KEY(?: BLOCK)?-----"
@@ -109,13 +114,13 @@ _ACCESS_TOKEN_PATTERN = re.compile(
 )
 """Matches the access tokens of GitHub, GitLab, Hugging Face, Slack, model APIs, Stripe, PyPI and AWS."""
 _SOURCE_AND_DOC_SUFFIXES = (
-    *(pattern.removeprefix("!*") for pattern in ALLOWED_SOURCE_FILE_PATTERNS),
+    *(pattern.removeprefix("!*") for pattern in SOURCE_FILE_EXEMPTION_PATTERNS),
     ".md",
     ".rst",
     "pyproject.toml",
 )
-_MAX_TOKEN_SCAN_BYTES = 1 << 16
-_MIN_DISTINCT_TOKEN_CHARACTERS = 12
+_TOKEN_SCAN_MAX_FILE_BYTES = 1 << 16
+_MIN_DISTINCT_CHARS_IN_TOKEN = 12
 """Minimum number of distinct characters in a token. A placeholder such as hf_xxxx... has fewer."""
 _CHUNK_BYTES = 1 << 20
 _CHUNK_OVERLAP_BYTES = 1 << 10
@@ -164,10 +169,10 @@ def contains_access_token(path: Path) -> bool:
 
     Large files, source code and documentation are not searched. Raises OSError.
     """
-    if path.name.lower().endswith(_SOURCE_AND_DOC_SUFFIXES) or path.stat().st_size > _MAX_TOKEN_SCAN_BYTES:
+    if path.name.lower().endswith(_SOURCE_AND_DOC_SUFFIXES) or path.stat().st_size > _TOKEN_SCAN_MAX_FILE_BYTES:
         return False
     return any(
-        len(set(token)) >= _MIN_DISTINCT_TOKEN_CHARACTERS for token in _ACCESS_TOKEN_PATTERN.findall(path.read_bytes())
+        len(set(token)) >= _MIN_DISTINCT_CHARS_IN_TOKEN for token in _ACCESS_TOKEN_PATTERN.findall(path.read_bytes())
     )
 
 

@@ -41,7 +41,7 @@ RUNTIME_DEPENDENCIES = frozenset(
 )
 """The third-party packages that `sage_cluster` and `sage_cli` need at run time."""
 ENTRY_POINT = "sage_cluster.cli:main"
-PACKAGED_SUFFIXES = (".py", ".pyi", ".sh", ".yaml")
+PACKAGED_FILE_SUFFIXES = (".py", ".pyi", ".sh", ".yaml")
 
 
 def build_sage_cluster_package(platform: NodePlatform, settings: DeployConfig) -> Package:
@@ -95,5 +95,5 @@ def _iter_source_files() -> Iterator[PackageFile]:
     for package in (sage_cli, sage_cluster):
         root = Path(str(package.__file__)).parent
         for path in sorted(root.rglob("*")):
-            if path.suffix in PACKAGED_SUFFIXES and "shipped" not in path.relative_to(root).parts:
+            if path.suffix in PACKAGED_FILE_SUFFIXES and "shipped" not in path.relative_to(root).parts:
                 yield PackageFile.from_bytes(f"site/{path.relative_to(root.parent)}", path.read_bytes())

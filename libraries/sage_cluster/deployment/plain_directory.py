@@ -12,7 +12,7 @@ from sage_cluster.deployment.source_tree import SourceTree
 from sage_cluster.deployment.wheel import PackageFile, Wheel
 from sage_cluster.errors import DeploymentError
 
-DEPENDENCY_FILES = ("requirements.txt", "pyproject.toml")
+DEPENDENCY_FILE_NAMES = ("requirements.txt", "pyproject.toml")
 _MODULES_IGNORED_BY_SETUPTOOLS = {"conftest", "noxfile", "tasks", "manage", "test", "tests", "build", "example"}
 
 
@@ -28,8 +28,8 @@ def should_deploy_without_build(root: Path) -> bool:
         return False
     # Without a package, setuptools refuses to choose among several modules.
     has_package = (root / "src").is_dir() or any(path.parent.name != "tests" for path in root.glob("*/__init__.py"))
-    modules = {path.stem for path in root.glob("*.py")} - _MODULES_IGNORED_BY_SETUPTOOLS
-    return "project" not in pyproject or (len(modules) > 1 and not has_package)
+    top_level_modules = {path.stem for path in root.glob("*.py")} - _MODULES_IGNORED_BY_SETUPTOOLS
+    return "project" not in pyproject or (len(top_level_modules) > 1 and not has_package)
 
 
 def wrap_directory_as_wheel(tree: SourceTree) -> Wheel:
@@ -50,7 +50,7 @@ def wrap_directory_as_wheel(tree: SourceTree) -> Wheel:
                 fix="rename it, or list it in .rayignore",
             )
     members = tuple(PackageFile.from_file(f"site/{name}", root / name) for name in tree.files)
-    requirement_files = [str(root / name) for name in DEPENDENCY_FILES if (root / name).is_file()][:1]
+    requirement_files = [str(root / name) for name in DEPENDENCY_FILE_NAMES if (root / name).is_file()][:1]
     name = re.sub(r"[^A-Za-z0-9]+", "_", root.resolve().name).strip("_") or "project"
     # No imports are listed: the node tests a package by importing them, which would run plain scripts.
     return Wheel(root, name, "0", tuple(requirement_files), members, (), (), {})

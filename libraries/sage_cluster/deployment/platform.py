@@ -10,9 +10,9 @@ from sage_cluster.errors import DeploymentError, NodeError
 from sage_cluster.on_node.protocol import PythonInfo
 
 MIN_GLIBC_MINOR = 5  # manylinux1, see https://peps.python.org/pep-0600/
-UV_GLIBC_MINOR_VERSIONS = (17, 28, *range(31, 41))
-UV_ARCHITECTURES = ("x86_64", "aarch64")
-LEGACY_MANYLINUX_TAGS = {17: "manylinux2014", 12: "manylinux2010", 5: "manylinux1"}
+UV_SUPPORTED_GLIBC_MINORS = (17, 28, *range(31, 41))
+UV_SUPPORTED_ARCHITECTURES = ("x86_64", "aarch64")
+LEGACY_TAG_BY_GLIBC_MINOR = {17: "manylinux2014", 12: "manylinux2010", 5: "manylinux1"}
 
 
 @dataclass(frozen=True)
@@ -48,8 +48,8 @@ class NodePlatform:
 
     def build_pip_options(self) -> list[str]:
         """Return the options that make pip select wheels for this platform instead of the local machine."""
-        minor_version = ".".join(self.python.split(".")[:2])
-        abi = f"{self.implementation}{minor_version.replace('.', '')}"
+        major_minor_version = ".".join(self.python.split(".")[:2])
+        abi = f"{self.implementation}{major_minor_version.replace('.', '')}"
         options = [
             "--only-binary=:all:",
             "--python-version",
@@ -68,10 +68,10 @@ class NodePlatform:
         Raises DeploymentError if the CPU architecture is not supported.
         """
         options = [f"--python-version={self._python_version_without_suffix}"]
-        if self.machine in UV_ARCHITECTURES:
+        if self.machine in UV_SUPPORTED_ARCHITECTURES:
             supported_glibc_minors = [
                 minor
-                for minor in UV_GLIBC_MINOR_VERSIONS
+                for minor in UV_SUPPORTED_GLIBC_MINORS
                 if f"manylinux_2_{minor}_{self.machine}" in self._list_platform_tags()
             ]
             platform_suffix = (
@@ -96,8 +96,8 @@ class NodePlatform:
         if glibc_match:
             for minor in range(int(glibc_match[1]), MIN_GLIBC_MINOR - 1, -1):
                 tags.append(f"manylinux_2_{minor}_{self.machine}")
-                if minor in LEGACY_MANYLINUX_TAGS:
-                    tags.append(f"{LEGACY_MANYLINUX_TAGS[minor]}_{self.machine}")
+                if minor in LEGACY_TAG_BY_GLIBC_MINOR:
+                    tags.append(f"{LEGACY_TAG_BY_GLIBC_MINOR[minor]}_{self.machine}")
         else:
             tags += [f"musllinux_1_{minor}_{self.machine}" for minor in (2, 1)]
         return [*tags, f"linux_{self.machine}"]

@@ -98,11 +98,13 @@ def _convert_poetry_dependency(name: str, constraint: Any) -> Iterator[str]:  # 
 def _convert_poetry_constraint(text: str) -> str:
     """Convert a Poetry version constraint, such as ``^1.2``, to a pip version specifier."""
     if match := re.fullmatch(r"([~^]) *((\d+(?:\.\d+)*).*)", text):
-        parts = match[3].split(".")
+        version_components = match[3].split(".")
         num_pinned_components = (
             2
             if match[1] == "~"
-            else next((position for position, part in enumerate(parts, 1) if int(part)), len(parts))
+            else next(
+                (position for position, part in enumerate(version_components, 1) if int(part)), len(version_components)
+            )
         )
-        return f">={match[2]},=={'.'.join(parts[:num_pinned_components])}.*"
+        return f">={match[2]},=={'.'.join(version_components[:num_pinned_components])}.*"
     return f"=={text}" if text[:1].isdigit() else text.removeprefix("*")

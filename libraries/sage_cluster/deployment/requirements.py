@@ -20,7 +20,7 @@ UNSUPPORTED_DEPENDENCY_FILES = ("setup.py", "setup.cfg", "pipfile", "environment
 
 They are rejected explicitly. Otherwise they would be treated as package names, which anyone could register.
 """
-_CURRENT_PROJECT_PATTERN = re.compile(r"(?:(?:-e|--editable)[ =]*)?\./?(?:\[(.*)\])?")
+_DOT_REQUIREMENT_PATTERN = re.compile(r"(?:(?:-e|--editable)[ =]*)?\./?(?:\[(.*)\])?")
 _INCLUDE_PATTERN = re.compile(r"(-r|--requirement|-c|--constraint)[ =]*(.+)")
 _INDEX_OPTION_PATTERN = re.compile(
     r"(-i|--index-url|--extra-index-url|--trusted-host|--no-index|--pre|--prefer-binary)\b.*"
@@ -89,7 +89,7 @@ def _parse_requirements_file(
         if path.suffix == ".toml"
         else _read_logical_lines(path)
     ):
-        if (project_match := _CURRENT_PROJECT_PATTERN.fullmatch(line)) and path.with_name(
+        if (project_match := _DOT_REQUIREMENT_PATTERN.fullmatch(line)) and path.with_name(
             PYPROJECT_FILE_NAME
         ).is_file():
             project_extras = tuple(re.findall(r"[\w.-]+", project_match[1] or ""))

@@ -32,7 +32,7 @@ UV_COMPILE_COMMAND = (
     *("--only-binary=:all:", "--generate-hashes", "--no-header", "--no-annotate", "--no-cache"),
     "--index-strategy=unsafe-best-match",  # choose among indexes as pip does, since pip downloads the wheels
 )
-UV_VARIABLE_BY_PIP_SETTING = {
+UV_ENV_VAR_BY_PIP_SETTING = {
     "cert": "SSL_CERT_FILE",
     "client-cert": "SSL_CLIENT_CERT",
     "proxy": "ALL_PROXY",
@@ -88,13 +88,13 @@ def resolve_requirements(
         while True:
             # Packages with extras must be looked up in the index. Drop the local version suffix for that: the index has
             # torch 2.1.0, but not 2.1.0+cu118.
-            installed_constraints = [
+            installed_version_pins = [
                 f"{name}=={version.partition('+')[0]}"
                 if name in packages_with_extras
                 else _write_stub_wheel(temp_dir, name, version)
                 for name, version in installed_versions.items()
             ]
-            write_lines(constraints_file, [*installed_constraints, *requirements.constraints])
+            write_lines(constraints_file, [*installed_version_pins, *requirements.constraints])
             try:
                 result = run_tool(argv, _build_uv_environ(pip_settings), task_description, error_advice)
             except DeploymentError as error:
@@ -104,13 +104,15 @@ def resolve_requirements(
                 )
                 raise
             if not (
-                packages_missing_extras := set(_MISSING_EXTRA_PATTERN.findall(result.stderr))
+                stubbed_packages_needing_extras := set(_MISSING_EXTRA_PATTERN.findall(result.stderr))
                 & installed_versions.keys() - packages_with_extras
             ):
                 break
-            packages_with_extras |= packages_missing_extras
-    lines = [" ".join(line.split()) for line in result.stdout.replace("\\\n", "").splitlines() if line[:1].isalnum()]
-    pin_by_package = {re.split(r"[ =]", line)[0]: line for line in lines}
+            packages_with_extras |= stubbed_packages_needing_extras
+    pin_lines = [
+        " ".join(line.split()) for line in result.stdout.replace("\\\n", "").splitlines() if line[:1].isalnum()
+    ]
+    pin_by_package = {re.split(r"[ =]", line)[0]: line for line in pin_lines}
     return {name: line for name, line in pin_by_package.items() if name not in dict(platform.installed)}
 
 
@@ -118,21 +120,21 @@ def write_lines(path: Path, lines: Iterable[str]) -> None:
     path.write_text("".join(f"{line}\n" for line in lines), encoding="utf-8")
 
 
-def _is_pip_setting_enabled(settings: Mapping[str, str], key: str) -> bool:
-    return settings.get(key, "").lower() in {"1", "true", "yes", "on"}
+def _is_pip_setting_enabled(pip_settings: Mapping[str, str], key: str) -> bool:
+    return pip_settings.get(key, "").lower() in {"1", "true", "yes", "on"}
 
 
-def _format_index_options(settings: Mapping[str, str]) -> list[str]:
+def _format_index_options(pip_settings: Mapping[str, str]) -> list[str]:
     """Format pip's package index settings as lines of a requirements file.
 
     The settings go into a file instead of onto the command line, because index URLs may contain passwords.
     """
-    is_offline = _is_pip_setting_enabled(settings, "no-index")
-    keys = ("find-links",) if is_offline else ("index-url", "extra-index-url", "find-links")
+    is_offline = _is_pip_setting_enabled(pip_settings, "no-index")
+    location_keys = ("find-links",) if is_offline else ("index-url", "extra-index-url", "find-links")
     options = [
         f"--{key} {location}"
-        for key in keys
-        for location in settings.get(key, "").split()
+        for key in location_keys
+        for location in pip_settings.get(key, "").split()
         if _is_url_or_existing_path(location)
     ]
     return ["--no-index"] * is_offline + options
@@ -147,15 +149,15 @@ def _is_url_or_existing_path(location: str) -> bool:
     return url.scheme not in {"", "file"} or Path("/", unquote(url.path)).exists()
 
 
-def _build_uv_environ(settings: Mapping[str, str]) -> dict[str, str]:
+def _build_uv_environ(pip_settings: Mapping[str, str]) -> dict[str, str]:
     variables = {
-        variable: " ".join(settings[key].split())
-        for key, variable in UV_VARIABLE_BY_PIP_SETTING.items()
-        if settings.get(key)
+        variable: " ".join(pip_settings[key].split())
+        for key, variable in UV_ENV_VAR_BY_PIP_SETTING.items()
+        if pip_settings.get(key)
     }
     if ca_bundle := os.environ.get("REQUESTS_CA_BUNDLE") or os.environ.get("CURL_CA_BUNDLE"):
         variables.setdefault("SSL_CERT_FILE", ca_bundle)
-    if settings.get("keyring-provider") in {"import", "subprocess"}:
+    if pip_settings.get("keyring-provider") in {"import", "subprocess"}:
         variables["UV_KEYRING_PROVIDER"] = "subprocess"
     return {"UV_SYSTEM_CERTS": "1", "UV_NO_WRAP": "1", **variables}
 

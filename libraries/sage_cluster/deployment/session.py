@@ -12,7 +12,7 @@ from contextlib import ExitStack
 from typing import Generic, Self, TypeVar
 
 from sage_cluster.deployment.package import Package
-from sage_cluster.deployment.wheel import CHUNK_BYTES, PackageFile
+from sage_cluster.deployment.wheel import TRANSFER_CHUNK_BYTES, PackageFile
 from sage_cluster.errors import CommandTimeoutError, ConnectionLostError
 from sage_cluster.nodes.answers import find_answer, new_nonce, parse_answer, parse_answer_as_type
 from sage_cluster.nodes.program import ANSWER_PREFIX, build_command_line
@@ -30,11 +30,11 @@ from sage_cluster.on_node.timeouts import get_timeout_factor
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.waiting import Deadline
 
-QUERY_TIMEOUT_SECONDS = 60.0
-MAX_LISTED_FILES = 20
+PYTHON_INFO_TIMEOUT_SECONDS = 60.0
+MAX_REPORTED_SENT_PATHS = 20
 PROGRESS_INTERVAL_SECONDS = 1.0
 HEARTBEAT_TIMEOUT_SECONDS = 12.0  # a healthy node sends a heartbeat every two seconds
-POLL_SECONDS = 0.5
+MESSAGE_POLL_SECONDS = 0.5
 FINAL_OUTPUT_TIMEOUT_SECONDS = 2.0
 SEND_BUFFER_BYTES = 1 << 16
 """The number of bytes to buffer before sending. Sending each message in its own SSH packet was much slower."""
@@ -53,7 +53,7 @@ class NodeDeployer:
 
     def query_python_info(self, node: RayNode) -> PythonInfo:
         """Return details of the Python installation that Ray uses on a node."""
-        with self.open_session(node, releases_to_keep=0, timeout=QUERY_TIMEOUT_SECONDS, dry_run=True) as session:
+        with self.open_session(node, releases_to_keep=0, timeout=PYTHON_INFO_TIMEOUT_SECONDS, dry_run=True) as session:
             return session.wait_for_python_info()
 
     def open_session(
@@ -64,7 +64,7 @@ class NodeDeployer:
         The node then waits for a package. The caller must pass the session to `deploy` or close it.
         """
         spec: DeploySpec = {**node.spec, "keep": releases_to_keep, "dry_run": dry_run, "timeout": timeout}
-        query_timeout = QUERY_TIMEOUT_SECONDS * get_timeout_factor(node.spec)
+        query_timeout = PYTHON_INFO_TIMEOUT_SECONDS * get_timeout_factor(node.spec)
         with ExitStack() as cleanup_on_error:
             session = cleanup_on_error.enter_context(NodeSession(self._pool, node, deploy, spec, query_timeout))
             session.wait_for_python_info()
@@ -101,25 +101,27 @@ class NodeDeployer:
             session.reset_timeout(timeout)
             missing_digests = session.query_missing_file_digests(json.dumps(package.manifest()).encode())
             files_by_digest = {file.digest: file for file in reversed(package.files)} if missing_digests else {}
-            missing_files = {digest: files_by_digest[digest] for digest in missing_digests if digest in files_by_digest}
-            missing_paths = {file.path for file in package.files if file.digest in missing_files}
+            missing_files_by_digest = {
+                digest: files_by_digest[digest] for digest in missing_digests if digest in files_by_digest
+            }
+            missing_paths = {file.path for file in package.files if file.digest in missing_files_by_digest}
             transfer_details: dict[str, object] = {
                 "package": package.name,
                 "files_sent": len(missing_paths),
                 "files_skipped": len(package.files) - len(missing_paths),
-                "sent": sorted(missing_paths)[:MAX_LISTED_FILES],
+                "sent": sorted(missing_paths)[:MAX_REPORTED_SENT_PATHS],
             }
             if dry_run:
                 return {
                     **session.wait_for_response(),
                     **transfer_details,
-                    "bytes_sent": sum(file.size for file in missing_files.values()),
+                    "bytes_sent": sum(file.size for file in missing_files_by_digest.values()),
                 }
             session.bytes_sent = 0
-            if missing_files:
-                _send_files(session, list(missing_files.values()), report)
+            if missing_files_by_digest:
+                _send_files(session, list(missing_files_by_digest.values()), report)
             transfer_details["bytes_sent"] = session.bytes_sent
-            report("installing" if missing_files else "checking")
+            report("installing" if missing_files_by_digest else "checking")
             return {**session.activate_release(), **transfer_details}
 
 
@@ -149,8 +151,8 @@ class NodeSession(Generic[ResponseT]):
         self._final_response: ResponseT | None = None
         self._node_function = node_function
         self._answer_nonce, self._message_nonce = new_nonce(), new_nonce()
-        spec_with_marker = {**spec, "message_frame": f"{ANSWER_PREFIX}{self._message_nonce}"}
-        argv = build_command_line(node.spec["pythons"], node_function, spec_with_marker, self._answer_nonce)
+        spec_with_message_prefix = {**spec, "message_frame": f"{ANSWER_PREFIX}{self._message_nonce}"}
+        argv = build_command_line(node.spec["pythons"], node_function, spec_with_message_prefix, self._answer_nonce)
         self._stream = pool.start_stream(node.target, argv, ANSWER_PREFIX)
         self._send_buffer = bytearray()
         self.bytes_sent = 0
@@ -196,13 +198,13 @@ class NodeSession(Generic[ResponseT]):
             self._read_messages()
         if self._needs_manifest:
             self.send({"length": len(manifest)})
-            for start in range(0, len(manifest), CHUNK_BYTES):
-                self.write(manifest[start : start + CHUNK_BYTES])
+            for start in range(0, len(manifest), TRANSFER_CHUNK_BYTES):
+                self.write(manifest[start : start + TRANSFER_CHUNK_BYTES])
         while self._missing_digests is None:
             self._read_messages()
         return self._missing_digests
 
-    def wait_until_ready(self) -> bool:
+    def wait_until_ready_to_activate(self) -> bool:
         """Wait until the node has tested the release and is ready to activate it.
 
         Return False if the remote command ends before that.
@@ -217,7 +219,7 @@ class NodeSession(Generic[ResponseT]):
         If the remote command ends before the release is ready, no activation request is sent, and the command's
         response is returned.
         """
-        if self.wait_until_ready():
+        if self.wait_until_ready_to_activate():
             self.send({"switch": True})
         return self.wait_for_response()
 
@@ -242,7 +244,7 @@ class NodeSession(Generic[ResponseT]):
     def _read_messages(self) -> None:
         """Process any messages from the node. Other output, such as that of login scripts, is ignored."""
         self.flush()
-        lines = self._stream.read_lines(POLL_SECONDS)
+        lines = self._stream.read_lines(MESSAGE_POLL_SECONDS)
         if lines:
             self._heartbeat_deadline = Deadline(HEARTBEAT_TIMEOUT_SECONDS)
         elif self._heartbeat_deadline.has_expired():

@@ -27,19 +27,19 @@ from sage_cluster.errors import DeploymentError
 
 GIT_IGNORED_REASON = "ignored by git"
 DENYLISTED_REASON = "secret, cache or data"
-DEPLOY_EXCLUDE_MATCH_REASON = "excluded by deploy.exclude"
-EXTERNAL_LINK_REASON = "a link that points outside the package, or not a regular file"
+DEPLOY_EXCLUDE_REASON = "excluded by deploy.exclude"
+BAD_LINK_OR_SPECIAL_FILE_REASON = "a link that points outside the package, or not a regular file"
 PRIVATE_KEY_REASON = "contains a private key"
 ACCESS_TOKEN_REASON = "contains an access token"  # noqa: S105 - a reason, not a token
 UNREADABLE_REASON = "cannot be read"
-RAYIGNORE_MATCH_REASON = "excluded by .rayignore or excludes"
+RAYIGNORE_REASON = "excluded by .rayignore or excludes"
 CLUSTER_FILE_REASON = "the cluster's configuration or state"
 CLUSTER_TOKEN_REASON = "contains a cluster's token"  # noqa: S105 - a reason, not a token
 HOME_DOTFILE_REASON = "hidden file of the home directory"
 DEFAULT_MAX_UPLOAD_BYTES = 500 * 1024**2
 MAX_LISTED_PATHS_PER_REASON = 20
 MAX_LARGE_PATHS_SHOWN = 5
-LARGE_PATH_MIN_SIZE_FRACTION = 0.1
+MIN_SHARE_OF_TOTAL_SIZE = 0.1
 
 
 @dataclass(frozen=True)
@@ -103,7 +103,9 @@ class SourceTree:
             ) from error
 
 
-def read_source_tree(root: Path, exclude: Sequence[str] = (), config: ConfigManager | None = None) -> SourceTree:
+def read_source_tree(
+    root: Path, deploy_excludes: Sequence[str] = (), config: ConfigManager | None = None
+) -> SourceTree:
     """Select the files to deploy from a Python project's directory. Raises DeploymentError."""
     if not any(any(root.glob(name)) for name in ("pyproject.toml", "requirements.txt", "*.py", "*/__init__.py")):
         raise DeploymentError(
@@ -113,7 +115,8 @@ def read_source_tree(root: Path, exclude: Sequence[str] = (), config: ConfigMana
         )
     max_bytes = config.load().deploy.max_size if config else DEFAULT_MAX_UPLOAD_BYTES
     return select_upload_files(
-        root, UploadOptions(exclude, config=config, max_bytes=max_bytes, size_limit_config_key="deploy.max_size")
+        root,
+        UploadOptions(deploy_excludes, config=config, max_bytes=max_bytes, size_limit_config_key="deploy.max_size"),
     )
 
 
@@ -131,12 +134,12 @@ def select_upload_files(root: Path, options: UploadOptions) -> SourceTree:
     external_symlinks = {
         name for name in files - scanner.explicitly_included_paths if not _resolves_to_selected_file(root, name, files)
     }
-    omission_reasons |= dict.fromkeys(external_symlinks, EXTERNAL_LINK_REASON)
+    omission_reasons |= dict.fromkeys(external_symlinks, BAD_LINK_OR_SPECIAL_FILE_REASON)
     files -= external_symlinks
     if options.max_bytes and sum((root / name).stat().st_size for name in files) > options.max_bytes:
         config_key_hint = f" ({options.size_limit_config_key})" if options.size_limit_config_key else ""
         raise make_upload_too_large_error(root, files, _format_mib(options.max_bytes) + config_key_hint)
-    omission_reasons |= {name: scanner.find_secret_omission_reason(name) for name in files}
+    omission_reasons |= {name: scanner.scan_file_for_secrets(name) for name in files}
     omitted_paths = sorted(OmittedPath(name, reason) for name, reason in omission_reasons.items() if reason)
     return SourceTree(root, tuple(sorted(name for name in files if not omission_reasons[name])), tuple(omitted_paths))
 
@@ -162,8 +165,8 @@ def _find_largest_paths(size_by_path: dict[str, int]) -> list[tuple[str, int]]:
     total_size_by_path = Counter(size_by_path)
     for name, size in size_by_path.items():
         total_size_by_path.update({f"{parent}/": size for parent in Path(name).parents[:-1]})
-    min_large_bytes = sum(size_by_path.values()) * LARGE_PATH_MIN_SIZE_FRACTION
-    large_paths = {name for name, size in total_size_by_path.items() if size >= min_large_bytes}
+    size_threshold = sum(size_by_path.values()) * MIN_SHARE_OF_TOTAL_SIZE
+    large_paths = {name for name, size in total_size_by_path.items() if size >= size_threshold}
     parents_of_large_paths = {f"{parent}/" for name in large_paths for parent in Path(name).parents}
     return [
         path_and_size
@@ -250,7 +253,7 @@ class _TreeScanner:
                     path, is_directory=is_directory
                 )
             if not is_directory:
-                yield relative_path, reason or ("" if os.path.isfile(path) else EXTERNAL_LINK_REASON)  # noqa: PTH113 - as above
+                yield relative_path, reason or ("" if os.path.isfile(path) else BAD_LINK_OR_SPECIAL_FILE_REASON)  # noqa: PTH113 - as above
             elif not os.access(path, os.R_OK | os.X_OK):
                 yield relative_path, reason or UNREADABLE_REASON  # for example, database files created by a container
             elif not reason:
@@ -267,7 +270,7 @@ class _TreeScanner:
             else:
                 yield relative_path, reason
 
-    def find_secret_omission_reason(self, relative_path: str) -> str:
+    def scan_file_for_secrets(self, relative_path: str) -> str:
         """Search a file for secrets. Return the reason to omit the file, or "" if it is safe to upload."""
         path = self._root / relative_path
         try:
@@ -289,15 +292,17 @@ class _TreeScanner:
         ``rayignore_pattern`` is the .rayignore pattern that matches the path.
         """
         if (is_excluded := self._deploy_exclude_spec.check_file(relative_path).include) is not None:
-            return DEPLOY_EXCLUDE_MATCH_REASON if is_excluded else ""
+            return DEPLOY_EXCLUDE_REASON if is_excluded else ""
         if relative_path in self.explicitly_included_paths:
             return ""
         if rayignore_pattern and not rayignore_pattern.startswith("!"):
-            return RAYIGNORE_MATCH_REASON
+            return RAYIGNORE_REASON
         if path in self._secrets.paths:
             return CLUSTER_FILE_REASON
-        is_unwanted_data = not (self._options.include_data_files or rayignore_pattern) and is_data_path(relative_path)
-        if is_unwanted_data or self._is_denylisted(relative_path):
+        is_excluded_data_path = not (self._options.include_data_files or rayignore_pattern) and is_data_path(
+            relative_path
+        )
+        if is_excluded_data_path or self._is_denylisted(relative_path):
             return DENYLISTED_REASON
         return HOME_DOTFILE_REASON if path.parent == self._home and path.name.startswith(".") else ""
 
@@ -305,7 +310,9 @@ class _TreeScanner:
         path = self._root / relative_path
         if not relative_path.endswith("/"):
             return is_secret_or_cache_path(relative_path)
-        if any(os.path.lexists(path / marker) for marker in ("pyvenv.cfg", "conda-meta")):
+        if any(
+            os.path.lexists(path / environment_marker_file) for environment_marker_file in ("pyvenv.cfg", "conda-meta")
+        ):
             return True
         # Below a directory that was included on request, only the subdirectory's own name counts.
         parent = relative_path.removesuffix(f"{path.name}/")

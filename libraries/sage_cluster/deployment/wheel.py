@@ -23,11 +23,11 @@ from pathlib import Path, PurePosixPath
 
 from sage_cluster.errors import DeploymentError
 
-CHUNK_BYTES = 127 * 1024  # just fits into four SSH packets
+TRANSFER_CHUNK_BYTES = 127 * 1024  # just fits into four SSH packets
 IGNORED_TOP_LEVEL_MODULES = {"tests", "test", "docs", "examples"}  # many wheels include these by mistake
 MODULE_SUFFIXES = (".py", ".so", ".pyd")
 MAX_IN_MEMORY_FILE_BYTES = 1 << 18
-_LOCAL_HEADER_BYTES = 30
+_ZIP_LOCAL_HEADER_BYTES = 30
 
 
 @dataclass(slots=True)
@@ -47,7 +47,7 @@ class FileRange:
             raise self._make_file_changed_error() from error
         try:
             while position < end:
-                chunk = os.pread(descriptor, min(end - position, CHUNK_BYTES), position)
+                chunk = os.pread(descriptor, min(end - position, TRANSFER_CHUNK_BYTES), position)
                 if not chunk:
                     raise self._make_file_changed_error()
                 position += len(chunk)
@@ -85,7 +85,9 @@ class PackageFile:
         """Create a package file from bytes in memory. The bytes are sent uncompressed."""
 
         def iter_chunks() -> Iterator[bytes]:
-            return (data[start : start + CHUNK_BYTES] for start in range(0, len(data) or 1, CHUNK_BYTES))
+            return (
+                data[start : start + TRANSFER_CHUNK_BYTES] for start in range(0, len(data) or 1, TRANSFER_CHUNK_BYTES)
+            )
 
         return cls(install_path, hashlib.sha256(data).hexdigest(), len(data), False, len(data), False, iter_chunks)
 
@@ -132,46 +134,46 @@ def read_wheel(path: Path) -> Wheel:
 
 def _parse_wheel(path: Path, archive: zipfile.ZipFile, wheel_fd: int) -> Wheel:
     name, version = [*path.name.split("-"), ""][:2]
-    dist_info = next(
+    dist_info_dir = next(
         (member_name for member_name in archive.namelist() if re.fullmatch(r"[^/]+\.dist-info/RECORD", member_name)),
         None,
     )
-    if dist_info is None:
+    if dist_info_dir is None:
         raise _make_damaged_wheel_error(path, "it has no RECORD")
-    dist_info = dist_info.removesuffix("RECORD")
-    recorded_digests = _parse_record_file(path, archive.read(f"{dist_info}RECORD").decode())
+    dist_info_dir = dist_info_dir.removesuffix("RECORD")
+    recorded_digests = _parse_record_file(path, archive.read(f"{dist_info_dir}RECORD").decode())
     members = []
     for info in archive.infolist():
         if info.is_dir():
             continue
-        digest = _verify_member(path, archive, info, recorded_digests, dist_info)
+        digest = _verify_member(path, archive, info, recorded_digests, dist_info_dir)
         mode = info.external_attr >> 16
         install_path = _get_install_path(path, info.filename)
         if stat.S_ISLNK(mode):
             raise _make_damaged_wheel_error(path, f"'{info.filename}' is a symbolic link, which a wheel must not have")
         is_executable = bool(mode & 0o111) or install_path.startswith("bin/")
         is_deflated = info.compress_type == zipfile.ZIP_DEFLATED
-        member_range = FileRange(str(path), _find_data_offset(wheel_fd, info), info.compress_size)
+        member_byte_range = FileRange(str(path), _find_data_offset(wheel_fd, info), info.compress_size)
         members.append(
             PackageFile(
-                install_path, digest, info.file_size, is_executable, info.compress_size, is_deflated, member_range
+                install_path, digest, info.file_size, is_executable, info.compress_size, is_deflated, member_byte_range
             )
         )
     missing_files = recorded_digests.keys() - set(archive.namelist())
     if missing_files:
         raise _make_damaged_wheel_error(path, f"'{min(missing_files)}' is in its RECORD and not in the archive")
-    scripts, entry_points = _read_entry_points(path, archive, f"{dist_info}entry_points.txt")
-    requirements = _read_requirements(path, archive, f"{dist_info}METADATA")
+    scripts, entry_points = _read_entry_points(path, archive, f"{dist_info_dir}entry_points.txt")
+    resolution_inputs = _read_resolution_inputs(path, archive, f"{dist_info_dir}METADATA")
     return Wheel(
-        path, name, version, requirements, tuple(members), _find_top_level_modules(members), entry_points, scripts
+        path, name, version, resolution_inputs, tuple(members), _find_top_level_modules(members), entry_points, scripts
     )
 
 
 def _find_data_offset(wheel_fd: int, info: zipfile.ZipInfo) -> int:
     """Return the file offset at which a zip member's data begins, just after its local header."""
-    header = os.pread(wheel_fd, _LOCAL_HEADER_BYTES, info.header_offset)
-    name_and_extra_lengths: tuple[int, ...] = struct.unpack("<HH", header[-4:])
-    return info.header_offset + _LOCAL_HEADER_BYTES + sum(name_and_extra_lengths)
+    header = os.pread(wheel_fd, _ZIP_LOCAL_HEADER_BYTES, info.header_offset)
+    header_field_lengths: tuple[int, ...] = struct.unpack("<HH", header[-4:])
+    return info.header_offset + _ZIP_LOCAL_HEADER_BYTES + sum(header_field_lengths)
 
 
 def _parse_record_file(path: Path, text: str) -> dict[str, str]:
@@ -236,7 +238,7 @@ def _find_top_level_modules(members: list[PackageFile]) -> tuple[str, ...]:
     return tuple(sorted(name for name in module_names if name.isidentifier() and name not in IGNORED_TOP_LEVEL_MODULES))
 
 
-def _read_requirements(wheel_path: Path, archive: zipfile.ZipFile, member_name: str) -> tuple[str, ...]:
+def _read_resolution_inputs(wheel_path: Path, archive: zipfile.ZipFile, member_name: str) -> tuple[str, ...]:
     if member_name not in archive.namelist():
         raise _make_damaged_wheel_error(wheel_path, f"it has no {member_name}")
     metadata = email.message_from_bytes(archive.read(member_name))

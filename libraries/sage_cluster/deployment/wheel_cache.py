@@ -58,12 +58,12 @@ class WheelCache:
             # The cache key uses the digest of the copy, because the original tree may change during the build. It also
             # includes the Python version, because compiled extensions depend on it.
             cache_key = f"{sys.implementation.cache_tag}-{replace(tree, root=Path(staging_dir)).compute_digest()}"
-            directory = self._get_or_create_entry("built", cache_key, build_wheel_into)
-        wheels = list(directory.glob("*.whl"))
+            entry_dir = self._get_or_create_entry("built", cache_key, build_wheel_into)
+        wheels = list(entry_dir.glob("*.whl"))
         if len(wheels) != 1:
             raise DeploymentError(
                 f"the build produced {len(wheels)} wheels, expected one",
-                where=str(directory),
+                where=str(entry_dir),
                 fix="delete this directory of the cache, then try again",
             )
         return wheels[0]
@@ -78,15 +78,15 @@ class WheelCache:
         requirements change.
         """
         project_name = normalize_package_name(wheel.name) if wheel else ""
-        pinned_packages = tuple(
+        packages_to_keep = tuple(
             package for package in platform.installed if package[0] not in {*self._replaceable_packages, project_name}
         )
-        platform = replace(platform, installed=pinned_packages)
-        requirements_key = f"{wheel.name}{wheel.requires}" if wheel else ""
-        requirements_key += str(requirements) if requirements.specifiers else ""
+        platform = replace(platform, installed=packages_to_keep)
+        requirements_fingerprint = f"{wheel.name}{wheel.requires}" if wheel else ""
+        requirements_fingerprint += str(requirements) if requirements.specifiers else ""
         # The "uv" prefix invalidates entries from earlier releases, which were resolved for the local platform.
         cache_key = hashlib.sha256(
-            f"uv{requirements_key}{platform}{self._fingerprint_local_wheels()}".encode()
+            f"uv{requirements_fingerprint}{platform}{self._fingerprint_local_wheels()}".encode()
         ).hexdigest()
 
         def resolve_and_download(directory: Path) -> None:
@@ -106,7 +106,7 @@ class WheelCache:
         return sorted(self._get_or_create_entry("needed", cache_key, resolve_and_download).glob("*.whl"))
 
     def download(
-        self, pins: Mapping[str, str], platform: NodePlatform, directory: Path, options: Sequence[str] = ()
+        self, pins: Mapping[str, str], platform: NodePlatform, directory: Path, index_options: Sequence[str] = ()
     ) -> None:
         """Download the wheels in ``pins`` into ``directory``, without their dependencies. Raises DeploymentError.
 
@@ -115,7 +115,7 @@ class WheelCache:
         if not pins:
             return
         with tempfile.TemporaryDirectory(prefix="sage-fetch-") as temp_dir:
-            write_lines(file := Path(temp_dir, "pins.txt"), [*options, *pins.values()])
+            write_lines(file := Path(temp_dir, "pins.txt"), [*index_options, *pins.values()])
             download_args = ["download", "--no-deps", "--require-hashes", "--dest", str(directory), "-r", str(file)]
             self._run_pip([*download_args, *platform.build_pip_options()], f"fetch {', '.join(pins)}")
 

@@ -13,7 +13,7 @@ from typing import Any, cast
 
 from sage_cluster.deployment.wheel import FileRange, PackageFile, Wheel, read_wheel
 
-INDEX_SUFFIX = ".index-1.json"
+INDEX_FILE_SUFFIX = ".index-1.json"
 """The suffix of index files. Increase the number in it if the index format or the result of `read_wheel` changes."""
 
 
@@ -22,7 +22,7 @@ def read_cached_wheel(path: Path) -> Wheel:
 
     If the index is missing or stale, verify the wheel and write a new index. Raises DeploymentError.
     """
-    index_path, stat_signature = path.with_suffix(INDEX_SUFFIX), None
+    index_path, stat_signature = path.with_suffix(INDEX_FILE_SUFFIX), None
     with suppress(OSError, ValueError, LookupError, TypeError):
         file_stat = path.stat()
         stat_signature = [file_stat.st_ino, file_stat.st_size, file_stat.st_mtime_ns, file_stat.st_ctime_ns]

@@ -31,12 +31,12 @@ async def solve(
         if offline_dir
         else []
     )
-    local_records = [await rattler.RepoDataRecord.from_package_archive(path) for path in offline_package_paths]
+    offline_records = [await rattler.RepoDataRecord.from_package_archive(path) for path in offline_package_paths]
     records = await rattler.solve(
         [] if offline_dir else [channel],
         specs,
         platforms=[rattler.Subdir(conda_platform), "noarch"],
-        additional_packages=[record for record in local_records if record.subdir in {conda_platform, "noarch"}],
+        additional_packages=[record for record in offline_records if record.subdir in {conda_platform, "noarch"}],
         virtual_packages=[
             rattler.GenericVirtualPackage(rattler.PackageName(name), rattler.Version(version), rattler.BuildString("0"))
             for name, version in {"__glibc": glibc_version, "__linux": "3.10", "__unix": "0"}.items()
@@ -67,8 +67,8 @@ async def extract(archive: str, directory: str) -> None:
 
 
 if __name__ == "__main__":
-    function, *arguments = json.loads(os.environ["SAGE_CONDA_REQUEST"])
+    function_name, *arguments = json.loads(os.environ["SAGE_CONDA_REQUEST"])
     sys.tracebacklimit = 0
-    json.dump(asyncio.run(globals()[function](*arguments)), sys.stdout)
+    json.dump(asyncio.run(globals()[function_name](*arguments)), sys.stdout)
     sys.stdout.flush()
     os._exit(0)  # rattler's threads may still call into Python while it shuts down

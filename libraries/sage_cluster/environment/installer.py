@@ -60,7 +60,7 @@ class Installer:
         name.
         """
         config = self._context.config.load()
-        if not (versions := get_requested_versions(config)):
+        if not (requested_versions := get_requested_versions(config)):
             return UNMANAGED_ENVIRONMENT_NAME
         for name in (
             self.environment_selection.current,
@@ -74,7 +74,7 @@ class Installer:
             .query_installation_state()
             .platform
         )
-        lockfile = self._package_cache.resolve_lockfile(*versions, platform)
+        lockfile = self._package_cache.resolve_lockfile(*requested_versions, platform)
         if save_lockfile:
             self._save_lockfile(lockfile.name, platform, lockfile)
         return lockfile.name

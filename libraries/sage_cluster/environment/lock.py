@@ -17,7 +17,7 @@ TARGET_GLIBC_MINOR_VERSIONS = (28, 17)
 # Lock files are read back from the nodes, so these patterns must reject URLs and paths into other directories.
 Digest = Annotated[str, Field(pattern=r"^[0-9a-f]{64}$")]
 Version = Annotated[str, Field(pattern=r"^[0-9]+(\.[0-9]+)+$")]
-CondaFileName = Annotated[str, Field(pattern=r"^[\w-]+/\w[\w.+!-]*\.(conda|tar\.bz2)$")]
+CondaPathInChannel = Annotated[str, Field(pattern=r"^[\w-]+/\w[\w.+!-]*\.(conda|tar\.bz2)$")]
 WheelFileName = Annotated[str, Field(pattern=r"^\w[\w.]*(-[\w.+!]+){4,5}\.whl$")]
 
 
@@ -33,14 +33,18 @@ class Platform(NamedTuple):
     @classmethod
     def for_node(cls, node_name: str, architecture: str, libc: str) -> Platform:
         """Return the platform for a node's CPU architecture and C library. Raises NodeError if it is not supported."""
-        match = re.match(r"glibc 2\.(\d{1,3})", libc)
-        if architecture not in CONDA_SUBDIR_BY_ARCH or not match or int(match[1]) < min(TARGET_GLIBC_MINOR_VERSIONS):
+        glibc_match = re.match(r"glibc 2\.(\d{1,3})", libc)
+        if (
+            architecture not in CONDA_SUBDIR_BY_ARCH
+            or not glibc_match
+            or int(glibc_match[1]) < min(TARGET_GLIBC_MINOR_VERSIONS)
+        ):
             raise NodeError(
                 f"Python and Ray cannot be installed on {architecture} with {libc}; nothing was sent",
                 where=node_name,
                 fix="use Linux on x86_64 or aarch64, with glibc 2.17 or newer",
             )
-        return cls(architecture, next(minor for minor in TARGET_GLIBC_MINOR_VERSIONS if minor <= int(match[1])))
+        return cls(architecture, next(minor for minor in TARGET_GLIBC_MINOR_VERSIONS if minor <= int(glibc_match[1])))
 
     def __str__(self) -> str:
         return f"{self.machine}-glibc2.{self.glibc_minor}"
@@ -57,7 +61,7 @@ class EnvironmentLockfile(BaseModel, frozen=True):
 
     python: Version
     ray: Version
-    conda: dict[CondaFileName, Digest]
+    conda: dict[CondaPathInChannel, Digest]
     wheels: dict[WheelFileName, Digest]
 
     @property

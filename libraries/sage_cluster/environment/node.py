@@ -18,13 +18,13 @@ from sage_cluster.nodes.spec import RayNode
 from sage_cluster.ssh.text import escape_control_characters
 from sage_cluster.waiting import Deadline
 
-DECODE_AND_RUN_SCRIPT = 'eval "$(echo "$0" | base64 -d)"'
+RUN_BASE64_SCRIPT_COMMAND = 'eval "$(echo "$0" | base64 -d)"'
 """Shell code that decodes and runs `node.sh`.
 
 The script is sent as base64, because login shells differ in how they treat quotes and newlines.
 """
-CHUNK_BYTES = 1 << 18
-PEAK_DISK_USAGE_FACTOR = 5
+UPLOAD_CHUNK_BYTES = 1 << 18
+PEAK_DISK_TO_PACKAGE_SIZE_RATIO = 5
 """The peak disk space of an installation, as a multiple of the size of its packages."""
 PROGRESS_INTERVAL_SECONDS = 2.0
 
@@ -72,14 +72,16 @@ class NodeEnvironment:
             platform, "installed" in node_info, "deployed" in node_info, received_files, free_bytes
         )
 
-    def install(self, packages: Mapping[Path, str], state: InstallationState) -> None:
+    def install(self, digest_by_path: Mapping[Path, str], state: InstallationState) -> None:
         """Send the missing packages to the node, install them, and check that Ray can be imported.
 
         Raises NodeError if the node does not have enough disk space.
         """
-        missing_packages = {path: digest for path, digest in packages.items() if path.name not in state.received_files}
-        required_free_bytes = (PEAK_DISK_USAGE_FACTOR - 1) * _sum_file_sizes(packages) + _sum_file_sizes(
-            missing_packages
+        missing_digest_by_path = {
+            path: digest for path, digest in digest_by_path.items() if path.name not in state.received_files
+        }
+        required_free_bytes = (PEAK_DISK_TO_PACKAGE_SIZE_RATIO - 1) * _sum_file_sizes(digest_by_path) + _sum_file_sizes(
+            missing_digest_by_path
         )
         if state.free_bytes < required_free_bytes:
             raise NodeError(
@@ -90,13 +92,13 @@ class NodeEnvironment:
             )
         try:
             self._run_script_function(
-                "receive", str(len(missing_packages)), stdin=self._stream_packages(missing_packages)
+                "receive", str(len(missing_digest_by_path)), stdin=self._stream_packages(missing_digest_by_path)
             )
         except ConnectionLostError as error:
             error.what += "; the packages that have arrived are kept"
             raise
         self._context.report(self._node.name, "unpacking Python and Ray")
-        self._run_script_function("install", state.platform.machine, *(path.name for path in packages))
+        self._run_script_function("install", state.platform.machine, *(path.name for path in digest_by_path))
 
     def activate(self, previous_environment: str) -> None:
         """Point the ``current`` symlink at this environment.
@@ -110,7 +112,7 @@ class NodeEnvironment:
         for path, digest in digest_by_path.items():
             yield f"{path.stat().st_size} {digest} {path.name}\n".encode()
             with path.open("rb") as file:
-                while chunk := file.read(CHUNK_BYTES):
+                while chunk := file.read(UPLOAD_CHUNK_BYTES):
                     if next_report_deadline.has_expired():
                         next_report_deadline = Deadline(PROGRESS_INTERVAL_SECONDS)
                         self._context.report(
@@ -123,15 +125,15 @@ class NodeEnvironment:
         self, function_name: str, *arguments: str, stdin: Iterable[bytes] = (), is_query: bool = False
     ) -> dict[str, str]:
         node, base64_script = self._node, b64encode(files(__package__).joinpath("node.sh").read_bytes()).decode()
-        owner_id = zlib.crc32(f"{node.name} {node.spec['temp_dir']}".encode())
+        node_identity_checksum = zlib.crc32(f"{node.name} {node.spec['temp_dir']}".encode())
         argv = [
             "sh",
             "-c",
-            DECODE_AND_RUN_SCRIPT,
+            RUN_BASE64_SCRIPT_COMMAND,
             base64_script,
             function_name,
             self._sage_home,
-            f"{owner_id:08x}",
+            f"{node_identity_checksum:08x}",
             self._name,
             *arguments,
         ]

@@ -22,7 +22,7 @@ from sage_cluster.errors import DeploymentError
 
 CONDA_INSTALLER_NAME = "micromamba"
 PACKAGING_TOOLS = (CONDA_INSTALLER_NAME, "pip", "uv")
-INSTALLATION_ADVICE = (
+INSTALL_ERROR_ADVICE = (
     "check cluster.python_version and cluster.ray_version; without internet access, "
     "name a mirror in deploy.conda_channel and pip's settings, or a directory of packages in deploy.wheels"
 )
@@ -49,11 +49,11 @@ class PackageCache:
             "python_abi * *_cp3" + requested_python.split(".")[1],
             *PACKAGING_TOOLS,
         ]  # not free-threaded
-        channel_and_offline_dir = self._channel, str(self._offline_dir) if is_offline else ""
+        package_source_args = self._channel, str(self._offline_dir) if is_offline else ""
         conda_packages = _run_conda_helper(
             f"find Python {requested_python}",
             "solve",
-            *channel_and_offline_dir,
+            *package_source_args,
             conda_specs,
             CONDA_SUBDIR_BY_ARCH[platform.machine],
             f"2.{platform.glibc_minor}",
@@ -68,7 +68,7 @@ class PackageCache:
             node_platform,
             self._offline_dir,
             f"find Ray {requested_ray} for Python {python_version}",
-            INSTALLATION_ADVICE,
+            INSTALL_ERROR_ADVICE,
         )
         with self._make_temp_dir() as temp_dir:
             self._report(f"fetching {len(pins)} wheels")
@@ -91,13 +91,13 @@ class PackageCache:
         The micromamba installer comes first. Intact files in the cache are not downloaded again.
         """
         with self._make_temp_dir() as temp_dir:
-            missing_files = {
+            missing_digest_by_name = {
                 name: locked_digest
                 for name, locked_digest in lockfile.digest_by_file_name.items()
                 if compute_file_digest(self._packages_dir / name) != locked_digest
             }
-            if missing_files:
-                self._fetch_missing_files(lockfile, platform, missing_files, temp_dir)
+            if missing_digest_by_name:
+                self._fetch_missing_files(lockfile, platform, missing_digest_by_name, temp_dir)
             digest_by_path = {
                 self._packages_dir / name: digest for name, digest in lockfile.digest_by_file_name.items()
             }
@@ -114,23 +114,23 @@ class PackageCache:
         return {installer_path: compute_file_digest(installer_path), **digest_by_path}
 
     def _fetch_missing_files(
-        self, lockfile: EnvironmentLockfile, platform: Platform, missing_files: dict[str, str], temp_dir: Path
+        self, lockfile: EnvironmentLockfile, platform: Platform, missing_digest_by_name: dict[str, str], temp_dir: Path
     ) -> None:
-        self._report(f"fetching {len(missing_files)} packages")
-        for name in missing_files:
+        self._report(f"fetching {len(missing_digest_by_name)} packages")
+        for name in missing_digest_by_name:
             if self._offline_dir and (self._offline_dir / name).is_file():
                 shutil.copyfile(self._offline_dir / name, temp_dir / name)
-        names_to_download = {name for name in missing_files if not (temp_dir / name).exists()}
+        names_to_download = {name for name in missing_digest_by_name if not (temp_dir / name).exists()}
         if conda_packages := [name for name in lockfile.conda if Path(name).name in names_to_download]:
             _run_conda_helper(
                 f"fetch Python {lockfile.python}", "download", self._channel, conda_packages, str(temp_dir)
             )
         pins = {
-            name: f"{'=='.join(name.split('-')[:2])} --hash=sha256:{missing_files[name]}"
+            name: f"{'=='.join(name.split('-')[:2])} --hash=sha256:{missing_digest_by_name[name]}"
             for name in names_to_download & {*lockfile.wheels}
         }
         self._wheel_cache.download(pins, platform.to_node_platform(lockfile.python), temp_dir)
-        for name, digest in missing_files.items():
+        for name, digest in missing_digest_by_name.items():
             if compute_file_digest(temp_dir / name) != digest:
                 raise DeploymentError(
                     "the package does not have its locked SHA-256; nothing was sent",
@@ -162,6 +162,6 @@ def _run_conda_helper(task_description: str, *function_and_args: object) -> Any:
     argv = [sys.executable, "-P", str(Path(__file__).with_name("conda.py"))]
     return json.loads(
         run_tool(
-            argv, {"SAGE_CONDA_REQUEST": json.dumps(function_and_args)}, task_description, INSTALLATION_ADVICE
+            argv, {"SAGE_CONDA_REQUEST": json.dumps(function_and_args)}, task_description, INSTALL_ERROR_ADVICE
         ).stdout
     )

@@ -52,14 +52,14 @@ MAX_RAYLETS_PER_QUERY = 250
 
 Each raylet adds 200 to 300 bytes to a single shell argument, and Linux limits an argument to 128 KiB.
 """
-MIN_HEARTBEATS_BEFORE_TIMEOUT = 10
+MIN_WATCH_IDLE_HEARTBEATS = 10
 WATCH_IDLE_TIMEOUT_SECONDS = 20.0
 """How long a node's monitoring process waits for input from the controller before it exits.
 
-The timeout is extended if necessary to cover MIN_HEARTBEATS_BEFORE_TIMEOUT heartbeat intervals.
+The timeout is extended if necessary to cover MIN_WATCH_IDLE_HEARTBEATS heartbeat intervals.
 """
-REPEATED_PROBE_ANSWER_PREFIX = f"{ANSWER_PREFIX}{new_nonce()}"
-PROBE_IDLE_TIMEOUT_SECONDS = 3.0
+PERSISTENT_PROBE_PREFIX = f"{ANSWER_PREFIX}{new_nonce()}"
+PERSISTENT_PROBE_IDLE_SECONDS = 3.0
 """Idle timeout of the Python process that a node keeps running for repeated probes."""
 
 
@@ -145,10 +145,12 @@ class RayNodes:
         """
         spec = self._build_start_spec(node, request, timeout)
         if prepared_start and _try_send(
-            prepared_start, f"{json.dumps({**spec, 'env': {}})}\n{_load_auth_token(node)}\n"
+            prepared_start, f"{json.dumps({**spec, 'env': {}})}\n{_read_or_create_auth_token(node)}\n"
         ):
             return prepared_start.wait_for_response(_get_total_start_timeout(spec))
-        return self._call_with_env_on_stdin(node, start, spec, _get_total_start_timeout(spec), _load_auth_token(node))
+        return self._call_with_env_on_stdin(
+            node, start, spec, _get_total_start_timeout(spec), _read_or_create_auth_token(node)
+        )
 
     def prepare_worker_start(self, node: RayNode, timeout: float) -> InteractiveRemoteCall[protocol.StartResponse]:
         """Launch a process on a worker in advance. The process waits, and starts Ray when `start` is called.
@@ -182,22 +184,24 @@ class RayNodes:
         spec = self._build_start_spec(node, request, timeout)
         on_output = None
         if on_stage:
-            spec["stage_frame"] = marker = f"{ANSWER_PREFIX}{new_nonce()}"
-            on_output = make_message_reader(on_stage, marker)
+            spec["stage_frame"] = stage_message_prefix = f"{ANSWER_PREFIX}{new_nonce()}"
+            on_output = make_message_reader(on_stage, stage_message_prefix)
         total_timeout = _get_total_start_timeout(spec)
-        return self._call_with_env_on_stdin(node, start_head, spec, total_timeout, _load_auth_token(node), on_output)
+        return self._call_with_env_on_stdin(
+            node, start_head, spec, total_timeout, _read_or_create_auth_token(node), on_output
+        )
 
-    def stop(self, node: RayNode, *, grace: float) -> protocol.StopResponse:
+    def stop(self, node: RayNode, *, grace_seconds: float) -> protocol.StopResponse:
         """Stop Ray on the node, and send SIGKILL to any process that is still running after ``grace_seconds``.
 
         Raises NodeError if a process survives.
         """
         spec: protocol.StopSpec = {
             **node.spec,
-            "grace": grace,
+            "grace": grace_seconds,
             "version": self._request_version_source.get_stop_request_version(node.name),
         }
-        stop_response = self._call(node, stop, spec, grace + 2 * node.spec["answer_timeout"])
+        stop_response = self._call(node, stop, spec, grace_seconds + 2 * node.spec["answer_timeout"])
         if stop_response["remaining"]:
             raise NodeError(
                 f"processes {stop_response['remaining']} survived even SIGKILL",
@@ -207,18 +211,18 @@ class RayNodes:
         return stop_response
 
     @warn_on_clock_skew
-    def probe(self, node: RayNode, *, versions: bool = False) -> protocol.ProbeResponse:
+    def probe(self, node: RayNode, *, include_versions: bool = False) -> protocol.ProbeResponse:
         """Query the state of a node. If ``include_versions`` is true, include its Python and Ray versions."""
-        spec: protocol.ProbeSpec = {**node.spec, "versions": versions}
-        if not versions:
-            repeated_probe_spec: protocol.RepeatedProbeSpec = {
+        spec: protocol.ProbeSpec = {**node.spec, "versions": include_versions}
+        if not include_versions:
+            persistent_probe_spec: protocol.RepeatedProbeSpec = {
                 **spec,
-                "message_frame": REPEATED_PROBE_ANSWER_PREFIX,
-                "silence": PROBE_IDLE_TIMEOUT_SECONDS,
+                "message_frame": PERSISTENT_PROBE_PREFIX,
+                "silence": PERSISTENT_PROBE_IDLE_SECONDS,
             }
-            argv = build_command_line(node.spec["pythons"], probe_repeatedly, repeated_probe_spec, "")
-            if line := self._pool.query_persistent_command(node.target, argv, REPEATED_PROBE_ANSWER_PREFIX):
-                answer = line.partition(REPEATED_PROBE_ANSWER_PREFIX)[2]
+            argv = build_command_line(node.spec["pythons"], probe_repeatedly, persistent_probe_spec, "")
+            if line := self._pool.query_persistent_command(node.target, argv, PERSISTENT_PROBE_PREFIX):
+                answer = line.partition(PERSISTENT_PROBE_PREFIX)[2]
                 log.debug("%s: probe answered again: %s", node.name, make_excerpt(answer))
                 return parse_answer(probe, answer, node.name)
         return self._call(node, probe, spec, node.spec["answer_timeout"])
@@ -234,7 +238,7 @@ class RayNodes:
         A long list of raylets is split into batches, and ``timeout`` applies to each batch.
         """
         nodes: list[protocol.RayNodeInfo] = []
-        unreachable_raylets: dict[str, str] = {}
+        error_by_unreachable_raylet: dict[str, str] = {}
         for offset in range(0, len(new_raylets) or 1, MAX_RAYLETS_PER_QUERY):
             batch = new_raylets[offset : offset + MAX_RAYLETS_PER_QUERY]
             spec: protocol.RayNodeListSpec = {
@@ -245,11 +249,11 @@ class RayNodes:
                 "timeout": timeout,
             }
             node_list_response = self._call(head, ray_view.ray_view, spec, timeout + 2 * head.spec["answer_timeout"])
-            nodes, unreachable_raylets = (
+            nodes, error_by_unreachable_raylet = (
                 node_list_response["nodes"],
-                unreachable_raylets | node_list_response["blocked"],
+                error_by_unreachable_raylet | node_list_response["blocked"],
             )
-        return {"nodes": nodes, "blocked": unreachable_raylets}
+        return {"nodes": nodes, "blocked": error_by_unreachable_raylet}
 
     def query_dashboard(self, head: RayNode, *, address: str) -> protocol.DashboardStatus:
         spec: protocol.HeadSpec = {**head.spec, "address": address}
@@ -296,13 +300,13 @@ class RayNodes:
         ``packed_entries`` holds the serialized entries to merge. If ``lease_request`` is given, that lease is requested
         too.
         """
-        private_env = {CLUSTER_DEFINITION_KEY: packed_shared_config} if packed_shared_config else {}
+        secret_env = {CLUSTER_DEFINITION_KEY: packed_shared_config} if packed_shared_config else {}
         spec: protocol.StateSyncSpec = {
             **node.spec,
             "entries": packed_entries,
             "lease": lease_request,
             "definition_tag": shared_config_checksum,
-            "env": private_env,
+            "env": secret_env,
         }
         return self.call(node, exchange, spec, timeout)
 
@@ -387,10 +391,10 @@ class RayNodes:
 
         The process sends heartbeats. It exits when the controller stops writing to the stream.
         """
-        idle_timeout = max(WATCH_IDLE_TIMEOUT_SECONDS, MIN_HEARTBEATS_BEFORE_TIMEOUT * node.spec["heartbeat_interval"])
+        idle_timeout = max(WATCH_IDLE_TIMEOUT_SECONDS, MIN_WATCH_IDLE_HEARTBEATS * node.spec["heartbeat_interval"])
         nonce = new_nonce()
-        marker = f"{ANSWER_PREFIX}{nonce}"
-        spec: protocol.WatchSpec = {**node.spec, "message_frame": marker, "silence": idle_timeout}
+        message_prefix = f"{ANSWER_PREFIX}{nonce}"
+        spec: protocol.WatchSpec = {**node.spec, "message_frame": message_prefix, "silence": idle_timeout}
         argv = build_command_line(node.spec["pythons"], watch, spec, "")
         return WatchStream(self._pool.get_connection(node.target).start_stream(argv, ANSWER_PREFIX), nonce, node.name)
 
@@ -464,8 +468,12 @@ class RayNodes:
         result = self._pool.run(node.target, argv, timeout=timeout, stdin=stdin, on_output=on_output)
         answer = find_answer(result.stdout, nonce)
         # The cluster record contains secrets, so it is not logged.
-        log_text = "the record" if node_function.__name__ == exchange.__name__ else make_excerpt(answer or "nothing")
-        log.debug("%s: %s answered after %.2f s: %s", node.name, node_function.__name__, result.elapsed, log_text)
+        loggable_answer = (
+            "the record" if node_function.__name__ == exchange.__name__ else make_excerpt(answer or "nothing")
+        )
+        log.debug(
+            "%s: %s answered after %.2f s: %s", node.name, node_function.__name__, result.elapsed, loggable_answer
+        )
         if answer is not None:
             return parse_answer(node_function, answer, node.name)
         if NO_PYTHON_MESSAGE in result.stderr:
@@ -500,5 +508,5 @@ def _try_send(call: InteractiveRemoteCall[protocol.StartResponse], lines: str) -
     return True
 
 
-def _load_auth_token(node: RayNode) -> str:
+def _read_or_create_auth_token(node: RayNode) -> str:
     return read_or_create_token(Path(node.auth_token_path)) if node.auth_token_path else ""

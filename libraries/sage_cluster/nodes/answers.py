@@ -41,8 +41,8 @@ def new_nonce() -> str:
 
 def find_answer(output: str, nonce: str) -> str | None:
     """Return the JSON reply tagged with ``nonce`` in a command's output, or None if there is no such reply."""
-    _, marker, remainder = output.partition(f"{ANSWER_PREFIX}{nonce}")
-    return remainder.partition("\n")[0] if marker else None
+    _, matched_marker, remainder = output.partition(f"{ANSWER_PREFIX}{nonce}")
+    return remainder.partition("\n")[0] if matched_marker else None
 
 
 def make_message_reader(on_message: Callable[[str], None], marker: str) -> Callable[[str], None]:
@@ -72,8 +72,10 @@ def parse_answer(node_function: Callable[[SpecT], ResponseT], answer_json: str, 
     answer = parse_answer_as_type(protocol.ErrorResponse | return_type, answer_json, node_name)
     if "kind" in answer:
         if answer["kind"] == RayStartFailedError.__name__:
-            fix = answer.get("advice") or f"see 'sage-cluster logs {node_name}', correct the cause, then start again"
-            raise RayStartError(answer["problem"], where=node_name, fix=fix)
+            fix_advice = (
+                answer.get("advice") or f"see 'sage-cluster logs {node_name}', correct the cause, then start again"
+            )
+            raise RayStartError(answer["problem"], where=node_name, fix=fix_advice)
         if answer["kind"] == InputLostError.__name__:
             raise RemoteStdinConsumedError(
                 answer["problem"], where=node_name, fix="restrict that to interactive shells"

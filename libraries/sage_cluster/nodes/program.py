@@ -58,19 +58,19 @@ BOOTSTRAP_TEMPLATE = (
     "exec(zlib.decompress(binascii.a2b_base64({packed}))) if sys.version_info>={oldest} else "
     "print({answer}+sys.argv[3]+json.dumps(dict(kind={kind},problem={problem}%sys.version.split()[0])))"
 )
-PYTHON_TOO_OLD_MESSAGE = (
+PYTHON_TOO_OLD_TEMPLATE = (
     "the Python here is %s, and {}.{} or later is required; let python_path, ray_command or conda_env name the "
     "environment that has Ray"
 )
 NO_PYTHON_MESSAGE = "none of these Pythons was found"
-LAUNCHER_SCRIPT = (
+PYTHON_LAUNCHER_SCRIPT = (
     "program=$1 command=$2 spec=$3 nonce=$4; shift 4; "
     'for python do case $python in "~/"*) python=$HOME/${python#??};; esac; '
     'command -v "$python" >/dev/null && exec "$python" -I -S -c "$program" "$command" "$spec" "$nonce"; '
     f'done; echo "{NO_PYTHON_MESSAGE}: $*" >&2; exit 127'
 )
 """A shell script that runs the bundled program with the first available Python interpreter."""
-SHELL_SAFE_ESCAPES = {"\\\\": "\\u005c", "!": "\\u0021", "'": "\\u0027"}
+JSON_ESCAPES_FOR_SHELL = {"\\\\": "\\u005c", "!": "\\u0021", "'": "\\u0027"}
 """JSON escapes for characters that some shells interpret even in single quotes."""
 
 
@@ -83,12 +83,12 @@ def build_command_line(
     be told apart from other output. ``spec["env"]`` is left out, because it may contain secrets.
     """
     spec_json = json.dumps({**spec, "env": {}} if "env" in spec else spec)
-    for character, escape_sequence in SHELL_SAFE_ESCAPES.items():
+    for character, escape_sequence in JSON_ESCAPES_FOR_SHELL.items():
         spec_json = spec_json.replace(character, escape_sequence)
     return [
         "sh",
         "-c",
-        LAUNCHER_SCRIPT,
+        PYTHON_LAUNCHER_SCRIPT,
         "sh",
         bundle_module_as_program(node_function.__module__),
         node_function.__name__,
@@ -119,7 +119,7 @@ def bundle_module_as_program(module_name: str) -> str:
         oldest=MIN_PYTHON_VERSION,
         answer=json.dumps(ANSWER_PREFIX),
         kind=json.dumps("PythonTooOldError"),
-        problem=json.dumps(PYTHON_TOO_OLD_MESSAGE.format(*MIN_PYTHON_VERSION)),
+        problem=json.dumps(PYTHON_TOO_OLD_TEMPLATE.format(*MIN_PYTHON_VERSION)),
     )
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from sage_cluster.config.definition import LOGIN_FROM_CLUSTER_FLAG
+from sage_cluster.config.definition import IS_LOGIN_FROM_CLUSTER_KEY
 from sage_cluster.config.node_settings import HealthCheck, NodeSettings
 from sage_cluster.config.schema import Config, HeadConfig, Worker, WorkerConfig, is_loopback
 from sage_cluster.config.workers import to_path_safe_name
@@ -54,7 +54,7 @@ def get_head_node_at_address(config: Config, host: str, port: int) -> RayNode:
     return get_head_node(config.model_copy(update={"head": head}))
 
 
-def copy_node_with_next_head(node: RayNode, head_host: str) -> RayNode:
+def copy_node_for_new_cluster(node: RayNode, head_host: str) -> RayNode:
     """Return a copy of ``node`` for joining another cluster. ``head_host`` is the head of that cluster.
 
     Any request made with the copy creates a marker file on the worker's machine. The file records that the machine
@@ -95,7 +95,7 @@ def get_worker_nodes_by_name(config: Config, names: Iterable[str]) -> list[RayNo
 def _build_worker_node(config: Config, worker: Worker, name: str) -> RayNode:
     ssh_address, temp_dir = (worker.host, worker.port), config.worker_directory(worker)
     node = _build_node(config, "worker", name, ssh_address, config.worker_settings(worker), temp_dir)
-    if LOGIN_FROM_CLUSTER_FLAG in (worker.model_extra or ()):
+    if IS_LOGIN_FROM_CLUSTER_KEY in (worker.model_extra or ()):
         node.spec["needs_mark"] = True
     return node
 
@@ -150,8 +150,8 @@ def _build_node(
     _add_health_check(spec, settings.health_check or DEFAULT_HEALTH_CHECK)
     if config.uses_managed_environment:
         _set_managed_environment(spec, config.environment_name)
-    custom_name = "" if name == ssh_address[0] else name
-    target = Target(*ssh_address, user=settings.user, key_path=settings.key_path, node=custom_name)
+    custom_node_name = "" if name == ssh_address[0] else name
+    target = Target(*ssh_address, user=settings.user, key_path=settings.key_path, node=custom_node_name)
     return RayNode(
         name,
         role,

@@ -27,12 +27,14 @@ def try_probe(nodes: RayNodes, node: RayNode) -> ProbeResponse | SageError:
         return error
 
 
-def query_all_nodes(nodes: RayNodes, config: Config) -> tuple[NodeStatus, tuple[NodeStatus, ...], list[RayNodeInfo]]:
+def query_node_statuses(
+    nodes: RayNodes, config: Config
+) -> tuple[NodeStatus, tuple[NodeStatus, ...], list[RayNodeInfo]]:
     """Query all nodes in parallel.
 
     Return the head's status, the workers' statuses in configuration order, and Ray's node table.
     """
-    return build_cluster_node_statuses(probe_all_nodes(nodes, config))
+    return build_all_node_statuses(probe_all_nodes(nodes, config))
 
 
 def probe_all_nodes(nodes: RayNodes, config: Config) -> ProbeResults:
@@ -40,15 +42,15 @@ def probe_all_nodes(nodes: RayNodes, config: Config) -> ProbeResults:
     return map_in_parallel([get_head_node(config), *get_worker_nodes(config)], nodes.probe, config.ssh.max_connections)
 
 
-def build_cluster_node_statuses(
+def build_all_node_statuses(
     probe_results: ProbeResults,
 ) -> tuple[NodeStatus, tuple[NodeStatus, ...], list[RayNodeInfo]]:
     """Convert probe results into the head's status, the workers' statuses, and the rows of Ray's node table."""
-    head, head_probe = probe_results[0]
-    rows = [] if isinstance(head_probe, SageError) else head_probe.get("nodes", [])
+    head, head_probe_result = probe_results[0]
+    rows = [] if isinstance(head_probe_result, SageError) else head_probe_result.get("nodes", [])
     node_table = NodeTableIndex(rows)
     return (
-        build_head_status(head, head_probe),
+        build_head_status(head, head_probe_result),
         tuple(build_node_status(node, probe, node_table) for node, probe in probe_results[1:]),
         rows,
     )
@@ -132,14 +134,14 @@ def select_unknown_nodes(rows: Sequence[RayNodeInfo], statuses: Sequence[NodeSta
     """
     known_node_ids = {status.node_id for status in statuses}
     address_by_node_name = {status.name: status.address for status in statuses}
-    unconfigured_nodes = []
+    unknown_nodes = []
     for row in rows:
         if row["state"] == "ALIVE" and row["node_id"] not in known_node_ids:
             if row["node_name"] not in address_by_node_name:
-                unconfigured_nodes.append(UnknownNode(row["node_name"] or row["node_ip"], row["node_id"]))
+                unknown_nodes.append(UnknownNode(row["node_name"] or row["node_ip"], row["node_id"]))
             elif address_by_node_name[row["node_name"]] not in ("", row["node_ip"]):
-                unconfigured_nodes.append(UnknownNode(row["node_ip"], row["node_id"]))
-    return tuple(unconfigured_nodes)
+                unknown_nodes.append(UnknownNode(row["node_ip"], row["node_id"]))
+    return tuple(unknown_nodes)
 
 
 def _describe_missing_files(node: RayNode, probe: ProbeResponse) -> str:

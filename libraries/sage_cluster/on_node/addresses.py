@@ -26,7 +26,7 @@ def choose_node_address(spec: StartSpec) -> str:
     Raises StartError if ``bind_host`` is not an address of this machine, or if there is no route to the head.
     """
     address = _choose_head_address(spec) if spec["role"] == "head" else _choose_worker_address(spec)
-    if spec["bind_host"] and not routes_to_this_machine(spec, address):
+    if spec["bind_host"] and not is_routed_to_this_machine(spec, address):
         raise StartError(
             f"{spec['role']}.bind_host '{spec['bind_host']}' is {address}, which is not an address of this machine; "
             "set it to one that 'ip -br address' shows there, or remove it"
@@ -62,7 +62,7 @@ def check_route_to_head(spec: StartSpec) -> None:
         raise StartError(connection_error)
 
 
-def check_route_to_planned_head(spec: StartSpec) -> None:
+def check_route_before_head_start(spec: StartSpec) -> None:
     """Raise StartError if this worker has no network route to the head. Use this before Ray is started on the head.
 
     A refused connection counts as success, because it proves that there is a route.
@@ -72,9 +72,9 @@ def check_route_to_planned_head(spec: StartSpec) -> None:
         raise _make_unreachable_error(
             gcs_address, "this node has that address itself, as with a container bridge or the loopback"
         )
-    problem = ports.get_connection_error(spec["head_host"], spec["head_port"], ports.CONNECT_TIMEOUT_SECONDS)
-    if problem not in ("", os.strerror(errno.ECONNREFUSED)):
-        raise _make_unreachable_error(gcs_address, problem)
+    connection_error = ports.get_connection_error(spec["head_host"], spec["head_port"], ports.CONNECT_TIMEOUT_SECONDS)
+    if connection_error not in ("", os.strerror(errno.ECONNREFUSED)):
+        raise _make_unreachable_error(gcs_address, connection_error)
 
 
 def get_network_namespace_id() -> str:
@@ -96,15 +96,17 @@ def is_local_address(address: str) -> bool:
     return False
 
 
-def routes_to_this_machine(spec: StartSpec, address: str) -> bool:
+def is_routed_to_this_machine(spec: StartSpec, address: str) -> bool:
     """Return whether connections to ``address`` arrive at this machine, either directly or through NAT."""
     if is_local_address(address):
         return True
     port = get_port_option(spec["ray_args"], "--node-manager-port")  # NAT may forward only fixed ports
     try:
         with socket.create_server(("", port), family=_get_address_family(address)) as server:
-            problem = ports.get_connection_error(address, server.getsockname()[1], SELF_CONNECT_TIMEOUT_SECONDS)
-            return not problem and bool(select.select([server], [], [], SELF_CONNECT_TIMEOUT_SECONDS)[0])
+            connection_error = ports.get_connection_error(
+                address, server.getsockname()[1], SELF_CONNECT_TIMEOUT_SECONDS
+            )
+            return not connection_error and bool(select.select([server], [], [], SELF_CONNECT_TIMEOUT_SECONDS)[0])
     except (OSError, OverflowError):  # before a restart, the running raylet has that port
         return any(process.address == address for process in find_session_processes(spec["temp_dir"]))
 
@@ -131,10 +133,10 @@ def _choose_head_address(spec: StartSpec) -> str:
     arrived at, and then the source address of an outgoing route. The loopback address is the last resort.
     """
     host_address = _resolve_routable_address(spec["bind_host"] or spec["head_host"])
-    if host_address and (spec["bind_host"] or routes_to_this_machine(spec, host_address)):
+    if host_address and (spec["bind_host"] or is_routed_to_this_machine(spec, host_address)):
         return host_address
     ssh_address = spec["ssh_address"]
-    if ssh_address != host_address and ports.is_routable(ssh_address) and routes_to_this_machine(spec, ssh_address):
+    if ssh_address != host_address and ports.is_routable(ssh_address) and is_routed_to_this_machine(spec, ssh_address):
         return ssh_address
     for peer in (*spec["peers"], ports.DEFAULT_ROUTE_PROBE_ADDRESS):
         with suppress(OSError):

@@ -23,7 +23,7 @@ from sage_cluster.on_node.ray_arguments import (
     AGENT_LISTEN_PORT_OPTION,
     ALL_PORT_OPTIONS,
     DEFAULT_PORT_BY_OPTION,
-    RANDOM_AGENT_PORT_OPTIONS,
+    DYNAMIC_AGENT_PORT_OPTIONS,
     WORKER_PORT_LIST_OPTION,
     WORKER_PORT_RANGE_DEFAULTS,
     get_option_value,
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import NodeSpec
     from sage_cluster.on_node.sessions import Process
 
-FIRST_WORKAROUND_RAY_VERSION, LAST_WORKAROUND_RAY_VERSION = (2, 54), (2, 61)
+WORKAROUND_MIN_RAY_VERSION, WORKAROUND_MAX_RAY_VERSION = (2, 54), (2, 61)
 """The Ray releases on which this workaround was tested.
 
 Port files are internal to Ray, so every other release gets a plain `ray start`.
@@ -52,7 +52,7 @@ def needs_port_file_workaround(ray_version: str) -> bool:
 
     Returns False for newer versions on which this module's workaround has not been tested.
     """
-    return FIRST_WORKAROUND_RAY_VERSION <= parse_major_minor(ray_version) <= LAST_WORKAROUND_RAY_VERSION
+    return WORKAROUND_MIN_RAY_VERSION <= parse_major_minor(ray_version) <= WORKAROUND_MAX_RAY_VERSION
 
 
 def add_agent_port_arguments(
@@ -64,21 +64,21 @@ def add_agent_port_arguments(
     ports are free, the arguments are returned unchanged. The processes in ``stopping_pids`` will be stopped first, so
     their ports count as free.
     """
-    agent_port_options = (AGENT_LISTEN_PORT_OPTION, *RANDOM_AGENT_PORT_OPTIONS)
-    unset_options = [
+    agent_port_options = (AGENT_LISTEN_PORT_OPTION, *DYNAMIC_AGENT_PORT_OPTIONS)
+    unset_port_options = [
         option
         for option in agent_port_options
         if not get_port_option(arguments, option, DEFAULT_PORT_BY_OPTION.get(option, 0))
     ]
-    ports = list(islice(_iter_free_ports(spec, arguments, stopping_pids), len(unset_options)))
-    if len(ports) < len(unset_options):
+    ports = list(islice(_iter_free_ports(spec, arguments, stopping_pids), len(unset_port_options)))
+    if len(ports) < len(unset_port_options):
         return list(arguments)
-    other_arguments = [
+    retained_arguments = [
         argument
         for argument, previous_argument in zip(arguments, ["", *arguments])
-        if {argument.partition("=")[0], previous_argument}.isdisjoint(unset_options)
+        if {argument.partition("=")[0], previous_argument}.isdisjoint(unset_port_options)
     ]
-    return [*other_arguments, *(f"{option}={port}" for option, port in zip(unset_options, ports))]
+    return [*retained_arguments, *(f"{option}={port}" for option, port in zip(unset_port_options, ports))]
 
 
 def write_agent_port_file(temp_dir: str, raylet: Process, arguments: Sequence[str]) -> None:

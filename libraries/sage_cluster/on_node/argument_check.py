@@ -13,7 +13,7 @@ from sage_cluster.on_node.authentication import AUTH_DISABLED_ENVIRON
 from sage_cluster.on_node.conditions import SHARED_MEMORY_DIR, get_disk_space
 from sage_cluster.on_node.environment import RayEnvironment, run
 from sage_cluster.on_node.errors import StartError
-from sage_cluster.on_node.launcher import get_fast_ray_cli_prefix
+from sage_cluster.on_node.launcher import get_ray_launcher_argv
 from sage_cluster.on_node.ray_arguments import get_option_value
 from sage_cluster.on_node.versions import VersionMismatchError, get_unsupported_option_reason
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 ALWAYS_VALID_ARGUMENTS = frozenset({"--no-monitor", "--include-log-monitor=false", "--disable-usage-stats"})
 DEFAULT_OBJECT_STORE_FRACTION = 0.3
 ANSI_COLOUR_PATTERN = re.compile(r"\x1b\[[0-9;]*m")
-ERROR_LINE_PREFIX = "sage-cluster-refused:"
+REJECTION_MARKER = "sage-cluster-refused:"
 ARGUMENT_CHECK_SCRIPT = f"""
 import gc, os, sys
 gc.disable()
@@ -65,7 +65,7 @@ cli_logger._error = lambda text, *values, **_: messages.append(text.format(*valu
 try:
     start.main(sys.argv[1:], standalone_mode=False)
 except (click.ClickException, ValueError, AssertionError) as error:
-    print("{ERROR_LINE_PREFIX}", *messages or [getattr(error, "format_message", error.__str__)()])
+    print("{REJECTION_MARKER}", *messages or [getattr(error, "format_message", error.__str__)()])
 """
 """A Python program that runs `ray start` but exits just before Ray would create the node.
 
@@ -79,9 +79,9 @@ def check_arguments(spec: StartSpec, environment: RayEnvironment, command: Seque
 
     Importing Ray takes a second, so the check is skipped if all arguments are known to be valid.
     """
-    if _are_arguments_known_valid(spec):
+    if _can_skip_argument_check(spec):
         return
-    python_argv = get_fast_ray_cli_prefix(environment, environment.environ)[:1]
+    python_argv = get_ray_launcher_argv(environment, environment.environ)[:1]
     if not python_argv:  # a wrapper may change the arguments
         return
     argv = [
@@ -96,7 +96,7 @@ def check_arguments(spec: StartSpec, environment: RayEnvironment, command: Seque
     with suppress(OSError, subprocess.TimeoutExpired):
         result = run(argv, {**environment.environ, **AUTH_DISABLED_ENVIRON}, spec["answer_timeout"], cwd=None)
         rejection_reason = " ".join(
-            ANSI_COLOUR_PATTERN.sub("", result.stdout.partition(ERROR_LINE_PREFIX)[2]).split()
+            ANSI_COLOUR_PATTERN.sub("", result.stdout.partition(REJECTION_MARKER)[2]).split()
         ) or _get_system_config_error(spec, environment)
         if rejection_reason:
             raise StartError(
@@ -104,15 +104,15 @@ def check_arguments(spec: StartSpec, environment: RayEnvironment, command: Seque
             )
 
 
-def _are_arguments_known_valid(spec: StartSpec) -> bool:
+def _can_skip_argument_check(spec: StartSpec) -> bool:
     max_safe_object_store_bytes = min(
         DEFAULT_OBJECT_STORE_FRACTION * cgroups.get_usable_and_detected_memory()[1],
         get_disk_space(SHARED_MEMORY_DIR)[1],
     )
-    resources_need_check = (
+    must_check_resources = (
         spec["num_gpus"] or spec["resources"] or (spec["object_store_memory"] or 0) > max_safe_object_store_bytes
     )
-    return ALWAYS_VALID_ARGUMENTS.issuperset(spec["ray_args"]) and not resources_need_check
+    return ALWAYS_VALID_ARGUMENTS.issuperset(spec["ray_args"]) and not must_check_resources
 
 
 def _get_system_config_error(spec: StartSpec, environment: RayEnvironment) -> str:

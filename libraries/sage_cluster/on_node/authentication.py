@@ -25,7 +25,7 @@ AUTH_DISABLED_ENVIRON = {AUTH_MODE_VARIABLE: "disabled"}
 AUTH_PATH_CONFIG_KEY = "cluster.auth_token_path"
 DRY_RUN_PLACEHOLDER = "none yet"
 """The placeholder that a dry run sends if the token file is missing. A real start would fetch or create a token."""
-FIRST_VERSION_WITH_DEFAULT_AUTH = (2, 61)
+AUTH_BY_DEFAULT_MIN_VERSION = (2, 61)
 """The first Ray release whose programs expect a token by default."""
 
 
@@ -147,7 +147,7 @@ def get_driver_auth_hint(temp_dir: str, ray_version: str) -> str:
         env_assignments = (
             f"{AUTH_MODE_VARIABLE}=token RAY_AUTH_TOKEN_PATH={shlex.quote(f'{temp_dir}/{TOKEN_FILE_NAME}')}"
         )
-    elif parse_major_minor(ray_version) >= FIRST_VERSION_WITH_DEFAULT_AUTH:
+    elif parse_major_minor(ray_version) >= AUTH_BY_DEFAULT_MIN_VERSION:
         env_assignments = f"{AUTH_MODE_VARIABLE}=disabled"
     else:
         return ""

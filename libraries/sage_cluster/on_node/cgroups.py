@@ -36,13 +36,13 @@ def get_usable_and_detected_cpus() -> tuple[float, int]:
 def get_usable_and_detected_memory() -> tuple[int, int]:
     """Return the amount of memory that this process can use and the amount that Ray detects, both in bytes."""
     total_bytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
-    limits = []
+    limits_in_bytes = []
     for cgroup_dir in _list_cgroup_directories("memory"):
         limit_text = "".join(
             _read_words(f"{cgroup_dir}/memory.max") or _read_words(f"{cgroup_dir}/memory.limit_in_bytes")
         )
-        limits.append(min(total_bytes, int(limit_text)) if limit_text.isdecimal() else total_bytes)
-    return min(limits), limits[0]
+        limits_in_bytes.append(min(total_bytes, int(limit_text)) if limit_text.isdecimal() else total_bytes)
+    return min(limits_in_bytes), limits_in_bytes[0]
 
 
 def count_oom_kills() -> int:
@@ -66,8 +66,8 @@ def _list_cgroup_directories(controller: str) -> list[str]:
 
     ``controller`` is the name of a cgroup controller, such as "cpu" or "memory".
     """
-    rows = [line.split(":", 2) for line in _read_words(PROC_CGROUP_PATH) if line.count(":") > 1]
-    path_by_controller = {name: path for _, names, path in rows for name in names.split(",")}
+    cgroup_entries = [line.split(":", 2) for line in _read_words(PROC_CGROUP_PATH) if line.count(":") > 1]
+    path_by_controller = {name: path for _, names, path in cgroup_entries for name in names.split(",")}
     root_dir, path = (
         (f"{CGROUP_ROOT}/{controller}", path_by_controller[controller])
         if controller in path_by_controller

@@ -29,8 +29,8 @@ class NewerClusterFileError(CannotError):
 def get_cluster_data_dir(spec: NodeSpec) -> str:
     """Return the directory in which this node stores data about its cluster. The directory may not exist yet."""
     untyped_spec: Any = spec
-    node_directory = state_files.get_state_directory(untyped_spec.get(CONFIGURED_TEMP_DIR_KEY, spec["temp_dir"]))
-    return f"{node_directory}-cluster-{zlib.crc32(spec.get('cluster', '').encode()):08x}"
+    state_directory = state_files.get_state_directory(untyped_spec.get(CONFIGURED_TEMP_DIR_KEY, spec["temp_dir"]))
+    return f"{state_directory}-cluster-{zlib.crc32(spec.get('cluster', '').encode()):08x}"
 
 
 def read_json(spec: NodeSpec, name: str) -> dict[str, Any]:
@@ -57,7 +57,7 @@ def write_json(spec: NodeSpec, name: str, content: dict[str, Any], *, sync_to_di
     If ``sync_to_disk`` is true, the file is synced to disk so that it survives a power cut. Raises OSError.
     """
     text = json.dumps({**content, "format_version": FORMAT_VERSION})
-    replace_private_file(f"{make_cluster_data_dir(spec)}/{name}.json", text, sync_to_disk=sync_to_disk)
+    write_private_file_atomically(f"{make_cluster_data_dir(spec)}/{name}.json", text, sync_to_disk=sync_to_disk)
 
 
 def make_cluster_data_dir(spec: NodeSpec) -> str:
@@ -67,7 +67,7 @@ def make_cluster_data_dir(spec: NodeSpec) -> str:
     return directory
 
 
-def replace_private_file(path: str, text: str, *, sync_to_disk: bool = True) -> None:
+def write_private_file_atomically(path: str, text: str, *, sync_to_disk: bool = True) -> None:
     """Atomically write ``text`` to a file that only this user can read. Raises OSError."""
     temp_path = f"{path}.{os.getpid()}"
     try:
@@ -93,7 +93,7 @@ def fsync_directory(directory: str) -> None:
         os.close(descriptor)
 
 
-def list_file_name_suffixes(spec: NodeSpec, prefix: str) -> list[str]:
+def list_names_without_prefix(spec: NodeSpec, prefix: str) -> list[str]:
     """Find the cluster data files whose names start with ``prefix``, and return the rest of each name."""
     try:
         names = os.listdir(get_cluster_data_dir(spec))

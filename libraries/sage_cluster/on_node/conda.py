@@ -17,7 +17,7 @@ CONDA_PREFIXES = (
     *("/opt/conda", "/opt/miniconda3", "/opt/miniforge3", "/opt/mambaforge", "/opt/anaconda3"),
     *("/usr/local/miniconda3", "/usr/local/anaconda3"),
 )
-CONDA_INIT_SCRIPT_PATH = "etc/profile.d/conda.sh"
+CONDA_INIT_SCRIPT_SUBPATH = "etc/profile.d/conda.sh"
 QUERY_TIMEOUT_SECONDS = 30.0
 
 
@@ -38,19 +38,20 @@ def find_conda_env(name: str, environ: Mapping[str, str], timeout_factor: float 
                 # An unrelated conda must not activate a micromamba environment.
                 fallback_install_dirs = () if env_dir.parent.parent in install_dirs else install_dirs
                 activation_scripts = (
-                    root / CONDA_INIT_SCRIPT_PATH for root in (env_dir, env_dir.parent.parent, *fallback_install_dirs)
+                    root / CONDA_INIT_SCRIPT_SUBPATH
+                    for root in (env_dir, env_dir.parent.parent, *fallback_install_dirs)
                 )
                 return env_dir, next((script for script in activation_scripts if script.is_file()), None)
-    available_names = sorted({env_path.name for root in install_dirs for env_path in (root / "envs").glob("*")})
+    available_env_names = sorted({env_path.name for root in install_dirs for env_path in (root / "envs").glob("*")})
     hint = (
-        f"there are: {', '.join(available_names)}"
-        if available_names
+        f"there are: {', '.join(available_env_names)}"
+        if available_env_names
         else f"looked for {', '.join(map(str, searched_paths))}"
     )
     raise EnvironmentNotFoundError(f"conda environment '{name}' is not on this node ({hint})")
 
 
-def read_env_variables(env_dir: Path) -> dict[str, str]:
+def read_conda_env_variables(env_dir: Path) -> dict[str, str]:
     """Return the variables that were set for a conda environment with `conda env config vars set`."""
     with suppress(OSError, ValueError, AttributeError):
         state = json.loads((env_dir / "conda-meta/state").read_text(encoding="utf-8"))
@@ -66,25 +67,25 @@ def _iter_env_search_locations(
     Each stage is a pair of lists: possible conda installations, and possible directories of the environment.
     """
     if "/" in name:
-        yield _list_install_roots(environ), [Path(name).expanduser()]
+        yield _list_conda_install_dirs(environ), [Path(name).expanduser()]
         return
-    yield _list_install_roots(environ), _list_candidate_env_dirs(name, environ)
+    yield _list_conda_install_dirs(environ), _list_candidate_env_dirs(name, environ)
     login_variables = login_environ((), "", timeout_factor)
     environ = {**login_variables, **environ, "PATH": f"{environ.get('PATH', '')}:{login_variables.get('PATH', '')}"}
-    yield _list_install_roots(environ), _list_candidate_env_dirs(name, environ)
+    yield _list_conda_install_dirs(environ), _list_candidate_env_dirs(name, environ)
     envs_dirs = _query_envs_dirs(environ, QUERY_TIMEOUT_SECONDS * timeout_factor)
-    yield _list_install_roots(environ), [Path(directory, name) for directory in envs_dirs]
+    yield _list_conda_install_dirs(environ), [Path(directory, name) for directory in envs_dirs]
 
 
-def _list_install_roots(environ: Mapping[str, str]) -> list[Path]:
+def _list_conda_install_dirs(environ: Mapping[str, str]) -> list[Path]:
     """Return the directories in which conda, mamba or micromamba may be installed."""
-    active_install_dirs = (
+    executable_install_dirs = (
         [Path(conda_executable).resolve().parent.parent]
         if (conda_executable := _find_conda_executable(environ))
         else []
     )
     prefixes = (environ.get("MAMBA_ROOT_PREFIX"), *CONDA_PREFIXES)
-    return [*active_install_dirs, *(Path(prefix).expanduser() for prefix in prefixes if prefix)]
+    return [*executable_install_dirs, *(Path(prefix).expanduser() for prefix in prefixes if prefix)]
 
 
 def _list_candidate_env_dirs(name: str, environ: Mapping[str, str]) -> list[Path]:
@@ -97,11 +98,11 @@ def _list_candidate_env_dirs(name: str, environ: Mapping[str, str]) -> list[Path
         directory for key in ("CONDA_ENVS_PATH", "CONDA_ENVS_DIRS") for directory in environ.get(key, "").split(":")
     ]
     candidates = [Path(directory, name).expanduser() for directory in env_parent_dirs if directory]
-    candidates += [root if name == "base" else root / "envs" / name for root in _list_install_roots(environ)]
+    candidates += [root if name == "base" else root / "envs" / name for root in _list_conda_install_dirs(environ)]
     candidates.append(Path(f"~/.conda/envs/{name}").expanduser())
     with suppress(OSError, UnicodeError):
-        registered_paths = Path("~/.conda/environments.txt").expanduser().read_text(encoding="utf-8").splitlines()
-        candidates += [Path(line) for line in registered_paths if Path(line).name == name]
+        registered_env_paths = Path("~/.conda/environments.txt").expanduser().read_text(encoding="utf-8").splitlines()
+        candidates += [Path(line) for line in registered_env_paths if Path(line).name == name]
     return candidates
 
 

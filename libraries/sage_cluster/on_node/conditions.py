@@ -20,8 +20,8 @@ FILES_MISSING_STATUS = "files missing"
 SHARED_MEMORY_DIR = "/dev/shm"  # noqa: S108 - where Ray keeps its object store
 OOM_KILL_BASELINE_FILE = "session_latest/sage_cluster_oom_kills"
 """The file that stores the OOM kill count from the time when Ray started. The path is relative to temp_dir."""
-MIN_FREE_BYTES = 200_000_000
-MIN_FREE_FRACTION = 0.05
+MIN_FREE_DISK_BYTES = 200_000_000
+MIN_FREE_DISK_FRACTION = 0.05
 """Fraction of free disk space below which Ray refuses to spill objects."""
 
 
@@ -87,10 +87,10 @@ def get_oom_warnings(temp_dir: str) -> list[str]:
     """Return a warning if the OOM killer has killed a process since Ray started on this node."""
     if is_owned_by_current_user(path := f"{temp_dir}/{OOM_KILL_BASELINE_FILE}"):
         with suppress(OSError, ValueError), open(path) as file:
-            if (kill_count := count_oom_kills() - int(file.read())) > 0:
+            if (new_oom_kill_count := count_oom_kills() - int(file.read())) > 0:
                 return [
                     f"this node ran out of memory since Ray started "
-                    f"(OOM kills: {kill_count}; dmesg names the processes); "
+                    f"(OOM kills: {new_oom_kill_count}; dmesg names the processes); "
                     "lower num_cpus or object_store_memory, or add memory"
                 ]
     return []
@@ -104,7 +104,7 @@ def get_storage_warnings(spec: NodeSpec, raylet: Process | None) -> list[str]:
     warnings = []
     directory = raylet.options.get("--temp-dir", spec["temp_dir"]) if raylet else spec["temp_dir"]
     free_bytes, total_bytes = get_disk_space(directory)
-    if total_bytes and free_bytes < max(MIN_FREE_BYTES, MIN_FREE_FRACTION * total_bytes):
+    if total_bytes and free_bytes < max(MIN_FREE_DISK_BYTES, MIN_FREE_DISK_FRACTION * total_bytes):
         warnings.append(
             f"the disk of temp_dir {directory} is nearly full: "
             f"{free_bytes / 1e6:.0f} MB of {total_bytes / 1e6:.0f} MB are "

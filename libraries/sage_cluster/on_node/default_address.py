@@ -33,10 +33,10 @@ def write_address_file(address: str) -> list[str]:
     if stored_address == address:
         return []
     host, _, port = stored_address.rpartition(":")
-    points_to_local_gcs = address.endswith(f":{port}") and is_local_address(
+    is_stored_address_own_gcs = address.endswith(f":{port}") and is_local_address(
         host.strip("[]")
     )  # This happens after a change of bind_host, for example.
-    if not points_to_local_gcs and _is_listening(stored_address):
+    if not is_stored_address_own_gcs and _is_listening(stored_address):
         return [f"{advice}: without it, it joins the other cluster at {stored_address}"]
     try:
         if not path.parent.exists():

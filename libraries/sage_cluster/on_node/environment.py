@@ -19,7 +19,7 @@ from sage_cluster.on_node.conda import CONDA_PREFIXES
 from sage_cluster.on_node.login_shell import (
     SHELL_STATE_VARIABLE,
     EnvironmentNotFoundError,
-    build_prefix_restoring_shell_state,
+    build_shell_state_prefix,
     login_environ,
 )
 from sage_cluster.on_node.timeouts import get_timeout_factor
@@ -40,7 +40,7 @@ __all__ = [
 
 VARIABLE_REFERENCE_PATTERN = re.compile(r"\$\$|\$\{([A-Za-z_]\w*)\}|\$([A-Za-z_]\w*)")
 CONDA_ACTIVATION_SCRIPT = '. "$0" && conda activate "$1" && shift && exec "$@"'
-FALLBACK_ACTIVATION_SCRIPT = (
+ACTIVATE_WITHOUT_CONDA_SCRIPT = (
     'for script in "$0"/etc/conda/activate.d/*.sh; do [ -r "$script" ] && . "$script"; done; exec "$@"'
 )
 """Shell code that imitates `conda activate`, because micromamba and pixi environments have no conda."""
@@ -61,7 +61,7 @@ class RayEnvironment:
         self.ray = ray
         self.python = python
         self.activate = activate
-        self.shell_state = build_prefix_restoring_shell_state(environ)
+        self.shell_state = build_shell_state_prefix(environ)
         self.environ = {name: value for name, value in environ.items() if name != SHELL_STATE_VARIABLE}
         self.timeout_factor = 1.0
 
@@ -90,12 +90,15 @@ def environment_of(spec: NodeSpec) -> RayEnvironment:
     """
     if "environment" in spec and not (Path(spec["python_path"]).expanduser().parents[1] / ".complete").exists():
         raise EnvironmentNotFoundError(f"{spec['environment']} is not installed here; 'sage-cluster start' installs it")
-    commands, network_environ = tuple(spec["setup_commands"]), _get_network_variables(spec)
-    if commands:
-        commands = (*(f"export {name}={shlex.quote(value)}" for name, value in network_environ.items()), *commands)
+    setup_commands, network_environ = tuple(spec["setup_commands"]), _get_network_variables(spec)
+    if setup_commands:
+        setup_commands = (
+            *(f"export {name}={shlex.quote(value)}" for name, value in network_environ.items()),
+            *setup_commands,
+        )
     timeout_factor = get_timeout_factor(spec)
     environment = find_environment(
-        spec["ray_command"], spec["python_path"], spec["conda_env"], commands, timeout_factor
+        spec["ray_command"], spec["python_path"], spec["conda_env"], setup_commands, timeout_factor
     )
     environment.timeout_factor = timeout_factor
     environment.environ |= network_environ
@@ -186,9 +189,13 @@ def _find_conda_environment(
             ("bash", "-c", CONDA_ACTIVATION_SCRIPT, str(activation_script), str(env_dir)),
             environ,
         )
-    environ |= {"CONDA_DEFAULT_ENV": name, "PATH": f"{env_dir}/bin:{search_path}", **conda.read_env_variables(env_dir)}
+    environ |= {
+        "CONDA_DEFAULT_ENV": name,
+        "PATH": f"{env_dir}/bin:{search_path}",
+        **conda.read_conda_env_variables(env_dir),
+    }
     return RayEnvironment(
-        ray, str(env_dir / "bin/python"), ("bash", "-c", FALLBACK_ACTIVATION_SCRIPT, str(env_dir)), environ
+        ray, str(env_dir / "bin/python"), ("bash", "-c", ACTIVATE_WITHOUT_CONDA_SCRIPT, str(env_dir)), environ
     )
 
 

@@ -54,12 +54,12 @@ def _choose_temp_dir(spec: NodeSpec) -> str:
     return legacy_temp_dir if gcs_address.endswith(f":{spec['head_port']}") else spec["temp_dir"]
 
 
-def matches_node_name(name: str, spec: NodeSpec) -> bool:
+def matches_node_name(node_name: str, spec: NodeSpec) -> bool:
     """Return whether a Ray node name refers to the node in ``spec``.
 
-    ``name`` may end in an SSH port. The first release of sage-cluster-lab appended the port if a host had two nodes.
+    ``node_name`` may end in an SSH port. Release 0.1.0 appended the port if a host had two nodes.
     """
-    return spec["name"] in (name, name.rpartition(":")[0])
+    return spec["name"] in (node_name, node_name.rpartition(":")[0])
 
 
 def _read_last_gcs_address(directory: str) -> str:

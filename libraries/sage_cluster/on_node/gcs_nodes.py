@@ -14,9 +14,16 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import RayNodeInfo
 
 NODE_INFO_SERVICE = "/ray.rpc.NodeInfoGcsService"
-NODE_ID_FIELD, ADDRESS_FIELD, STATE_FIELD, RESOURCES_FIELD, NAME_FIELD, DEATH_INFO_FIELD = 1, 2, 7, 11, 12, 29
+NODE_ID_FIELD, NODE_ADDRESS_FIELD, NODE_STATE_FIELD, NODE_RESOURCES_FIELD, NODE_NAME_FIELD, NODE_DEATH_INFO_FIELD = (
+    1,
+    2,
+    7,
+    11,
+    12,
+    29,
+)
 DEATH_REASON_UNEXPECTED = 2
-DRAIN_METHOD = "/ray.rpc.autoscaler.AutoscalerStateService/DrainNode"
+DRAIN_NODE_RPC_PATH = "/ray.rpc.autoscaler.AutoscalerStateService/DrainNode"
 DRAIN_REASON_PREEMPTION = 2
 DRAIN_MESSAGE = "removed by sage-cluster"
 
@@ -26,14 +33,14 @@ def list_nodes(address: str, port: int, timeout: float, token: str) -> list[RayN
 
     Raises OSError if the connection fails. Raises ValueError if the call is rejected or the reply cannot be parsed.
     """
-    reply = _call_gcs(address, port, "GetAllNodeInfo", b"", timeout, token)
+    reply = _call_node_info_service(address, port, "GetAllNodeInfo", b"", timeout, token)
     return [_parse_node(node) for node in reply.get_messages(2)]
 
 
 def unregister_node(address: str, port: int, timeout: float, token: str, *, node_id: str, reason: str) -> None:
     """Tell the GCS that a raylet has died. Raises OSError or ValueError if the call fails."""
     death_info = encode_field(1, DEATH_REASON_UNEXPECTED) + encode_field(2, reason.encode())
-    _call_gcs(
+    _call_node_info_service(
         address,
         port,
         "UnregisterNode",
@@ -54,11 +61,15 @@ def drain_node(address: str, port: int, timeout: float, token: str, *, node_id: 
         + encode_field(3, DRAIN_MESSAGE.encode())
         + encode_field(4, int(deadline * 1000))
     )
-    if not ProtobufMessage(call_unary_method(address, port, DRAIN_METHOD, request, timeout, token)).get_integer(1):
+    if not ProtobufMessage(call_unary_method(address, port, DRAIN_NODE_RPC_PATH, request, timeout, token)).get_integer(
+        1
+    ):
         raise ValueError("the drain was rejected")
 
 
-def _call_gcs(address: str, port: int, method: str, request: bytes, timeout: float, token: str) -> ProtobufMessage:
+def _call_node_info_service(
+    address: str, port: int, method: str, request: bytes, timeout: float, token: str
+) -> ProtobufMessage:
     reply = ProtobufMessage(call_unary_method(address, port, f"{NODE_INFO_SERVICE}/{method}", request, timeout, token))
     status = ProtobufMessage(reply.get_bytes(1))
     if status.get_integer(1):
@@ -67,14 +78,14 @@ def _call_gcs(address: str, port: int, method: str, request: bytes, timeout: flo
 
 
 def _parse_node(node: ProtobufMessage) -> RayNodeInfo:
-    if not node.get_bytes(NODE_ID_FIELD) or not node.get_bytes(ADDRESS_FIELD):
+    if not node.get_bytes(NODE_ID_FIELD) or not node.get_bytes(NODE_ADDRESS_FIELD):
         raise ValueError("a node has no id or no address")
-    resources = {entry.get_bytes(1).decode(): entry.get_double(2) for entry in node.get_messages(RESOURCES_FIELD)}
+    resources = {entry.get_bytes(1).decode(): entry.get_double(2) for entry in node.get_messages(NODE_RESOURCES_FIELD)}
     return {
         "node_id": node.get_bytes(NODE_ID_FIELD).hex(),
-        "node_ip": node.get_bytes(ADDRESS_FIELD).decode(),
-        "node_name": node.get_bytes(NAME_FIELD).decode(),
-        "state": "DEAD" if node.get_integer(STATE_FIELD) else "ALIVE",
-        "state_message": ProtobufMessage(node.get_bytes(DEATH_INFO_FIELD)).get_bytes(2).decode(),
+        "node_ip": node.get_bytes(NODE_ADDRESS_FIELD).decode(),
+        "node_name": node.get_bytes(NODE_NAME_FIELD).decode(),
+        "state": "DEAD" if node.get_integer(NODE_STATE_FIELD) else "ALIVE",
+        "state_message": ProtobufMessage(node.get_bytes(NODE_DEATH_INFO_FIELD)).get_bytes(2).decode(),
         "resources": {name: amount for name, amount in resources.items() if not name.startswith("node:")},
     }

@@ -16,7 +16,7 @@ from sage_cluster.on_node.versions import get_unsupported_option_reason
 
 STORAGE_DIR_NAME = "sage_cluster_gcs_storage"
 STORAGE_PATH_OPTION = "gcs_storage_path"
-RECONNECT_TIMEOUT_ENVIRON = {"RAY_gcs_rpc_server_reconnect_timeout_s": "600"}
+GCS_RECONNECT_TIMEOUT_ENVIRON = {"RAY_gcs_rpc_server_reconnect_timeout_s": "600"}
 """The variable that makes workers wait 600 s for a rebooting head, as KubeRay does. Ray's default is 60 s."""
 
 
@@ -52,7 +52,7 @@ def build_gcs_storage_environ(temp_dir: str, environment: RayEnvironment) -> dic
     }
 
 
-def make_storage_directory(environ: Mapping[str, str]) -> None:
+def create_gcs_storage_parent_dir(environ: Mapping[str, str]) -> None:
     """Create the parent directory of the GCS's on-disk database with mode 0700.
 
     The database path is read from ``environ``. Does nothing if no path is set there.

@@ -16,12 +16,12 @@ from sage_cluster.on_node.ports import join_host_port
 HTTP2_PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 DATA_FRAME, HEADERS_FRAME, RST_STREAM_FRAME, SETTINGS_FRAME, GOAWAY_FRAME, WINDOW_UPDATE_FRAME = 0, 1, 3, 4, 7, 8
 END_STREAM_FLAG, END_HEADERS_FLAG = 1, 4
-FRAME_HEADER_BYTES, MESSAGE_HEADER_BYTES = 9, 5
+FRAME_HEADER_BYTES, GRPC_MESSAGE_HEADER_BYTES = 9, 5
 WINDOW_SIZE_SETTING_ID, FLOW_CONTROL_WINDOW_BYTES = 4, 1 << 30
 """The HTTP/2 window setting, and a size so large that no reply has to be acknowledged."""
 WIRE_TYPE_VARINT, WIRE_TYPE_LENGTH_DELIMITED = 0, 2
-SIZE_BY_WIRE_TYPE = {1: 8, 5: 4}
-SEVEN_BIT_MASK, CONTINUATION_BIT = 0x7F, 0x80
+FIXED_SIZE_BY_WIRE_TYPE = {1: 8, 5: 4}
+SEVEN_BIT_MASK, VARINT_CONTINUATION_BIT = 0x7F, 0x80
 
 
 def call_unary_method(address: str, port: int, method: str, request: bytes, timeout: float, token: str = "") -> bytes:
@@ -52,11 +52,11 @@ def call_unary_method(address: str, port: int, method: str, request: bytes, time
             + _encode_frame(DATA_FRAME, END_STREAM_FLAG, 1, struct.pack(">BI", 0, len(request)) + request)
         )
         body = _read_body(connection, deadline)
-    if len(body) < MESSAGE_HEADER_BYTES or body[:MESSAGE_HEADER_BYTES] != struct.pack(
-        ">BI", 0, len(body) - MESSAGE_HEADER_BYTES
+    if len(body) < GRPC_MESSAGE_HEADER_BYTES or body[:GRPC_MESSAGE_HEADER_BYTES] != struct.pack(
+        ">BI", 0, len(body) - GRPC_MESSAGE_HEADER_BYTES
     ):
         raise ValueError(f"{method} was rejected")
-    return body[MESSAGE_HEADER_BYTES:]
+    return body[GRPC_MESSAGE_HEADER_BYTES:]
 
 
 def encode_field(field_number: int, value: int | bytes) -> bytes:
@@ -74,19 +74,19 @@ class ProtobufMessage:
         self._raw_values_by_field_number: dict[int, list[bytes]] = {}
         offset = 0
         while offset < len(data):
-            key, offset = _read_varint(data, offset)
-            number, wire_type = key >> 3, key & 7
+            tag, offset = _read_varint(data, offset)
+            field_number, wire_type = tag >> 3, tag & 7
             if wire_type == WIRE_TYPE_VARINT:
-                self._integers_by_field_number[number], offset = _read_varint(data, offset)
+                self._integers_by_field_number[field_number], offset = _read_varint(data, offset)
                 continue
             size, offset = (
                 _read_varint(data, offset)
                 if wire_type == WIRE_TYPE_LENGTH_DELIMITED
-                else (SIZE_BY_WIRE_TYPE.get(wire_type, -1), offset)
+                else (FIXED_SIZE_BY_WIRE_TYPE.get(wire_type, -1), offset)
             )
             if not 0 <= size <= len(data) - offset:
-                raise ValueError(f"field {number} is malformed")
-            self._raw_values_by_field_number.setdefault(number, []).append(data[offset : offset + size])
+                raise ValueError(f"field {field_number} is malformed")
+            self._raw_values_by_field_number.setdefault(field_number, []).append(data[offset : offset + size])
             offset += size
 
     def get_integer(self, field_number: int) -> int:
@@ -157,7 +157,7 @@ def _encode_varint(value: int) -> bytes:
     return (
         bytes([value])
         if value <= SEVEN_BIT_MASK
-        else bytes([value & SEVEN_BIT_MASK | CONTINUATION_BIT]) + _encode_varint(value >> 7)
+        else bytes([value & SEVEN_BIT_MASK | VARINT_CONTINUATION_BIT]) + _encode_varint(value >> 7)
     )
 
 
@@ -166,6 +166,6 @@ def _read_varint(data: bytes, offset: int) -> tuple[int, int]:
     value = 0
     for index, byte in enumerate(data[offset : offset + 10]):
         value |= (byte & SEVEN_BIT_MASK) << 7 * index
-        if not byte & CONTINUATION_BIT:
+        if not byte & VARINT_CONTINUATION_BIT:
             return value, offset + index + 1
     raise ValueError("a number is cut off")

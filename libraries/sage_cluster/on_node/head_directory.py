@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.environment import RayEnvironment
     from sage_cluster.on_node.protocol import StartSpec
 
-FIRST_VERSION_WITH_WORKER_TEMP_DIR = (2, 55)
+WORKER_TEMP_DIR_MIN_VERSION = (2, 55)
 
 
 def get_inherited_temp_dir(spec: StartSpec, environment: RayEnvironment) -> str:
@@ -38,10 +38,10 @@ def get_inherited_temp_dir(spec: StartSpec, environment: RayEnvironment) -> str:
     if not head_temp_dir or os.path.normpath(head_temp_dir) == os.path.normpath(spec["temp_dir"]):
         return ""
     try:
-        version = (spec["head_versions"] or query_ray_versions(environment))["ray"]
+        ray_version = (spec["head_versions"] or query_ray_versions(environment))["ray"]
     except VersionMismatchError:
         return ""  # cluster.version_check is off; the session is linked once its raylet runs
-    return head_temp_dir if () < parse_major_minor(version) < FIRST_VERSION_WITH_WORKER_TEMP_DIR else ""
+    return head_temp_dir if () < parse_major_minor(ray_version) < WORKER_TEMP_DIR_MIN_VERSION else ""
 
 
 def check_inherited_temp_dir(directory: str) -> None:
@@ -54,7 +54,7 @@ def check_inherited_temp_dir(directory: str) -> None:
 
 
 @contextmanager
-def link_and_lock_session(head_temp_dir: str, spec: StartSpec, deadline: float) -> Iterator[None]:
+def link_and_lock_session_dir(head_temp_dir: str, spec: StartSpec, deadline: float) -> Iterator[None]:
     """Create a Ray session directory under ``head_temp_dir``, and lock it while a worker starts.
 
     A symlink to the session is put in the worker's ``temp_dir``. Does nothing if ``head_temp_dir`` is empty. Raises

@@ -21,8 +21,8 @@ if TYPE_CHECKING:
 
     from sage_cluster.on_node.protocol import HealthCheckResult, NodeSpec
 
-MAX_OUTPUT_BYTES = 65536
-MAX_SHOWN_CHARACTERS = 1000
+OUTPUT_TAIL_BYTES = 65536
+MAX_REPORTED_OUTPUT_CHARS = 1000
 
 
 def check_health(spec: NodeSpec) -> HealthCheckResult:
@@ -48,8 +48,10 @@ def run_health_check(spec: NodeSpec, environment: RayEnvironment) -> str:
     if health_check_settings["gpus"] and shutil.which("nvidia-smi", path=environ.get("PATH")):
         problem, output = _run_command(["nvidia-smi", "-L"], environ, deadline)
         if (gpu_count := _count_gpus(output)) < health_check_settings["gpus"]:
-            gpu_problem = problem or f"lists {gpu_count} GPUs"
-            return _format_failure(f"num_gpus is {health_check_settings['gpus']}, but nvidia-smi {gpu_problem}", output)
+            nvidia_smi_problem = problem or f"lists {gpu_count} GPUs"
+            return _format_failure(
+                f"num_gpus is {health_check_settings['gpus']}, but nvidia-smi {nvidia_smi_problem}", output
+            )
     if not health_check_settings["command"]:
         return ""
     argv = [
@@ -70,7 +72,7 @@ def _count_gpus(nvidia_smi_output: str) -> int:
 
 
 def _format_failure(reason: str, output: str) -> str:
-    return f"{reason}: {output[-MAX_SHOWN_CHARACTERS:]}" if output else reason
+    return f"{reason}: {output[-MAX_REPORTED_OUTPUT_CHARS:]}" if output else reason
 
 
 def _run_command(argv: list[str], environ: Mapping[str, str], deadline: float) -> tuple[str, str]:
@@ -91,5 +93,5 @@ def _run_command(argv: list[str], environ: Mapping[str, str], deadline: float) -
         with suppress(OSError, subprocess.TimeoutExpired):
             os.killpg(process.pid, signal.SIGKILL)
             process.wait(1)
-        output.seek(max(0, os.fstat(output.fileno()).st_size - MAX_OUTPUT_BYTES))
-        return problem, output.read(MAX_OUTPUT_BYTES).decode(errors="replace").strip()
+        output.seek(max(0, os.fstat(output.fileno()).st_size - OUTPUT_TAIL_BYTES))
+        return problem, output.read(OUTPUT_TAIL_BYTES).decode(errors="replace").strip()

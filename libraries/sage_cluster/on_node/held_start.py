@@ -13,7 +13,7 @@ from sage_cluster.on_node.environment import environment_of
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.launcher import PreloadedRayCli
 from sage_cluster.on_node.main import handle_request
-from sage_cluster.on_node.node_lock import with_node_lock_unless_stopped
+from sage_cluster.on_node.node_lock import with_node_lock_unless_outdated
 from sage_cluster.on_node.resources import increase_open_file_limit
 from sage_cluster.on_node.sessions import find_session_processes
 from sage_cluster.on_node.start import build_ray_environ, start_node
@@ -45,7 +45,7 @@ def held_start(spec: StartSpec) -> StartResponse:
         if not (line := sys.stdin.readline()):
             raise StartRequestNotReceivedError("the controller did not release this start; start again")
         result: StartResponse = handle_request(
-            with_node_lock_unless_stopped(partial(start_node, preloaded_cli=preloaded_cli)),
+            with_node_lock_unless_outdated(partial(start_node, preloaded_cli=preloaded_cli)),
             {**json.loads(line), "env": spec["env"]},
         )
         return result

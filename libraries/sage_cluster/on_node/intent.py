@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 INTENT_RUN = "run"
 INTENT_STOPPED = "stopped"
-ALL_NODES_KEY = "all nodes"
+CLUSTER_STOP_KEY = "all nodes"
 """The key of the last stop of the whole cluster."""
 EPOCH_KEY = "epoch"
 """The key of the record's creation time, which distinguishes a rebuilt cluster from an older one of the same name."""
@@ -42,13 +42,13 @@ def merge_entries(*replicas: Mapping[str, VersionedEntry]) -> VersionedEntries:
     cluster of the same name. From such a copy, only the entries written since the newest epoch are merged.
     """
     latest_entries: VersionedEntries = {}
-    epoch = max((replica.get(EPOCH_KEY, EMPTY_ENTRY)[0] for replica in replicas), default=0)
+    latest_epoch = max((replica.get(EPOCH_KEY, EMPTY_ENTRY)[0] for replica in replicas), default=0)
     for replica in replicas:
-        has_latest_epoch = replica.get(EPOCH_KEY, EMPTY_ENTRY)[0] == epoch
+        has_latest_epoch = replica.get(EPOCH_KEY, EMPTY_ENTRY)[0] == latest_epoch
         for key, entry in replica.items():
-            if has_latest_epoch or entry[0] >= epoch:
+            if has_latest_epoch or entry[0] >= latest_epoch:
                 latest_entries[key] = max(entry, latest_entries.get(key, EMPTY_ENTRY))
-    cluster_stop_entry = latest_entries.get(ALL_NODES_KEY, EMPTY_ENTRY)
+    cluster_stop_entry = latest_entries.get(CLUSTER_STOP_KEY, EMPTY_ENTRY)
     return {
         key: entry
         for key, entry in latest_entries.items()
@@ -69,7 +69,7 @@ def get_node_entry(entries: Mapping[str, VersionedEntry], node_name: str) -> Ver
 
     Returns an empty entry with clock 0 if nothing is recorded.
     """
-    return max(entries.get(f"{NODE_KEY_PREFIX}{node_name}", EMPTY_ENTRY), entries.get(ALL_NODES_KEY, EMPTY_ENTRY))
+    return max(entries.get(f"{NODE_KEY_PREFIX}{node_name}", EMPTY_ENTRY), entries.get(CLUSTER_STOP_KEY, EMPTY_ENTRY))
 
 
 def compute_entries_checksum(entries: Mapping[str, VersionedEntry]) -> str:

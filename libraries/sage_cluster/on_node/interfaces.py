@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 
     from sage_cluster.on_node.protocol import NodeSpec
 
-ADDRESS_VARIABLE = "SAGE_NODE_ADDRESS"
-INTERFACE_VARIABLE = "SAGE_NODE_INTERFACE"
+NODE_ADDRESS_VARIABLE = "SAGE_NODE_ADDRESS"
+NODE_INTERFACE_VARIABLE = "SAGE_NODE_INTERFACE"
 GLOO_INTERFACE_VARIABLE = "GLOO_SOCKET_IFNAME"
 SIOCGIFCONF = 0x8912
 IFREQ_STRUCT = struct.Struct("16s4x4s2P")
@@ -30,7 +30,7 @@ MAX_INTERFACE_ADDRESSES = 4096
 
 
 def build_network_variables(address: str) -> dict[str, str]:
-    return {ADDRESS_VARIABLE: address, INTERFACE_VARIABLE: find_interface(address)}
+    return {NODE_ADDRESS_VARIABLE: address, NODE_INTERFACE_VARIABLE: find_interface(address)}
 
 
 def get_gloo_variables(environ: Mapping[str, str]) -> dict[str, str]:
@@ -39,12 +39,12 @@ def get_gloo_variables(environ: Mapping[str, str]) -> dict[str, str]:
     The result is empty unless Gloo would otherwise bind to the loopback interface. That happens on Debian, for example,
     where the host name resolves to 127.0.1.1.
     """
-    if GLOO_INTERFACE_VARIABLE in environ or not environ.get(INTERFACE_VARIABLE):
+    if GLOO_INTERFACE_VARIABLE in environ or not environ.get(NODE_INTERFACE_VARIABLE):
         return {}
     with suppress(OSError, UnicodeError):
         if ports.is_routable(ports.resolve_host(socket.gethostname())):
             return {}
-    return {GLOO_INTERFACE_VARIABLE: environ[INTERFACE_VARIABLE]}
+    return {GLOO_INTERFACE_VARIABLE: environ[NODE_INTERFACE_VARIABLE]}
 
 
 def find_ray_address(spec: NodeSpec) -> str:
@@ -71,14 +71,14 @@ def find_interface(address: str) -> str:
     """
     with suppress(OSError):
         if ":" not in address:
-            return _read_ipv4_interfaces().get(address, "")
+            return _read_interface_by_ipv4_address().get(address, "")
         hex_address = socket.inet_pton(socket.AF_INET6, address).hex()
         with open("/proc/net/if_inet6") as table:
             return next((line.split()[-1] for line in table if line.startswith(hex_address)), "")
     return ""
 
 
-def _read_ipv4_interfaces() -> dict[str, str]:
+def _read_interface_by_ipv4_address() -> dict[str, str]:
     buffer = array.array("B", bytes(MAX_INTERFACE_ADDRESSES * IFREQ_STRUCT.size))
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp_socket:
         ioctl_result = fcntl.ioctl(udp_socket, SIOCGIFCONF, struct.pack("iP", len(buffer), buffer.buffer_info()[0]))

@@ -20,7 +20,7 @@ from sage_cluster.on_node.job_runs import (
     write_job_failures,
 )
 from sage_cluster.on_node.record import read_succeeded_job_keys
-from sage_cluster.on_node.rest_api import MAX_MESSAGE_CHARACTERS, RayRestClient, get_run_number, shorten_ray_message
+from sage_cluster.on_node.rest_api import MAX_RAY_MESSAGE_CHARACTERS, RayRestClient, get_run_number, shorten_ray_message
 from sage_cluster.on_node.sessions import find_session_processes
 from sage_cluster.on_node.work import WORK_CONFIG_FILE_NAME, lock_work_config_file
 
@@ -41,22 +41,22 @@ def record_and_retry_failed_jobs(spec: JobRetrySpec) -> FailedJobs:
     """
     raylet = next((process for process in find_session_processes(spec["temp_dir"]) if process.role == "raylet"), None)
     failed_jobs: list[FailedJob] = []
-    with lock_work_config_file(spec) as work_file_content:
-        if raylet is None or work_file_content.get("applied_on") != raylet.node_id:
+    with lock_work_config_file(spec) as work_config:
+        if raylet is None or work_config.get("applied_on") != raylet.node_id:
             return {"failed": failed_jobs}
         ray_api = RayRestClient(spec, raylet, spec["answer_timeout"])
         # If the response to an earlier retry was lost, that run appears only in Ray's full job list.
-        latest_runs = ray_api.fetch_latest_job_runs(None if spec["retry"] else work_file_content.get("runs"))
+        latest_runs = ray_api.fetch_latest_job_runs(None if spec["retry"] else work_config.get("runs"))
         succeeded_job_keys = read_succeeded_job_keys(spec)
-        submission_id_by_job = {identity: run["submission_id"] for identity, run in latest_runs.items()}
-        jobs = work_file_content["declared"]["jobs"]
+        submission_id_by_job = {job_identity: run["submission_id"] for job_identity, run in latest_runs.items()}
+        jobs = work_config["declared"]["jobs"]
         for name, job in jobs.items():
-            run = latest_runs.get(identity := get_job_identity(name, job))
+            run = latest_runs.get(job_identity := get_job_identity(name, job))
             if not run or run["status"] != "FAILED" or get_job_success_key(name, job) in succeeded_job_keys:
                 continue
-            failure = _record_failure(spec, name, identity, run, raylet)
+            failure = _record_failure(spec, name, job_identity, run, raylet)
             if failure["run"] in spec["retry"] and not failure["is_final"] and not _is_driver_running(spec, run):
-                submission_id_by_job[identity] = submit_job(spec, ray_api, name, job, get_run_number(run))
+                submission_id_by_job[job_identity] = submit_job(spec, ray_api, name, job, get_run_number(run))
             else:
                 failed_jobs.append(failure)
         if spec["retry"]:
@@ -66,7 +66,10 @@ def record_and_retry_failed_jobs(spec: JobRetrySpec) -> FailedJobs:
             cluster_files.write_json(
                 spec,
                 WORK_CONFIG_FILE_NAME,
-                {**work_file_content, "runs": [submission_id_by_job[identity] for identity in declared_job_identities]},
+                {
+                    **work_config,
+                    "runs": [submission_id_by_job[job_identity] for job_identity in declared_job_identities],
+                },
             )
     return {"failed": failed_jobs}
 
@@ -77,21 +80,21 @@ def _record_failure(
     failures, retry_limit, submission_id = read_job_failures(spec), spec["limits"].get(name, 0), run["submission_id"]
     last_failure = failures.get(job_identity, {})
     is_new_failure = last_failure.get("run") != submission_id
-    attempt = last_failure.get("attempt", 0) + is_new_failure
+    attempt_count = last_failure.get("attempt", 0) + is_new_failure
     failure: FailedJob = {
         "name": name,
         "run": submission_id,
-        "attempt": attempt,
+        "attempt": attempt_count,
         "error": _get_error_message(run, raylet) if is_new_failure else last_failure["error"],
-        "is_final": attempt > retry_limit,
+        "is_final": attempt_count > retry_limit,
         "is_reported": submission_id in spec["reported"] or (not is_new_failure and last_failure["is_reported"]),
     }
     # A new head runs a failed job again, unless the job has used up its configured retries.
-    if (failure_record := {**failure, "is_exhausted": 0 < retry_limit < attempt}) != last_failure:
-        other_failures = {
+    if (failure_record := {**failure, "is_exhausted": 0 < retry_limit < attempt_count}) != last_failure:
+        other_jobs_failures = {
             key: other_failure for key, other_failure in failures.items() if other_failure["name"] != name
         }
-        write_job_failures(spec, {**other_failures, job_identity: failure_record})
+        write_job_failures(spec, {**other_jobs_failures, job_identity: failure_record})
     return failure
 
 
@@ -108,7 +111,7 @@ def _get_error_message(run: dict[str, Any], raylet: Process) -> str:
         log.seek(max(0, os.path.getsize(path) - LOG_TAIL_BYTES))
         exception_lines = EXCEPTION_LINE_PATTERN.findall(log.read(LOG_TAIL_BYTES).decode(errors="replace"))
         if exception_lines and exception_lines[-1] not in ray_message:
-            return f"{exception_lines[-1][:MAX_MESSAGE_CHARACTERS]}\n...{ray_message}"
+            return f"{exception_lines[-1][:MAX_RAY_MESSAGE_CHARACTERS]}\n...{ray_message}"
     return ray_message
 
 

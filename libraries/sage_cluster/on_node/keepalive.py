@@ -29,20 +29,20 @@ def build_keepalive_arguments(
 
     Append the result to the head's ``ray_args``. The user's own keepalive settings take precedence.
     """
-    if not interval_seconds or is_keepalive_interval_set(ray_args, environ):
+    if not interval_seconds or has_user_keepalive_interval(ray_args, environ):
         return []
-    settings = {
+    keepalive_settings = {
         KEEPALIVE_INTERVAL_KEY: round(interval_seconds * 1000),
         **({} if f"RAY_{KEEPALIVE_TIMEOUT_KEY}" in environ else {KEEPALIVE_TIMEOUT_KEY: KEEPALIVE_TIMEOUT_MS}),
     }
     try:
-        user_settings = json.loads(get_option_value(ray_args, SYSTEM_CONFIG_OPTION) or "{}")
-        return [f"{SYSTEM_CONFIG_OPTION}={json.dumps({**settings, **user_settings})}"]
+        user_system_config = json.loads(get_option_value(ray_args, SYSTEM_CONFIG_OPTION) or "{}")
+        return [f"{SYSTEM_CONFIG_OPTION}={json.dumps({**keepalive_settings, **user_system_config})}"]
     except (ValueError, TypeError):
         return []  # Ray reports the malformed option
 
 
-def is_keepalive_interval_set(ray_args: Sequence[str], environ: Mapping[str, str]) -> bool:
+def has_user_keepalive_interval(ray_args: Sequence[str], environ: Mapping[str, str]) -> bool:
     return f"RAY_{KEEPALIVE_INTERVAL_KEY}" in environ or KEEPALIVE_INTERVAL_KEY in (
         get_option_value(ray_args, SYSTEM_CONFIG_OPTION) or ""
     )

@@ -17,7 +17,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.environment import RayEnvironment, python_of_script
-from sage_cluster.on_node.interfaces import ADDRESS_VARIABLE, GLOO_INTERFACE_VARIABLE, INTERFACE_VARIABLE
+from sage_cluster.on_node.interfaces import GLOO_INTERFACE_VARIABLE, NODE_ADDRESS_VARIABLE, NODE_INTERFACE_VARIABLE
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -25,9 +25,9 @@ if TYPE_CHECKING:
 
 RAY_SCRIPT_IMPORT_LINE = b"from ray.scripts.scripts import main"
 """The line that identifies pip's `ray` script. Any other `ray`, such as a wrapper, is run directly."""
-MAX_SCRIPT_READ_BYTES = 1000
-VARIABLES_READ_AFTER_IMPORT = frozenset(
-    {"RAY_AUTH_TOKEN_PATH", ADDRESS_VARIABLE, INTERFACE_VARIABLE, GLOO_INTERFACE_VARIABLE}
+RAY_SCRIPT_READ_LIMIT_BYTES = 1000
+VARIABLES_UNUSED_AT_RAY_IMPORT = frozenset(
+    {"RAY_AUTH_TOKEN_PATH", NODE_ADDRESS_VARIABLE, NODE_INTERFACE_VARIABLE, GLOO_INTERFACE_VARIABLE}
 )
 """Variables that Ray does not read while it is imported."""
 LAUNCHER_PROGRAM = """
@@ -64,13 +64,13 @@ arg_end in proc_pid_stat(5).
 """
 
 
-def get_fast_ray_cli_prefix(environment: RayEnvironment, environ: Mapping[str, str]) -> list[str]:
+def get_ray_launcher_argv(environment: RayEnvironment, environ: Mapping[str, str]) -> list[str]:
     """Return a command prefix that speeds up the `ray` script by skipping unneeded imports.
 
     Returns an empty list if `ray` is not the standard script that pip installs.
     """
     with suppress(OSError), open(environment.ray, "rb") as file:
-        script = file.read(MAX_SCRIPT_READ_BYTES)
+        script = file.read(RAY_SCRIPT_READ_LIMIT_BYTES)
         python = python_of_script(environment.ray, environ.get("PATH"))
         shebang_has_options = len(script.partition(b"\n")[0].split()) > 1 and not script.startswith(b"#!/usr/bin/env ")
         if python and RAY_SCRIPT_IMPORT_LINE in script and not shebang_has_options:
@@ -105,7 +105,7 @@ class PreloadedRayCli:
 
         Returns None if `ray` is not the standard script that pip installs, or if the subprocess cannot be started.
         """
-        if launcher_argv := get_fast_ray_cli_prefix(environment, environ):
+        if launcher_argv := get_ray_launcher_argv(environment, environ):
             with suppress(OSError):
                 return cls(environment, launcher_argv, environ)
         return None
@@ -120,7 +120,7 @@ class PreloadedRayCli:
             name for name in {*environ, *self._environ} if environ.get(name) != self._environ.get(name)
         }
         if (
-            changed_variables - VARIABLES_READ_AFTER_IMPORT
+            changed_variables - VARIABLES_UNUSED_AT_RAY_IMPORT
             or command[0] != self._ray_path
             or self.process.poll() is not None
             or not self.process.stdin

@@ -12,9 +12,9 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 SECONDS_PER_DAY = 86400
-MAX_KEPT_TAIL_BYTES = 2**20
+MAX_TRUNCATED_LOG_BYTES = 2**20
 TRUNCATION_NOTICE = b"[earlier lines were removed: cluster.log_max_size]\n"
-DEFAULT_LOG_SIZE_WARNING_BYTES = 10**9
+DEFAULT_WARNING_THRESHOLD_BYTES = 10**9
 LOG_SCAN_TIMEOUT_SECONDS = 0.2
 """The time limit for measuring a session's logs during a status query. There can be millions of log files."""
 
@@ -25,16 +25,16 @@ def get_log_size_warnings(directory: str, max_bytes: int | None, disk_capacity_b
     The limit is ``max_bytes`` or a quarter of the disk, whichever is smaller. ``max_bytes`` defaults to 1 GB.
     """
     deadline = time.monotonic() + LOG_SCAN_TIMEOUT_SECONDS
-    total_bytes, largest_file = 0, (0, "")
+    total_bytes, largest_size_and_path = 0, (0, "")
     for size_and_path in _iter_file_sizes(directory):
-        total_bytes, largest_file = total_bytes + size_and_path[0], max(largest_file, size_and_path)
+        total_bytes, largest_size_and_path = total_bytes + size_and_path[0], max(largest_size_and_path, size_and_path)
         if time.monotonic() > deadline:
             break
-    if total_bytes <= min(max_bytes or DEFAULT_LOG_SIZE_WARNING_BYTES, disk_capacity_bytes // 4 or total_bytes):
+    if total_bytes <= min(max_bytes or DEFAULT_WARNING_THRESHOLD_BYTES, disk_capacity_bytes // 4 or total_bytes):
         return []
     return [
         f"Ray's logs are large: at least {total_bytes / 1e6:.0f} MB, "
-        f"of which {largest_file[0] / 1e6:.0f} MB in {largest_file[1]}; "
+        f"of which {largest_size_and_path[0] / 1e6:.0f} MB in {largest_size_and_path[1]}; "
         "empty large files with 'truncate -s 0', or set RAY_ROTATION_MAX_BYTES and RAY_ROTATION_BACKUP_COUNT in env "
         "and restart"
     ]
@@ -67,7 +67,7 @@ def _shrink_logs(session_dir: Path, available_bytes: int, *, may_delete_files: b
     """Try to shrink a session's logs to ``available_bytes``, and return their remaining size in bytes."""
     original_stat = session_dir.stat()
     size_by_path = {path: size for size, path in sorted(_iter_file_sizes(str(session_dir)), reverse=True)}
-    total_bytes, tail_bytes = sum(size_by_path.values()), min(MAX_KEPT_TAIL_BYTES, available_bytes // 10)
+    total_bytes, tail_bytes = sum(size_by_path.values()), min(MAX_TRUNCATED_LOG_BYTES, available_bytes // 10)
     for path, size in size_by_path.items():
         if total_bytes > available_bytes and size > tail_bytes + len(TRUNCATION_NOTICE):
             with suppress(OSError):

@@ -18,10 +18,10 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
     from typing import IO
 
-OUTPUT_MARKER = "sage-cluster-environment:"
+ENVIRON_START_MARKER = "sage-cluster-environment:"
 SHELL_STATE_VARIABLE = "SAGE_CLUSTER_SHELL_STATE"
 """The variable that holds the shell's umask, hard ulimits and soft ulimits, in that order."""
-PRINT_ENVIRON_SCRIPT = f"echo; echo {OUTPUT_MARKER}; env -0"
+PRINT_ENVIRON_SCRIPT = f"echo; echo {ENVIRON_START_MARKER}; env -0"
 SETUP_SCRIPT = (
     'for command do eval "$command" >&2 || { echo "$command" >&2; exit 1; }; done; '
     f'export {SHELL_STATE_VARIABLE}="$(umask; ulimit -aH; ulimit -aS)"; '
@@ -73,17 +73,17 @@ def login_environ(commands: tuple[str, ...], launcher: str = "", timeout_factor:
     if problem or result.returncode:
         if not has_user_commands:
             return {}
-        failed_step = (
+        failed_step_description = (
             f"a command of setup_commands, or '{launcher}' of ray_command,"
             if launcher
             else "a command of setup_commands"
         )
-        raise EnvironmentNotFoundError(f"{failed_step} failed: {problem}")
-    entries = shell_output.rpartition(f"\n{OUTPUT_MARKER}\n")[2].split("\0")
+        raise EnvironmentNotFoundError(f"{failed_step_description} failed: {problem}")
+    entries = shell_output.rpartition(f"\n{ENVIRON_START_MARKER}\n")[2].split("\0")
     return dict(entry.split("=", 1) for entry in entries if "=" in entry)
 
 
-def build_prefix_restoring_shell_state(environ: Mapping[str, str]) -> tuple[str, ...]:
+def build_shell_state_prefix(environ: Mapping[str, str]) -> tuple[str, ...]:
     """Return a command prefix that restores the ulimits, umask and working directory saved in ``environ``."""
     if SHELL_STATE_VARIABLE not in environ:
         return ()
@@ -91,7 +91,8 @@ def build_prefix_restoring_shell_state(environ: Mapping[str, str]) -> tuple[str,
     for flag, value in ULIMIT_LINE_PATTERN.findall(environ[SHELL_STATE_VARIABLE]):
         limits_by_flag.setdefault(flag, []).append(value)
     restore_commands = [
-        f"ulimit -{flag} {values[0]}; ulimit -S{flag} {values[-1]}" for flag, values in limits_by_flag.items()
+        f"ulimit -{flag} {hard_and_soft_limits[0]}; ulimit -S{flag} {hard_and_soft_limits[-1]}"
+        for flag, hard_and_soft_limits in limits_by_flag.items()
     ]
     restore_commands.append(f"umask {environ[SHELL_STATE_VARIABLE].split()[0]}")
     return "bash", "-c", "; ".join([*restore_commands, 'cd "$0" && exec "$@"']), environ.get("PWD", ".")

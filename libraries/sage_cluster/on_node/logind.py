@@ -38,16 +38,22 @@ def get_logout_cleanup_warnings() -> list[str]:
             [*LOGIND_QUERY_COMMAND, *LOGIND_PROPERTIES], {}, QUERY_TIMEOUT_SECONDS
         ).stdout.splitlines()
         is_in_login_session = bool(re.search(r"/session-\w+\.scope", PROC_CGROUP_PATH.read_text()))
-        is_lingering = (LINGER_DIR / user.pw_name).exists()
+        is_linger_enabled = (LINGER_DIR / user.pw_name).exists()
     except (OSError, KeyError, subprocess.TimeoutExpired):
         return []
     if len(property_values) != len(LOGIND_PROPERTIES):
         return []
-    kill_user_processes_value, kill_only_users_value, excluded_users, remove_ipc_value = property_values
+    kill_user_processes_setting, kill_only_users_setting, kill_exclude_users_setting, remove_ipc_setting = (
+        property_values
+    )
     name, quoted_name = user.pw_name, f'"{user.pw_name}"'
-    is_exempt_from_kill = quoted_name in excluded_users or (not user.pw_uid and '"' not in excluded_users)
+    is_exempt_from_kill = quoted_name in kill_exclude_users_setting or (
+        not user.pw_uid and '"' not in kill_exclude_users_setting
+    )
     is_killed_at_logout = (
-        quoted_name in kill_only_users_value if '"' in kill_only_users_value else kill_user_processes_value == "b true"
+        quoted_name in kill_only_users_setting
+        if '"' in kill_only_users_setting
+        else kill_user_processes_setting == "b true"
     )
     if is_in_login_session and is_killed_at_logout and not is_exempt_from_kill:
         return [
@@ -58,9 +64,9 @@ def get_logout_cleanup_warnings() -> list[str]:
     # counts as a logout.
     if (
         not is_in_login_session
-        and remove_ipc_value == "b true"
+        and remove_ipc_setting == "b true"
         and user.pw_uid >= FIRST_REGULAR_UID
-        and not is_lingering
+        and not is_linger_enabled
     ):
         return [
             f"logind removes the shared memory of Ray's tasks when {name} logs out (RemoveIPC); "

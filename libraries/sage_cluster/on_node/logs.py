@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.errors import CannotError
-from sage_cluster.on_node.session_files import SESSION_NAME_GLOB, list_session_log_dirs, list_unarchived_logs
+from sage_cluster.on_node.session_files import SESSION_NAME_GLOB, list_session_log_dirs, list_unarchived_log_dirs
 from sage_cluster.on_node.sessions import find_session_processes
 
 if TYPE_CHECKING:
@@ -30,7 +30,7 @@ def read_log(spec: LogSpec) -> LogTailResponse:
             log_name = os.path.basename(raylet.options.get("--stdout-filepath", log_name))
     live_log_dirs = list_session_log_dirs(temp_dir)
     saved_log_dirs = sorted(Path(spec["log_dir"]).expanduser().glob(SESSION_NAME_GLOB))
-    directories = live_log_dirs or list_unarchived_logs(spec["temp_dir"]) or saved_log_dirs
+    directories = live_log_dirs or list_unarchived_log_dirs(spec["temp_dir"]) or saved_log_dirs
     if not directories:
         raise LogNotFoundError(f"no session has left logs in {spec['temp_dir']} or {spec['log_dir']}")
     directory = directories[-1]
@@ -41,6 +41,12 @@ def read_log(spec: LogSpec) -> LogTailResponse:
     search_text = spec.get("containing", "")
     with path.open(errors="replace") as file:  # Read line by line: the log may not fit in memory.
         last_lines = deque((line for line in file if search_text in line), maxlen=spec["lines"])
-        size = os.lseek(file.fileno(), 0, os.SEEK_CUR)  # the number of bytes read
-    latest_path = f"{temp_dir}/session_latest/logs/{log_name}"
-    return {"path": str(path), "latest": latest_path, "text": "".join(last_lines), "size": size, "files": log_names}
+        bytes_read = os.lseek(file.fileno(), 0, os.SEEK_CUR)  # the number of bytes read
+    session_latest_log_path = f"{temp_dir}/session_latest/logs/{log_name}"
+    return {
+        "path": str(path),
+        "latest": session_latest_log_path,
+        "text": "".join(last_lines),
+        "size": bytes_read,
+        "files": log_names,
+    }

@@ -38,8 +38,8 @@ if TYPE_CHECKING:
 LOCK_TIMEOUT_SECONDS = 5.0
 STDOUT_FD = 1
 PROCESS_NAME_FILE = Path("/proc/self/comm")
-LOCK_NAME_PREFIX_LENGTH = 12
-NODE_PROCESS_NAME_PATTERN = re.compile("raylet|sage[0-9a-f]{11}")
+LOCK_NAME_DIR_PART_LENGTH = 12
+RAYLET_OR_LOCK_NAME_PATTERN = re.compile("raylet|sage[0-9a-f]{11}")
 Spec = TypeVar("Spec", bound="NodeSpec")
 Answer = TypeVar("Answer")
 
@@ -65,7 +65,7 @@ def with_node_lock(command: Callable[[Spec], Answer]) -> Callable[[Spec], Answer
     return run_with_lock
 
 
-def with_node_lock_unless_stopped(command: Callable[[Spec], Answer]) -> Callable[[Spec], Answer]:
+def with_node_lock_unless_outdated(command: Callable[[Spec], Answer]) -> Callable[[Spec], Answer]:
     """Decorate a start command so that it takes the node lock and rejects outdated requests.
 
     A request is outdated if an operator stopped the node after the request was made. This is checked both before and
@@ -74,13 +74,13 @@ def with_node_lock_unless_stopped(command: Callable[[Spec], Answer]) -> Callable
     """
 
     @wraps(command)
-    def run_unless_stopped(spec: Spec) -> Answer:
+    def run_unless_outdated(spec: Spec) -> Answer:
         stop_mark.check_not_stopped_since_request(spec)
         with hold_node_lock(spec["temp_dir"], spec["name"]):
             stop_mark.check_not_stopped_since_request(spec)
             return command(spec)
 
-    return run_unless_stopped
+    return run_unless_outdated
 
 
 @contextmanager
@@ -162,7 +162,7 @@ def is_locked_by_another_node(temp_dir: str, node_name: str) -> bool:
     """
     lock_name = _make_lock_process_name(temp_dir, node_name)
     return any(
-        process.command[:LOCK_NAME_PREFIX_LENGTH] == lock_name[:LOCK_NAME_PREFIX_LENGTH]
+        process.command[:LOCK_NAME_DIR_PART_LENGTH] == lock_name[:LOCK_NAME_DIR_PART_LENGTH]
         and process.command != lock_name
         for process in list_all_processes()
     )
@@ -177,7 +177,7 @@ def has_other_local_nodes(stopping_pids: Collection[int] = ()) -> bool:
     return any(
         _get_network_namespace(process.pid) == _get_network_namespace(os.getpid())
         for process in other_processes
-        if NODE_PROCESS_NAME_PATTERN.fullmatch(process.command)
+        if RAYLET_OR_LOCK_NAME_PATTERN.fullmatch(process.command)
     )
 
 
@@ -194,5 +194,5 @@ def _make_lock_process_name(temp_dir: str, node_name: str = "") -> str:
     Linux limits a process name to 15 characters, so the name contains only checksums of ``temp_dir`` and ``node_name``.
     """
     # A host can see the processes in its containers. Including the pid namespace keeps it from killing them.
-    directory_key = f"{Path('/proc/self/ns/pid').readlink()} {Path(temp_dir)}"
-    return f"sage{zlib.crc32(directory_key.encode()):08x}{zlib.crc32(node_name.encode()) & 0xFFF:03x}"
+    namespace_and_temp_dir = f"{Path('/proc/self/ns/pid').readlink()} {Path(temp_dir)}"
+    return f"sage{zlib.crc32(namespace_and_temp_dir.encode()):08x}{zlib.crc32(node_name.encode()) & 0xFFF:03x}"

@@ -171,8 +171,8 @@ def read_listening_sockets() -> list[ListeningSocket]:
     sockets = []
     for table_path in ("/proc/net/tcp", "/proc/net/tcp6"):
         try:
-            with open(table_path) as lines:
-                rows = [line.split() for line in lines]
+            with open(table_path) as socket_table:
+                rows = [line.split() for line in socket_table]
         except FileNotFoundError:
             continue
         for fields in rows:

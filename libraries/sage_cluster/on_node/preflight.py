@@ -24,8 +24,8 @@ from sage_cluster.on_node.node_lock import is_locked_by_another_node
 from sage_cluster.on_node.processes import get_environ_value, get_process_uid
 from sage_cluster.on_node.ray_arguments import (
     ALL_PORT_OPTIONS,
-    CLIENT_PORT_OPTION,
     DEFAULT_PORT_BY_OPTION,
+    RAY_CLIENT_PORT_OPTION,
     get_option_value,
     get_port_option,
 )
@@ -46,7 +46,7 @@ from sage_cluster.on_node.versions import check_versions
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import RayAndPythonVersions, StartSpec
 
-MIN_FREE_BYTES = 100_000_000
+MIN_DISK_BYTES = 100_000_000
 MIN_FREE_INODES = 100
 DASHBOARD_MODULES = ("aiohttp", "aiohttp_cors", "grpc", "opencensus", "prometheus_client", "pydantic")
 """Modules that come with ``ray[default]``."""
@@ -54,7 +54,7 @@ FIND_MISSING_MODULES_PROGRAM = (
     "import sys; from importlib.util import find_spec; print(*(m for m in sys.argv[1:] if not find_spec(m)))"
 )
 MODULE_CHECK_TIMEOUT_SECONDS = 30.0
-GROUP_OTHER_WRITE_BITS = stat.S_IWGRP | stat.S_IWOTH
+GROUP_AND_WORLD_WRITE_BITS = stat.S_IWGRP | stat.S_IWOTH
 
 
 @dataclass(frozen=True)
@@ -82,9 +82,9 @@ def run_preflight_checks(spec: StartSpec, token: str, launcher_pid: int = 0) -> 
     ``launcher_pid`` is a process that is preloading Ray for this start. It is not counted as a leftover Ray process.
     """
     temp_dir = spec["temp_dir"]
-    running_processes, other_user_processes = find_own_and_foreign_processes(temp_dir)
+    running_processes, foreign_processes = find_own_and_foreign_processes(temp_dir)
     running_processes = [process for process in running_processes if process.pid != launcher_pid]
-    check_no_foreign_ray(other_user_processes, temp_dir)
+    check_no_foreign_ray(foreign_processes, temp_dir)
     environment = environment_of(spec)
     _check_temp_dir_not_shared(spec, running_processes)
     raylet = _find_healthy_raylet(spec, running_processes)
@@ -171,7 +171,7 @@ def _check_owner(temp_dir: str) -> None:
         )
     if (
         directory_stat.st_uid != os.geteuid()
-        and directory_stat.st_mode & GROUP_OTHER_WRITE_BITS
+        and directory_stat.st_mode & GROUP_AND_WORLD_WRITE_BITS
         and not directory_stat.st_mode & stat.S_ISVTX
     ):
         raise StartError(
@@ -186,8 +186,8 @@ def restrict_directory_permissions(temp_dir: str) -> None:
     Ray makes the directory world-writable, which would let anyone replace a session directory in it.
     """
     mode = Path(temp_dir).stat().st_mode & 0o7777
-    if mode & GROUP_OTHER_WRITE_BITS and is_owned_by_current_user(Path(temp_dir).resolve()):
-        Path(temp_dir).chmod(mode & ~GROUP_OTHER_WRITE_BITS)
+    if mode & GROUP_AND_WORLD_WRITE_BITS and is_owned_by_current_user(Path(temp_dir).resolve()):
+        Path(temp_dir).chmod(mode & ~GROUP_AND_WORLD_WRITE_BITS)
 
 
 def check_directory_usable(temp_dir: str) -> None:
@@ -205,9 +205,9 @@ def check_directory_usable(temp_dir: str) -> None:
 def _check_disk_space(temp_dir: str, existing_ancestor: str) -> None:
     disk_stats = os.statvfs(existing_ancestor)
     free_bytes = disk_stats.f_bavail * disk_stats.f_frsize
-    if free_bytes < MIN_FREE_BYTES:
+    if free_bytes < MIN_DISK_BYTES:
         raise StartError(
-            f"the disk of temp_dir {temp_dir} is full: {free_bytes} bytes free, Ray needs {MIN_FREE_BYTES}; make room, "
+            f"the disk of temp_dir {temp_dir} is full: {free_bytes} bytes free, Ray needs {MIN_DISK_BYTES}; make room, "
             "or put temp_dir on another disk"
         )
     if disk_stats.f_files and disk_stats.f_favail < MIN_FREE_INODES:
@@ -235,9 +235,9 @@ def check_ports(spec: StartSpec, environment: RayEnvironment, stopping_processes
         port_by_setting["head.head_port"] = spec["head_port"]
         if spec["dashboard"]:
             port_by_setting["head.dashboard_port"] = spec["dashboard_port"]
-        if get_option_value(spec["ray_args"], CLIENT_PORT_OPTION) is None:
+        if get_option_value(spec["ray_args"], RAY_CLIENT_PORT_OPTION) is None:
             configured_port = spec["ray_client_server_port"]
-            client_port = configured_port or DEFAULT_PORT_BY_OPTION[CLIENT_PORT_OPTION]
+            client_port = configured_port or DEFAULT_PORT_BY_OPTION[RAY_CLIENT_PORT_OPTION]
             if (
                 configured_port or not (client_port in ports_being_freed or _is_port_free(client_port))
             ) and _supports_ray_client(environment):
@@ -267,11 +267,11 @@ def _is_port_free(port: int) -> bool:
 
 
 def _find_healthy_raylet(spec: StartSpec, running_processes: list[Process]) -> Process | None:
-    unsuspended_roles = {process.role for process in running_processes if process.state != "T"}
+    active_process_roles = {process.role for process in running_processes if process.state != "T"}
     if (
         spec["fence"]
-        or "raylet" not in unsuspended_roles
-        or (spec["role"] == "head" and "gcs" not in unsuspended_roles)
+        or "raylet" not in active_process_roles
+        or (spec["role"] == "head" and "gcs" not in active_process_roles)
     ):
         return None
     raylet = next(process for process in running_processes if process.role == "raylet")

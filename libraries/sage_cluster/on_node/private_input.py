@@ -12,7 +12,7 @@ from sage_cluster.on_node.errors import CannotError
 
 ENV_PROMPT_KEY = "env_prompt"
 """The request key which announces that ``env`` follows on standard input. Its value is an optional prompt."""
-END_OF_INPUT = "\x04"
+EOF_CHARACTER = "\x04"
 """The EOF character that the controller sends to unblock login scripts. Surplus ones may reach this program."""
 
 
@@ -32,6 +32,6 @@ def read_env_from_stdin(prompt: str) -> dict[str, str]:
         sys.stdout.write(f"{prompt}\n")
         sys.stdout.flush()
     try:
-        return dict(json.loads(sys.stdin.readline().lstrip(END_OF_INPUT)))
+        return dict(json.loads(sys.stdin.readline().lstrip(EOF_CHARACTER)))
     except (ValueError, TypeError) as error:
         raise InputLostError("the variables of env did not arrive: a login script here reads standard input") from error

@@ -38,11 +38,11 @@ def probe(spec: ProbeSpec) -> ProbeResponse:
     On the head, the result also has Ray's list of nodes. If that list is unavailable, ``ray_problem`` gives the reason.
     """
     temp_dir = spec["temp_dir"]
-    processes, other_user_processes = find_own_and_foreign_processes(temp_dir)
+    processes, foreign_processes = find_own_and_foreign_processes(temp_dir)
     raylet = next((process for process in processes if process.role == "raylet"), None)
     gcs = next((process for process in processes if process.role == "gcs"), None)
     sockets = read_listening_sockets()
-    node_list_fields = _probe_ray_node_list(spec, gcs, other_user_processes)
+    node_list_fields = _probe_ray_node_list(spec, gcs, foreign_processes)
     return {
         **node_list_fields,
         **_read_cluster_wide_fields(spec, raylet if "nodes" in node_list_fields else None),
@@ -83,11 +83,9 @@ def probe_repeatedly(spec: RepeatedProbeSpec) -> None:
             return
 
 
-def _probe_ray_node_list(
-    spec: NodeSpec, gcs: Process | None, other_user_processes: list[Process]
-) -> OptionalProbeFields:
+def _probe_ray_node_list(spec: NodeSpec, gcs: Process | None, foreign_processes: list[Process]) -> OptionalProbeFields:
     try:
-        check_no_foreign_ray(other_user_processes, spec["temp_dir"])
+        check_no_foreign_ray(foreign_processes, spec["temp_dir"])
         if not gcs:
             return {}
         from sage_cluster.on_node.ray_view import query_ray_nodes
@@ -103,7 +101,7 @@ def _read_cluster_wide_fields(spec: NodeSpec, head_raylet: Process | None) -> Op
     ``record`` is the node's copy of the cluster's shared state, if it has one. ``work`` is the status of the configured
     jobs and Serve applications, and is included only if the node is a responsive head.
     """
-    file_names = cluster_files.list_file_name_suffixes(spec, "")
+    file_names = cluster_files.list_names_without_prefix(spec, "")
     fields: OptionalProbeFields = {}
     with suppress(CannotError):
         if "leases.json" in file_names:

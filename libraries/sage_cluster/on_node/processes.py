@@ -13,7 +13,7 @@ from sage_cluster.on_node.waiting import wait_until
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-POLL_SECONDS = 0.02
+EXIT_POLL_INTERVAL_SECONDS = 0.02
 SYS_PIDFD_SEND_SIGNAL, SYS_PIDFD_OPEN = 424, 434
 """The numbers of these system calls, on every architecture."""
 
@@ -45,8 +45,8 @@ def read_process_stat(pid: int) -> ProcessStat | None:
     text = _read_proc_file(pid, "stat")
     if not text:
         return None
-    pid_and_name, _, remaining_text = text.rpartition(")")
-    fields = remaining_text.split()
+    pid_and_name, _, text_after_name = text.rpartition(")")
+    fields = text_after_name.split()
     # A killed process's main thread may exit before its other threads, which still hold its ports.
     state = "D" if fields[0] == "Z" and int(fields[17]) > 1 else fields[0]
     return ProcessStat(pid, int(fields[19]), int(fields[1]), state, pid_and_name.partition("(")[2])
@@ -174,4 +174,4 @@ def _invoke_syscall(*number_and_args: int) -> int:
 
 def wait_for_exit(processes: Sequence[ProcessStat], deadline: float) -> bool:
     """Wait for the processes to exit. Returns whether all did before the monotonic deadline."""
-    return wait_until(lambda: not any(map(is_alive, processes)), deadline, interval=POLL_SECONDS)
+    return wait_until(lambda: not any(map(is_alive, processes)), deadline, interval=EXIT_POLL_INTERVAL_SECONDS)

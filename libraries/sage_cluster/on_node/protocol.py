@@ -10,13 +10,13 @@ from typing import Annotated, Literal, TypeVar, final
 from pydantic import BeforeValidator, Field
 from typing_extensions import NotRequired, TypedDict  # Before Python 3.12, pydantic needs these to check responses.
 
-MAX_DICT_KEYS = 20
+MAX_RESPONSE_DICT_KEYS = 20
 Value = TypeVar("Value")
 
 
 def _check_dict_size(value: object) -> object:
-    if isinstance(value, dict) and len(value) > MAX_DICT_KEYS:
-        raise ValueError(f"it has {len(value)} keys, should have at most {MAX_DICT_KEYS}")
+    if isinstance(value, dict) and len(value) > MAX_RESPONSE_DICT_KEYS:
+        raise ValueError(f"it has {len(value)} keys, should have at most {MAX_RESPONSE_DICT_KEYS}")
     return value
 
 

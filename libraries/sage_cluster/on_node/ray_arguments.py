@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-CLIENT_PORT_OPTION, AGENT_LISTEN_PORT_OPTION = "--ray-client-server-port", "--dashboard-agent-listen-port"
-DEFAULT_PORT_BY_OPTION = {CLIENT_PORT_OPTION: 10001, AGENT_LISTEN_PORT_OPTION: 52365}
+RAY_CLIENT_PORT_OPTION, AGENT_LISTEN_PORT_OPTION = "--ray-client-server-port", "--dashboard-agent-listen-port"
+DEFAULT_PORT_BY_OPTION = {RAY_CLIENT_PORT_OPTION: 10001, AGENT_LISTEN_PORT_OPTION: 52365}
 """The port options that have a fixed default, and those defaults (Ray 2.60)."""
-RANDOM_AGENT_PORT_OPTIONS = ("--dashboard-agent-grpc-port", "--metrics-export-port", "--runtime-env-agent-port")
-RANDOM_PORT_OPTIONS = (*RANDOM_AGENT_PORT_OPTIONS, "--node-manager-port", "--object-manager-port")
+DYNAMIC_AGENT_PORT_OPTIONS = ("--dashboard-agent-grpc-port", "--metrics-export-port", "--runtime-env-agent-port")
+DYNAMIC_PORT_OPTIONS = (*DYNAMIC_AGENT_PORT_OPTIONS, "--node-manager-port", "--object-manager-port")
 """Arguments for ports that Ray chooses itself by default."""
-ALL_PORT_OPTIONS = (*DEFAULT_PORT_BY_OPTION, *RANDOM_PORT_OPTIONS)
+ALL_PORT_OPTIONS = (*DEFAULT_PORT_BY_OPTION, *DYNAMIC_PORT_OPTIONS)
 WORKER_PORT_RANGE_DEFAULTS = {"--min-worker-port": 10002, "--max-worker-port": 19999}
 WORKER_PORT_LIST_OPTION = "--worker-port-list"
 

@@ -36,9 +36,9 @@ if TYPE_CHECKING:
 
 DASHBOARD_QUERY_ERRORS = (OSError, ValueError, KeyError, TypeError)
 """The errors that an HTTP query raises if it gets no valid response from Ray's dashboard."""
-LOOPBACK_BY_WILDCARD = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104 - nothing is bound here
-STATE_API_PATH = "/api/v0/nodes?detail=1&limit=10000"
-QUERY_GCS_PROGRAM = """
+LOOPBACK_BY_WILDCARD_ADDRESS = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104 - nothing is bound here
+STATE_API_NODES_PATH = "/api/v0/nodes?detail=1&limit=10000"
+LIST_NODES_PROGRAM = """
 import json, sys
 from ray._raylet import GcsClient
 nodes = GcsClient(address=sys.argv[1]).get_all_node_info(timeout=float(sys.argv[2]))
@@ -101,12 +101,12 @@ def query_ray_nodes(
         except RayDoesNotAnswerError as error:
             return error
 
-    def have_all_joined(result: list[RayNodeInfo] | RayDoesNotAnswerError) -> bool:
+    def are_awaited_nodes_alive(result: list[RayNodeInfo] | RayDoesNotAnswerError) -> bool:
         return isinstance(result, list) and awaited_ids <= {
             node["node_id"] for node in result if node["state"] == "ALIVE"
         }
 
-    result = wait_until(try_query, time.monotonic() + timeout, have_all_joined)
+    result = wait_until(try_query, time.monotonic() + timeout, are_awaited_nodes_alive)
     if isinstance(result, RayDoesNotAnswerError):
         raise result
     return result
@@ -125,11 +125,11 @@ def query_dashboard(spec: NodeSpec, address: str) -> DashboardStatus:
 
     If the query fails, the result has a ``problem`` message instead.
     """
-    host, port, attempt_timeout = get_dashboard_host(spec, address), spec["dashboard_port"], _get_query_timeout(spec)
+    host, port, query_timeout = get_dashboard_host(spec, address), spec["dashboard_port"], _get_query_timeout(spec)
     url = f"http://{join_host_port(host, port)}"
     try:
         version_response = json.loads(
-            http_get(host, port, "/api/version", attempt_timeout, read_stored_token(spec["temp_dir"]))
+            http_get(host, port, "/api/version", query_timeout, read_stored_token(spec["temp_dir"]))
         )
         return {"url": url, "ray_version": version_response["ray_version"], "session": version_response["session_name"]}
     except DASHBOARD_QUERY_ERRORS as error:
@@ -139,9 +139,9 @@ def query_dashboard(spec: NodeSpec, address: str) -> DashboardStatus:
 def get_dashboard_host(spec: NodeSpec, address: str) -> str:
     """Return the address for connecting to the dashboard. A wildcard bind address is replaced with a real one."""
     host = spec["dashboard_host"]
-    if host not in LOOPBACK_BY_WILDCARD:
+    if host not in LOOPBACK_BY_WILDCARD_ADDRESS:
         return host
-    return address if (":" in address) == (":" in host) else LOOPBACK_BY_WILDCARD[host]
+    return address if (":" in address) == (":" in host) else LOOPBACK_BY_WILDCARD_ADDRESS[host]
 
 
 def drain(spec: DrainSpec) -> DrainResponse:
@@ -187,20 +187,20 @@ def await_raylet_end(spec: SpecWithTimeout) -> RayletExitResponse:
 
 
 def _unregister_nodes(spec: StartSpec, node_ids: Sequence[str]) -> None:
-    host, port, attempt_timeout = spec["head_host"], spec["head_port"], _get_query_timeout(spec)
+    host, port, query_timeout = spec["head_host"], spec["head_port"], _get_query_timeout(spec)
     with suppress(OSError, ValueError):
         for node_id in node_ids:
             unregister_node(
                 host,
                 port,
-                attempt_timeout,
+                query_timeout,
                 read_stored_token(spec["temp_dir"]),
                 node_id=node_id,
                 reason=RAYLET_DEATH_MESSAGE,
             )
         return
     _run_in_ray_python(
-        spec, 2 * attempt_timeout, UNREGISTER_NODES_PROGRAM, join_host_port(host, port), str(attempt_timeout), *node_ids
+        spec, 2 * query_timeout, UNREGISTER_NODES_PROGRAM, join_host_port(host, port), str(query_timeout), *node_ids
     )
 
 
@@ -229,7 +229,7 @@ def _query_nodes_with_fallbacks(spec: NodeSpec, address: str) -> list[RayNodeInf
         response = _run_in_ray_python(
             spec,
             remaining_seconds,
-            QUERY_GCS_PROGRAM,
+            LIST_NODES_PROGRAM,
             join_host_port(address, spec["head_port"]),
             str(_get_query_timeout(spec)),
         )
@@ -248,7 +248,7 @@ def _get_query_timeout(spec: NodeSpec) -> float:
 
 def _query_state_api(spec: NodeSpec, address: str) -> list[RayNodeInfo]:
     host, token = get_dashboard_host(spec, address), read_stored_token(spec["temp_dir"])
-    response = http_get(host, spec["dashboard_port"], STATE_API_PATH, _get_query_timeout(spec), token)
+    response = http_get(host, spec["dashboard_port"], STATE_API_NODES_PATH, _get_query_timeout(spec), token)
     rows = json.loads(response)["data"]["result"]["result"]
     return [
         {

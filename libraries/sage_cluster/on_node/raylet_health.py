@@ -9,8 +9,8 @@ from sage_cluster.on_node.http_get import http_get
 from sage_cluster.on_node.ports import find_listening_ports
 from sage_cluster.on_node.sessions import Process, find_session_processes
 
-HEALTH_TIMEOUT_SECONDS = 2.0
-HEALTH_CHECK_METHOD = "/grpc.health.v1.Health/Check"
+HEALTH_QUERY_TIMEOUT_SECONDS = 2.0
+HEALTH_CHECK_RPC_PATH = "/grpc.health.v1.Health/Check"
 
 
 def get_raylet_health(temp_dir: str, raylet: Process | None) -> str:
@@ -33,13 +33,13 @@ def _query_health_through_agent(temp_dir: str, raylet: Process) -> str:
     except (OSError, ValueError):
         return "unknown"
     try:
-        http_get(raylet.address, port, "/api/local_raylet_healthz", HEALTH_TIMEOUT_SECONDS)
+        http_get(raylet.address, port, "/api/local_raylet_healthz", HEALTH_QUERY_TIMEOUT_SECONDS)
     except (TimeoutError, socket.timeout):  # these differ in Python 3.9
         # The agent blocks while it starts a job. On a slow machine, that takes longer than the supervisor allows.
         is_agent_suspended = any(
             process.role == "agent" and process.state == "T" for process in find_session_processes(temp_dir)
         )
-        return "ok" if not is_agent_suspended and _is_responsive(raylet) else "hung"
+        return "ok" if not is_agent_suspended and _answers_grpc_health_check(raylet) else "hung"
     except ValueError:
         return "hung"
     except OSError:
@@ -47,14 +47,14 @@ def _query_health_through_agent(temp_dir: str, raylet: Process) -> str:
     return "ok"
 
 
-def _is_responsive(raylet: Process) -> bool:
+def _answers_grpc_health_check(raylet: Process) -> bool:
     """Return whether the raylet responds to the same gRPC health check that the GCS uses."""
     from sage_cluster.on_node.grpc_call import call_unary_method
 
     ports = find_listening_ports({raylet.pid})
     for port in ports:
         try:
-            call_unary_method(raylet.address, port, HEALTH_CHECK_METHOD, b"", HEALTH_TIMEOUT_SECONDS)
+            call_unary_method(raylet.address, port, HEALTH_CHECK_RPC_PATH, b"", HEALTH_QUERY_TIMEOUT_SECONDS)
         except socket.timeout:
             return False
         except (OSError, ValueError):

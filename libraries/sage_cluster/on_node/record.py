@@ -44,47 +44,47 @@ def exchange(spec: StateSyncSpec) -> SharedStateRecord:
     """
     try:
         received_entries = intent.unpack_entries(spec["entries"])
-        cluster_definition = (
+        received_definition = (
             intent.unpack_entries(spec["env"][CLUSTER_DEFINITION_KEY]) if CLUSTER_DEFINITION_KEY in spec["env"] else {}
         )
     except ValueError as error:
         raise RecordError(f"the entries for the cluster's record are damaged: {error}; try again") from error
     if not received_entries and not spec["lease"]:
-        return _add_config_to_record(spec, _build_record(_load_desired_state(spec), {}), spec["definition_tag"])
+        return _add_definition_to_record(spec, _build_record(_load_desired_state(spec), {}), spec["definition_tag"])
     try:
-        with open(f"{cluster_files.make_cluster_data_dir(spec)}/lock", "a") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)
-            if cluster_definition:
+        with open(f"{cluster_files.make_cluster_data_dir(spec)}/lock", "a") as lock_file:
+            fcntl.flock(lock_file, fcntl.LOCK_EX)
+            if received_definition:
                 cluster_files.write_json(
                     spec,
                     CLUSTER_DEFINITION_KEY,
                     {
                         "entries": intent.merge_entries(
-                            _read_versioned_entries(spec, CLUSTER_DEFINITION_KEY), cluster_definition
+                            _read_versioned_entries(spec, CLUSTER_DEFINITION_KEY), received_definition
                         )
                     },
                 )
             stored_entries = _load_desired_state(spec)
-            if (entries := intent.merge_entries(stored_entries, received_entries)) != stored_entries:
-                cluster_files.write_json(spec, INTENT_FILE_NAME, {"entries": entries})
+            if (merged_entries := intent.merge_entries(stored_entries, received_entries)) != stored_entries:
+                cluster_files.write_json(spec, INTENT_FILE_NAME, {"entries": merged_entries})
             leases = cluster_files.read_json(spec, LEASES_FILE_NAME)
             lease_outcome = _apply_lease_request(leases, spec["lease"]) if spec["lease"] else "none"
             if spec["lease"]:
                 cluster_files.write_json(spec, LEASES_FILE_NAME, leases, sync_to_disk=False)
-            record = _add_config_to_record(spec, _build_record(entries, leases), spec["definition_tag"])
+            record = _add_definition_to_record(spec, _build_record(merged_entries, leases), spec["definition_tag"])
     except OSError as error:
         problem = f"{cluster_files.get_cluster_data_dir(spec)} cannot be written: {error.strerror}"
         return {
-            **_add_config_to_record(spec, _build_record(_load_desired_state(spec), {}), spec["definition_tag"]),
+            **_add_definition_to_record(spec, _build_record(_load_desired_state(spec), {}), spec["definition_tag"]),
             "problem": problem,
         }
-    return {**record, "outcome": lease_outcome, "missed_stop": _is_head_running_despite_stop(spec, entries)}
+    return {**record, "outcome": lease_outcome, "missed_stop": _is_head_running_despite_stop(spec, merged_entries)}
 
 
 def read_shared_state(spec: NodeSpec) -> SharedStateRecord | None:
     """Return this node's copy of the cluster's shared state, or None if the node does not store one."""
     entries, leases = _load_desired_state(spec), cluster_files.read_json(spec, LEASES_FILE_NAME)
-    return _add_config_to_record(spec, _build_record(entries, leases), None) if entries or leases else None
+    return _add_definition_to_record(spec, _build_record(entries, leases), None) if entries or leases else None
 
 
 def read_succeeded_job_keys(spec: NodeSpec) -> set[str]:
@@ -96,7 +96,7 @@ def read_succeeded_job_keys(spec: NodeSpec) -> set[str]:
     }
 
 
-def _add_config_to_record(
+def _add_definition_to_record(
     spec: NodeSpec, record: SharedStateRecord, controller_checksum: str | None
 ) -> SharedStateRecord:
     """Add the checksum of this node's copy of the cluster definition to ``record``, and return ``record``.
@@ -119,7 +119,7 @@ def _read_versioned_entries(spec: NodeSpec, name: str) -> intent.VersionedEntrie
 
 
 def _load_desired_state(spec: NodeSpec) -> intent.VersionedEntries:
-    job_keys = cluster_files.list_file_name_suffixes(spec, FINISHED_JOB_FILE_PREFIX)
+    job_keys = cluster_files.list_names_without_prefix(spec, FINISHED_JOB_FILE_PREFIX)
     return {
         **_read_versioned_entries(spec, INTENT_FILE_NAME),
         **{f"{intent.FINISHED_JOB_KEY_PREFIX}{job_key}": (0, 1, "yes", "") for job_key in job_keys},

@@ -89,14 +89,14 @@ def _get_gpu_warning(spec: StartSpec) -> str:
     if not (num_gpus := get_resource_amount(spec["num_gpus"], spec["ray_args"], "--num-gpus")):
         return ""
     devices = os.listdir(DEVICE_DIR)
-    gpu_device_count = sum(bool(re.fullmatch(r"nvidia\d+", name)) for name in devices)
-    can_count_gpus = gpu_device_count or not any(
+    nvidia_device_count = sum(bool(re.fullmatch(r"nvidia\d+", name)) for name in devices)
+    is_gpu_count_reliable = nvidia_device_count or not any(
         os.path.exists(f"{DEVICE_DIR}/{name}") for name in ("kfd", "dxg", "dri/renderD128")
     )
-    if num_gpus <= gpu_device_count or not can_count_gpus:
+    if num_gpus <= nvidia_device_count or not is_gpu_count_reliable:
         return ""
     return (
-        f"num_gpus is {num_gpus}, but this node has {gpu_device_count} GPU devices, "
+        f"num_gpus is {num_gpus}, but this node has {nvidia_device_count} GPU devices, "
         "so tasks may get GPUs that do not exist; "
         "check the driver (nvidia-smi), or lower num_gpus"
     )

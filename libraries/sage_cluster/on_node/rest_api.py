@@ -22,7 +22,7 @@ JOBS_API_PATH = "/api/jobs/"
 PACKAGES_API_PATH = "/api/packages/"
 HTTP_NOT_FOUND = 404
 HTTP_NOT_IMPLEMENTED = 501
-MAX_MESSAGE_CHARACTERS = 1000
+MAX_RAY_MESSAGE_CHARACTERS = 1000
 
 
 class WorkError(CannotError):
@@ -76,10 +76,10 @@ class RayRestClient:
                 "deploy.requirements, deploy and restart"
             )
         raise WorkError(
-            f"Ray refused {method} {path}: {text[-MAX_MESSAGE_CHARACTERS:].strip()}; correct the section work"
+            f"Ray refused {method} {path}: {text[-MAX_RAY_MESSAGE_CHARACTERS:].strip()}; correct the section work"
         )
 
-    def fetch_applications(self) -> dict[str, Any]:
+    def fetch_serve_applications(self) -> dict[str, Any]:
         return dict(self.call("GET", SERVE_API_PATH).get("applications") or {})
 
     def fetch_job_runs(self) -> list[dict[str, Any]]:
@@ -88,9 +88,9 @@ class RayRestClient:
         Runs from an earlier head are left out, because they ended with that head.
         """
         current_head_runs = [
-            job
-            for job in self.call("GET", JOBS_API_PATH)
-            if (job.get("metadata") or {}).get("sage_head") == self.short_head_node_id
+            run
+            for run in self.call("GET", JOBS_API_PATH)
+            if (run.get("metadata") or {}).get("sage_head") == self.short_head_node_id
         ]
         return sorted(current_head_runs, key=get_run_number)
 
@@ -100,12 +100,12 @@ class RayRestClient:
         If ``submission_ids`` is given, only those runs are fetched. Otherwise Ray's whole job list is fetched. The list
         is not paginated, so fetching thousands of jobs takes seconds.
         """
-        jobs = (
+        runs = (
             self.fetch_job_runs()
             if submission_ids is None
             else [self.call("GET", f"{JOBS_API_PATH}{submission_id}") for submission_id in submission_ids]
         )
-        return {job["metadata"]["sage_job"]: job for job in jobs if job}
+        return {job["metadata"]["sage_job"]: job for job in runs if job}
 
 
 def get_run_number(run: dict[str, Any]) -> int:
@@ -117,4 +117,4 @@ def shorten_ray_message(message: str | None) -> str:
 
     The traceback of Ray's job manager is removed, and only the end of the remaining text is kept.
     """
-    return (message or "").partition(" Full traceback:")[0].strip()[-MAX_MESSAGE_CHARACTERS:]
+    return (message or "").partition(" Full traceback:")[0].strip()[-MAX_RAY_MESSAGE_CHARACTERS:]

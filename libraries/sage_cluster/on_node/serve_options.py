@@ -34,15 +34,15 @@ def find_changes_needing_restart(
         **{name: DEFAULT_SERVE_OPTIONS.get(name) for name in old_options},
         **_extract_startup_options(new_config),
     }
-    live_options = {**DEFAULT_SERVE_OPTIONS, **old_options, **_extract_startup_options(serve_status)}
+    effective_options = {**DEFAULT_SERVE_OPTIONS, **old_options, **_extract_startup_options(serve_status)}
     # Ray always ignores unknown HTTP options, and it does not report the options of Serve's controller.
     option_names_to_compare = (
-        name for name in new_options if name in live_options or name.startswith("controller_options.")
+        name for name in new_options if name in effective_options or name.startswith("controller_options.")
     )
     return [
         name
         for name in option_names_to_compare
-        if _to_number_if_numeric(new_options[name]) != _to_number_if_numeric(live_options.get(name))
+        if _to_number_if_numeric(new_options[name]) != _to_number_if_numeric(effective_options.get(name))
     ]
 
 

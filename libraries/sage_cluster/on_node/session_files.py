@@ -25,13 +25,13 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import LogLimits
 
 SESSION_NAME_GLOB = "session_[0-9][0-9][0-9][0-9]-[0-9]*_*_*_[0-9]*"  # session_2026-11-22_16-29-35_019379_4804
-SAVED_LOGS_PREFIX = "saved_"
+UNARCHIVED_LOG_DIR_PREFIX = "saved_"
 LOG_MOVE_TIMEOUT_SECONDS = 10.0
 """Time limit for moving logs, so that a stop finishes even if logs are large or all nodes write to a shared home."""
-CHUNK_BYTES = 2**20
+COPY_CHUNK_BYTES = 2**20
 PROC_MOUNTS_PATH = Path("/proc/self/mounts")
 LATEST_SESSION_LINK = "session_latest"
-IN_USE_MARKERS_DIR_NAME = "sage_cluster_nodes"
+NODE_MARKERS_DIR_NAME = "sage_cluster_nodes"
 """A subdirectory of a shared session. Each node keeps a marker file there until its logs are saved."""
 
 
@@ -57,7 +57,7 @@ def create_session_symlinks(temp_dir: str, session_dir: str) -> None:
 
     The session directory is created if it does not exist yet. Raises OSError.
     """
-    marker_path = _get_in_use_marker_path(temp_dir, Path(session_dir))
+    marker_path = _get_node_marker_path(temp_dir, Path(session_dir))
     marker_path.parent.mkdir(parents=True, exist_ok=True)
     marker_path.touch()
     for name in (os.path.basename(session_dir), LATEST_SESSION_LINK):
@@ -79,8 +79,8 @@ def symlink_external_session_dirs(temp_dir: str, processes: Sequence[Process]) -
                 create_session_symlinks(temp_dir, session_dir)
 
 
-def _get_in_use_marker_path(temp_dir: str, session_dir: Path) -> Path:
-    return session_dir / IN_USE_MARKERS_DIR_NAME / f"{zlib.crc32(os.fsencode(os.path.normpath(temp_dir))):08x}"
+def _get_node_marker_path(temp_dir: str, session_dir: Path) -> Path:
+    return session_dir / NODE_MARKERS_DIR_NAME / f"{zlib.crc32(os.fsencode(os.path.normpath(temp_dir))):08x}"
 
 
 def _is_owned_directory(path: Path) -> bool:
@@ -104,33 +104,34 @@ def remove_sessions(temp_dir: str, log_dir: str, max_saved_sessions: int, limits
     The logs of the newest ``max_saved_sessions`` sessions are retained. Logs that cannot be moved stay in ``temp_dir``
     until the next call. ``limits`` caps the age and the total size of the logs in ``temp_dir`` and ``log_dir``.
     """
-    initial_unarchived_logs = list_unarchived_logs(temp_dir)
+    initial_unarchived_logs = list_unarchived_log_dirs(temp_dir)
     links = find_session_symlinks(temp_dir).items()
-    removed_names = [
+    removed_session_names = [
         Path(link).name
-        for link, session in links
-        if _detach_from_shared_session(Path(link), Path(session), bool(log_dir))
+        for link, session_dir in links
+        if _detach_from_shared_session(Path(link), Path(session_dir), bool(log_dir))
     ]
     for directory in list_session_directories(temp_dir):
         if log_dir and (directory / "logs").is_dir():
             with suppress(OSError):  # The disk may have become read-only. The next start reports that.
                 shutil.move(
-                    directory / "logs", _make_unique_path(directory.with_name(f"{SAVED_LOGS_PREFIX}{directory.name}"))
+                    directory / "logs",
+                    _make_unique_path(directory.with_name(f"{UNARCHIVED_LOG_DIR_PREFIX}{directory.name}")),
                 )
         _remove_session_directory(directory)
         if not directory.exists():
-            removed_names.append(directory.name)
+            removed_session_names.append(directory.name)
     _remove_ray_discovery_files(Path(temp_dir))
     state_files.remove_state_file(temp_dir, DASHBOARD_COMMAND_FILE)
-    for unarchived_log_dir in set(list_unarchived_logs(temp_dir)).difference(initial_unarchived_logs):
+    for unarchived_log_dir in set(list_unarchived_log_dirs(temp_dir)).difference(initial_unarchived_logs):
         with suppress(OSError):
             os.utime(unarchived_log_dir)  # The age of these logs counts from now.
     if log_dir and limits:  # Prune first, because moving the logs could fill the disk of log_dir.
-        log_directories = [*list_session_directories(os.path.expanduser(log_dir)), *list_unarchived_logs(temp_dir)]
+        log_directories = [*list_session_directories(os.path.expanduser(log_dir)), *list_unarchived_log_dirs(temp_dir)]
         log_limits.prune_session_logs(log_directories, limits["max_bytes"], limits["max_days"])
     if log_dir:
         _archive_logs(temp_dir, Path(log_dir).expanduser(), max_saved_sessions)
-    return removed_names
+    return removed_session_names
 
 
 def _remove_ray_discovery_files(directory: Path) -> None:
@@ -146,11 +147,11 @@ def _detach_from_shared_session(link: Path, session_dir: Path, should_save_logs:
 
     The directory is removed too, unless another node still needs it. Returns whether the directory was removed.
     """
-    marker_path = _get_in_use_marker_path(str(link.parent), session_dir)
+    marker_path = _get_node_marker_path(str(link.parent), session_dir)
     session_exists = _is_owned_directory(session_dir)
     if session_exists and should_save_logs:
         with suppress(OSError):
-            saved_log_dir = _make_unique_path(link.with_name(f"{SAVED_LOGS_PREFIX}{link.name}"))
+            saved_log_dir = _make_unique_path(link.with_name(f"{UNARCHIVED_LOG_DIR_PREFIX}{link.name}"))
             shutil.copytree(session_dir / "logs", saved_log_dir, symlinks=True, copy_function=_link_or_copy)
     try:
         link.unlink()
@@ -161,11 +162,11 @@ def _detach_from_shared_session(link: Path, session_dir: Path, should_save_logs:
             marker_path.parent.rmdir()  # fails for all nodes but the last
     except OSError:
         return False
-    live_sessions = {
+    live_session_names = {
         process.session for process in list_readable_processes(str(session_dir.parent)) if process.role == "raylet"
     }
     if (
-        session_dir.name in live_sessions or (session_dir / "logs" / "gcs_server.out").exists()
+        session_dir.name in live_session_names or (session_dir / "logs" / "gcs_server.out").exists()
     ):  # left to the head to remove
         return False
     _remove_session_directory(session_dir)
@@ -188,30 +189,30 @@ def _remove_session_directory(directory: Path) -> None:
     mounted inside the directory is left alone, because its files do not belong to the session.
     """
     mounts = PROC_MOUNTS_PATH.read_text(errors="replace")
-    mount_prefix = " " + str(directory.resolve()).replace(" ", "\\040")
-    if f"{mount_prefix} " in mounts:
+    mount_table_search_text = " " + str(directory.resolve()).replace(" ", "\\040")
+    if f"{mount_table_search_text} " in mounts:
         return
-    if f"{mount_prefix}/" in mounts:
+    if f"{mount_table_search_text}/" in mounts:
         for subdirectory in _find_owned_directories(str(directory), "*"):
             _remove_session_directory(subdirectory)
         return
     try:
         shutil.rmtree(directory)
     except OSError:
-        for parent, names, _ in os.walk(directory):
-            for path in (Path(parent, name) for name in names):
+        for parent, subdirectory_names, _ in os.walk(directory):
+            for path in (Path(parent, name) for name in subdirectory_names):
                 if is_owned_by_current_user(path) and not path.is_symlink():
                     with suppress(OSError):
                         path.chmod(stat.S_IRWXU)
         shutil.rmtree(directory, ignore_errors=True)
 
 
-def list_unarchived_logs(temp_dir: str) -> list[Path]:
+def list_unarchived_log_dirs(temp_dir: str) -> list[Path]:
     """Return the log directories of finished sessions that are still in ``temp_dir``, newest last.
 
     These directories are waiting to be moved to ``log_dir``.
     """
-    return _find_owned_directories(temp_dir, f"{SAVED_LOGS_PREFIX}{SESSION_NAME_GLOB}")
+    return _find_owned_directories(temp_dir, f"{UNARCHIVED_LOG_DIR_PREFIX}{SESSION_NAME_GLOB}")
 
 
 def _archive_logs(temp_dir: str, log_dir: Path, max_saved_sessions: int) -> None:
@@ -231,21 +232,21 @@ def _archive_logs(temp_dir: str, log_dir: Path, max_saved_sessions: int) -> None
         if not Path(source).is_file():
             return  # a pipe would block
         with open(source, "rb") as file, open(target, "wb") as target_file:
-            while chunk := file.read(CHUNK_BYTES):
+            while chunk := file.read(COPY_CHUNK_BYTES):
                 check_deadline()
                 target_file.write(chunk)
         shutil.copystat(source, target)
 
-    for unarchived_log_dir in list_unarchived_logs(temp_dir):
+    for unarchived_log_dir in list_unarchived_log_dirs(temp_dir):
         with suppress(OSError):
             log_dir.mkdir(parents=True, exist_ok=True)
-            destination = _make_unique_path(log_dir / unarchived_log_dir.name.removeprefix(SAVED_LOGS_PREFIX))
+            destination = _make_unique_path(log_dir / unarchived_log_dir.name.removeprefix(UNARCHIVED_LOG_DIR_PREFIX))
             try:
                 shutil.move(unarchived_log_dir, destination, copy_function=copy_with_deadline)
             except OSError:
                 shutil.rmtree(destination, ignore_errors=True)
                 raise
-    for saved_log_dirs in (list_session_directories(str(log_dir)), list_unarchived_logs(temp_dir)):
+    for saved_log_dirs in (list_session_directories(str(log_dir)), list_unarchived_log_dirs(temp_dir)):
         for old_log_dir in saved_log_dirs[: max(0, len(saved_log_dirs) - max_saved_sessions)]:
             shutil.rmtree(old_log_dir, ignore_errors=True)
 

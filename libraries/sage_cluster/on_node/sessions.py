@@ -49,9 +49,9 @@ OTHER_ROLE = "other"
 AGENT_PROCESS_TITLES = ("ray::DashboardAgent", "ray::RuntimeEnvAgent")
 """The process titles of Ray's agents. An actor's title comes from its class name, and may look similar."""
 ROLE_BY_SERVER_EXECUTABLE = {"raylet": "raylet", "gcs_server": "gcs"}
-ROLES_WITH_SESSION_ARGUMENT = {OTHER_ROLE, *ROLE_BY_SERVER_EXECUTABLE.values()}
+ROLES_NOT_MATCHED_BY_NODE_ID = {OTHER_ROLE, *ROLE_BY_SERVER_EXECUTABLE.values()}
 """Roles whose command line names the session, so that their node id is not needed."""
-ROLE_BY_SCRIPT = {
+ROLE_BY_SCRIPT_SUFFIX = {
     "/ray/dashboard/dashboard.py": "dashboard",
     "/ray/_private/log_monitor.py": "log_monitor",
     "/ray/autoscaler/_private/monitor.py": "autoscaler",
@@ -119,31 +119,31 @@ def find_own_and_foreign_processes(temp_dir: str) -> tuple[list[Process], list[P
     """
     process_by_pid = {process.pid: process for process in list_readable_processes(temp_dir)}
     uid = os.geteuid()
-    processes_in_session = [
+    directly_matched_processes = [
         process
         for process in process_by_pid.values()
         if process.session and not _belongs_to_other_node(process, process_by_pid, temp_dir)
     ]
-    session_pids = {
+    own_session_pids = {
         process.pid
-        for process in (*processes_in_session, *_find_orphaned_ray_agents(process_by_pid, temp_dir))
+        for process in (*directly_matched_processes, *_find_orphaned_ray_agents(process_by_pid, temp_dir))
         if get_process_uid(process.pid) == uid
     }
     foreign_processes = [
         process
-        for process in processes_in_session
-        if process.pid not in session_pids and get_process_uid(process.pid) != -1
+        for process in directly_matched_processes
+        if process.pid not in own_session_pids and get_process_uid(process.pid) != -1
     ]
-    node_ids = {process_by_pid[pid].node_id for pid in session_pids} - {""}
-    session_environ_entries = {
-        f"{RAYLET_PID_VARIABLE}={pid}" for pid in session_pids if process_by_pid[pid].role == "raylet"
+    node_ids = {process_by_pid[pid].node_id for pid in own_session_pids} - {""}
+    identifying_environ_entries = {
+        f"{RAYLET_PID_VARIABLE}={pid}" for pid in own_session_pids if process_by_pid[pid].role == "raylet"
     } | {f"{TEMP_DIR_VARIABLE}={temp_dir}"}
-    session_pids |= {
+    own_session_pids |= {
         process.pid
         for process in process_by_pid.values()
         if (
-            (process.node_id in node_ids and process.role not in ROLES_WITH_SESSION_ARGUMENT)
-            or not session_environ_entries.isdisjoint(process.environ)
+            (process.node_id in node_ids and process.role not in ROLES_NOT_MATCHED_BY_NODE_ID)
+            or not identifying_environ_entries.isdisjoint(process.environ)
         )
         and get_process_uid(process.pid) == uid
     }
@@ -151,16 +151,16 @@ def find_own_and_foreign_processes(temp_dir: str) -> tuple[list[Process], list[P
         child_pids = {
             process.pid
             for process in process_by_pid.values()
-            if process.parent in session_pids and process.pid not in session_pids
+            if process.parent in own_session_pids and process.pid not in own_session_pids
         }
         child_pids = {pid for pid in child_pids if uid in (0, get_process_uid(pid))}
         if not child_pids:
             break
-        session_pids |= child_pids
-    session_pids -= _get_own_and_ancestor_pids(process_by_pid)
+        own_session_pids |= child_pids
+    own_session_pids -= _get_own_and_ancestor_pids(process_by_pid)
     sort_order_by_role = {"raylet": 0, "gcs": 1}
     return sorted(
-        (process_by_pid[pid] for pid in session_pids),
+        (process_by_pid[pid] for pid in own_session_pids),
         key=lambda process: (sort_order_by_role.get(process.role, 2), process.pid),
     ), foreign_processes
 
@@ -184,13 +184,13 @@ def describe_processes(processes: Sequence[Process]) -> list[str]:
     return [f"{process.role} {process.pid}" for process in processes]
 
 
-def check_no_foreign_ray(other_user_processes: Sequence[Process], temp_dir: str) -> None:
+def check_no_foreign_ray(foreign_processes: Sequence[Process], temp_dir: str) -> None:
     """Raise ForeignRayError if another user runs Ray in ``temp_dir``.
 
-    ``other_user_processes`` lists the Ray processes that other users run there.
+    ``foreign_processes`` lists the Ray processes that other users run there.
     """
-    if other_user_processes:
-        first_process = other_user_processes[0]
+    if foreign_processes:
+        first_process = foreign_processes[0]
         raise ForeignRayError(
             f"the Ray of user {describe_user(get_process_uid(first_process.pid))} runs in {temp_dir} "
             f"({first_process.role}, process {first_process.pid}) and "
@@ -295,7 +295,10 @@ def _detect_role(argv: tuple[str, ...]) -> str:
     program = os.path.basename(argv[0])
     if program.startswith("python"):
         matching_roles = (
-            role for argument in argv[1:5] for suffix, role in ROLE_BY_SCRIPT.items() if argument.endswith(suffix)
+            role
+            for argument in argv[1:5]
+            for suffix, role in ROLE_BY_SCRIPT_SUFFIX.items()
+            if argument.endswith(suffix)
         )
         return next(matching_roles, OTHER_ROLE)
     if argv[0] in AGENT_PROCESS_TITLES:

@@ -39,13 +39,17 @@ from sage_cluster.on_node.conditions import get_noexec_warnings, get_storage_war
 from sage_cluster.on_node.deploy.environ import build_release_environ
 from sage_cluster.on_node.environment import RayEnvironment
 from sage_cluster.on_node.errors import StartError
-from sage_cluster.on_node.gcs_storage import RECONNECT_TIMEOUT_ENVIRON, make_storage_directory, remove_gcs_storage
+from sage_cluster.on_node.gcs_storage import (
+    GCS_RECONNECT_TIMEOUT_ENVIRON,
+    create_gcs_storage_parent_dir,
+    remove_gcs_storage,
+)
 from sage_cluster.on_node.interfaces import build_network_variables, get_gloo_variables
 from sage_cluster.on_node.keepalive import build_keepalive_arguments
-from sage_cluster.on_node.launcher import PreloadedRayCli, get_fast_ray_cli_prefix
+from sage_cluster.on_node.launcher import PreloadedRayCli, get_ray_launcher_argv
 from sage_cluster.on_node.logind import get_logout_cleanup_warnings
 from sage_cluster.on_node.main import write_prefixed_line
-from sage_cluster.on_node.node_lock import has_other_local_nodes, with_node_lock_unless_stopped
+from sage_cluster.on_node.node_lock import has_other_local_nodes, with_node_lock_unless_outdated
 from sage_cluster.on_node.ports import describe_port_owner, find_listening_ports, get_raylet_identity, join_host_port
 from sage_cluster.on_node.processes import ProcessHandle, get_environ_value, is_alive, read_proc_strings
 from sage_cluster.on_node.ray_arguments import (
@@ -85,12 +89,12 @@ if TYPE_CHECKING:
 
 LOG_TAIL_LINES = 15
 STACK_FRAME_PATTERN = re.compile(r"\(\+0x[0-9a-f]+\) \[0x|\(__libc_start_main\+0x")
-FATAL_LINE_PATTERN = re.compile(r"^\[[^]]* C \d+ \d+\] .*", re.MULTILINE)
+FATAL_LOG_LINE_PATTERN = re.compile(r"^\[[^]]* C \d+ \d+\] .*", re.MULTILINE)
 """Matches a fatal line in the log of a raylet or a GCS. Such a line says why the process aborted."""
 DASHBOARD_FAILURE_PATTERN = re.compile(r"Failed to start the dashboard.*|Module \w+ failed to start.*")
 """Matches dashboard failures. Ray prints the dashboard's log after them, so the output's tail would miss them."""
-POLL_SECONDS = 0.5
-POLLS_PER_START_TIMEOUT = 2400
+START_POLL_INTERVAL_SECONDS = 0.5
+RAYLET_POLLS_PER_TIMEOUT = 2400
 """The number of polls per start timeout until the raylet appears.
 
 Polling is fast because the raylet waits for a port file, which is written only after the raylet has been detected.
@@ -101,7 +105,7 @@ STAGE_RAY_START_RUNNING, STAGE_ACCEPTING_WORKERS = "begun", "registered"
 "begun" means that `ray start` is running. "registered" means that workers can join, but the agents are not ready yet.
 """
 SERVER_EXIT_GRACE_SECONDS = 1.0
-SPAWN_GRACE_FRACTION_OF_TIMEOUT = 1 / 24
+SERVER_SPAWN_TIMEOUT_FRACTION = 1 / 24
 """Fraction of the start timeout for which a server's log may exist without its process.
 
 On a slow machine, the log appears long before the process.
@@ -111,7 +115,7 @@ LOG_NAME_BY_SERVER_ROLE = {"raylet": "raylet.out", "gcs": "gcs_server.out"}
 DISPLAY_NAME_BY_ROLE = {"raylet": "raylet", "gcs": "GCS"}
 DASHBOARD_TIMEOUT_VARIABLES = ("RAY_DASHBOARD_STARTUP_TIMEOUT_S", "RAY_DASHBOARD_SUBPROCESS_MODULE_WAIT_READY_TIMEOUT")
 """Ray's dashboard timeouts. By default Ray gives up on a slow dashboard after 30 s, whatever the start timeout."""
-FAST_RAYLET_RETRY_ENVIRON = {
+FAST_CONNECT_RETRY_ENVIRON = {
     "RAY_raylet_client_connect_timeout_milliseconds": "100",
     "RAY_raylet_client_num_connect_attempts": "100",
 }
@@ -130,7 +134,7 @@ class RayStartFailedError(StartError):
         self.advice = get_start_failure_advice(message, cgroups.count_oom_kills() - oom_kills_before)
 
 
-@with_node_lock_unless_stopped
+@with_node_lock_unless_outdated
 def start_head(spec: StartSpec) -> HeadStartResponse:
     """Start the head, and wait until Ray reports it ALIVE and its dashboard answers.
 
@@ -171,7 +175,7 @@ def start_head(spec: StartSpec) -> HeadStartResponse:
     }
 
 
-@with_node_lock_unless_stopped
+@with_node_lock_unless_outdated
 def start(spec: StartSpec) -> StartResponse:
     """Start Ray on this node as a head or a worker, unless it is already running.
 
@@ -221,17 +225,19 @@ def start_node(spec: StartSpec, preloaded_cli: PreloadedRayCli | None = None) ->
         addresses.check_route_to_head(spec)
     preflight.check_ports(spec, preflight_result.environment)
     address = addresses.choose_node_address(spec)
-    command = _build_start_command(spec, preflight_result, address)
+    command = _build_start_argv_with_ports(spec, preflight_result, address)
     # A raylet at a different address is still alive, on the machine that had this node's name before.
     dead_node_ids = [node_id for node_id, node_address in spec["counts_on"].items() if node_address == address]
     oom_kills_before = cgroups.count_oom_kills()
-    session_lock = head_directory.link_and_lock_session(inherited_temp_dir, spec, time.monotonic() + spec["timeout"])
+    session_lock = head_directory.link_and_lock_session_dir(
+        inherited_temp_dir, spec, time.monotonic() + spec["timeout"]
+    )
     with session_lock, ThreadPoolExecutor(max_workers=1) as executor:
         store_token(temp_dir, preflight_result.token)
-        make_storage_directory(preflight_result.gcs_storage_environ)
-        dead_raylet_report_future = executor.submit(report_dead_raylets, spec, dead_node_ids)
+        create_gcs_storage_parent_dir(preflight_result.gcs_storage_environ)
+        unregister_future = executor.submit(report_dead_raylets, spec, dead_node_ids)
         _run_ray_start(command, preflight_result, spec, preloaded_cli, address)
-    cleanup_notes += dead_raylet_report_future.result()
+    cleanup_notes += unregister_future.result()
     preflight.restrict_directory_permissions(temp_dir)
     for process in find_session_processes(temp_dir):
         if process.role == "raylet":
@@ -248,11 +254,11 @@ def start_node(spec: StartSpec, preloaded_cli: PreloadedRayCli | None = None) ->
                 "clock": time.time(),
                 **raylet_identity,
             }
-    error_lines, log_tails = _read_fatal_log_lines(temp_dir), _read_log_tails(temp_dir)
+    fatal_log_text, log_tails = _read_fatal_log_lines(temp_dir), _read_log_tails(temp_dir)
     force_stop(temp_dir)
     remove_token(temp_dir)
     raise RayStartFailedError(
-        f"'ray start' succeeded, but no raylet runs in {temp_dir}{error_lines}{log_tails}", oom_kills_before
+        f"'ray start' succeeded, but no raylet runs in {temp_dir}{fatal_log_text}{log_tails}", oom_kills_before
     )
 
 
@@ -274,10 +280,10 @@ def plan_start(spec: StartSpec) -> StartPlan:
     if spec["head_raylet"]:
         addresses.check_route_to_head(spec)
     elif spec.get("head_network"):
-        addresses.check_route_to_planned_head(spec)
+        addresses.check_route_before_head_start(spec)
     preflight.check_ports(spec, preflight_result.environment, preflight_result.running_processes)
     address = addresses.choose_node_address(spec)
-    command = _build_start_command(
+    command = _build_start_argv_with_ports(
         spec, preflight_result, address, {process.pid for process in preflight_result.running_processes}
     )
     check_arguments(spec, preflight_result.environment, command, bool(preflight_result.running_processes))
@@ -339,12 +345,12 @@ def build_ray_start_argv(spec: NodeSpec, environment: RayEnvironment, address: s
     return [*command, *spec["ray_args"], *keepalive_arguments]
 
 
-def _build_start_command(
+def _build_start_argv_with_ports(
     spec: StartSpec, preflight_result: preflight.PreflightResult, address: str, stopping_pids: Collection[int] = ()
 ) -> list[str]:
     command = [
         *build_ray_start_argv(spec, preflight_result.environment, address),
-        *_get_free_port_arguments(spec, stopping_pids),
+        *_get_dynamic_port_arguments(spec, stopping_pids),
     ]
     return (
         agent_ports.add_agent_port_arguments(spec, command, stopping_pids)
@@ -362,7 +368,7 @@ def _raylet_waits_for_port_files(spec: StartSpec, preflight_result: preflight.Pr
     return agent_ports.needs_port_file_workaround((preflight_result.versions or spec["head_versions"]).get("ray", ""))
 
 
-def _get_free_port_arguments(spec: StartSpec, stopping_pids: Collection[int] = ()) -> list[str]:
+def _get_dynamic_port_arguments(spec: StartSpec, stopping_pids: Collection[int] = ()) -> list[str]:
     """Return the arguments that make Ray choose free ports instead of its default ports.
 
     The list is empty unless another node or process on this machine might use the default ports. The processes in
@@ -373,14 +379,14 @@ def _get_free_port_arguments(spec: StartSpec, stopping_pids: Collection[int] = (
         default_agent_port in find_listening_ports(set(stopping_pids)) or not describe_port_owner(default_agent_port)
     ):
         return []
-    port_option_groups = {
+    port_options_by_override = {
         AGENT_LISTEN_PORT_OPTION: (AGENT_LISTEN_PORT_OPTION,),
         WORKER_PORT_LIST_OPTION: tuple(WORKER_PORT_RANGE_DEFAULTS),
     }
     user_options = {argument.partition("=")[0] for argument in spec["ray_args"]}
     return [
         f"{option}=0"
-        for overriding_option, port_options in port_option_groups.items()
+        for overriding_option, port_options in port_options_by_override.items()
         for option in port_options
         if user_options.isdisjoint({overriding_option, *port_options})
     ]
@@ -389,8 +395,8 @@ def _get_free_port_arguments(spec: StartSpec, stopping_pids: Collection[int] = (
 def build_ray_environ(spec: StartSpec, environment: RayEnvironment, overrides: Mapping[str, str]) -> dict[str, str]:
     """Return the environment variables for `ray start`. ``overrides`` take precedence over the user's variables."""
     environ = (
-        FAST_RAYLET_RETRY_ENVIRON
-        | (RECONNECT_TIMEOUT_ENVIRON if spec["gcs_storage"] else {})
+        FAST_CONNECT_RETRY_ENVIRON
+        | (GCS_RECONNECT_TIMEOUT_ENVIRON if spec["gcs_storage"] else {})
         | {**os.environ, **environment.environ, **overrides}
     )
     if spec["role"] == "head":
@@ -431,7 +437,7 @@ def _run_ray_start(
     environ |= build_network_variables(address)
     environ |= get_gloo_variables(environ)
     existing_logs = (
-        _find_server_logs(temp_dir) if find_session_symlinks(temp_dir) else {}
+        _find_role_by_server_log(temp_dir) if find_session_symlinks(temp_dir) else {}
     )  # These logs belong to other nodes on this machine.
     if preloaded_cli and not preloaded_cli.try_send_command(command, environ):
         preloaded_cli.discard()
@@ -468,7 +474,7 @@ def _run_ray_start(
 def _spawn_ray_start(
     command: list[str], environment: RayEnvironment, environ: Mapping[str, str], output: IO[bytes]
 ) -> subprocess.Popen[bytes]:
-    argv = [*environment.shell_state, *environment.activate, *get_fast_ray_cli_prefix(environment, environ), *command]
+    argv = [*environment.shell_state, *environment.activate, *get_ray_launcher_argv(environment, environ), *command]
     try:
         return subprocess.Popen(
             argv, env=environ, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT, start_new_session=True
@@ -521,12 +527,16 @@ def _await_ray_start(
         while not _exits_within(
             process,
             handle,
-            POLL_SECONDS if "raylet" in server_by_role else min(POLL_SECONDS, timeout / POLLS_PER_START_TIMEOUT),
+            START_POLL_INTERVAL_SECONDS
+            if "raylet" in server_by_role
+            else min(START_POLL_INTERVAL_SECONDS, timeout / RAYLET_POLLS_PER_TIMEOUT),
         ):
             now = time.monotonic()
-            started_roles = {role for log, role in _find_server_logs(temp_dir).items() if log not in existing_logs}
+            roles_with_new_logs = {
+                role for log_path, role in _find_role_by_server_log(temp_dir).items() if log_path not in existing_logs
+            }
             live_roles = {role for role, server in server_by_role.items() if is_alive(server)}
-            if started_roles - live_roles:
+            if roles_with_new_logs - live_roles:
                 server_by_role |= {
                     candidate.role: candidate
                     for candidate in find_session_processes(temp_dir)
@@ -535,10 +545,12 @@ def _await_ray_start(
                 live_roles = {role for role, server in server_by_role.items() if is_alive(server)}
                 if "raylet" in live_roles:
                     on_raylet_started(server_by_role["raylet"])
-            missing_since_by_role = {role: missing_since_by_role.get(role, now) for role in started_roles - live_roles}
+            missing_since_by_role = {
+                role: missing_since_by_role.get(role, now) for role in roles_with_new_logs - live_roles
+            }
             for role, missing_since in missing_since_by_role.items():
                 if now - missing_since >= (
-                    SERVER_EXIT_GRACE_SECONDS if role in server_by_role else timeout * SPAWN_GRACE_FRACTION_OF_TIMEOUT
+                    SERVER_EXIT_GRACE_SECONDS if role in server_by_role else timeout * SERVER_SPAWN_TIMEOUT_FRACTION
                 ):
                     return _abort_start(process, now - start_time, f": the {DISPLAY_NAME_BY_ROLE[role]} had ended")
             if now - start_time >= timeout:
@@ -549,7 +561,7 @@ def _await_ray_start(
     return f"ended with status {exit_status}" if exit_status else ""
 
 
-def _find_server_logs(temp_dir: str) -> dict[str, str]:
+def _find_role_by_server_log(temp_dir: str) -> dict[str, str]:
     """Return a dict that maps the path of each raylet or GCS log to "raylet" or "gcs".
 
     This includes numbered logs such as raylet.1.out, which Ray creates if several nodes share a session.
@@ -585,7 +597,7 @@ def _read_fatal_log_lines(temp_dir: str) -> str:
         log_dir / name for log_dir in list_session_log_dirs(temp_dir)[-1:] for name in LOG_NAME_BY_SERVER_ROLE.values()
     ]
     fatal_line_matches = [
-        FATAL_LINE_PATTERN.search(log.read_text(errors="replace")) for log in log_paths if log.is_file()
+        FATAL_LOG_LINE_PATTERN.search(log.read_text(errors="replace")) for log in log_paths if log.is_file()
     ]
     return "".join(f"\n{match[0]}" for match in fatal_line_matches if match)
 

@@ -11,7 +11,7 @@ REJECTED_SETTING_PATTERN = re.compile(r"^(Error|ValueError|AssertionError): |une
 TIMEOUT_ERROR_PATTERN = re.compile(
     r"gave up after \d+ s$|not ready in time|timed out|start the dashboard *$", re.MULTILINE | re.IGNORECASE
 )
-ADVICE_BY_ERROR_PATTERN = {
+LIMIT_ADVICE_BY_ERROR_PATTERN = {
     "No space left on device|Disk quota exceeded": "a disk is full: make room, or put temp_dir on another disk",
     "Too many open files": "raise the limit on open files (ulimit -n; nofile in limits.conf) to 65536",
     "Resource temporarily unavailable|can't start new thread": "raise the limit on processes (ulimit -u, TasksMax)",
@@ -39,7 +39,7 @@ def get_start_failure_advice(output: str, num_oom_kills: int) -> str:
 
 def get_system_limit_advice(output: str) -> str:
     """Return advice if ``output`` shows that a system limit was hit, such as a full disk. Otherwise return ""."""
-    return next((advice for pattern, advice in ADVICE_BY_ERROR_PATTERN.items() if re.search(pattern, output)), "")
+    return next((advice for pattern, advice in LIMIT_ADVICE_BY_ERROR_PATTERN.items() if re.search(pattern, output)), "")
 
 
 def _get_timeout_advice() -> str:

@@ -49,10 +49,10 @@ def choose_state_path(temp_dir: str, name: str) -> str:
     """
     if path := find_state_path(temp_dir, name):
         return path
-    ancestor = get_state_directory(temp_dir)
-    while not os.path.exists(ancestor):
-        ancestor = os.path.dirname(ancestor) or "/"
-    return f"{get_state_directory(temp_dir) if os.access(ancestor, os.W_OK | os.X_OK) else temp_dir}/{name}"
+    existing_ancestor = get_state_directory(temp_dir)
+    while not os.path.exists(existing_ancestor):
+        existing_ancestor = os.path.dirname(existing_ancestor) or "/"
+    return f"{get_state_directory(temp_dir) if os.access(existing_ancestor, os.W_OK | os.X_OK) else temp_dir}/{name}"
 
 
 def remove_state_file(temp_dir: str, name: str) -> None:

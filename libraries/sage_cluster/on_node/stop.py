@@ -17,7 +17,7 @@ from sage_cluster.on_node.node_lock import with_node_lock
 from sage_cluster.on_node.ports import CONNECT_TIMEOUT_SECONDS, get_connection_error, is_routable, resolve_host
 from sage_cluster.on_node.processes import ProcessStat, get_environ_value, send_signals, wait_for_exit
 from sage_cluster.on_node.ray_arguments import get_option_value
-from sage_cluster.on_node.session_files import list_unarchived_logs, remove_sessions, symlink_external_session_dirs
+from sage_cluster.on_node.session_files import list_unarchived_log_dirs, remove_sessions, symlink_external_session_dirs
 from sage_cluster.on_node.sessions import (
     HEAD_HOST_VARIABLE,
     Process,
@@ -58,7 +58,7 @@ def stop(spec: StopSpec) -> StopResponse:
         with suppress(OSError):
             os.unlink(f"{cluster_files.get_cluster_data_dir(spec)}/work.json")
     symlink_external_session_dirs(temp_dir, initial_processes)
-    orphaned_raylet_pids = {
+    raylet_pids_without_gcs = {
         process.pid for process in initial_processes if process.role == "raylet" and _is_gcs_unreachable(process)
     }
     for process in initial_processes:
@@ -69,8 +69,8 @@ def stop(spec: StopSpec) -> StopResponse:
         # If the GCS is gone, a raylet and its agents would wait for it until the grace period ends.
         if (
             is_unused_autoscaler
-            or process.pid in orphaned_raylet_pids
-            or (process.role == "agent" and orphaned_raylet_pids)
+            or process.pid in raylet_pids_without_gcs
+            or (process.role == "agent" and raylet_pids_without_gcs)
         ):
             send_signals(process, signal.SIGKILL)
     # Stop the GCS last: the raylet needs it to unregister, and the autoscaler's monitor hangs without it.
@@ -78,7 +78,7 @@ def stop(spec: StopSpec) -> StopResponse:
     _terminate_and_wait([process for process in find_session_processes(temp_dir) if process.role != "gcs"], deadline)
     _terminate_and_wait(find_session_processes(temp_dir), min(deadline, time.monotonic() + GCS_SHUTDOWN_GRACE_SECONDS))
     killed_pids = force_stop(temp_dir)
-    survivors, other_user_processes = find_own_and_foreign_processes(temp_dir)
+    survivors, foreign_processes = find_own_and_foreign_processes(temp_dir)
     remaining_pids = [process.pid for process in survivors]
     removed_sessions = (
         [] if remaining_pids else remove_sessions(temp_dir, spec["log_dir"], spec["keep_logs"], spec.get("log_limits"))
@@ -88,21 +88,21 @@ def stop(spec: StopSpec) -> StopResponse:
         remove_token(temp_dir)
         if spec.get("role") == "head" and "head_port" in spec:
             default_address.remove_address_file(spec["head_port"])
-    check_no_foreign_ray(other_user_processes, temp_dir)
+    check_no_foreign_ray(foreign_processes, temp_dir)
     return {
         "was_running": bool(initial_processes),
         "stopped": sorted({process.pid for process in initial_processes} - set(remaining_pids)),
         "forced": killed_pids,
         "remaining": remaining_pids,
         "sessions_removed": removed_sessions,
-        "logs_waiting": [str(path) for path in list_unarchived_logs(temp_dir)],
+        "logs_waiting": [str(path) for path in list_unarchived_log_dirs(temp_dir)],
     }
 
 
 def plan_stop(spec: NodeSpec) -> StopPlan:
     """List the processes that `stop` would end; nothing is changed. Raises ForeignRayError, OtherClusterError."""
-    processes, other_user_processes = find_own_and_foreign_processes(spec["temp_dir"])
-    check_no_foreign_ray(other_user_processes, spec["temp_dir"])
+    processes, foreign_processes = find_own_and_foreign_processes(spec["temp_dir"])
+    check_no_foreign_ray(foreign_processes, spec["temp_dir"])
     _check_no_other_cluster(processes, spec)
     return {"ends": describe_processes(processes)}
 
@@ -112,8 +112,8 @@ def kill_raylet(spec: NodeSpec) -> KillResponse:
 
     The result has the raylet's pid, or None if no raylet was running. Raises ForeignRayError.
     """
-    processes, other_user_processes = find_own_and_foreign_processes(spec["temp_dir"])
-    check_no_foreign_ray(other_user_processes, spec["temp_dir"])
+    processes, foreign_processes = find_own_and_foreign_processes(spec["temp_dir"])
+    check_no_foreign_ray(foreign_processes, spec["temp_dir"])
     raylets = [process for process in processes if process.role == "raylet"]
     for raylet in raylets:
         send_signals(raylet, signal.SIGKILL)

@@ -26,7 +26,7 @@ class StoppedMeanwhileError(CannotError):
 
 def list_stop_timestamps(spec: NodeSpec) -> list[list[int]]:
     """Return the logical timestamps of the stop requests recorded on this node. There is normally at most one."""
-    names = cluster_files.list_file_name_suffixes(spec, MARKER_FILE_PREFIX)
+    names = cluster_files.list_names_without_prefix(spec, MARKER_FILE_PREFIX)
     return [[int(part) for part in name.split("-")] for name in names if re.fullmatch(r"[0-9]+-[0-9]+", name)]
 
 

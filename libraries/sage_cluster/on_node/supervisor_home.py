@@ -18,7 +18,7 @@ SSH_KEY_FILE_NAME = "id_ed25519"
 CONFIG_FILE_NAME = "config.yaml"
 KNOWN_HOSTS_FILE_NAME = "known_hosts"
 TOKEN_FILE_NAME = "token"  # noqa: S105 - a file's name
-EXECUTABLE_PATH = "deploy/current/bin/sage-cluster"
+SAGE_CLUSTER_EXECUTABLE_SUBPATH = "deploy/current/bin/sage-cluster"
 
 
 class SupervisorHomeError(CannotError):
@@ -66,12 +66,12 @@ def configure_home(spec: ServiceSpec) -> ChangeResponse:
     try:
         if os.path.exists(f"{directory}/{KNOWN_HOSTS_FILE_NAME}"):
             with open(f"{directory}/{KNOWN_HOSTS_FILE_NAME}") as file:
-                lines = [*file, *content_by_file_name[KNOWN_HOSTS_FILE_NAME].splitlines(keepends=True)]
+                known_hosts_lines = [*file, *content_by_file_name[KNOWN_HOSTS_FILE_NAME].splitlines(keepends=True)]
             content_by_file_name[KNOWN_HOSTS_FILE_NAME] = "".join(
-                {line.partition(" ")[0]: line for line in lines}.values()
+                {line.partition(" ")[0]: line for line in known_hosts_lines}.values()
             )
         for name in (TOKEN_FILE_NAME, KNOWN_HOSTS_FILE_NAME, CONFIG_FILE_NAME):
-            cluster_files.replace_private_file(f"{directory}/{name}", content_by_file_name[name])
+            cluster_files.write_private_file_atomically(f"{directory}/{name}", content_by_file_name[name])
     except OSError as error:
         raise SupervisorHomeError(f"{directory} cannot be written: {error.strerror}; free some space there") from error
     return {"changed": True}
@@ -83,7 +83,13 @@ def start_service(spec: ServiceSpec) -> ServiceResponse:
     The ``done`` field of the result holds the command that shows the service's log.
     """
     directory = _get_supervisor_directory(spec)
-    argv = [f"{directory}/{EXECUTABLE_PATH}", "--config", f"{directory}/{CONFIG_FILE_NAME}", "supervise", "--service"]
+    argv = [
+        f"{directory}/{SAGE_CLUSTER_EXECUTABLE_SUBPATH}",
+        "--config",
+        f"{directory}/{CONFIG_FILE_NAME}",
+        "supervise",
+        "--service",
+    ]
     return {"directory": directory, "key": "", "done": systemd.install_unit(spec["unit"], argv)}
 
 

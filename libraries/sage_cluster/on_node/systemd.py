@@ -12,7 +12,7 @@ import time
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from sage_cluster.on_node.cluster_files import replace_private_file
+from sage_cluster.on_node.cluster_files import write_private_file_atomically
 from sage_cluster.on_node.environment import run
 from sage_cluster.on_node.errors import CannotError
 from sage_cluster.on_node.waiting import wait_until
@@ -53,11 +53,11 @@ def ensure_services_start_at_boot() -> None:
     if _is_root():
         return
     user = pwd.getpwuid(os.geteuid()).pw_name
-    linger_command = ["loginctl", "--no-ask-password", "enable-linger", user]
+    enable_linger_command = ["loginctl", "--no-ask-password", "enable-linger", user]
     if not (
         os.path.exists(f"{LINGER_DIR}/{user}")
-        or not _run_and_get_error(linger_command)
-        or not _run_and_get_error(["sudo", "-n", *linger_command])
+        or not _run_and_get_error(enable_linger_command)
+        or not _run_and_get_error(["sudo", "-n", *enable_linger_command])
     ):
         raise SystemdError(f"services of {user} do not start at boot here; run: sudo loginctl enable-linger {user}")
     problem = wait_until(
@@ -77,7 +77,7 @@ def install_unit(unit: str, argv: Sequence[str]) -> str:
     boot_target = "multi-user.target" if _is_root() else "default.target"
     try:
         os.makedirs(os.path.dirname(_get_unit_path(unit)), exist_ok=True)
-        replace_private_file(
+        write_private_file_atomically(
             _get_unit_path(unit),
             UNIT_TEMPLATE.format(command=" ".join(map(quote_exec_argument, argv)), target=boot_target),
         )

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import RayAndPythonVersions, StartSpec
 
 QUERY_TIMEOUT_SECONDS = 30.0
-PYTHON_MATCH_LEVEL_VARIABLE, MIN_RAY_VERSION_FOR_MATCH_LEVEL = "RAY_DEFAULT_PYTHON_VERSION_MATCH_LEVEL", (2, 51)
+PYTHON_MATCH_LEVEL_VARIABLE, MATCH_LEVEL_MIN_RAY_VERSION = "RAY_DEFAULT_PYTHON_VERSION_MATCH_LEVEL", (2, 51)
 PYTHON_VERSION_PROGRAM = "import sys; print('.'.join(map(str, sys.version_info[:3])))"
 FIND_RAY_PROGRAM = """
 import importlib.util, sys
@@ -44,7 +44,7 @@ print(importlib.metadata.version("ray"), known)
 """
 
 
-VERSIONS_VARIABLE = "SAGE_CLUSTER_RAY"
+HEAD_VERSIONS_VARIABLE = "SAGE_CLUSTER_RAY"
 """The environment variable that records the versions a head was started with. The installed ones may change later."""
 
 
@@ -82,12 +82,12 @@ def parse_major_minor(ray_version: str) -> tuple[int, ...]:
 
 def versions_from_environ(environ: Iterable[str]) -> RayAndPythonVersions:
     """Return the Ray and Python versions recorded in a head process's environment, or an empty dict."""
-    return dict(zip(("ray", "python"), get_environ_value(environ, VERSIONS_VARIABLE).split()))
+    return dict(zip(("ray", "python"), get_environ_value(environ, HEAD_VERSIONS_VARIABLE).split()))
 
 
 def versions_to_environ(versions: RayAndPythonVersions) -> dict[str, str]:
     """Return an environment variable that records the given Ray and Python versions."""
-    return {VERSIONS_VARIABLE: f"{versions['ray']} {versions['python']}"} if versions else {}
+    return {HEAD_VERSIONS_VARIABLE: f"{versions['ray']} {versions['python']}"} if versions else {}
 
 
 def query_ray_versions(environment: RayEnvironment) -> RayAndPythonVersions:
@@ -117,8 +117,8 @@ def get_unsupported_option_reason(environment: RayEnvironment, option: str) -> s
     VersionMismatchError if the installation cannot be queried.
     """
     output = _run_version_command([environment.python, "-c", CHECK_GCS_OPTION_PROGRAM, option], environment)
-    version, _, has_option_text = output.strip().partition(" ")
-    return "" if has_option_text == "True" else f"Ray {version} has not"
+    version, _, search_result = output.strip().partition(" ")
+    return "" if search_result == "True" else f"Ray {version} has not"
 
 
 def _check_versions_match(
@@ -129,17 +129,17 @@ def _check_versions_match(
 ) -> None:
     if local_versions == required_versions:
         return
-    only_patch_differs = local_versions["ray"] == required_versions["ray"] and parse_major_minor(
+    only_python_patch_differs = local_versions["ray"] == required_versions["ray"] and parse_major_minor(
         local_versions["python"]
     ) == parse_major_minor(required_versions["python"])
-    can_allow_patch_mismatch = (
-        only_patch_differs and parse_major_minor(local_versions["ray"]) >= MIN_RAY_VERSION_FOR_MATCH_LEVEL
+    can_use_minor_match_level = (
+        only_python_patch_differs and parse_major_minor(local_versions["ray"]) >= MATCH_LEVEL_MIN_RAY_VERSION
     )
-    if can_allow_patch_mismatch and {**os.environ, **environment.environ}.get(PYTHON_MATCH_LEVEL_VARIABLE) == "minor":
+    if can_use_minor_match_level and {**os.environ, **environment.environ}.get(PYTHON_MATCH_LEVEL_VARIABLE) == "minor":
         return
     hint = (
         f"; or allow another patch level with {PYTHON_MATCH_LEVEL_VARIABLE}: minor in env"
-        if can_allow_patch_mismatch
+        if can_use_minor_match_level
         else ""
     )
     raise VersionMismatchError(

@@ -36,15 +36,15 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import Heartbeat, ProcessExitMessage, RayNodeInfo, WatchMessage, WatchSpec
 
 WATCHED_ROLES = ("raylet", "gcs", "dashboard")
-POLL_SECONDS = 0.5
-MIN_QUERY_INTERVAL_SECONDS = 1.0
+PROCESS_POLL_INTERVAL_SECONDS = 0.5
+MIN_REFRESH_INTERVAL_SECONDS = 1.0
 DISABLE_FRONTEND_FLAG = "--disable-frontend"
 """The flag that Ray (2.60) passes to the dashboard process when the dashboard is disabled."""
 OOM_KILL_LOOKBACK_HEARTBEATS = 3
 """A process exit is reported as a possible OOM kill if the OOM killer acted within this many heartbeats."""
 STDIN_FD = 0
 # pidfd_open fails with ESRCH for an unused pid, and with ENOENT (EINVAL before Linux 6.9) for a thread's id.
-NO_PROCESS_ERRNOS = {errno.ESRCH, errno.ENOENT, errno.EINVAL}
+NO_SUCH_PROCESS_ERRNOS = {errno.ESRCH, errno.ENOENT, errno.EINVAL}
 
 
 class RayProcessMonitor:
@@ -66,7 +66,7 @@ class RayProcessMonitor:
         """Send heartbeats and report the exits of Ray processes until the controller disconnects."""
         self._poller.register(STDIN_FD, select.POLLIN)
         self._watch_new_processes()
-        threading.Thread(target=self._run_query_loop, daemon=True).start()
+        threading.Thread(target=self._run_refresh_loop, daemon=True).start()
         last_process_scan_time = time.monotonic()
         next_heartbeat_time = 0.0
         self._reset_ping_timeout()
@@ -76,7 +76,9 @@ class RayProcessMonitor:
                 self._send({"heartbeat": self._build_heartbeat()})
                 self._recent_oom_counts = [*self._recent_oom_counts[1:], count_oom_kills()]
                 next_heartbeat_time = now + self._spec["heartbeat_interval"]
-            for descriptor, _ in self._poller.poll(min(POLL_SECONDS, next_heartbeat_time - now) * 1000):
+            for descriptor, _ in self._poller.poll(
+                min(PROCESS_POLL_INTERVAL_SECONDS, next_heartbeat_time - now) * 1000
+            ):
                 if descriptor == STDIN_FD:
                     stdin_data = os.read(STDIN_FD, 4096)
                     if not stdin_data:
@@ -92,7 +94,7 @@ class RayProcessMonitor:
                 if negated_pid < 0 and not is_alive(process)
             ]:
                 self._report_exit(negated_pid)
-            if time.monotonic() - last_process_scan_time >= POLL_SECONDS:
+            if time.monotonic() - last_process_scan_time >= PROCESS_POLL_INTERVAL_SECONDS:
                 self._watch_new_processes()
                 last_process_scan_time = time.monotonic()
 
@@ -120,7 +122,7 @@ class RayProcessMonitor:
                 try:
                     handle = ProcessHandle(process.pid)
                 except OSError as error:
-                    if error.errno not in NO_PROCESS_ERRNOS:
+                    if error.errno not in NO_SUCH_PROCESS_ERRNOS:
                         raise
                     continue
                 if not is_alive(process):
@@ -132,11 +134,11 @@ class RayProcessMonitor:
                 if process.role == "dashboard":
                     self._save_dashboard_command(process)
 
-    def _report_exit(self, descriptor: int) -> None:
-        process = self._watched_processes.pop(descriptor)
-        if descriptor >= 0:
-            self._poller.unregister(descriptor)
-            os.close(descriptor)
+    def _report_exit(self, pidfd_or_negated_pid: int) -> None:
+        process = self._watched_processes.pop(pidfd_or_negated_pid)
+        if pidfd_or_negated_pid >= 0:
+            self._poller.unregister(pidfd_or_negated_pid)
+            os.close(pidfd_or_negated_pid)
         message: ProcessExitMessage = {"ended": process.role, "pid": process.pid}
         if count_oom_kills() > self._recent_oom_counts[0]:
             message["after_oom_kill"] = True
@@ -190,14 +192,14 @@ class RayProcessMonitor:
             "dashboard_wanted": self._spec["role"] == "head" and self._spec["dashboard"],
         }
 
-    def _run_query_loop(self) -> None:
+    def _run_refresh_loop(self) -> None:
         """Keep querying the raylet's health and, on the head, Ray's list of nodes.
 
         This runs in its own thread, so that a hung query cannot block heartbeats.
         """
         while True:
             self._refresh_health_and_nodes()
-            time.sleep(max(MIN_QUERY_INTERVAL_SECONDS, self._spec["heartbeat_interval"]))
+            time.sleep(max(MIN_REFRESH_INTERVAL_SECONDS, self._spec["heartbeat_interval"]))
 
     def _refresh_health_and_nodes(self) -> None:
         processes = list(self._watched_processes.values())

@@ -44,12 +44,12 @@ if TYPE_CHECKING:
     WorkConfig = dict[str, Any]
 
 WORK_CONFIG_FILE_NAME = "work"
-FALLBACK_WORK_CONFIG_KEY = "recorded"
+FALLBACK_WORK_ENV_KEY = "recorded"
 """The ``env`` key for the work that is saved in the cluster's shared state. A new head falls back on that work."""
 PREVIOUS_WORK_KEPT_MESSAGE = "the work that was accepted before stays in effect"
 ACTIVE_JOB_STATES = ("PENDING", "RUNNING")
-TRANSITIONAL_JOB_AND_APP_STATES = ("PENDING", "NOT_STARTED", "DEPLOYING", "DELETING", "UNHEALTHY")
-POLL_SECONDS = 0.25
+UNSETTLED_WORK_STATES = ("PENDING", "NOT_STARTED", "DEPLOYING", "DELETING", "UNHEALTHY")
+STATUS_POLL_SECONDS = 0.25
 
 
 def apply_work(spec: ApplyWorkSpec) -> WorkStatusResponse:
@@ -68,12 +68,12 @@ def apply_work(spec: ApplyWorkSpec) -> WorkStatusResponse:
         RayRestClient(spec, raylet, spec["timeout"]),
         json.loads(spec["env"][WORK_CONFIG_FILE_NAME]),
     )
-    with lock_work_config_file(spec) as stored_state:
-        is_previous_work_running = stored_state.get("applied_on") == ray_api.node_id
-        declared_work = stored_state.get("declared", declared_work) if spec["restores"] else declared_work
-        if missing_uploads := replace_paths_with_uploads(declared_work, stored_state.get("declared")):
+    with lock_work_config_file(spec) as work_file_content:
+        is_previous_work_running = work_file_content.get("applied_on") == ray_api.node_id
+        declared_work = work_file_content.get("declared", declared_work) if spec["restores"] else declared_work
+        if names_without_upload := replace_paths_with_uploads(declared_work, work_file_content.get("declared")):
             raise WorkError(
-                f"this head lacks the local files of {missing_uploads[0]}; "
+                f"this head lacks the local files of {names_without_upload[0]}; "
                 "run 'sage-cluster reconcile' with the configuration that names them"
             )
         if spec["restores"]:
@@ -85,13 +85,13 @@ def apply_work(spec: ApplyWorkSpec) -> WorkStatusResponse:
                 )
             }
         previous_work = (
-            stored_state["declared"]
+            work_file_content["declared"]
             if is_previous_work_running
-            else json.loads(spec["env"][FALLBACK_WORK_CONFIG_KEY]) or stored_state.get("declared")
+            else json.loads(spec["env"][FALLBACK_WORK_ENV_KEY]) or work_file_content.get("declared")
         )
-        if previous_work and replace_paths_with_uploads(previous_work, stored_state.get("declared")):
+        if previous_work and replace_paths_with_uploads(previous_work, work_file_content.get("declared")):
             previous_work = None  # The previous work's uploads were lost with the former head.
-        last_good_work = (stored_state.get("working") if is_previous_work_running else None) or previous_work
+        last_good_work = (work_file_content.get("working") if is_previous_work_running else None) or previous_work
         submission_ids = _replace_jobs_and_apps_or_revert(
             spec,
             ray_api,
@@ -106,19 +106,21 @@ def apply_work(spec: ApplyWorkSpec) -> WorkStatusResponse:
         if last_good_work and any(last_good_work.values())
         else None
     )
-    with lock_work_config_file(spec) as stored_state:
-        if stored_state.get("declared") != declared_work:  # this call's controller is gone, and another has taken over
+    with lock_work_config_file(spec) as work_file_content:
+        if (
+            work_file_content.get("declared") != declared_work
+        ):  # this call's controller is gone, and another has taken over
             return {"work": status_rows}
         if not (failed_row and last_good_work):
-            if all(row["state"] not in TRANSITIONAL_JOB_AND_APP_STATES for row in status_rows):
+            if all(row["state"] not in UNSETTLED_WORK_STATES for row in status_rows):
                 _save_accepted_work_config(spec, ray_api, declared_work, submission_ids)
                 remove_unused_packages(spec, raylet.address, declared_work, previous_work)
             return {"work": status_rows}
         submission_ids = _replace_jobs_and_apps(spec, ray_api, last_good_work, declared_work)
     _wait_for_jobs_and_apps(spec, ray_api, last_good_work, submission_ids)
-    failed_job_or_app = f"{failed_row['kind']} {failed_row['name']}"
+    failed_kind_and_name = f"{failed_row['kind']} {failed_row['name']}"
     raise WorkError(
-        f"Ray could not start {failed_job_or_app}: {failed_row['message']}\ncorrect it; {PREVIOUS_WORK_KEPT_MESSAGE}"
+        f"Ray could not start {failed_kind_and_name}: {failed_row['message']}\ncorrect it; {PREVIOUS_WORK_KEPT_MESSAGE}"
     )
 
 
@@ -175,7 +177,7 @@ def _replace_jobs_and_apps(
     publish_packages(spec, ray_api, declared_work)
     if declared_work["serve"]:
         ray_api.call("PUT", SERVE_API_PATH, declared_work["serve"])
-    elif current_work and current_work["serve"] and ray_api.fetch_applications():
+    elif current_work and current_work["serve"] and ray_api.fetch_serve_applications():
         ray_api.call("PUT", SERVE_API_PATH, {"applications": []})
     submission_ids = _reconcile_jobs(spec, ray_api, declared_work["jobs"], time.monotonic() + spec["timeout"])
     _save_accepted_work_config(spec, ray_api, declared_work, submission_ids, last_good_work)
@@ -198,14 +200,14 @@ def _wait_for_jobs_and_apps(
     spec: ApplyWorkSpec, ray_api: RayRestClient, declared_work: WorkConfig, submission_ids: list[str]
 ) -> list[WorkStatusRow]:
     def is_settled(rows: list[WorkStatusRow]) -> bool:
-        return all(row["state"] not in TRANSITIONAL_JOB_AND_APP_STATES for row in rows)
+        return all(row["state"] not in UNSETTLED_WORK_STATES for row in rows)
 
     deadline = time.monotonic() + spec["timeout"]
     return wait_until(
         lambda: _build_status_rows(spec, ray_api, declared_work, submission_ids),
         deadline,
         is_settled,
-        interval=POLL_SECONDS,
+        interval=STATUS_POLL_SECONDS,
     )
 
 
@@ -222,15 +224,17 @@ def _find_failed_job_or_app(
     HTTP 200 and reports a failed start only later.
     """
     new_apps, old_apps = ((work["serve"] or {}).get("applications", ()) for work in (declared_work, last_good_work))
-    start_failure_keys = {("DEPLOY_FAILED", app.get("name", "default")) for app in new_apps if app not in old_apps}
+    failure_state_name_pairs = {
+        ("DEPLOY_FAILED", app.get("name", "default")) for app in new_apps if app not in old_apps
+    }
     latest_runs = ray_api.fetch_latest_job_runs(submission_ids)
     for name, job in declared_work["jobs"].items():
         if (
             job != last_good_work["jobs"].get(name)
             and latest_runs.get(get_job_identity(name, job), {}).get("driver_exit_code") is None
         ):
-            start_failure_keys.add(("FAILED", name))
-    return next((row for row in rows if (row["state"], row["name"]) in start_failure_keys), None)
+            failure_state_name_pairs.add(("FAILED", name))
+    return next((row for row in rows if (row["state"], row["name"]) in failure_state_name_pairs), None)
 
 
 @contextmanager
@@ -256,13 +260,17 @@ def get_work_status_rows(spec: NodeSpec, raylet: Process) -> list[WorkStatusRow]
     If nothing has been submitted to this head, Ray is not queried, because a query would make the dashboard import Ray
     Serve.
     """
-    stored_work = cluster_files.read_json(spec, WORK_CONFIG_FILE_NAME)
+    work_file_content = cluster_files.read_json(spec, WORK_CONFIG_FILE_NAME)
     ray_api = (
         RayRestClient(spec, raylet, spec["answer_timeout"] / 6)
-        if stored_work.get("applied_on") == raylet.node_id
+        if work_file_content.get("applied_on") == raylet.node_id
         else None
     )
-    return _build_status_rows(spec, ray_api, stored_work["declared"], stored_work.get("runs")) if stored_work else []
+    return (
+        _build_status_rows(spec, ray_api, work_file_content["declared"], work_file_content.get("runs"))
+        if work_file_content
+        else []
+    )
 
 
 def _reconcile_jobs(
@@ -274,18 +282,20 @@ def _reconcile_jobs(
     """
     jobs_by_identity = {get_job_identity(name, job): job for name, job in declared_jobs.items()}
 
-    def list_outdated_runs() -> list[str]:
-        active_jobs = (job for job in ray_api.fetch_job_runs() if job["status"] in ACTIVE_JOB_STATES)
-        return [job["submission_id"] for job in active_jobs if job["metadata"]["sage_job"] not in jobs_by_identity]
+    def list_outdated_run_ids() -> list[str]:
+        active_runs = (job for job in ray_api.fetch_job_runs() if job["status"] in ACTIVE_JOB_STATES)
+        return [job["submission_id"] for job in active_runs if job["metadata"]["sage_job"] not in jobs_by_identity]
 
-    for submission_id in list_outdated_runs():
+    for submission_id in list_outdated_run_ids():
         ray_api.call("POST", f"{JOBS_API_PATH}{submission_id}/stop")
-    if active_run_ids := wait_until(list_outdated_runs, deadline, lambda jobs: not jobs, interval=POLL_SECONDS):
-        raise WorkError(f"the job {active_run_ids[0]} did not stop in time, so no job was submitted; try again")
+    if unstopped_run_ids := wait_until(
+        list_outdated_run_ids, deadline, lambda jobs: not jobs, interval=STATUS_POLL_SECONDS
+    ):
+        raise WorkError(f"the job {unstopped_run_ids[0]} did not stop in time, so no job was submitted; try again")
     all_runs = ray_api.fetch_job_runs()
     # Read after listing the runs, so that a job that ends in between is not missed.
     succeeded_job_keys = read_succeeded_job_keys(spec)
-    latest_run_id_by_job, failures = {}, read_job_failures(spec)
+    latest_run_id_by_job, failure_by_job = {}, read_job_failures(spec)
     for identity, job in jobs_by_identity.items():
         runs = [run for run in all_runs if run["metadata"]["sage_job"] == identity]
         run_states = [run["status"] for run in runs]
@@ -298,13 +308,13 @@ def _reconcile_jobs(
             or (run_states and spec["restores"])
         ):
             continue
-        if spec["restores"] and failures.get(identity, {}).get("is_exhausted"):
+        if spec["restores"] and failure_by_job.get(identity, {}).get("is_exhausted"):
             continue
         latest_run_id_by_job[identity] = submit_job(
             spec, ray_api, identity.rpartition("-")[0], job, get_run_number(runs[-1]) if runs else 0
         )
-        if not spec["restores"] and failures.pop(identity, None):  # An operator's start resets the retry count.
-            write_job_failures(spec, failures)
+        if not spec["restores"] and failure_by_job.pop(identity, None):  # An operator's start resets the retry count.
+            write_job_failures(spec, failure_by_job)
     return list(latest_run_id_by_job.values())
 
 
@@ -312,7 +322,7 @@ def _build_status_rows(
     spec: NodeSpec, ray_api: RayRestClient | None, declared_work: dict[str, Any], submission_ids: list[str] | None
 ) -> list[WorkStatusRow]:
     rows: list[WorkStatusRow] = []
-    deployed_apps = ray_api.fetch_applications() if ray_api and declared_work["serve"] else {}
+    deployed_apps = ray_api.fetch_serve_applications() if ray_api and declared_work["serve"] else {}
     for application in (declared_work["serve"] or {}).get("applications", ()):
         name = application.get("name", "default")
         app_status = deployed_apps.get(name, {})
@@ -320,18 +330,18 @@ def _build_status_rows(
             _build_status_row("application", name, app_status.get("status", "NOT_STARTED"), app_status.get("message"))
         )
     latest_runs = ray_api.fetch_latest_job_runs(submission_ids) if ray_api and declared_work["jobs"] else {}
-    succeeded_job_keys, failures = read_succeeded_job_keys(spec), read_job_failures(spec)
+    succeeded_job_keys, failure_by_job = read_succeeded_job_keys(spec), read_job_failures(spec)
     for name, job in declared_work["jobs"].items():
         run = latest_runs.get(get_job_identity(name, job), {})
         state = (
             "SUCCEEDED" if get_job_success_key(name, job) in succeeded_job_keys else run.get("status", "NOT_STARTED")
         )
         row = _build_status_row("job", name, state, run.get("message"))
-        if failure := failures.get(get_job_identity(name, job)):
+        if failure := failure_by_job.get(get_job_identity(name, job)):
             was_retried = state == "SUCCEEDED" or run.get("submission_id", failure["run"]) != failure["run"]
             if not was_retried and (run or failure["is_exhausted"]):  # without a run, it failed on an earlier head
-                retry_notice = "" if failure["is_final"] else "a retry is pending after: "
-                row["state"], row["message"] = "FAILED", retry_notice + failure["error"]
+                retry_prefix = "" if failure["is_final"] else "a retry is pending after: "
+                row["state"], row["message"] = "FAILED", retry_prefix + failure["error"]
             row["attempts"], row["last_error"] = failure["attempt"] + was_retried, failure["error"]
         elif state != "NOT_STARTED":
             row["attempts"] = 1

@@ -22,22 +22,22 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import NodeSpec, PackageUploadResponse, PackageUploadSpec
 
 PACKAGE_FILE_PREFIX = "package-"
-CHUNK_DATA_KEY = "data"
+CHUNK_ENV_KEY = "data"
 GCS_DELETE_METHOD = "/ray.rpc.InternalKVGcsService/InternalKVDel"
 
 
-def store_package(spec: PackageUploadSpec) -> PackageUploadResponse:
+def store_package_chunk(spec: PackageUploadSpec) -> PackageUploadResponse:
     """Save one chunk of an uploaded archive, and report whether the whole archive has arrived.
 
     If the request contains no chunk, nothing is written. Raises WorkError.
     """
     path = _get_package_path(spec, spec["package"])
     try:
-        if CHUNK_DATA_KEY in spec["env"]:
+        if CHUNK_ENV_KEY in spec["env"]:
             directory = cluster_files.make_cluster_data_dir(spec)
             with open(os.open(f"{path}.part", os.O_RDWR | os.O_CREAT, 0o600), "r+b") as file:
                 file.seek(spec["offset"])
-                file.write(base64.b64decode(spec["env"][CHUNK_DATA_KEY]))
+                file.write(base64.b64decode(spec["env"][CHUNK_ENV_KEY]))
                 if file.tell() == spec["size"]:
                     file.seek(0)
                     if hashlib.sha256(file.read()).hexdigest().startswith(spec["package"].partition(".")[0]):
@@ -56,13 +56,13 @@ def replace_paths_with_uploads(work: dict[str, Any], stored_work: dict[str, Any]
     ``work`` is a configuration of jobs and Serve applications. The references are copied from ``stored_work``, an
     earlier configuration. Returns the names of the jobs and applications that have no earlier upload.
     """
-    stored_references, missing_uploads = find_path_references(stored_work) if stored_work else {}, []
+    stored_references, names_without_upload = find_path_references(stored_work) if stored_work else {}, []
     for location, reference in find_path_references(work).items():
-        if reference.is_local and location in stored_references:
+        if reference.is_controller_path and location in stored_references:
             reference.set_value(stored_references[location].value)
-        elif reference.is_local:
-            missing_uploads.append(f"{location[0]} {location[1]}")
-    return missing_uploads
+        elif reference.is_controller_path:
+            names_without_upload.append(f"{location[0]} {location[1]}")
+    return names_without_upload
 
 
 def publish_packages(spec: NodeSpec, ray_api: RayRestClient, work: dict[str, Any]) -> None:
@@ -86,7 +86,7 @@ def remove_unused_packages(spec: NodeSpec, head_address: str, *active_work_confi
     that uses TLS keeps its copies until the GCS restarts.
     """
     used_names = {name for work in active_work_configs if work for name in _get_package_names(work)}
-    for name in set(cluster_files.list_file_name_suffixes(spec, PACKAGE_FILE_PREFIX)) - used_names:
+    for name in set(cluster_files.list_names_without_prefix(spec, PACKAGE_FILE_PREFIX)) - used_names:
         with suppress(OSError, ValueError):
             os.unlink(_get_package_path(spec, name))
             request = grpc_call.encode_field(1, (PACKAGE_URI_PREFIX + name).encode())

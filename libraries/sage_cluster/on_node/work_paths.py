@@ -34,7 +34,7 @@ class PathReference:
         self.refers_to_code = field in ("working_dir", "py_modules")
 
     @property
-    def is_local(self) -> bool:
+    def is_controller_path(self) -> bool:
         """Return whether ``value`` is the path of a file or directory on the controller's machine.
 
         Returns False for an absolute path to a requirements file, because Ray reads such a file on the head.
@@ -65,8 +65,8 @@ def find_path_references(work: dict[str, Any]) -> dict[tuple[str, ...], PathRefe
                 for index in range(len(value) if isinstance(value, list) else 0):
                     reference_by_location[(*location, field, str(index))] = PathReference(runtime_env, field, index)
             elif value is not None:
-                packages_key = None if _get_value_or_none(value, "packages") is None else "packages"
-                reference_by_location[(*location, field)] = PathReference(runtime_env, field, packages_key)
+                pip_packages_key = None if _get_value_or_none(value, "packages") is None else "packages"
+                reference_by_location[(*location, field)] = PathReference(runtime_env, field, pip_packages_key)
     return reference_by_location
 
 

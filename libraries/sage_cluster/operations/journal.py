@@ -24,7 +24,7 @@ from sage_cluster.state.paths import StatePaths
 MAX_JOURNAL_BYTES = 5_000_000
 READ_BLOCK_BYTES = 65536
 LOCK_TIMEOUT_SECONDS = 2.0
-FORMAT_VERSION_TAIL_BYTES = 64
+VERSION_SEARCH_BYTES = 64
 TRAILING_FORMAT_VERSION_PATTERN = re.compile(rb'"%s": (\d+)}\n$' % FORMAT_VERSION_KEY.encode())
 log = logging.getLogger(__name__)
 
@@ -96,7 +96,7 @@ class Journal(CallableJournal):
     def last(self, count: int = 100) -> list[JournalEvent]:
         """Return the newest ``count`` events, oldest first. Truncated or invalid lines are skipped."""
         lines: list[bytes] = []
-        previous_stat: os.stat_result | None = None
+        previous_file_stat: os.stat_result | None = None
         for path in (self.path, self._rotated_path, *self._legacy_paths):
             if len(lines) == count:
                 break
@@ -104,9 +104,9 @@ class Journal(CallableJournal):
                 # Without O_NONBLOCK, opening a named pipe would wait for a writer.
                 with os.fdopen(os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC), "rb") as file:
                     file_stat = os.fstat(file.fileno())
-                    if previous_stat and os.path.samestat(previous_stat, file_stat):
+                    if previous_file_stat and os.path.samestat(previous_file_stat, file_stat):
                         break  # The journal was just rotated, so this file has already been read.
-                    previous_stat = file_stat
+                    previous_file_stat = file_stat
                     lines = _read_last_lines(file, count - len(lines)) + lines
             except FileNotFoundError:
                 continue
@@ -127,8 +127,8 @@ class Journal(CallableJournal):
         """Return an error message if a newer sage-cluster-lab wrote the journal's last line, and "" otherwise."""
         try:
             with os.fdopen(os.open(self.path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC), "rb") as file:
-                file.seek(max(0, file.seek(0, os.SEEK_END) - FORMAT_VERSION_TAIL_BYTES))
-                version_match = TRAILING_FORMAT_VERSION_PATTERN.search(file.read(FORMAT_VERSION_TAIL_BYTES))
+                file.seek(max(0, file.seek(0, os.SEEK_END) - VERSION_SEARCH_BYTES))
+                version_match = TRAILING_FORMAT_VERSION_PATTERN.search(file.read(VERSION_SEARCH_BYTES))
         except OSError:  # The error is reported when the journal is read or written.
             return ""
         return describe_unsupported_format({FORMAT_VERSION_KEY: int(version_match[1])}) if version_match else ""

@@ -20,17 +20,17 @@ from sage_cluster.operation import Kind, Operation, get_operation_kind
 from sage_cluster.operations.journal import Journal
 from sage_cluster.progress import ProgressCallback, log_progress
 from sage_cluster.state.holder import describe_lock_holder, is_local_holder, send_signal
-from sage_cluster.state.lock import Lock, LockTimeoutError, make_open_error
+from sage_cluster.state.lock import Lock, LockTimeoutError, make_lock_open_error
 from sage_cluster.state.paths import StatePaths
 from sage_cluster.waiting import Deadline
 
 PREEMPT_SIGNAL = signal.SIGUSR1
 PREEMPT_TIMEOUT_SECONDS = 20.0
 """PREEMPT_SIGNAL asks a repair to yield to an operator. The repair must yield within PREEMPT_TIMEOUT_SECONDS."""
-OperationBody = Callable[[], Iterable[NodeResult | OperationResult]]
+OperationFunction = Callable[[], Iterable[NodeResult | OperationResult]]
 
 
-def run_and_collect_results(label: str, work: OperationBody, *, dry_run: bool = False) -> OperationResult:
+def run_and_collect_results(label: str, work: OperationFunction, *, dry_run: bool = False) -> OperationResult:
     """Call ``work``, and combine the results that it yields into one OperationResult.
 
     A NodeError, SshError or DeploymentError is caught and stored as the result's error.
@@ -84,20 +84,20 @@ class OperationRunner:
             return
         deadline, operation = Deadline(wait), Operation.coerce(operation)
         with (
-            self._hold_lock(operation, wait) as interrupted_holder,
+            self._hold_lock(operation, wait) as dead_holder,
             nullcontext() if dry_run else self.coordination.hold_lease(operation, deadline.remaining_seconds()),
         ):
             start_time = time.monotonic()
             self._owner_thread_ids.add(thread_id)
             try:
-                if interrupted_holder:
+                if dead_holder:
                     # Even if the process was killed after releasing the lease, it never showed its result.
-                    self.coordination.is_resuming_operation |= get_operation_kind(interrupted_holder) is operation.kind
-                    reason = f"an operation of process {interrupted_holder['pid']} did not end"
-                    interrupted_label = interrupted_holder["operation"]
-                    interrupted_start_time = interrupted_holder["since"]
+                    self.coordination.is_resuming_operation |= get_operation_kind(dead_holder) is operation.kind
+                    reason = f"an operation of process {dead_holder['pid']} did not end"
+                    interrupted_op_label = dead_holder["operation"]
+                    interrupted_op_started_at = dead_holder["since"]
                     self.journal.record(
-                        "interrupted", operation=interrupted_label, since=interrupted_start_time, reason=reason
+                        "interrupted", operation=interrupted_op_label, since=interrupted_op_started_at, reason=reason
                     )
                 self.journal.record("begin", operation=operation.label)
                 yield True
@@ -107,7 +107,7 @@ class OperationRunner:
                 self.journal.record("end", operation=operation.label, seconds=round(time.monotonic() - start_time, 3))
 
     def run(
-        self, operation: Operation | str, work: OperationBody, *, wait: float = 0.0, dry_run: bool = False
+        self, operation: Operation | str, work: OperationFunction, *, wait: float = 0.0, dry_run: bool = False
     ) -> OperationResult:
         """Call ``work`` with the cluster locked, and record the result in the journal.
 
@@ -153,14 +153,14 @@ class OperationRunner:
                 awaited_holder = holder if wait_seconds else None
                 if awaited_holder:
                     self._report_progress("cluster", f"waiting for {describe_lock_holder(awaited_holder)}")
-                interrupted_holder = stack.enter_context(self._lock.hold_exclusively(operation, wait_seconds))
+                dead_holder = stack.enter_context(self._lock.hold_exclusively(operation, wait_seconds))
                 if awaited_holder:
                     self._report_progress("cluster", f"{operation.label} begins")
             except LockTimeoutError as error:
                 raise self._make_busy_error(operation.label, error.holder) from error
             except OSError as error:
-                raise make_open_error("cluster", self._lock.path, error) from error
-            yield interrupted_holder
+                raise make_lock_open_error("cluster", self._lock.path, error) from error
+            yield dead_holder
 
     def _preempt_repair(self, holder: LockHolder | None) -> bool:
         """If a repair is holding the cluster's lock, ask the supervisor to abort the repair.

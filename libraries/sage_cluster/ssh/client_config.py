@@ -18,14 +18,14 @@ from functools import lru_cache
 from pathlib import Path
 
 from sage_cluster.config.schema import SshConfig
-from sage_cluster.config.workers import SSH_PORT
+from sage_cluster.config.workers import DEFAULT_SSH_PORT
 from sage_cluster.errors import SshError
 from sage_cluster.ssh.text import escape_control_characters
 
 SYSTEM_SSH_CONFIG_PATH = Path("/etc/ssh/ssh_config")
 SYSTEM_KNOWN_HOSTS_FILES = (Path("/etc/ssh/ssh_known_hosts"), Path("/etc/ssh/ssh_known_hosts2"))
 DEFAULT_KEY_FILES = ("~/.ssh/id_rsa", "~/.ssh/id_ecdsa", "~/.ssh/id_ed25519")
-CONFIG_READ_TIMEOUT_SECONDS = 10.0
+SSH_CONFIG_TIMEOUT_SECONDS = 10.0
 SUPPORTED_SSH_OPTION_PATTERN = re.compile(
     r"^\s*(HostName|Port|User|Identit\w+|Proxy\w+|UserKnownHostsFile|GlobalKnownHostsFile|HostKeyAlias|Match|Canonical\w+)"
     r"\b",
@@ -63,10 +63,10 @@ class SshRoute:
 def resolve_route(host: str, port: int, settings: SshConfig) -> SshRoute:
     """Resolve the SSH settings for a host. Raises SshError if the user's SSH configuration cannot be read."""
     options = _load_host_options(host, port, settings)
-    explicit_fields = settings.model_fields_set
+    explicitly_set_fields = settings.model_fields_set
     hostname = options.get("hostname", host)
-    port = int(options.get("port", port)) if port == SSH_PORT else port
-    user = settings.user if "user" in explicit_fields else options.get("user", settings.user)
+    port = int(options.get("port", port)) if port == DEFAULT_SSH_PORT else port
+    user = settings.user if "user" in explicitly_set_fields else options.get("user", settings.user)
     percent_tokens = {
         "%": "%",
         "h": hostname,
@@ -81,7 +81,7 @@ def resolve_route(host: str, port: int, settings: SshConfig) -> SshRoute:
         "L": os.uname().nodename.partition(".")[0],
     }
     user_known_hosts_files: tuple[Path, ...] = (Path(settings.known_hosts).expanduser(),)
-    if "known_hosts" not in explicit_fields and "userknownhostsfile" in options:
+    if "known_hosts" not in explicitly_set_fields and "userknownhostsfile" in options:
         user_known_hosts_files = _expand_paths(
             PATH_LIST_SEPARATOR_PATTERN.split(options["userknownhostsfile"]), percent_tokens
         ) or (Path(os.devnull),)
@@ -120,10 +120,10 @@ def _load_host_options(host: str, port: int, settings: SshConfig) -> Mapping[str
         except OSError:
             continue
     ssh_path = shutil.which("ssh")
-    if not ssh_path or not _config_sets_supported_options(user_config, tuple(config_file_stats)):
+    if not ssh_path or not _has_supported_ssh_options(user_config, tuple(config_file_stats)):
         return {}
     argv = [ssh_path, "-G", *_get_config_file_arguments()]
-    argv += ["-p", str(port)] if port != SSH_PORT else []
+    argv += ["-p", str(port)] if port != DEFAULT_SSH_PORT else []
     argv += ["-l", settings.user] if "user" in settings.model_fields_set else []
     return _read_effective_ssh_options((*argv, "--", host), tuple(config_file_stats))
 
@@ -135,14 +135,14 @@ def _get_config_file_arguments() -> tuple[str, ...]:
     """
     user_config = Path("~/.ssh/config").expanduser()
     try:
-        home = Path(pwd.getpwuid(os.getuid()).pw_dir)
+        passwd_home = Path(pwd.getpwuid(os.getuid()).pw_dir)
     except KeyError:  # The user has no passwd entry, as in some containers. ssh itself then refuses to run.
         return ()
-    return ("-F", str(user_config)) if user_config.parent.parent != home and user_config.exists() else ()
+    return ("-F", str(user_config)) if user_config.parent.parent != passwd_home and user_config.exists() else ()
 
 
 @lru_cache(maxsize=8)
-def _config_sets_supported_options(user_config: Path, config_file_stats: tuple[tuple[str, int, int], ...]) -> bool:
+def _has_supported_ssh_options(user_config: Path, config_file_stats: tuple[tuple[str, int, int], ...]) -> bool:
     for name, *_ in config_file_stats:
         try:
             text = Path(name).read_text(encoding="utf-8", errors="replace")
@@ -165,7 +165,7 @@ def _read_effective_ssh_options(
             argv,
             capture_output=True,
             text=True,
-            timeout=CONFIG_READ_TIMEOUT_SECONDS,
+            timeout=SSH_CONFIG_TIMEOUT_SECONDS,
             check=False,
             stdin=subprocess.DEVNULL,
         )

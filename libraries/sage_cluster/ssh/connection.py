@@ -29,7 +29,7 @@ from sage_cluster.ssh.transport import CONNECTION_ERRORS, ClientTransport, shut_
 from sage_cluster.ssh.watchdog import call_on_timeout
 from sage_cluster.waiting import Deadline
 
-TIMEOUT_MARGIN_SECONDS = 5.0
+COMMAND_TIMEOUT_GRACE_SECONDS = 5.0
 TRAILING_OUTPUT_WAIT_SECONDS = 1.0
 FIRST_OUTPUT_TIMEOUT_SECONDS = 10.0
 CTRL_D = "\x04"
@@ -153,7 +153,7 @@ class SshConnection:
 
         Raises CommandTimeoutError or ConnectionLostError. Raises StaleConnectionError if the command was never started.
         """
-        deadline, is_only_command = Deadline(timeout), False
+        deadline, is_refused_while_idle = Deadline(timeout), False
         while not deadline.has_expired() and self._session_limiter.acquire(deadline.remaining_seconds()):
             try:
                 return self._run(argv, timeout, stdin, on_output)
@@ -162,11 +162,11 @@ class SshConnection:
                     continue
                 # Give up only after two refusals with no other command running: the server may not yet have noticed
                 # that the last other session ended.
-                was_only_command, is_only_command = (
-                    is_only_command,
+                was_refused_while_idle, is_refused_while_idle = (
+                    is_refused_while_idle,
                     not self._session_limiter.wait_for_other_command(RETRY_INTERVAL_SECONDS),
                 )
-                if was_only_command and is_only_command:
+                if was_refused_while_idle and is_refused_while_idle:
                     raise
             finally:
                 self._session_limiter.release()
@@ -179,14 +179,14 @@ class SshConnection:
     ) -> CommandResult:
         start_time = time.monotonic()
         argv_with_timeout = ("timeout", "--kill-after=2", f"{timeout:g}", *argv)
-        with call_on_timeout(timeout + TIMEOUT_MARGIN_SECONDS + 1, self.abort) as watchdog:
+        with call_on_timeout(timeout + COMMAND_TIMEOUT_GRACE_SECONDS + 1, self.abort) as watchdog:
             channel = self._open_channel(timeout)
             channel.settimeout(timeout)
             try:
                 channel.exec_command(shlex.join(argv_with_timeout).encode())
                 _send_stdin(channel, stdin)
                 channel.shutdown_write()
-                reader = _OutputReader(channel, start_time + timeout + TIMEOUT_MARGIN_SECONDS, on_output)
+                reader = _OutputReader(channel, start_time + timeout + COMMAND_TIMEOUT_GRACE_SECONDS, on_output)
                 has_exited = reader.read_until_exit()
                 # A closing connection gives the same status as a signal. A keepalive request tells them apart.
                 if has_exited and channel.exit_status == KILLED_EXIT_STATUS:
@@ -271,11 +271,11 @@ class SshConnection:
             return self._transport.open_session(timeout=timeout)
         except CONNECTION_ERRORS as error:
             # If several channels are refused at once, paramiko gives the reason to only one.
-            is_refused = isinstance(error, paramiko.ChannelException) or (
+            is_session_refused = isinstance(error, paramiko.ChannelException) or (
                 str(error) == GENERIC_CHANNEL_ERROR_MESSAGE and self.is_open
             )
             raise self.make_connection_lost_error(
-                error, _SessionRefusedError if is_refused else StaleConnectionError
+                error, _SessionRefusedError if is_session_refused else StaleConnectionError
             ) from error
 
     def make_connection_lost_error(
@@ -402,13 +402,13 @@ class SshStream:
         send_timeout_seconds = max(idle_timeout, self._connection.answer_timeout)
         self._channel.settimeout(send_timeout_seconds)
         while data:
-            output_bytes_before_send = len(self._channel.in_buffer)
+            initial_output_byte_count = len(self._channel.in_buffer)
             try:
                 with self._abort_on_timeout(send_timeout_seconds):
                     bytes_sent = self._channel.send(data)
             except CONNECTION_ERRORS as error:
                 is_still_producing_output = (
-                    isinstance(error, TimeoutError) and len(self._channel.in_buffer) > output_bytes_before_send
+                    isinstance(error, TimeoutError) and len(self._channel.in_buffer) > initial_output_byte_count
                 )
                 if is_still_producing_output and not deadline.has_expired():
                     continue
@@ -434,9 +434,9 @@ class SshStream:
         except CONNECTION_ERRORS as error:
             raise self._connection.make_connection_lost_error(error) from error
         if not chunk:
-            reason = self._channel.recv_stderr(2000) if self._channel.recv_stderr_ready() else b""
+            stderr_bytes = self._channel.recv_stderr(2000) if self._channel.recv_stderr_ready() else b""
             raise self._connection.make_connection_lost_error(
-                reason.decode(errors="replace").strip() or "the command ended"
+                stderr_bytes.decode(errors="replace").strip() or "the command ended"
             )
         *complete_lines, remainder = chunk.split(b"\n")
         if complete_lines:

@@ -21,7 +21,7 @@ from functools import partial
 import paramiko
 
 from sage_cluster.config.schema import SshConfig
-from sage_cluster.config.workers import SSH_PORT
+from sage_cluster.config.workers import DEFAULT_SSH_PORT
 from sage_cluster.errors import (
     AuthenticationError,
     ConnectionLostError,
@@ -41,8 +41,8 @@ from sage_cluster.ssh.watchdog import call_on_timeout
 from sage_cluster.waiting import POLL_SECONDS, Deadline
 
 KEEPALIVE_INTERVAL_SECONDS = 5
-IDLE_POLL_INTERVAL_SECONDS = 1.0
-RECONNECT_AFTER_WAIT_SECONDS = 10.0
+IDLE_SOCKET_TIMEOUT_SECONDS = 1.0
+MAX_PRE_HANDSHAKE_IDLE_SECONDS = 10.0
 CLIENT_BLOCKED_BANNER = "Not allowed at this time"
 """The message that OpenSSH 9.8 and later sends to a client that it has blocked after failed logins."""
 log = logging.getLogger(__name__)
@@ -66,7 +66,7 @@ def open_connection(
     sock = _connect(target, route, settings.connect_timeout)
     connected_at = time.monotonic()
     with handshake_slot or nullcontext():
-        if time.monotonic() - connected_at > RECONNECT_AFTER_WAIT_SECONDS:
+        if time.monotonic() - connected_at > MAX_PRE_HANDSHAKE_IDLE_SECONDS:
             # Reconnect, because sshd counts the wait against LoginGraceTime and could disconnect during the login.
             sock.close()
             sock = _connect(target, route, settings.connect_timeout)
@@ -116,9 +116,9 @@ class _ProxySocket(socket.socket):
 
 def _perform_handshake(target: Target, route: SshRoute, sock: socket.socket, settings: SshConfig) -> ClientTransport:
     known_hosts = KnownHosts(*route.known_hosts)
-    host, port = (route.host_key_alias, SSH_PORT) if route.host_key_alias else (route.host, route.port)
+    host, port = (route.host_key_alias, DEFAULT_SSH_PORT) if route.host_key_alias else (route.host, route.port)
     transport = ClientTransport(sock, partial(known_hosts.get_preferred_algorithms, host, port))
-    sock.settimeout(IDLE_POLL_INTERVAL_SECONDS)  # override paramiko, which wakes idle connections ten times a second
+    sock.settimeout(IDLE_SOCKET_TIMEOUT_SECONDS)  # override paramiko, which wakes idle connections ten times a second
     timeout_seconds = settings.connect_timeout
     try:
         _exchange_keys(target, transport, timeout_seconds)
@@ -275,10 +275,10 @@ def _await_banner(target: Target, sock: socket.socket, timeout_seconds: float) -
     peeked_bytes = b""
     while not re.search(rb"^SSH-[^\n]*\n", peeked_bytes, re.MULTILINE):
         first_line = escape_control_characters(peeked_bytes.split(b"\n")[0].rstrip()[:60].decode(errors="replace"))
-        server_output_suffix = f"; it says '{first_line}'" if peeked_bytes else ""
+        server_output_note = f"; it says '{first_line}'" if peeked_bytes else ""
         if len(peeked_bytes) >= MAX_BANNER_BYTES:
             raise ConnectionLostError(
-                f"the server on this port does not speak SSH{server_output_suffix}",
+                f"the server on this port does not speak SSH{server_output_note}",
                 where=str(target),
                 fix="correct the port",
             )
@@ -286,22 +286,20 @@ def _await_banner(target: Target, sock: socket.socket, timeout_seconds: float) -
         if deadline.has_expired() or not (events := poller.poll(deadline.remaining_seconds() * 1000)):
             raise _make_timeout_error(
                 str(target),
-                f"it accepts connections, but sent no SSH banner within {timeout_seconds:g} s{server_output_suffix}",
+                f"it accepts connections, but sent no SSH banner within {timeout_seconds:g} s{server_output_note}",
             )
-        previous_bytes, peeked_bytes = peeked_bytes, sock.recv(MAX_BANNER_BYTES, socket.MSG_PEEK)
-        if len(peeked_bytes) > len(previous_bytes):
+        previously_peeked_bytes, peeked_bytes = peeked_bytes, sock.recv(MAX_BANNER_BYTES, socket.MSG_PEEK)
+        if len(peeked_bytes) > len(previously_peeked_bytes):
             continue
         if events[0][1] & (select.POLLRDHUP | select.POLLHUP | select.POLLERR):
-            if CLIENT_BLOCKED_BANNER in server_output_suffix:
+            if CLIENT_BLOCKED_BANNER in server_output_note:
                 raise ConnectionLostError(
                     "sshd temporarily refuses logins from this machine, because earlier ones failed",
                     where=str(target),
                     fix="correct the user or key that failed, wait a minute, then try again (PerSourcePenalties in "
                     "sshd_config(5)); sshd also refuses while too many logins are pending (MaxStartups)",
                 )
-            raise _make_handshake_error(
-                str(target), f"it closed the connection before its banner{server_output_suffix}"
-            )
+            raise _make_handshake_error(str(target), f"it closed the connection before its banner{server_output_note}")
         time.sleep(POLL_SECONDS)  # a proxy's socket ignores SO_RCVLOWAT
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, 1)
 

@@ -32,7 +32,7 @@ from cryptography.hazmat.primitives.serialization import (
     load_ssh_public_key,
 )
 
-from sage_cluster.config.workers import SSH_PORT
+from sage_cluster.config.workers import DEFAULT_SSH_PORT
 from sage_cluster.errors import HostKeyChangedError, HostKeyUnknownError
 from sage_cluster.ssh.target import format_known_hosts_name
 from sage_cluster.waiting import wait_until
@@ -85,7 +85,7 @@ class HostKey:
         openssh_key_line = self.certificate.signature_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH)
         return base64.b64decode(openssh_key_line.split()[1])
 
-    def is_certified_for(self, host: str) -> bool:
+    def has_valid_certificate_for(self, host: str) -> bool:
         if self.certificate is None:
             return False
         try:
@@ -151,12 +151,14 @@ class KnownHosts:
             *supported_algorithms,
         )
         entries = self._find_entries(format_known_hosts_name(host.lower(), port))
-        revoked_keys = {entry.blob for entry in entries if entry.marker == REVOKED_MARKER}
-        first_key_by_type: dict[str, bytes] = {}
+        revoked_key_blobs = {entry.blob for entry in entries if entry.marker == REVOKED_MARKER}
+        first_blob_by_key_type: dict[str, bytes] = {}
         for entry in entries:
             if not entry.marker:
-                first_key_by_type.setdefault(entry.type, entry.blob)
-        known_key_types = {key_type for key_type, blob in first_key_by_type.items() if blob not in revoked_keys}
+                first_blob_by_key_type.setdefault(entry.type, entry.blob)
+        known_key_types = {
+            key_type for key_type, blob in first_blob_by_key_type.items() if blob not in revoked_key_blobs
+        }
         if _get_base_key_type(all_algorithms[0]) in known_key_types:
             return all_algorithms
         has_cert_authority = any(entry.marker == CERT_AUTHORITY_MARKER for entry in entries)
@@ -240,8 +242,8 @@ class KnownHosts:
                 break
             if (
                 status is _KeyStatus.NEW
-                and port != SSH_PORT
-                and self._get_key_status(host, SSH_PORT, candidate) is _KeyStatus.OK
+                and port != DEFAULT_SSH_PORT
+                and self._get_key_status(host, DEFAULT_SSH_PORT, candidate) is _KeyStatus.OK
             ):
                 return _KeyStatus.OK
         return status
@@ -249,7 +251,7 @@ class KnownHosts:
     def _find_entries(self, name: str) -> list[_KnownKey]:
         entries = []
         for file in self._files:
-            for line in _find_host_lines(file, name):
+            for line in _find_known_hosts_lines(file, name):
                 key = _parse_key(line.key_text)
                 if key is not None:
                     entries.append(_KnownKey(f"{file}:{line.number}", line.marker, *key))
@@ -259,7 +261,7 @@ class KnownHosts:
         try:
             self.user_file.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
             with self.user_file.open("a", encoding="utf-8") as file:
-                if not _lock_file(file.fileno()):
+                if not _acquire_file_lock(file.fileno()):
                     raise HostKeyUnknownError(
                         f"its host key {key} is new, "
                         f"but another process held {self.user_file} for {LOCK_TIMEOUT_SECONDS:g} s",
@@ -285,13 +287,13 @@ def _classify_key(entries: Iterable[_KnownKey], key: HostKey, host: str) -> _Key
             return _KeyStatus.REVOKED
         if key.certificate is not None:
             if entry.marker == CERT_AUTHORITY_MARKER and entry.blob == ca_public_key:
-                status = _KeyStatus.OK if key.is_certified_for(host) else _KeyStatus.CHANGED
+                status = _KeyStatus.OK if key.has_valid_certificate_for(host) else _KeyStatus.CHANGED
         elif not entry.marker and status is not _KeyStatus.OK:
             status = _KeyStatus.OK if entry.blob == key.blob else _KeyStatus.CHANGED
     return status
 
 
-def _lock_file(descriptor: int) -> bool:
+def _acquire_file_lock(descriptor: int) -> bool:
     def try_lock() -> bool:
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -305,7 +307,7 @@ def _lock_file(descriptor: int) -> bool:
     return wait_until(try_lock, LOCK_TIMEOUT_SECONDS)
 
 
-def _find_host_lines(path: Path, name: str) -> list[_KnownHostsLine]:
+def _find_known_hosts_lines(path: Path, name: str) -> list[_KnownHostsLine]:
     try:
         file_stat = path.stat()
         lines_by_name, pattern_lines = _build_known_hosts_index(

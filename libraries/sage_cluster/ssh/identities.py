@@ -20,7 +20,7 @@ from sage_cluster.ssh.client_config import SshRoute
 from sage_cluster.ssh.key_file import KEY_LOAD_ERRORS, load_private_key
 from sage_cluster.ssh.transport import CONNECTION_ERRORS, shut_down_socket
 
-GROUP_AND_OTHER_PERMISSIONS = 0o077
+GROUP_OR_WORLD_ACCESS_MASK = 0o077
 
 
 class LoginKeys:
@@ -50,9 +50,9 @@ class LoginKeys:
         has_no_keys, last_error = True, None
         key_files = [path for path in self._route.key_files if path.exists()]
         if not self._route.identities_only:
-            configured_public_keys = {_read_public_key(path, b"") for path in key_files}
+            key_file_public_blobs = {_read_public_key(path, b"") for path in key_files}
             for agent_key in sorted(
-                self._agent.fetch_keys(self._host_label), key=lambda key: key.blob not in configured_public_keys
+                self._agent.fetch_keys(self._host_label), key=lambda key: key.blob not in key_file_public_blobs
             ):
                 has_no_keys = False
                 yield agent_key
@@ -84,7 +84,7 @@ class LoginKeys:
         public_blob = _read_public_key(path, data)
         if (
             file_stat.st_uid == os.getuid()
-            and stat.S_IMODE(file_stat.st_mode) & GROUP_AND_OTHER_PERMISSIONS
+            and stat.S_IMODE(file_stat.st_mode) & GROUP_OR_WORLD_ACCESS_MASK
             and b"PRIVATE KEY" in data
         ):
             raise self._make_unusable_key_error(

@@ -27,7 +27,7 @@ PARAMIKO_KEY_CLASSES: dict[type, type[paramiko.PKey]] = {
     Ed25519PrivateKey: paramiko.Ed25519Key,
 }
 KEY_LOAD_ERRORS = (OSError, ValueError, TypeError, UnsupportedAlgorithm, paramiko.SSHException)
-decrypted_keys: dict[str, str] = {}
+decrypted_keys_by_path: dict[str, str] = {}
 """Maps key file paths to decrypted keys in OpenSSH format. These keys are also passed to the supervisor process."""
 _key_parsing_lock = threading.Lock()
 
@@ -39,13 +39,13 @@ def load_private_key(path: Path, data: bytes) -> paramiko.PKey:
     is invalid.
     """
     with _key_parsing_lock:  # parallel connections would all miss the cache
-        key = _parse_key(decrypted_keys[str(path)].encode() if str(path) in decrypted_keys else data)
+        key = _parse_key(decrypted_keys_by_path[str(path)].encode() if str(path) in decrypted_keys_by_path else data)
     return copy.copy(key)  # a login attaches its certificate to the key
 
 
 def decrypt_key_file(path: Path, passphrase: str) -> None:
     """Decrypt a key file and cache the key for `load_private_key`. Raises ValueError for a wrong passphrase."""
-    _, decrypted_keys[str(path)] = _convert_to_openssh(path.read_bytes(), passphrase.encode())
+    _, decrypted_keys_by_path[str(path)] = _convert_to_openssh(path.read_bytes(), passphrase.encode())
 
 
 @lru_cache

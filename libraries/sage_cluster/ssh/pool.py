@@ -25,7 +25,7 @@ INITIAL_BACKOFF_SECONDS = 0.2
 MAX_BACKOFF_SECONDS = 3.0
 MAX_PARALLEL_HANDSHAKES = 50
 """Maximum parallel handshakes. They share the CPU, so a thousand at once would all miss their deadlines."""
-MAX_HANDSHAKE_SLOT_HOLD_SECONDS = 2.0
+HANDSHAKE_SLOT_EXPIRY_SECONDS = 2.0
 """How long a handshake counts towards MAX_PARALLEL_HANDSHAKES.
 
 A handshake that takes longer is waiting for its node and no longer competes for the CPU.
@@ -104,14 +104,16 @@ class SshPool:
         with self._lock:
             attempt = self._last_attempt_by_target.setdefault(target, _ConnectionAttempt())
         called_at = time.monotonic()
-        with attempt.state_condition:
+        with attempt.attempt_ended_condition:
             # A plain lock is unfair: each new caller could take it first, and add its own timeout to this wait.
-            attempt.state_condition.wait_for(lambda: not attempt.is_connecting or attempt.get_error_since(called_at))
+            attempt.attempt_ended_condition.wait_for(
+                lambda: not attempt.is_connecting or attempt.get_error_since(called_at)
+            )
             existing_connection = self._connections.get(target)
             if existing_connection and existing_connection.is_open:
                 return existing_connection
-            if other_thread_error := attempt.get_error_since(called_at):
-                raise copy.copy(other_thread_error)
+            if concurrent_attempt_error := attempt.get_error_since(called_at):
+                raise copy.copy(concurrent_attempt_error)
             attempt.is_connecting = True
         failure: SshError | None = None
         try:
@@ -167,7 +169,7 @@ class SshPool:
 class _ConnectionAttempt:
     """The outcome of the last attempt to connect to a node. Only one attempt runs at a time."""
 
-    state_condition: threading.Condition = field(default_factory=threading.Condition)
+    attempt_ended_condition: threading.Condition = field(default_factory=threading.Condition)
     is_connecting: bool = False
     error: SshError | None = None
     ended_at: float = 0.0
@@ -178,9 +180,9 @@ class _ConnectionAttempt:
 
     def end_attempt(self, error: SshError | None) -> None:
         """Record the outcome of a connection attempt, and wake the threads that are waiting for it."""
-        with self.state_condition:
+        with self.attempt_ended_condition:
             self.is_connecting, self.error, self.ended_at = False, error, time.monotonic()
-            self.state_condition.notify_all()
+            self.attempt_ended_condition.notify_all()
 
 
 @contextmanager
@@ -190,7 +192,7 @@ def hold_handshake_slot(slots: threading.BoundedSemaphore) -> Iterator[None]:
     The slot is released when the ``with`` block ends, or after HANDSHAKE_SLOT_EXPIRY_SECONDS if that is sooner.
     """
     slots.acquire()
-    with call_on_timeout(MAX_HANDSHAKE_SLOT_HOLD_SECONDS, slots.release) as watchdog:
+    with call_on_timeout(HANDSHAKE_SLOT_EXPIRY_SECONDS, slots.release) as watchdog:
         try:
             yield
         finally:
@@ -210,8 +212,8 @@ def map_in_parallel(
     node_list = list(nodes)
     results_by_index: dict[int, ResultT | SageError] = {}
     pending_nodes: queue.SimpleQueue[tuple[int, Node]] = queue.SimpleQueue()
-    for item in enumerate(node_list):
-        pending_nodes.put(item)
+    for index_and_node in enumerate(node_list):
+        pending_nodes.put(index_and_node)
     stop_event = threading.Event()
 
     def process_queue() -> None:

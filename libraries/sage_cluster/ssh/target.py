@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from sage_cluster.config.schema import SshConfig
-from sage_cluster.config.workers import SSH_PORT
+from sage_cluster.config.workers import DEFAULT_SSH_PORT
 
 
 def format_known_hosts_name(host: str, port: int) -> str:
     """Format a host name as in a known_hosts file: ``host`` for port 22, otherwise ``[host]:port``."""
-    return host if port == SSH_PORT else f"[{host}]:{port}"
+    return host if port == DEFAULT_SSH_PORT else f"[{host}]:{port}"
 
 
 @dataclass(frozen=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import unicodedata
 
-SPECIAL_CHARACTER_PATTERN = re.compile(r"[^\n\t -~]")
+POSSIBLE_CONTROL_CHAR_PATTERN = re.compile(r"[^\n\t -~]")
 """Matches any character except printable ASCII, newline and tab.
 
 Only these characters need a Unicode category lookup, which keeps long logs fast to process.
@@ -15,7 +15,7 @@ UNICODE_CONTROL_CATEGORIES = {"Cc", "Cf", "Cs", "Zl", "Zp"}  # control, format, 
 
 def escape_control_characters(text: str) -> str:
     """Replace control characters with escapes such as ``\\x1b``. Newlines and tabs are kept."""
-    return SPECIAL_CHARACTER_PATTERN.sub(
+    return POSSIBLE_CONTROL_CHAR_PATTERN.sub(
         lambda match: (
             ascii(match[0])[1:-1] if unicodedata.category(match[0]) in UNICODE_CONTROL_CATEGORIES else match[0]
         ),

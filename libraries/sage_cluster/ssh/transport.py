@@ -16,7 +16,7 @@ from paramiko.common import MSG_CHANNEL_DATA, MSG_CHANNEL_EXTENDED_DATA
 from paramiko.packet import Packetizer
 
 MAX_PACKET_BYTES = 256 * 1024  # OpenSSH's limit (PACKET_MAX_SIZE)
-MAX_UNREAD_BYTES = 4 * 1024 * 1024  # twice the offered window: only a peer that ignores it sends more
+MAX_CHANNEL_BUFFER_BYTES = 4 * 1024 * 1024  # twice the offered window: only a peer that ignores it sends more
 READ_AHEAD_BYTES = 2048
 
 ChannelHandler = Callable[[paramiko.Channel, paramiko.Message], object]
@@ -148,7 +148,7 @@ class _SizeLimitedPacketizer(Packetizer):
 
 def _with_buffer_limit(data_handler: ChannelHandler) -> ChannelHandler:
     def handle_data_with_limit(channel: paramiko.Channel, message: paramiko.Message) -> None:
-        if len(channel.in_buffer) + len(channel.in_stderr_buffer) > MAX_UNREAD_BYTES:
+        if len(channel.in_buffer) + len(channel.in_stderr_buffer) > MAX_CHANNEL_BUFFER_BYTES:
             raise paramiko.SSHException("the node sends more than it was given room for")
         data_handler(channel, message)
 

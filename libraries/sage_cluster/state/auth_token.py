@@ -12,10 +12,10 @@ from sage_cluster.errors import ConfigError
 from sage_cluster.state.writing import lock_for_writing, make_file_error, write_text_atomically
 
 LOCK_TIMEOUT_SECONDS = 10.0
-TOKEN_LENGTH_BYTES = 32
+TOKEN_ENTROPY_BYTES = 32
 TOKEN_PATTERN = re.compile(r"[!-~]{16,4096}")
 """A token must be valid in an HTTP header."""
-GROUP_AND_OTHER_PERMISSIONS = stat.S_IRWXG | stat.S_IRWXO
+GROUP_OR_WORLD_ACCESS_MASK = stat.S_IRWXG | stat.S_IRWXO
 
 
 def read_or_create_token(path: Path, known_token: str = "") -> str:
@@ -27,7 +27,7 @@ def read_or_create_token(path: Path, known_token: str = "") -> str:
     with lock_for_writing(path, LOCK_TIMEOUT_SECONDS) as resolved_path:
         token = read_token(resolved_path)
         if not token:
-            token = known_token if TOKEN_PATTERN.fullmatch(known_token) else secrets.token_hex(TOKEN_LENGTH_BYTES)
+            token = known_token if TOKEN_PATTERN.fullmatch(known_token) else secrets.token_hex(TOKEN_ENTROPY_BYTES)
             write_text_atomically(resolved_path, token, private=True)
     return token
 
@@ -45,7 +45,7 @@ def read_token(path: Path) -> str:
         return ""
     except OSError as error:
         raise make_file_error("be read", path, error) from error
-    if token and mode & GROUP_AND_OTHER_PERMISSIONS:
+    if token and mode & GROUP_OR_WORLD_ACCESS_MASK:
         raise ConfigError(
             f"other users can read this authentication token (mode {mode:o})",
             where=str(path),

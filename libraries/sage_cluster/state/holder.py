@@ -44,9 +44,9 @@ def parse_holder(text: str) -> LockHolder | None:
         "kind",
     }:
         return None
-    has_valid_numbers = all(type(fields[name]) is int for name in ("pid", "start")) and 0 < fields["pid"] <= MAX_PID
-    has_valid_strings = all(isinstance(fields[name], str) for name in ("operation", "host", "since"))
-    return cast(LockHolder, fields) if has_valid_numbers and has_valid_strings else None
+    has_valid_int_fields = all(type(fields[name]) is int for name in ("pid", "start")) and 0 < fields["pid"] <= MAX_PID
+    has_valid_str_fields = all(isinstance(fields[name], str) for name in ("operation", "host", "since"))
+    return cast(LockHolder, fields) if has_valid_int_fields and has_valid_str_fields else None
 
 
 def make_holder_from_pid(pid: int, lock_file_stat: os.stat_result) -> LockHolder | None:

@@ -104,11 +104,11 @@ class JsonFile(Generic[Value]):
             if not stat.S_ISREG(os.fstat(descriptor).st_mode):
                 raise ValueError("it is not a regular file")
             content = json.loads(file.read(MAX_FILE_BYTES))
-        version = content.pop(FORMAT_VERSION_ENTRY_KEY, None) if isinstance(content, dict) else None
+        version_entry = content.pop(FORMAT_VERSION_ENTRY_KEY, None) if isinstance(content, dict) else None
         if (
-            isinstance(version, list)
-            and version
-            and (problem := describe_unsupported_format({FORMAT_VERSION_KEY: version[0]}))
+            isinstance(version_entry, list)
+            and version_entry
+            and (problem := describe_unsupported_format({FORMAT_VERSION_KEY: version_entry[0]}))
         ):
             raise NewerFormatError(problem, where=str(self.path), fix=UPGRADE_ADVICE)
         return self._parse(content)

@@ -29,9 +29,9 @@ from sage_cluster.waiting import POLL_SECONDS, Deadline
 
 PRIVATE_FILE_MODE = 0o600
 MAX_LOCK_FILE_BYTES = 1 << 16
-HOLDER_ENTRY_WAIT_SECONDS = 1.0
+HOLDER_LOOKUP_GRACE_SECONDS = 1.0
 """Extra time to wait for a new holder to identify itself in the lock file, so that a timeout error can name it."""
-LOCKING_UNSUPPORTED_ADVICE = dict.fromkeys(
+LOCK_ADVICE_BY_ERRNO = dict.fromkeys(
     (errno.ENOLCK, errno.ENOSYS),
     "keep the configuration on a file system with locks, such as a local disk, or mount this one with locking",
 )
@@ -82,7 +82,7 @@ class Lock:
         finally:
             os.close(descriptor)
 
-    def restore_holder_entry(self) -> bool:
+    def refresh_recorded_holder(self) -> bool:
         """Write this process's pid and host to the lock file again if they are missing or outdated.
 
         Other processes read the file to find and stop this process. Returns whether this process still holds the lock.
@@ -141,7 +141,7 @@ class Lock:
         return is_alive(holder) or (self._respect_remote_holders and not is_local_holder(holder))
 
     def _acquire(self, wait_seconds: float) -> int:
-        deadline, holder_lookup_deadline = Deadline(wait_seconds), Deadline(wait_seconds + HOLDER_ENTRY_WAIT_SECONDS)
+        deadline, holder_lookup_deadline = Deadline(wait_seconds), Deadline(wait_seconds + HOLDER_LOOKUP_GRACE_SECONDS)
         while (descriptor := self._try_acquire()) is None:
             holder = self.get_current_holder()
             # The holder's entry is briefly missing just after the lock is acquired and just before it is released.
@@ -206,7 +206,7 @@ def open_private_file(path: Path, flags: int) -> int:
     return descriptor
 
 
-def make_open_error(resource_name: str, path: Path, error: OSError) -> SageError:
+def make_lock_open_error(resource_name: str, path: Path, error: OSError) -> SageError:
     """Build the error for a lock file that cannot be opened.
 
     ``resource_name`` names the resource that the lock protects.
@@ -214,7 +214,7 @@ def make_open_error(resource_name: str, path: Path, error: OSError) -> SageError
     return SageError(
         f"the {resource_name}'s lock cannot be opened: {error.strerror}",
         where=str(path),
-        fix=LOCKING_UNSUPPORTED_ADVICE.get(
+        fix=LOCK_ADVICE_BY_ERRNO.get(
             error.errno or 0, "give this user write access to the configuration file's directory"
         ),
     )

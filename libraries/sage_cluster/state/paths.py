@@ -38,10 +38,10 @@ class StatePaths:
         # The first release named the files after the configuration file's stem, and did not follow symbolic links.
         unresolved_config_path = Path(os.path.realpath(config_path.parent), config_path.name)
         legacy_paths = cls._from_base_name(unresolved_config_path, unresolved_config_path.stem)
-        has_yaml_sibling = unresolved_config_path.suffix != ".yaml" and os.path.lexists(
+        has_same_stem_yaml_file = unresolved_config_path.suffix != ".yaml" and os.path.lexists(
             unresolved_config_path.with_suffix(".yaml")
         )
-        if legacy_paths == current_paths or has_yaml_sibling or not legacy_paths._has_journal():
+        if legacy_paths == current_paths or has_same_stem_yaml_file or not legacy_paths._has_journal():
             return current_paths
         # A supervisor of the first release may still hold its lock, so that cluster keeps using the legacy paths.
         return (

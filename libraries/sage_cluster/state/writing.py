@@ -10,7 +10,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from sage_cluster.errors import ConfigBusyError, ConfigError
-from sage_cluster.state.lock import LOCKING_UNSUPPORTED_ADVICE, PRIVATE_FILE_MODE, Lock, LockTimeoutError
+from sage_cluster.state.lock import LOCK_ADVICE_BY_ERRNO, PRIVATE_FILE_MODE, Lock, LockTimeoutError
 
 
 class ConcurrentWriteError(Exception):
@@ -135,13 +135,13 @@ def _sync_directory(path: Path) -> None:
 
 def _copy_owner_and_mode(target: Path, descriptor: int) -> None:
     try:
-        old_stat = target.stat()
+        target_stat = target.stat()
     except FileNotFoundError:
         return
-    new_stat = os.fstat(descriptor)
-    if (old_stat.st_uid, old_stat.st_gid) != (new_stat.st_uid, new_stat.st_gid):
-        os.fchown(descriptor, old_stat.st_uid, old_stat.st_gid)
-    os.fchmod(descriptor, stat.S_IMODE(old_stat.st_mode))
+    temp_file_stat = os.fstat(descriptor)
+    if (target_stat.st_uid, target_stat.st_gid) != (temp_file_stat.st_uid, temp_file_stat.st_gid):
+        os.fchown(descriptor, target_stat.st_uid, target_stat.st_gid)
+    os.fchmod(descriptor, stat.S_IMODE(target_stat.st_mode))
 
 
 def make_file_error(action: str, path: Path, error: OSError | RuntimeError) -> ConfigError:
@@ -151,7 +151,7 @@ def make_file_error(action: str, path: Path, error: OSError | RuntimeError) -> C
         errno.EACCES: "give this user write access to the file and its directory",
         errno.EPERM: "make this user the owner of the file and its directory",
         errno.ENOSPC: "free space on that disk",
-        **LOCKING_UNSUPPORTED_ADVICE,
+        **LOCK_ADVICE_BY_ERRNO,
     }
     fix = fix_by_errno.get(error.errno or 0, "") if isinstance(error, OSError) else ""
     return ConfigError(f"cannot {action}: {reason}", where=str(path), fix=fix or "check the path, then try again")

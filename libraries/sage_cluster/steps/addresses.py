@@ -29,9 +29,11 @@ def resolve_nodes_to_remove(shared_config: SharedConfig, address: str) -> list[R
         for source_config in (shared_config.file.load(), config)
         for entry in source_config.workers
     ]
-    address_by_name = {name: f"{name}={worker}" for name, worker in name_worker_pairs}
-    addresses = ",".join(dict.fromkeys(address_by_name.get(part.strip(), part.strip()) for part in address.split(",")))
-    nodes = [get_worker_node(config, worker) for worker in parse_workers(addresses)]
+    address_arg_by_name = {name: f"{name}={worker}" for name, worker in name_worker_pairs}
+    expanded_address_arg = ",".join(
+        dict.fromkeys(address_arg_by_name.get(part.strip(), part.strip()) for part in address.split(","))
+    )
+    nodes = [get_worker_node(config, worker) for worker in parse_workers(expanded_address_arg)]
     return list({node.name: node for node in nodes}.values())  # without duplicates
 
 

@@ -6,10 +6,10 @@ from contextlib import suppress
 
 from sage_cluster.config.workers import make_worker
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.intent import FORMER_HEAD_PREFIX, NEW_HEAD_KEY
+from sage_cluster.coordination.intent import FORMER_HEAD_KEY_PREFIX, NEW_HEAD_HOST_KEY
 from sage_cluster.errors import NodeError, SshError
 from sage_cluster.nodes.spec import RayNode, get_head_node_at_address
-from sage_cluster.on_node.intent import ALL_NODES_KEY, INTENT_STOPPED, pack_entries
+from sage_cluster.on_node.intent import CLUSTER_STOP_KEY, INTENT_STOPPED, pack_entries
 
 
 class FormerHeadTracker:
@@ -24,10 +24,10 @@ class FormerHeadTracker:
         """Return the former heads that have not been stopped yet."""
         config = self._context.config.load()
         heads = []
-        for host, port in self._coordinator.intent.values_with_prefix(FORMER_HEAD_PREFIX).items():
+        for host, port in self._coordinator.intent.values_with_prefix(FORMER_HEAD_KEY_PREFIX).items():
             with suppress(ValueError):  # the address comes from a node, so it must be validated
-                address = make_worker(host, int(port))
-                heads.append(get_head_node_at_address(config, address.host, address.port))
+                validated_address = make_worker(host, int(port))
+                heads.append(get_head_node_at_address(config, validated_address.host, validated_address.port))
         return heads
 
     def is_reachable(self, head: RayNode) -> bool:
@@ -53,7 +53,7 @@ class FormerHeadTracker:
 
     def forget_head(self, host: str) -> None:
         """Stop tracking a former head that is permanently gone. The caller must hold the cluster's lock."""
-        self._coordinator.record_intent({f"{FORMER_HEAD_PREFIX}{host}": ""})
+        self._coordinator.record_intent({f"{FORMER_HEAD_KEY_PREFIX}{host}": ""})
 
     def stop_head(self, head: RayNode) -> None:
         """Stop Ray on a machine that used to be the head. The caller must hold the cluster's lock.
@@ -61,19 +61,19 @@ class FormerHeadTracker:
         The head's move is first recorded in that machine's copy of the shared state, so that a supervisor running there
         does not restart Ray. Raises NodeError or SshError.
         """
-        config, former_head_key = self._context.config.load(), f"{FORMER_HEAD_PREFIX}{head.name}"
-        clock, step, port, author = self._coordinator.intent.entries[former_head_key]
+        config, former_head_key = self._context.config.load(), f"{FORMER_HEAD_KEY_PREFIX}{head.name}"
+        logical_clock, clock_step, port, author = self._coordinator.intent.entries[former_head_key]
         if not port:
             return
         head_moved_entries = {
-            ALL_NODES_KEY: (clock, step, INTENT_STOPPED, author),
-            NEW_HEAD_KEY: (clock, step, config.head.host, author),
+            CLUSTER_STOP_KEY: (logical_clock, clock_step, INTENT_STOPPED, author),
+            NEW_HEAD_HOST_KEY: (logical_clock, clock_step, config.head.host, author),
         }
         self._nodes.sync_shared_state(head, pack_entries(head_moved_entries), None, config.cluster.answer_timeout)
         probe_result = self._nodes.probe(head)
         raylet = probe_result["raylet"]
         is_worker_now = raylet and raylet["gcs_address"].rpartition(":")[0].strip("[]") != raylet["address"]
         if probe_result["processes"] and not is_worker_now:
-            self._nodes.stop(head, grace=0.0)
+            self._nodes.stop(head, grace_seconds=0.0)
         self._coordinator.record_intent({former_head_key: ""})
         self._context.journal.record("former head stopped", node=head.name)

@@ -15,7 +15,7 @@ from sage_cluster.steps.rolling_restart import make_skipped_result
 from sage_cluster.steps.worker_steps import WorkerSteps
 
 CHECKING_PHASE = "checking"
-NEW_SESSION_PLACEHOLDER = "a new one"
+FUTURE_RAY_SESSION_NAME = "a new one"
 """A placeholder for the name of a future Ray session. It never matches the session of a running raylet."""
 
 
@@ -50,9 +50,9 @@ class DryRunPlanner:
         if not head_plan["command"]:
             return (head_result, *self.plan_worker_start(workers))
         # A restart would end the present session's processes; any others belong to another cluster.
-        raylet = self._nodes.probe(head, versions=False)["raylet"] if restart else None
-        session = raylet["session"] if raylet else NEW_SESSION_PLACEHOLDER
-        request = StartRequest.from_head_plan(head_plan, fence=restart, session=session)
+        raylet = self._nodes.probe(head, include_versions=False)["raylet"] if restart else None
+        ray_session_name = raylet["session"] if raylet else FUTURE_RAY_SESSION_NAME
+        request = StartRequest.from_head_plan(head_plan, fence=restart, session=ray_session_name)
         return (head_result, *self._plan_starts(workers, request, plans_by_node))
 
     def plan_reconcile(self) -> tuple[NodeResult, ...]:
@@ -90,10 +90,10 @@ class DryRunPlanner:
         results = self.plan_worker_start(
             get_worker_nodes(self._context.config.load()) if workers is None else workers, restart=True
         )
-        failed_names = ", ".join(result.name for result in results if not result.success)
-        skip_reason = f"{failed_names} would not start again"
+        failed_names_text = ", ".join(result.name for result in results if not result.success)
+        skip_reason = f"{failed_names_text} would not start again"
         return tuple(
-            make_skipped_result(result.name, skip_reason) if failed_names and result.success else result
+            make_skipped_result(result.name, skip_reason) if failed_names_text and result.success else result
             for result in results
         )
 

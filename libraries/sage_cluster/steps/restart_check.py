@@ -20,7 +20,13 @@ from sage_cluster.nodes.agent import StartRequest
 from sage_cluster.nodes.spec import RayNode, get_head_node, select_peer_hosts
 from sage_cluster.ssh.pool import map_in_parallel
 
-ACCESS_ERRORS = (AuthenticationError, ConnectionRefusedByHostError, HostKeyChangedError, HostKeyUnknownError, NodeError)
+UNMANAGEABLE_NODE_ERRORS = (
+    AuthenticationError,
+    ConnectionRefusedByHostError,
+    HostKeyChangedError,
+    HostKeyUnknownError,
+    NodeError,
+)
 """The errors that mean a machine is up but cannot be managed. Ray may still be running on such a machine."""
 
 
@@ -37,7 +43,7 @@ def prepare_restart(
     """
     context.config.check_no_conflicts()
     config, nodes = context.config.load(), context.nodes
-    if config.head.host in context.coordinator.responding_witnesses:
+    if config.head.host in context.coordinator.responding_witness_names:
         with suppress(SshError):
             nodes.download_token_if_missing(get_head_node(config))
     if not check:
@@ -69,7 +75,7 @@ def _find_start_errors(context: ClusterContext, head: RayNode, workers: Sequence
         try:
             raylet = nodes.probe(worker)["raylet"]
         except (NodeError, SshError) as error:
-            if isinstance(error, ACCESS_ERRORS) and _is_alive_in_ray(context, worker):
+            if isinstance(error, UNMANAGEABLE_NODE_ERRORS) and _is_alive_in_ray(context, worker):
                 raise
             return
         if raylet:

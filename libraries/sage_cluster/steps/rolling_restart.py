@@ -16,7 +16,7 @@ from sage_cluster.on_node.protocol import RayNodeInfo
 from sage_cluster.steps.parallel import run_on_nodes
 from sage_cluster.steps.worker_steps import WorkerSteps
 
-WAITING_PHASE = "waiting"
+RESTART_NOT_BEGUN_PHASE = "waiting"
 """The phase that is reported for a worker whose restart never began."""
 
 
@@ -34,7 +34,7 @@ class RollingRestart:
     def run(
         self,
         workers: Sequence[RayNode],
-        required_alive_names: Collection[str],
+        required_worker_names: Collection[str],
         *,
         names_to_skip_if_down: Collection[str] = (),
     ) -> tuple[NodeResult, ...]:
@@ -48,11 +48,11 @@ class RollingRestart:
         try:
             alive_names = {row["node_name"] for row in self._query_alive_nodes()[1]}
         except SageError as error:
-            return tuple(NodeResult(node.name, False, WAITING_PHASE, error=str(error)) for node in workers)
+            return tuple(NodeResult(node.name, False, RESTART_NOT_BEGUN_PHASE, error=str(error)) for node in workers)
         skipped_names = set(names_to_skip_if_down) - alive_names
-        workers, required_alive_names = (
+        workers, required_worker_names = (
             [node for node in workers if node.name not in skipped_names],
-            set(required_alive_names) - skipped_names,
+            set(required_worker_names) - skipped_names,
         )
         results: dict[str, NodeResult] = {}
         failed_node_name = ""
@@ -61,7 +61,7 @@ class RollingRestart:
                 result = (
                     make_skipped_result(node.name, f"{failed_node_name} is away")
                     if failed_node_name
-                    else self._restart_worker(node, required_alive_names)
+                    else self._restart_worker(node, required_worker_names)
                 )
             except _RequiredWorkerDownError as error:
                 return tuple(
@@ -72,7 +72,7 @@ class RollingRestart:
                 failed_node_name = node.name
         return tuple(results[node.name] for node in workers)
 
-    def _restart_worker(self, node: RayNode, required_alive_names: Collection[str]) -> NodeResult:
+    def _restart_worker(self, node: RayNode, required_worker_names: Collection[str]) -> NodeResult:
         start_time = time.monotonic()
         stop_details: Mapping[str, Any] = {}
         try:
@@ -81,7 +81,7 @@ class RollingRestart:
             ray_node_info = alive_nodes_by_name.get(node.name)
             if ray_node_info:
                 down_worker_names = [
-                    name for name in required_alive_names if name != node.name and name not in alive_nodes_by_name
+                    name for name in required_worker_names if name != node.name and name not in alive_nodes_by_name
                 ]
                 if down_worker_names:
                     raise _RequiredWorkerDownError(f"{', '.join(down_worker_names)} is away")
@@ -128,4 +128,4 @@ def make_skipped_result(node_name: str, reason: str) -> NodeResult:
     error = (
         f"{node_name}: not restarted, because {reason}\n  -> see to that first, then restart again, or add --no-check"
     )
-    return NodeResult(node_name, False, WAITING_PHASE, error=error)
+    return NodeResult(node_name, False, RESTART_NOT_BEGUN_PHASE, error=error)

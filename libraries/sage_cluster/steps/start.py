@@ -51,7 +51,7 @@ class HeadAndWorkersStarter:
             thread.start()
             while not self._head_ready_or_failed.wait(SIGNAL_POLL_SECONDS):
                 pass
-            initial_head_attempt_count, is_head_starting = self._head_start_attempts, not self._head_future.done()
+            head_attempts_before_workers, is_head_starting = self._head_start_attempts, not self._head_future.done()
             if is_head_starting:  # record the head before any worker, in case this process is killed
                 membership.mark_wanted([self._config.head.host])
             before_starting_workers()
@@ -66,15 +66,15 @@ class HeadAndWorkersStarter:
             return (
                 head_result,
                 workers_result
-                if self._head_start_attempts == initial_head_attempt_count
+                if self._head_start_attempts == head_attempts_before_workers
                 else self._start_workers(None),
             )
         if workers_result:  # the head failed after all
-            new_workers = [node for node in self._workers if node.name not in already_supervised_names]
+            newly_supervised_workers = [node for node in self._workers if node.name not in already_supervised_names]
             membership.mark_unwanted(
-                {self._config.head.host, *(node.name for node in new_workers)} - already_supervised_names
+                {self._config.head.host, *(node.name for node in newly_supervised_workers)} - already_supervised_names
             )
-            WorkerSteps(self._context).stop(new_workers, force=True)
+            WorkerSteps(self._context).stop(newly_supervised_workers, force=True)
         return head_result, None
 
     def interrupt(self) -> None:
@@ -82,10 +82,10 @@ class HeadAndWorkersStarter:
         self._prepared_starts.close()
 
     def _start_workers(self, prepared_starts: PreparedWorkerStarts | None) -> OperationResult:
-        steps, restart_disconnected = WorkerSteps(self._context), self._request.recover
+        worker_steps, restart_disconnected = WorkerSteps(self._context), self._request.recover
         result = run_and_collect_results(
             "start workers",
-            lambda: steps.start(
+            lambda: worker_steps.start(
                 self._workers, restart_disconnected=restart_disconnected, prepared_starts=prepared_starts
             ),
         )
@@ -94,10 +94,10 @@ class HeadAndWorkersStarter:
 
     def _start_head(self) -> None:
         # Workers that survived a head crash get the head's whole start time to reconnect, so nothing overlaps.
-        should_keep_workers = self._request.recover and self._config.recovery.keep_workers
+        keeps_surviving_workers = self._request.recover and self._config.recovery.keep_workers
         try:
             self._head_future.set_result(
-                start_head(self._context, self._request, None if should_keep_workers else self._on_head_start_stage)
+                start_head(self._context, self._request, None if keeps_surviving_workers else self._on_head_start_stage)
             )
         except BaseException as error:  # noqa: BLE001 - raised in the calling thread
             self._head_future.set_exception(error)

@@ -16,7 +16,7 @@ from sage_cluster.nodes.status import (
     NodeTableIndex,
     UnknownNode,
     build_node_status,
-    query_all_nodes,
+    query_node_statuses,
     select_unknown_nodes,
     try_probe,
 )
@@ -63,7 +63,7 @@ class WorkerSteps:
         attempted_worker_names: list[str] = []
         start_replies: dict[str, StartResponse] = {}
 
-        def start(node: RayNode) -> StartResponse:
+        def start_worker(node: RayNode) -> StartResponse:
             attempted_worker_names.append(node.name)
             start_replies[node.name] = start_with_retry(
                 self._context,
@@ -82,7 +82,7 @@ class WorkerSteps:
             results = run_on_nodes(
                 self._context,
                 nodes,
-                start,
+                start_worker,
                 running_phase="starting",
                 success_phase="running",
                 max_parallel=max_parallel_starts,
@@ -147,7 +147,7 @@ class WorkerSteps:
         Any other worker that already has an entry keeps it. A new worker is recorded even if it failed to start, so
         that the supervisor can repair it.
         """
-        recorded_names = {
+        already_recorded_names = {
             key[1]
             for key, entry in self._context.config.compare().recorded_settings.items()
             if key[0] == WORKER_ENTRY_SECTION and entry.value
@@ -155,7 +155,7 @@ class WorkerSteps:
         worker_keys_to_record = {
             (WORKER_ENTRY_SECTION, node.name)
             for node in nodes
-            if node.name in up_to_date_names or node.name not in recorded_names
+            if node.name in up_to_date_names or node.name not in already_recorded_names
         }
         self._context.coordinator.record_applied_edits(
             lambda key: (
@@ -183,7 +183,7 @@ class WorkerSteps:
         Raises NodeError if the head is not running.
         """
         head = get_head_node(self._context.config.load())
-        head_probe = self._nodes.probe(head, versions=versions)
+        head_probe = self._nodes.probe(head, include_versions=versions)
         if head_probe["raylet"] is None:
             raise NodeError("the head does not run", where=head.name, fix="start it: sage-cluster head start")
         return head_probe, head_probe["raylet"]
@@ -193,7 +193,7 @@ class WorkerSteps:
         return run_on_nodes(
             self._context,
             nodes,
-            lambda node: self._nodes.stop(node, grace=grace_seconds),
+            lambda node: self._nodes.stop(node, grace_seconds=grace_seconds),
             running_phase="stopping",
             success_phase="stopped",
         )
@@ -239,7 +239,10 @@ class WorkerSteps:
         if head_address:
             return self.drain_and_stop(node, head_address, status.node_id)
         self._context.report(node.name, "stopping")
-        return {"drained": False, **self._nodes.stop(node, grace=self._context.config.load().cluster.stop_timeout)}
+        return {
+            "drained": False,
+            **self._nodes.stop(node, grace_seconds=self._context.config.load().cluster.stop_timeout),
+        }
 
     def drain_and_stop(self, node: RayNode, head_address: str, node_id: str) -> Mapping[str, object]:
         """Drain a running worker, wait for its tasks to finish, and stop it. Raises NodeError or SshError.
@@ -251,7 +254,7 @@ class WorkerSteps:
         self._nodes.drain(get_head_node(config), address=head_address, node_id=node_id, timeout=timeout)
         is_drained = self._nodes.wait_for_raylet_exit(node, timeout)
         self._context.report(node.name, "stopping")
-        details = {"drained": is_drained, **self._nodes.stop(node, grace=config.cluster.stop_timeout)}
+        details = {"drained": is_drained, **self._nodes.stop(node, grace_seconds=config.cluster.stop_timeout)}
         if is_drained:
             return details
         warning = (
@@ -265,7 +268,7 @@ class WorkerSteps:
 
         The result is empty if the head is not running.
         """
-        head, workers, ray_node_table = query_all_nodes(self._nodes, self._context.config.load())
+        head, workers, ray_node_table = query_node_statuses(self._nodes, self._context.config.load())
         return select_unknown_nodes(ray_node_table, [head, *workers])
 
     def drain_unknown_node(self, node: UnknownNode) -> Mapping[str, object]:
@@ -314,8 +317,12 @@ def _verify_join(
     ray_node_info = ray_nodes_by_id.get(start_reply["node_id"])
     if ray_node_info and ray_node_info["state"] == "ALIVE":
         return result
-    ray_state = f"{ray_node_info['state']}: {ray_node_info['state_message']}" if ray_node_info else "nothing"
-    return _mark_join_failed(result, f"its raylet started, but Ray does not call it ALIVE; Ray says {ray_state}")
+    ray_state_description = (
+        f"{ray_node_info['state']}: {ray_node_info['state_message']}" if ray_node_info else "nothing"
+    )
+    return _mark_join_failed(
+        result, f"its raylet started, but Ray does not call it ALIVE; Ray says {ray_state_description}"
+    )
 
 
 def _mark_join_failed(result: NodeResult, problem: str, *, head_answered: bool = True) -> NodeResult:

@@ -26,7 +26,7 @@ ALERT_NAME_BY_EVENT = {
 }
 """Maps journal event names to alert names."""
 EVENT_KEYS_SHOWN_IN_ALERTS = ("reason", "action", "seconds", "error", "tried", "job", "attempt")
-POLL_SECONDS = 0.5
+PENDING_ALERT_POLL_SECONDS = 0.5
 ALERT_DELAY_IN_HEARTBEATS = 3
 """The number of heartbeat intervals to wait after a manual operation before alerting about a lost node."""
 log = logging.getLogger(__name__)
@@ -62,7 +62,9 @@ class AlertDispatcher:
             try:
                 with suppress(queue.Empty):
                     if (
-                        event := self._events.get(timeout=POLL_SECONDS if self._incidents_awaiting_alert else None)
+                        event := self._events.get(
+                            timeout=PENDING_ALERT_POLL_SECONDS if self._incidents_awaiting_alert else None
+                        )
                     ) is None:
                         return
                     self._handle_event(event)
@@ -112,9 +114,15 @@ class AlertDispatcher:
             self._send_alert("incident", event)
 
     def _send_alert(self, alert_name: str, event: Event) -> None:
-        sender_fields = {"cluster": self._context.config.load().head.host, "supervisor": socket.gethostname()}
+        alert_origin_fields = {"cluster": self._context.config.load().head.host, "supervisor": socket.gethostname()}
         details = {key: event[key] for key in EVENT_KEYS_SHOWN_IN_ALERTS if event.get(key)}
         for receiver in self._receivers:
             receiver(
-                {"event": alert_name, "node": event.get("node", ""), "time": event["time"], **sender_fields, **details}
+                {
+                    "event": alert_name,
+                    "node": event.get("node", ""),
+                    "time": event["time"],
+                    **alert_origin_fields,
+                    **details,
+                }
             )

@@ -16,7 +16,7 @@ from sage_cluster.model import SupervisorView
 from sage_cluster.on_node.conditions import FILES_MISSING_STATUS
 from sage_cluster.on_node.protocol import Heartbeat, HeartbeatMessage, ProcessExitMessage
 
-SLOW_AGENT_TIMEOUT_FACTOR = 5
+AGENT_HANG_TIMEOUT_MULTIPLIER = 5
 MAX_BACKOFF_DOUBLINGS = 32
 REJOIN_TIMEOUT_SECONDS = 30.0  # how long a surviving worker may take to reconnect to a restarted head
 FAILURE_CONFIRMATION_SECONDS = 2.0  # how long Ray must disagree with a node's heartbeat before Ray is believed
@@ -73,7 +73,7 @@ class NodeRecord:
     attempts: int = 0
     next_repair_time: float = 0.0
     rejoin_deadline: float = 0.0  # after a head outage, a surviving worker must reappear in Ray by this time
-    attempted_repairs: list[str] = field(default_factory=list)
+    repair_history: list[str] = field(default_factory=list)
     dashboard_restart_count: int = 0  # restarts of the node's dashboard
     next_dashboard_restart_time: float = 0.0
     health_check_error: str = ""  # why the last health check failed
@@ -90,7 +90,7 @@ class NodeRecord:
     def operator_view(self) -> SupervisorView:
         """The node's state as shown to operators. A running node whose health check failed is shown as suspect."""
         state = Health.SUSPECT if self.health_check_error and self.state is Health.RUNNING else self.state
-        return {"state": str(state), "reason": self.reason or self.health_check_error, "tried": self.attempted_repairs}
+        return {"state": str(state), "reason": self.reason or self.health_check_error, "tried": self.repair_history}
 
     def discard_heartbeat(self, now: float) -> None:
         """Clear the node's last heartbeat and ``unhealthy_since``, as if monitoring began at ``now``.
@@ -105,10 +105,10 @@ class NodeRecord:
         The last heartbeat is kept only if it shows that Ray is running. Keeping it lets the supervisor detect a crash
         before the next heartbeat arrives.
         """
-        self.attempts, self.dashboard_restart_count, self.next_repair_time, self.attempted_repairs = 0, 0, 0.0, []
-        last_heartbeat, required_processes = self.heartbeat, {"raylet", "gcs"} if self.role == "head" else {"raylet"}
+        self.attempts, self.dashboard_restart_count, self.next_repair_time, self.repair_history = 0, 0, 0.0, []
+        last_heartbeat, required_roles = self.heartbeat, {"raylet", "gcs"} if self.role == "head" else {"raylet"}
         self.discard_heartbeat(now)
-        if last_heartbeat and required_processes <= set(last_heartbeat["running"]):
+        if last_heartbeat and required_roles <= set(last_heartbeat["running"]):
             self.heartbeat = last_heartbeat
 
     def apply_event(self, event: NodeEvent, now: float) -> None:
@@ -119,8 +119,8 @@ class NodeRecord:
             if event.get("after_oom_kill"):
                 self.oom_killed_roles.add(event["ended"])
             if self.heartbeat:
-                running_processes = [role for role in self.heartbeat["running"] if role != event["ended"]]
-                self.heartbeat = {**self.heartbeat, "running": running_processes}
+                running_roles = [role for role in self.heartbeat["running"] if role != event["ended"]]
+                self.heartbeat = {**self.heartbeat, "running": running_roles}
         else:
             self.contact_error = event.get("contact_error", self.contact_error)
             self.sshd_refuses = event.get("sshd_refuses", self.sshd_refuses)
@@ -161,14 +161,14 @@ def assess_health(  # noqa: PLR0911, PLR0912 - one return per cause, the most se
             return HealthVerdict(Health.SUSPECT, reason)
         return HealthVerdict(Health.LOST, reason, RepairAction.FENCE)
     is_rejoining = now < record.rejoin_deadline
-    suspended_processes = [role for role in heartbeat["stopped"] if role in ("raylet", "gcs")]
-    if suspended_processes or heartbeat["health"] == "hung":
-        reason = f"its {' and '.join(suspended_processes) or 'raylet'} hangs"
+    suspended_roles = [role for role in heartbeat["stopped"] if role in ("raylet", "gcs")]
+    if suspended_roles or heartbeat["health"] == "hung":
+        reason = f"its {' and '.join(suspended_roles) or 'raylet'} hangs"
         # A suspended process certainly hangs. A slow agent may only be busy, and fencing would kill running work.
-        if is_rejoining and not suspended_processes:
+        if is_rejoining and not suspended_roles:
             return HealthVerdict(Health.SUSPECT, f"{reason}: it is looking for its head")
         hang_timeout_seconds = (
-            settings.hung_after if suspended_processes else SLOW_AGENT_TIMEOUT_FACTOR * settings.hung_after
+            settings.hung_after if suspended_roles else AGENT_HANG_TIMEOUT_MULTIPLIER * settings.hung_after
         )
         if record.unhealthy_since is None or now - record.unhealthy_since < hang_timeout_seconds:
             return HealthVerdict(Health.SUSPECT, reason)

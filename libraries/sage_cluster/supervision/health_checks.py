@@ -25,7 +25,7 @@ class _CheckState:
     """
 
     node: RayNode
-    next_run_deadline: Deadline = field(default_factory=lambda: Deadline(0))
+    next_check_due: Deadline = field(default_factory=lambda: Deadline(0))
     failure_count: int = 0
     failure_message: str = ""
     has_raylet: bool = False
@@ -60,12 +60,12 @@ class HealthCheckRunner:
         check_state_by_node = {}
         for node in nodes:
             if "health_check" in node.spec:
-                existing_check = (
+                existing_state = (
                     None if node.name in manually_started_names else self._check_state_by_node.get(node.name)
                 )
-                check = check_state_by_node[node.name] = existing_check or _CheckState(node)
+                check = check_state_by_node[node.name] = existing_state or _CheckState(node)
                 if check.node != node:
-                    check.node, check.next_run_deadline = node, Deadline(0)
+                    check.node, check.next_check_due = node, Deadline(0)
         self._check_state_by_node = check_state_by_node
 
     def get_failure_message(self, name: str) -> str:
@@ -79,9 +79,9 @@ class HealthCheckRunner:
 
     def run_due_checks(self) -> list[RayNode]:
         """Run the health checks that are due, and return the unhealthy workers that need to be drained."""
-        due_checks = [check for check in self._check_state_by_node.values() if check.next_run_deadline.has_expired()]
-        self._run_and_evaluate_checks(due_checks)
-        return [check.node for check in due_checks if check.is_unhealthy and check.has_raylet]
+        due_check_states = [check for check in self._check_state_by_node.values() if check.next_check_due.has_expired()]
+        self._run_and_evaluate_checks(due_check_states)
+        return [check.node for check in due_check_states if check.is_unhealthy and check.has_raylet]
 
     def check_workers_before_repair(self, names: Collection[str]) -> None:
         self._run_and_evaluate_checks(
@@ -96,20 +96,24 @@ class HealthCheckRunner:
         self._run_checks(checks)
         if not any(check.has_reached_failure_limit for check in checks):
             return
-        all_checks, checked_names = list(self._check_state_by_node.values()), {check.node.name for check in checks}
+        all_check_states, checked_names = (
+            list(self._check_state_by_node.values()),
+            {check.node.name for check in checks},
+        )
         # Check the other nodes too, because a broken check or a shared outage would also affect them.
         self._run_checks(
-            [check for check in all_checks if check.node.name not in checked_names and not check.failure_message]
+            [check for check in all_check_states if check.node.name not in checked_names and not check.failure_message]
         )
         with self._lock:
-            failed_count = sum(bool(check.failure_message) for check in all_checks)
-            are_most_nodes_failing = failed_count > max(1, len(all_checks) / 2)
+            failing_node_count = sum(bool(check.failure_message) for check in all_check_states)
+            are_most_nodes_failing = failing_node_count > max(1, len(all_check_states) / 2)
             for check in checks:
                 if not check.has_reached_failure_limit:
                     continue
                 if are_most_nodes_failing:
                     self._report_unhealthy(
-                        check, f"{failed_count} of {len(all_checks)} nodes fail their checks, so none is drained"
+                        check,
+                        f"{failing_node_count} of {len(all_check_states)} nodes fail their checks, so none is drained",
                     )
                 elif check.node.role == "head":
                     self._report_unhealthy(check, "the head cannot be drained")
@@ -138,7 +142,7 @@ class HealthCheckRunner:
                 check.node, check_health, spec, get_health_check_timeout(spec) + spec["answer_timeout"]
             )
         finally:
-            check.next_run_deadline = Deadline(spec["health_check"]["interval"])
+            check.next_check_due = Deadline(spec["health_check"]["interval"])
         with self._lock:
             check.failure_message, check.has_raylet = result["failure"], result["has_raylet"]
             check.failure_count = check.failure_count + 1 if check.failure_message else 0

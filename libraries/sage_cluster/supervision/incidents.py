@@ -21,8 +21,8 @@ def find_last_incidents(events: Iterable[JournalEvent]) -> dict[str, Incident]:
             incidents = {name: replace(entry, over=entry.over or event["time"]) for name, entry in incidents.items()}
         name = event.get("node", "")
         incident = incidents.get(name)
-        is_unhealthy = event["event"] == "observed" and event.get("state") in UNHEALTHY_STATES
-        if (is_unhealthy or event["event"] == "quarantined") and (incident is None or incident.over):
+        is_unhealthy_observation = event["event"] == "observed" and event.get("state") in UNHEALTHY_STATES
+        if (is_unhealthy_observation or event["event"] == "quarantined") and (incident is None or incident.over):
             incident = Incident(event.get("reason", ""), event["time"])
             detection_time_by_node[name] = event["monotonic"]
         if incident and not incident.over:

@@ -12,7 +12,7 @@ from sage_cluster.supervision.repair import Repairer
 from sage_cluster.waiting import Deadline
 from sage_cluster.work_manager import WorkManager
 
-POLL_SECONDS = 5.0
+FAILED_JOB_POLL_SECONDS = 5.0
 log = logging.getLogger(__name__)
 
 
@@ -56,7 +56,7 @@ class JobRetrier:
             with self._repairer.hold_cluster_lock("work"):
                 self._handle_failures(self._work_manager.poll_and_retry_failed_jobs(run_ids_to_retry=run_ids_to_retry))
         elif self._next_poll_deadline.has_expired():
-            self._next_poll_deadline = Deadline(POLL_SECONDS)
+            self._next_poll_deadline = Deadline(FAILED_JOB_POLL_SECONDS)
             try:
                 self._handle_failures(self._work_manager.poll_and_retry_failed_jobs())
             except (NodeError, SshError) as error:  # the head's watcher reports an unresponsive head

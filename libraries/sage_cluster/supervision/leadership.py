@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.intent import PAUSED_KEY
+from sage_cluster.coordination.intent import REPAIRS_PAUSED_KEY
 from sage_cluster.coordination.lease import (
     OPERATION_LEASE_NAME,
     SUPERVISOR_LEASE_NAME,
@@ -29,7 +29,7 @@ from sage_cluster.waiting import Deadline
 FAST_RENEWAL_INTERVAL_SECONDS = 1.0
 """The lease renewal interval while repairs are blocked by another operator or by unreachable nodes."""
 MAX_PUBLISHED_NODE_STATES = 50
-MAX_REASON_LENGTH = 200
+MAX_PUBLISHED_REASON_CHARS = 200
 log = logging.getLogger(__name__)
 
 
@@ -73,7 +73,7 @@ class Leadership:
         ][:MAX_PUBLISHED_NODE_STATES]
         self._unhealthy_states_json = json.dumps(
             {
-                name: [node_status["state"], node_status["reason"][:MAX_REASON_LENGTH]]
+                name: [node_status["state"], node_status["reason"][:MAX_PUBLISHED_REASON_CHARS]]
                 for name, node_status in unhealthy_nodes
             }
         )
@@ -131,7 +131,7 @@ class Leadership:
             and operation_lease_holder["controller"] != lease.holder["controller"]
             and not has_holder_exited(operation_lease_holder)
         )
-        self.is_paused = bool(self._coordinator.intent.value(PAUSED_KEY))
+        self.is_paused = bool(self._coordinator.intent.value(REPAIRS_PAUSED_KEY))
         self.head_missed_stop_command = any(record["missed_stop"] for record in lease.records_by_witness.values())
 
     def _record_leadership_change(self, standby_reason: str) -> None:

@@ -23,7 +23,7 @@ from sage_cluster.supervision.leadership import Leadership
 from sage_cluster.supervision.repair import Repairer
 from sage_cluster.work_manager import WorkManager
 
-POLL_SECONDS = 1.0
+TASK_INTERVAL_SECONDS = 1.0
 log = logging.getLogger(__name__)
 
 
@@ -73,17 +73,17 @@ class MaintenanceTasks:
             self._head_changed.set()
 
     def _run_task_loop(self, name: str, task: Callable[[], None], wake_event: threading.Event) -> None:
-        delay_seconds, last_error = POLL_SECONDS, ""
+        delay_seconds, last_error = TASK_INTERVAL_SECONDS, ""
         while not self._stop_event.is_set():
             initial_interruption_count = self._repairer.interruption_count
             try:
                 if self._may_repair():
                     task()
-                delay_seconds, last_error = POLL_SECONDS, ""
+                delay_seconds, last_error = TASK_INTERVAL_SECONDS, ""
             except ClusterBusyError:
-                delay_seconds = 2 * POLL_SECONDS  # let a waiting operator take the lock
+                delay_seconds = 2 * TASK_INTERVAL_SECONDS  # let a waiting operator take the lock
             except Exception as error:
-                delay_seconds = min(2 * delay_seconds, 60 * POLL_SECONDS)
+                delay_seconds = min(2 * delay_seconds, 60 * TASK_INTERVAL_SECONDS)
                 was_interrupted = (
                     self._stop_event.is_set() or self._repairer.interruption_count != initial_interruption_count
                 )
@@ -133,7 +133,7 @@ class MaintenanceTasks:
     def _stop_leftover_heads(self) -> None:
         if self._leadership.head_missed_stop_command:
             with self._repairer.hold_cluster_lock("stop"):
-                self._stop_head_if_requested()
+                self._finish_missed_head_stop()
             self._leadership.refresh_lease()
         former_head_tracker = FormerHeadTracker(self._context)
         for head in former_head_tracker.list_heads_to_stop():
@@ -141,8 +141,8 @@ class MaintenanceTasks:
                 with self._repairer.hold_cluster_lock(head.name):
                     former_head_tracker.stop_head(head)
 
-    def _stop_head_if_requested(self) -> None:
+    def _finish_missed_head_stop(self) -> None:
         config = self._context.config.load()
-        if self._coordinator.intent.is_stopped(config.head.host):
-            self._context.nodes.stop(get_head_node(config), grace=config.cluster.stop_timeout)
+        if self._coordinator.intent.is_marked_stopped(config.head.host):
+            self._context.nodes.stop(get_head_node(config), grace_seconds=config.cluster.stop_timeout)
             self._context.journal.record("stop completed", node=config.head.host)

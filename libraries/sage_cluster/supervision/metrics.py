@@ -19,13 +19,13 @@ if TYPE_CHECKING:
 
     from prometheus_client import Metric
 
-NODE_COUNTERS = {
+NODE_COUNTER_SPECS_BY_ALERT = {
     "incident": ("incidents", "Times that a node was lost."),
     "repaired": ("repairs", "Repairs that succeeded."),
     "repair_failed": ("failed_repairs", "Repairs that failed."),
     "quarantined": ("quarantines", "Times that a node was left to an operator."),
 }
-JOB_COUNTERS = {
+JOB_COUNTER_SPECS_BY_ALERT = {
     "job_failed": ("job_failures", "Failed attempts of a declared job."),
     "job_given_up": ("jobs_given_up", "Times that a declared job failed with no retry left."),
 }
@@ -91,15 +91,18 @@ class MetricsExporter:
         yield gauge
         with self._lock:
             alert_counts = self._alert_counts.copy()
-        for label, counters, label_values in (
-            ("node", NODE_COUNTERS, states),
-            ("job_name", JOB_COUNTERS, self._get_job_names()),
+        for label, counter_specs, label_values in (
+            ("node", NODE_COUNTER_SPECS_BY_ALERT, states),
+            ("job_name", JOB_COUNTER_SPECS_BY_ALERT, self._get_job_names()),
         ):
-            for event, (name, help_text) in counters.items():
+            for event, (name, help_text) in counter_specs.items():
                 counter = CounterMetricFamily(f"sage_cluster_{name}", help_text, labels=[label])
                 # Counters start at zero, so that rate() sees the first event.
                 for label_value in sorted(
-                    {*label_values, *(label_value for kind, label_value in alert_counts if kind == event)}
+                    {
+                        *label_values,
+                        *(label_value for counted_event, label_value in alert_counts if counted_event == event),
+                    }
                 ):
                     counter.add_metric([label_value], alert_counts[event, label_value])
                 yield counter

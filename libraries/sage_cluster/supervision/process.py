@@ -24,7 +24,7 @@ from sage_cluster.operations.operations import PREEMPT_SIGNAL
 from sage_cluster.ssh import key_file
 from sage_cluster.state.holder import is_alive, is_local_holder, is_running_older_version, send_signal
 from sage_cluster.state.json_file import JsonFile
-from sage_cluster.state.lock import PRIVATE_FILE_MODE, Lock, LockTimeoutError, make_open_error
+from sage_cluster.state.lock import PRIVATE_FILE_MODE, Lock, LockTimeoutError, make_lock_open_error
 from sage_cluster.state.paths import StatePaths
 from sage_cluster.supervision.supervisor import StatesByNode, Supervisor
 from sage_cluster.waiting import wait_until
@@ -32,7 +32,7 @@ from sage_cluster.waiting import wait_until
 START_TIMEOUT_SECONDS = 60.0
 """Time allowed for Python to start on a busy machine. The wait ends early if the process exits."""
 STOP_TIMEOUT_SECONDS = 15.0
-LOCK_HOLDER_WAIT_SECONDS = 1.0
+HOLDER_LOOKUP_TIMEOUT_SECONDS = 1.0
 KEYS_ON_STDIN_OPTION = "--keys-on-stdin"
 
 log = logging.getLogger(__name__)
@@ -59,7 +59,7 @@ class SupervisorProcess:
         config_manager = ConfigManager(self._config_path)
         config_manager.load()  # a missing or broken file fails now, not after the wait
         while is_service and not wait_until(
-            lambda: not self.is_running(), START_TIMEOUT_SECONDS, interval_seconds=LOCK_HOLDER_WAIT_SECONDS
+            lambda: not self.is_running(), START_TIMEOUT_SECONDS, interval_seconds=HOLDER_LOOKUP_TIMEOUT_SECONDS
         ):
             log.warning("%s: another supervisor is running; waiting for it to exit", self._config_path)
         stop_signals = {signal.SIGTERM, signal.SIGINT}
@@ -74,7 +74,7 @@ class SupervisorProcess:
                 supervisor = Supervisor(
                     context,
                     self._states_file.write_without_lock,
-                    self._lock.restore_holder_entry,
+                    self._lock.refresh_recorded_holder,
                     is_service=is_service,
                 )
             except ConfigNotFoundError:  # the file was just removed, which always makes a supervisor exit
@@ -90,7 +90,7 @@ class SupervisorProcess:
                     fix="let it continue, or stop the cluster first",
                 ) from error
             except OSError as error:
-                raise make_open_error("supervisor", self._lock.path, error) from error
+                raise make_lock_open_error("supervisor", self._lock.path, error) from error
             self._states_file.path.unlink(missing_ok=True)  # left by a killed supervisor
             for signal_number in stop_signals:
                 signal.signal(signal_number, lambda *_: supervisor.stop())
@@ -140,16 +140,16 @@ class SupervisorProcess:
         argv = [sys.executable, "-P", "-m", "sage_cluster.cli", "--config", str(self._config_path), "supervise"]
         with self._open_log() as log_file:
             process = subprocess.Popen(
-                [*argv, KEYS_ON_STDIN_OPTION] if key_file.decrypted_keys else argv,
+                [*argv, KEYS_ON_STDIN_OPTION] if key_file.decrypted_keys_by_path else argv,
                 cwd=self._config_path.parent,
-                stdin=subprocess.PIPE if key_file.decrypted_keys else subprocess.DEVNULL,
+                stdin=subprocess.PIPE if key_file.decrypted_keys_by_path else subprocess.DEVNULL,
                 stdout=log_file,
                 stderr=log_file,
                 start_new_session=True,
             )
         if process.stdin:
             with suppress(BrokenPipeError), process.stdin as pipe:  # `await_running` detects an early exit
-                pipe.write(json.dumps(key_file.decrypted_keys).encode())
+                pipe.write(json.dumps(key_file.decrypted_keys_by_path).encode())
         return process
 
     def await_running(self, process: subprocess.Popen[bytes] | None) -> None:
@@ -174,7 +174,7 @@ class SupervisorProcess:
         """Return the supervisor's pid. Raises SageError if no supervisor is running."""
         if not self.is_running():
             raise SageError("no supervisor is running", where=str(self._lock.path), fix="run 'sage-cluster start'")
-        return self._wait_for_lock_holder()["pid"]
+        return self._identify_lock_holder()["pid"]
 
     def end(self) -> bool:
         """Stop the supervisor, using SIGKILL if necessary. Return False if no supervisor was running.
@@ -184,7 +184,7 @@ class SupervisorProcess:
         """
         if not self.is_running():
             return False
-        holder = self._wait_for_lock_holder()
+        holder = self._identify_lock_holder()
         if not is_local_holder(holder):
             raise SageError(
                 f"the supervisor is process {holder['pid']} on {holder['host']}, since {holder['since']}",
@@ -224,13 +224,13 @@ class SupervisorProcess:
             log.warning("%s: the supervisor's output is lost: %s", self.log_path, error.strerror)
             return Path(os.devnull).open("ab")
 
-    def _wait_for_lock_holder(self) -> LockHolder:
+    def _identify_lock_holder(self) -> LockHolder:
         # A killed supervisor leaves its entry in the lock file until the next supervisor overwrites it.
         def get_live_holder() -> LockHolder | None:
             holder = self._lock.read_recorded_holder()
             return holder if holder and (is_alive(holder) or not is_local_holder(holder)) else None
 
-        holder = wait_until(get_live_holder, LOCK_HOLDER_WAIT_SECONDS)
+        holder = wait_until(get_live_holder, HOLDER_LOOKUP_TIMEOUT_SECONDS)
         if holder is None:
             raise SageError(
                 "an unnamed process holds the supervisor's lock",

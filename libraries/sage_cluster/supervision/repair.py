@@ -121,12 +121,10 @@ class Repairer:
             head_outcome, workers_result = self._cluster_starter.run()
             results = [head_outcome.result, *([workers_result] if workers_result else [])]
         else:
-            for should_kill_first in (False, True):
-                names = [
-                    name for name, repair in due_repairs.items() if (repair is RepairAction.FENCE) is should_kill_first
-                ]
+            for should_fence in (False, True):
+                names = [name for name, repair in due_repairs.items() if (repair is RepairAction.FENCE) is should_fence]
                 if names:
-                    results.append(self._worker_manager.start_workers(names=names, fence=should_kill_first))
+                    results.append(self._worker_manager.start_workers(names=names, fence=should_fence))
         # An interruption breaks the connections on purpose, which must not raise an alert.
         failure_event = (
             "repair failed" if self.interruption_count == initial_interruption_count else "repair interrupted"

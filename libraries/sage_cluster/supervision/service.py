@@ -18,7 +18,7 @@ import yaml
 
 from sage_cluster.config.workers import to_path_safe_name
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.intent import FORMER_HEAD_PREFIX, SUPERVISOR_CONFIG_DIGEST_KEY
+from sage_cluster.coordination.intent import FORMER_HEAD_KEY_PREFIX, SUPERVISOR_CONFIG_DIGEST_KEY
 from sage_cluster.deployment.own_package import build_sage_cluster_package
 from sage_cluster.deployment.package import remove_local_paths
 from sage_cluster.deployment.platform import NodePlatform
@@ -68,8 +68,8 @@ class LocalService:
 
     def install(self) -> list[NodeResult]:
         """Install and start the service. Raises NodeError."""
-        start_time, process = time.monotonic(), SupervisorProcess(self._config.path)
-        _call_converting_to_node_error(systemd.ensure_services_start_at_boot)
+        start_time, supervisor_process = time.monotonic(), SupervisorProcess(self._config.path)
+        _call_or_raise_node_error(systemd.ensure_services_start_at_boot)
         env_without_ssh_agent = {name: value for name, value in os.environ.items() if name != "SSH_AUTH_SOCK"}
         argv = [*self._base_command, "status", "--json"]
         result = subprocess.run(
@@ -82,12 +82,12 @@ class LocalService:
             "a service has no SSH agent: set ssh.key_path to a key without a passphrase, or use --on head",
             [self._config.load().head.host],
         )
-        view_logs_command = _call_converting_to_node_error(
+        view_logs_command = _call_or_raise_node_error(
             lambda: systemd.install_unit(self._systemd_unit_name, [*self._base_command, "supervise", "--service"])
         )
-        if not process.is_service():
-            process.end()
-        if not wait_until(process.is_service, START_TIMEOUT_SECONDS):
+        if not supervisor_process.is_service():
+            supervisor_process.end()
+        if not wait_until(supervisor_process.is_service, START_TIMEOUT_SECONDS):
             raise NodeError(
                 "the service was installed, but does not supervise",
                 where=LOCAL_MACHINE_LABEL,
@@ -107,7 +107,7 @@ class LocalService:
         """Remove the systemd service. Return an empty list if it was not installed. Raises NodeError."""
         return (
             [NodeResult(LOCAL_MACHINE_LABEL, True, "uninstalled")]
-            if _call_converting_to_node_error(lambda: systemd.remove_unit(self._systemd_unit_name))
+            if _call_or_raise_node_error(lambda: systemd.remove_unit(self._systemd_unit_name))
             else []
         )
 
@@ -196,9 +196,9 @@ class HeadService:
         head, settings, deployer = self._head, self._context.config.load().deploy, NodeDeployer(self._context.pool)
         self._context.report(head.name, "packaging the supervisor")
         package = build_sage_cluster_package(NodePlatform.of(deployer.query_python_info(head)), settings)
-        target_node = replace(head, spec={**head.spec, "sage_home": directory})
+        head_with_service_home = replace(head, spec={**head.spec, "sage_home": directory})
         with deployer.open_session(
-            target_node, releases_to_keep=SUPERVISOR_RELEASES_TO_KEEP, timeout=settings.timeout
+            head_with_service_home, releases_to_keep=SUPERVISOR_RELEASES_TO_KEEP, timeout=settings.timeout
         ) as session:
             deployer.deploy(
                 session, package, timeout=settings.timeout, report=lambda text: self._context.report(head.name, text)
@@ -240,9 +240,9 @@ class HeadService:
     ) -> tuple[NodeResult, ...]:
         config = self._context.config.load()
         former_head_hosts = [
-            name.removeprefix(FORMER_HEAD_PREFIX)
+            name.removeprefix(FORMER_HEAD_KEY_PREFIX)
             for name in self._coordinator.intent.entries
-            if name.startswith(FORMER_HEAD_PREFIX)
+            if name.startswith(FORMER_HEAD_KEY_PREFIX)
         ]
         systemd_unit_names = [
             _make_head_service_name(head)
@@ -262,7 +262,7 @@ class HeadService:
     def _check_head_reaches_nodes(self, directory: str, nodes: Iterable[str]) -> None:
         head = self._head
         argv = [
-            f"{directory}/{home.EXECUTABLE_PATH}",
+            f"{directory}/{home.SAGE_CLUSTER_EXECUTABLE_SUBPATH}",
             "--config",
             f"{directory}/{home.CONFIG_FILE_NAME}",
             "status",
@@ -306,7 +306,7 @@ def _make_systemd_unit_name(label: str, text_to_hash: str) -> str:
     return f"sage-supervisor-{safe_label}-{zlib.crc32(os.fsencode(text_to_hash)):08x}.service"
 
 
-def _call_converting_to_node_error(work: Callable[[], ResultT]) -> ResultT:
+def _call_or_raise_node_error(work: Callable[[], ResultT]) -> ResultT:
     try:
         return work()
     except CannotError as error:

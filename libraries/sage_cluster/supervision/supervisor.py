@@ -40,17 +40,17 @@ from sage_cluster.supervision.team import SupervisorComponents
 from sage_cluster.supervision.watcher import NodeWatcher
 from sage_cluster.waiting import Deadline
 
-TICK_SECONDS = 0.1
+CYCLE_INTERVAL_SECONDS = 0.1
 CONFIG_POLL_SECONDS = 1.0
 MISSING_CONFIG_GRACE_SECONDS = 3.0
-SUSPENSION_THRESHOLD_SECONDS = 1.0
+MIN_DETECTED_SUSPEND_SECONDS = 1.0
 RESUME_GRACE_SECONDS = 5.0
 """How long missing heartbeats are ignored after the supervisor was suspended, so that it has time to reconnect."""
 MAX_PARALLEL_REPAIRS = 8
-STATES_WITHOUT_PENDING_REPAIR = (Health.RUNNING, Health.QUARANTINED)
-ASSESSMENT_PAUSE_CPU_TIME_MULTIPLIER = 50
+SETTLED_HEALTH_STATES = (Health.RUNNING, Health.QUARANTINED)
+ASSESSMENT_IDLE_TO_CPU_RATIO = 50
 """The idle time after assessing all nodes, as a multiple of the CPU time that the assessment took."""
-MAX_ASSESSMENT_PAUSE_SECONDS = 1.0  # journaling a mass failure takes long, and more failures may follow
+MAX_ASSESSMENT_IDLE_SECONDS = 1.0  # journaling a mass failure takes long, and more failures may follow
 THREAD_SWITCH_INTERVAL_SECONDS = 0.05
 """Thread switch interval. With the default 5 ms, 1,000 waiting threads request the GIL 200,000 times a second."""
 
@@ -127,13 +127,13 @@ class Supervisor:
         self._components.start(self._repairer, self._health_checks)
         while not (reason := self._get_exit_reason()):
             if not self._run_step_catching_errors("a cycle", self._run_cycle):
-                self._stop_event.wait(TICK_SECONDS)
+                self._stop_event.wait(CYCLE_INTERVAL_SECONDS)
         for watcher in self._watchers.values():
             watcher.stop()
         self._executor.shutdown(wait=False, cancel_futures=True)
         while any(not repair_future.done() for _, repair_future in self._running_repairs):
             self._repairer.interrupt()
-            time.sleep(TICK_SECONDS)
+            time.sleep(CYCLE_INTERVAL_SECONDS)
         self._components.stop()
         self._repairer.interrupt()
         self._context.close()
@@ -163,7 +163,9 @@ class Supervisor:
         in one step does not prevent the others.
         """
         self._detect_suspension()
-        nodes_with_process_exits = self._event_queue.wait_and_apply_events(self._records_by_node, TICK_SECONDS)
+        nodes_with_process_exits = self._event_queue.wait_and_apply_events(
+            self._records_by_node, CYCLE_INTERVAL_SECONDS
+        )
         is_operator_active, was_operator_active = self._is_operator_command_running(), self._was_operator_active
         if is_operator_active:
             self._operator_priority_deadline = Deadline(0)
@@ -179,14 +181,16 @@ class Supervisor:
         can_assess_health = not is_operator_active and not was_operator_active
         # Assess nodes with a process exit or a repair at once. Assessing all nodes each time would take quadratic time.
         if can_assess_health and self._next_full_assessment.has_expired():
-            cpu_seconds_before = time.thread_time()
+            start_cpu_seconds = time.thread_time()
             self._run_step_catching_errors(
                 "judging", lambda: self._assess_nodes(list(self._records_by_node.values()), self._settings)
             )
             self._next_full_assessment = Deadline(
                 min(
-                    MAX_ASSESSMENT_PAUSE_SECONDS,
-                    max(TICK_SECONDS, ASSESSMENT_PAUSE_CPU_TIME_MULTIPLIER * (time.thread_time() - cpu_seconds_before)),
+                    MAX_ASSESSMENT_IDLE_SECONDS,
+                    max(
+                        CYCLE_INTERVAL_SECONDS, ASSESSMENT_IDLE_TO_CPU_RATIO * (time.thread_time() - start_cpu_seconds)
+                    ),
                 )
             )
         elif can_assess_health and (crashed_or_recovering_names := nodes_with_process_exits | self._recovering_names):
@@ -226,11 +230,11 @@ class Supervisor:
 
         If so, all heartbeat timers are reset, so that the missed heartbeats do not count as node failures.
         """
-        last_awake_time, self._last_awake_time = self._last_awake_time, time.clock_gettime(time.CLOCK_BOOTTIME)
-        seconds_since_last_awake = self._last_awake_time - last_awake_time
-        if seconds_since_last_awake <= max(SUSPENSION_THRESHOLD_SECONDS, self._settings.suspect_after / 2):
+        previous_check_time, self._last_awake_time = self._last_awake_time, time.clock_gettime(time.CLOCK_BOOTTIME)
+        seconds_since_last_check = self._last_awake_time - previous_check_time
+        if seconds_since_last_check <= max(MIN_DETECTED_SUSPEND_SECONDS, self._settings.suspect_after / 2):
             return
-        self._journal.record("paused", seconds=round(seconds_since_last_awake, 3))
+        self._journal.record("paused", seconds=round(seconds_since_last_check, 3))
         self._last_awake_time = time.clock_gettime(time.CLOCK_BOOTTIME)  # a slow journal write is not another pause
         for record in self._records_by_node.values():
             record.discard_heartbeat(time.monotonic() + RESUME_GRACE_SECONDS)
@@ -443,8 +447,8 @@ class Supervisor:
             record.unhealthy_since = None
             record.running_since = record.running_since or now
             if now - record.running_since >= settings.stable_after:
-                self._has_unpublished_changes |= bool(record.attempted_repairs)
-                record.attempts, record.dashboard_restart_count, record.attempted_repairs = 0, 0, []
+                self._has_unpublished_changes |= bool(record.repair_history)
+                record.attempts, record.dashboard_restart_count, record.repair_history = 0, 0, []
         else:
             record.running_since = None
             record.unhealthy_since = record.unhealthy_since or now
@@ -464,9 +468,7 @@ class Supervisor:
         states: StatesByNode = {record.name: record.operator_view for record in assessed_records}
         self._components.publish_states(
             states,
-            has_all_workers=all(
-                record.state in STATES_WITHOUT_PENDING_REPAIR for record in self._records_by_node.values()
-            ),
+            has_all_workers=all(record.state in SETTLED_HEALTH_STATES for record in self._records_by_node.values()),
         )
         self._publish(states)
         self._has_unpublished_changes = False  # cleared last, so that a failed write is retried
@@ -476,8 +478,8 @@ class Supervisor:
             record = self._records_by_node[name]
             if record.attempts >= settings.attempts:
                 del due_repairs[name]
-                self._journal.record("quarantined", node=name, tried=record.attempted_repairs)
-                repair_summary = "; ".join(record.attempted_repairs)
+                self._journal.record("quarantined", node=name, tried=record.repair_history)
+                repair_summary = "; ".join(record.repair_history)
                 self._set_state(
                     record, Health.QUARANTINED, f"{record.attempts} repairs did not help ({repair_summary})"
                 )
@@ -549,6 +551,6 @@ class Supervisor:
                 record.next_repair_time = now + settings.backoff
             else:
                 result_message = outcome.message_by_node.get(name, "not wanted any more")
-                record.attempted_repairs.append(f"{action.value}: {result_message.splitlines()[0]}")
+                record.repair_history.append(f"{action.value}: {result_message.splitlines()[0]}")
                 record.next_repair_time = now + compute_backoff_seconds(record.attempts, settings)
             record.discard_heartbeat(now)

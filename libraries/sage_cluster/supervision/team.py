@@ -6,9 +6,9 @@ from collections.abc import Mapping
 
 from sage_cluster.config.schema import RecoveryConfig
 from sage_cluster.context import ClusterContext
-from sage_cluster.coordination.intent import NEW_HEAD_KEY
+from sage_cluster.coordination.intent import NEW_HEAD_HOST_KEY
 from sage_cluster.model import SupervisorView
-from sage_cluster.on_node.intent import ALL_NODES_KEY
+from sage_cluster.on_node.intent import CLUSTER_STOP_KEY
 from sage_cluster.operation import SUPERVISE_OPERATION, SUPERVISE_SERVICE_OPERATION
 from sage_cluster.supervision.alerts import AlertDispatcher
 from sage_cluster.supervision.event_command import EventCommandRunner
@@ -34,7 +34,7 @@ class SupervisorComponents:
         self._event_command_runner = EventCommandRunner(context)
         self._alert_dispatcher = AlertDispatcher(context, self._leadership, [self._metrics, self._event_command_runner])
         self._maintenance: MaintenanceTasks | None = None
-        self._initial_stop_entry = self._coordinator.intent.entries.get(ALL_NODES_KEY)
+        self._initial_stop_entry = self._coordinator.intent.entries.get(CLUSTER_STOP_KEY)
         self._are_repairs_enabled = True
 
     def start(self, repairer: Repairer, checks: HealthCheckRunner) -> None:
@@ -67,11 +67,11 @@ class SupervisorComponents:
         if self.is_service or self._leadership.head_missed_stop_command or self._context.membership.read_wanted_nodes():
             return ""
         desired_cluster_state = self._coordinator.intent
-        if new_head_host := desired_cluster_state.value(NEW_HEAD_KEY):
-            return f"{desired_cluster_state.author(NEW_HEAD_KEY)} moved the head to {new_head_host}"
+        if new_head_host := desired_cluster_state.value(NEW_HEAD_HOST_KEY):
+            return f"{desired_cluster_state.author(NEW_HEAD_HOST_KEY)} moved the head to {new_head_host}"
         return (
-            f"{desired_cluster_state.author(ALL_NODES_KEY)} stopped the cluster"
-            if desired_cluster_state.entries.get(ALL_NODES_KEY) != self._initial_stop_entry
+            f"{desired_cluster_state.author(CLUSTER_STOP_KEY)} stopped the cluster"
+            if desired_cluster_state.entries.get(CLUSTER_STOP_KEY) != self._initial_stop_entry
             else ""
         )
 

@@ -19,10 +19,10 @@ from sage_cluster.supervision.health import ConnectionStatus, NodeEvent
 
 EventCallback = Callable[[NodeEvent], None]
 
-POLL_SECONDS = 2.0  # max delay until `stop` is noticed
+STOP_CHECK_INTERVAL_SECONDS = 2.0  # max delay until `stop` is noticed
 PING_INTERVAL_SECONDS = 5.0  # interval of the pings that tell the node that the supervisor is listening
 HEARTBEAT_OVERDUE_FACTOR = 1.5  # heartbeat intervals of silence, after which pings let TCP detect a dead node
-WATCH_RETRY_DELAY_SECONDS = 1.0
+RECONNECT_DELAY_SECONDS = 1.0
 SSHD_CHECK_INTERVAL_SECONDS = 5.0  # each check adds a line to the node's sshd log
 MAX_SSHD_CHECKS_PER_SECOND = 20  # cluster-wide: each check is a TCP connection, which costs more than a heartbeat
 SSHD_RECHECK_DELAY_SECONDS = 1.0  # a restarting sshd listens again within this time
@@ -105,9 +105,9 @@ class NodeWatcher:
             self._handle_watch_end({**_error_to_connection_status(error), "sshd_refuses": is_refused})
         else:
             with self._lock:
-                self._thread = stream.add_listener(lambda: self._forward_messages_or_close(stream))
+                self._thread = stream.add_listener(lambda: self._poll_stream(stream))
 
-    def _forward_messages_or_close(self, stream: WatchStream) -> float:
+    def _poll_stream(self, stream: WatchStream) -> float:
         """Process the node's messages, or close the stream if monitoring has stopped or failed.
 
         Returns the number of seconds until this method should be called again.
@@ -120,7 +120,7 @@ class NodeWatcher:
             connection_status = _error_to_connection_status(error)
         stream.close()
         self._handle_watch_end(connection_status)
-        return POLL_SECONDS
+        return STOP_CHECK_INTERVAL_SECONDS
 
     def _forward_messages(self, stream: WatchStream) -> float:
         """Forward the node's messages, and send a ping if one is due.
@@ -149,7 +149,7 @@ class NodeWatcher:
             self._next_sshd_check_at = now + (
                 SSHD_RECHECK_DELAY_SECONDS if self._sshd_refused_last_check else self._sshd_check_interval_seconds
             )
-        return min(POLL_SECONDS, max_heartbeat_gap_seconds)
+        return min(STOP_CHECK_INTERVAL_SECONDS, max_heartbeat_gap_seconds)
 
     def _handle_watch_end(self, connection_status: ConnectionStatus) -> None:
         """Report why monitoring ended, and schedule a reconnect unless `stop` was called."""
@@ -157,7 +157,7 @@ class NodeWatcher:
         if not self._should_keep_connection:
             self._nodes.disconnect(self._node)
         if not self._stop_event.is_set():
-            self.start(WATCH_RETRY_DELAY_SECONDS)
+            self.start(RECONNECT_DELAY_SECONDS)
 
 
 def _error_to_connection_status(error: Exception) -> ConnectionStatus:

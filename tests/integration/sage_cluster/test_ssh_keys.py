@@ -19,7 +19,7 @@ from sage_cluster.coordination.membership import Membership
 from sage_cluster.errors import AuthenticationError
 from sage_cluster.operations.journal import Journal
 from sage_cluster.ssh.connection import Target
-from sage_cluster.ssh.key_file import decrypt_key_file, decrypted_keys
+from sage_cluster.ssh.key_file import decrypt_key_file, decrypted_keys_by_path
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.supervision.process import KEYS_ON_STDIN_OPTION, SupervisorProcess
 from tests.support.programs import make_program
@@ -293,5 +293,5 @@ def test_a_passphrase_is_prompted_for_at_a_terminal_and_stays_in_memory(sshd: Ss
         assert KEYS_ON_STDIN_OPTION in Path(f"/proc/{process.pid}/cmdline").read_text()
     finally:
         supervisor.end()
-        decrypted_keys.clear()
+        decrypted_keys_by_path.clear()
     assert PRIVATE not in "".join(file.read_text() for file in tmp_path.glob("*config*") if file.is_file())

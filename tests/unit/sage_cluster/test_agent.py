@@ -28,7 +28,7 @@ from sage_cluster.on_node.deploy.deploy import deploy, rollback
 from sage_cluster.on_node.main import handle_json_request, handle_request
 from sage_cluster.on_node.shell_environ import export_environ
 from sage_cluster.on_node.watch import watch
-from sage_cluster.on_node.work_packages import store_package
+from sage_cluster.on_node.work_packages import store_package_chunk
 from sage_cluster.ssh.connection import CommandResult, Target
 from sage_cluster.ssh.pool import SshPool
 from sage_cluster.state.auth_token import read_token
@@ -49,7 +49,7 @@ COMMANDS = [
     logs.read_log,
     client_environ,
     export_environ,
-    store_package,
+    store_package_chunk,
     watch,
     deploy,
     rollback,
@@ -312,9 +312,9 @@ def test_a_crash_of_the_program_is_reported_with_its_traceback() -> None:
 def test_a_process_that_survives_a_stop_is_an_error() -> None:
     gone = {"was_running": True, "stopped": [1], "forced": [], "remaining": [], "sessions_removed": []}
     gone["logs_waiting"] = []
-    assert nodes_over(answering(gone)).stop(NODE, grace=1.0) == gone
+    assert nodes_over(answering(gone)).stop(NODE, grace_seconds=1.0) == gone
     with pytest.raises(NodeError, match=r"worker-1: processes \[42\] survived even SIGKILL"):
-        nodes_over(answering({**gone, "remaining": [42]})).stop(NODE, grace=1.0)
+        nodes_over(answering({**gone, "remaining": [42]})).stop(NODE, grace_seconds=1.0)
 
 
 def test_a_start_sends_the_node_where_ssh_reached_it_and_waits_longer_than_the_node() -> None:

@@ -56,7 +56,7 @@ def nodes(monkeypatch, witnesses):
             {**witnesses.spec(node), "version": agent._request_version_source.get_stop_request_version(node.name)}
         )
         fingerprints.pop(node.name, None)
-        return played.stop(node, grace=grace)
+        return played.stop(node, grace_seconds=grace)
 
     def probe(_, node, **__):
         kept = record.read_shared_state(witnesses.spec(node))
@@ -301,7 +301,7 @@ def test_the_intent_of_five_thousand_nodes_fits_into_a_command_line():
 
 
 ENTRY = st.tuples(st.integers(1, 3), st.integers(1, 2), st.sampled_from(["run", "stopped"]), st.just(""))
-COPY = st.dictionaries(st.sampled_from([intent.ALL_NODES_KEY, "node a", "node b", "paused"]), ENTRY)
+COPY = st.dictionaries(st.sampled_from([intent.CLUSTER_STOP_KEY, "node a", "node b", "paused"]), ENTRY)
 
 
 @settings(max_examples=100, derandomize=True)
@@ -328,7 +328,7 @@ def test_an_operation_that_was_cut_off_from_all_witnesses_notices_that_it_lost_i
     coordinator = alice._context.coordinator
     with alice.operations.exclusive("deploy"):
         nodes.away |= ALL
-        wait_for(lambda: coordinator.responding_witnesses, set())
+        wait_for(lambda: coordinator.responding_witness_names, set())
         with coordinator._lease._request_lock:  # still cut off, while the other one is not
             nodes.away.clear()
             later(monkeypatch, 1)

@@ -74,7 +74,7 @@ def ray(tmp_path, monkeypatch):
             jobs = {name: {"entrypoint": command, "runtime_env": {}} for name, command in commands.items()}
             env = {
                 work.WORK_CONFIG_FILE_NAME: json.dumps({"serve": serve, "jobs": jobs}),
-                work.FALLBACK_WORK_CONFIG_KEY: "null",
+                work.FALLBACK_WORK_ENV_KEY: "null",
             }
             rows = work.apply_work({**spec, "env": env, "timeout": 5, "restores": restores})["work"]
             return {row["name"]: row["state"] for row in rows}

@@ -13,8 +13,8 @@ import pytest
 
 from sage_cluster.deployment.source_tree import (
     ACCESS_TOKEN_REASON,
+    BAD_LINK_OR_SPECIAL_FILE_REASON,
     DENYLISTED_REASON,
-    EXTERNAL_LINK_REASON,
     GIT_IGNORED_REASON,
     PRIVATE_KEY_REASON,
     UNREADABLE_REASON,
@@ -182,8 +182,8 @@ def test_links_out_of_the_tree_stay(tmp_path: Path) -> None:
     tree = read_source_tree(root)
     assert tree.files == ("in.py", "pkg/a.py", "setup.py")
     assert {(one.path, one.reason) for one in tree.omitted_paths} == {
-        ("out.py", EXTERNAL_LINK_REASON),
-        ("there", EXTERNAL_LINK_REASON),
+        ("out.py", BAD_LINK_OR_SPECIAL_FILE_REASON),
+        ("there", BAD_LINK_OR_SPECIAL_FILE_REASON),
     }
 
 
@@ -202,7 +202,7 @@ def test_a_link_carries_no_secret_of_the_tree_by_another_name(tmp_path: Path, se
     assert tree.files == (".gitignore", "pkg/a.py", "setup.py")
     links = {one.path: one.reason for one in tree.omitted_paths if one.path.startswith("pkg/") and one.path != secret}
     assert links.keys() == {"pkg/settings.txt", "pkg/again.txt", "pkg/none.txt"}
-    assert set(links.values()) <= {EXTERNAL_LINK_REASON, PRIVATE_KEY_REASON}
+    assert set(links.values()) <= {BAD_LINK_OR_SPECIAL_FILE_REASON, PRIVATE_KEY_REASON}
 
 
 def test_the_digest_changes_with_content_name_and_mode_only(tmp_path: Path) -> None:

@@ -16,7 +16,7 @@ from sage_cluster.deployment.package import make_package
 from sage_cluster.deployment.wheel import read_wheel
 from sage_cluster.errors import CommandTimeoutError, ConnectionLostError, NodeError
 from sage_cluster.on_node import main
-from sage_cluster.on_node.deploy.channel import Channel, pass_channel
+from sage_cluster.on_node.deploy.channel import Channel, inject_channel
 from sage_cluster.on_node.deploy.store import DeployError
 from sage_cluster.ssh.connection import Target
 from tests.support.nodes import Make, Node, PipePool, PipeStream
@@ -147,7 +147,7 @@ def test_errors_of_the_system_are_reported_in_words(monkeypatch: pytest.MonkeyPa
     def full(_spec: dict[str, Any], _talk: object) -> dict[str, Any]:
         raise OSError(errno.ENOSPC, "No space left on device", "/x")
 
-    answer = json.loads(main.handle_json_request(pass_channel(full), '{"message_frame": "", "temp_dir": ""}'))
+    answer = json.loads(main.handle_json_request(inject_channel(full), '{"message_frame": "", "temp_dir": ""}'))
     assert "the disk is full (/x)" in answer["problem"]
 
 
@@ -176,7 +176,7 @@ def test_a_node_that_is_lost_during_a_rollback_keeps_its_release(
     def lose(_: session.NodeSession[Any]) -> bool:
         raise ConnectionLostError("the connection broke")
 
-    monkeypatch.setattr(session.NodeSession, "wait_until_ready", lose)
+    monkeypatch.setattr(session.NodeSession, "wait_until_ready_to_activate", lose)
     with pytest.raises(ConnectionLostError):
         node.nodes.rollback(node.node, 60.0, "")
     assert node.greeting() == "two"

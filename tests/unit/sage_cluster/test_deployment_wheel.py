@@ -168,7 +168,7 @@ def test_a_cached_wheel_is_verified_again_after_a_change(tmp_path: Path) -> None
 @pytest.mark.parametrize("text", ["", "[]", "{}"])
 def test_a_damaged_index_is_ignored(tmp_path: Path, text: str) -> None:
     path = make_wheel(tmp_path)
-    path.with_suffix(wheel_index.INDEX_SUFFIX).write_text(text)
+    path.with_suffix(wheel_index.INDEX_FILE_SUFFIX).write_text(text)
     assert wheel_index.read_cached_wheel(path) == read_wheel(path)
 
 

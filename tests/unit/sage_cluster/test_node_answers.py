@@ -14,7 +14,7 @@ from sage_cluster.context import ClusterContext
 from sage_cluster.errors import NodeError
 from sage_cluster.nodes.answers import WatchStream, find_answer, parse_answer
 from sage_cluster.nodes.program import ANSWER_PREFIX
-from sage_cluster.nodes.status import query_all_nodes
+from sage_cluster.nodes.status import query_node_statuses
 from sage_cluster.on_node.probe import probe
 from sage_cluster.ssh.connection import CommandResult, SshStream, Target
 
@@ -75,7 +75,7 @@ class Pool:
 
 @pytest.mark.parametrize("output", HOSTILE.values(), ids=HOSTILE)
 def test_whatever_one_node_says_is_its_own_error_and_hides_no_other(output: str) -> None:
-    head, (bad, good), _ = query_all_nodes(ClusterContext.of(pool=Pool(output)).nodes, CONFIG)
+    head, (bad, good), _ = query_node_statuses(ClusterContext.of(pool=Pool(output)).nodes, CONFIG)
     assert bad.state == "unreachable"
     assert bad.problem.startswith("bad: the node's answer is invalid: ")
     assert f"; it begins: {output[:200]!a}" in bad.problem
@@ -85,7 +85,7 @@ def test_whatever_one_node_says_is_its_own_error_and_hides_no_other(output: str)
 
 def test_a_terminal_obeys_nothing_that_a_node_says() -> None:
     pool = Pool("\x1b]0;owned\x07\x1b[2J{")
-    _, (bad, _), _ = query_all_nodes(ClusterContext.of(pool=pool).nodes, CONFIG)
+    _, (bad, _), _ = query_node_statuses(ClusterContext.of(pool=pool).nodes, CONFIG)
     assert bad.problem
     assert "\x1b" not in bad.problem
 

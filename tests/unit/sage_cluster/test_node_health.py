@@ -191,14 +191,14 @@ def test_a_node_that_a_person_started_again_is_not_judged_by_the_trouble_before(
         state=Health.QUARANTINED,
         unhealthy_since=NOW - 60,
         attempts=2,
-        attempted_repairs=["start: started"],
+        repair_history=["start: started"],
     )
     node.reset_repair_history(NOW)
     node.state = Health.SUSPECT
     node.apply_event({"heartbeat": beats("raylet", node_id="new")}, NOW + 0.1)
     assert assess_health(node, ALIVE, NOW + 0.2, SETTINGS).repair is RepairAction.NONE
     assert assess_health(node, {"new": "ALIVE"}, NOW + 0.3, SETTINGS).state is Health.RUNNING
-    assert (node.attempts, node.attempted_repairs) == (0, [])
+    assert (node.attempts, node.repair_history) == (0, [])
 
 
 def test_the_end_of_a_process_is_noticed_right_after_a_persons_start_of_what_ran() -> None:

@@ -10,7 +10,7 @@ from sage_cluster.on_node import agent_ports, preflight
 from sage_cluster.on_node import start as start_module
 from sage_cluster.on_node.ray_arguments import (
     AGENT_LISTEN_PORT_OPTION,
-    RANDOM_AGENT_PORT_OPTIONS,
+    DYNAMIC_AGENT_PORT_OPTIONS,
     get_option_value,
     get_port_option,
 )
@@ -50,7 +50,7 @@ def test_the_raylet_gets_its_file_and_the_start_waits_for_the_agents(tmp_path, t
     ray = fake_ray(tmp_path, WAITS_FOR_THE_FILE + LATE_AGENTS)
     answer = start(head_spec(temp_dir, ray, ray_args=[f"{AGENT_LISTEN_PORT_OPTION}=0"]))
     assert (temp_dir / "seen").read_text() == get_option_value(answer["command"], AGENT_LISTEN_PORT_OPTION) != "0"
-    assert all(get_port_option(answer["command"], option) for option in RANDOM_AGENT_PORT_OPTIONS)
+    assert all(get_port_option(answer["command"], option) for option in DYNAMIC_AGENT_PORT_OPTIONS)
     assert (temp_dir / SESSION / "dashboard_agent_listen_port_abc").read_text() == "agent\n"
 
 
@@ -65,7 +65,7 @@ def test_agents_that_never_start_fail_the_start(tmp_path, temp_dir, release):
 def test_another_release_gets_a_plain_start(tmp_path, temp_dir, release):
     release("2.49.2")
     answer = start(head_spec(temp_dir, fake_ray(tmp_path, "gcs; raylet")))
-    assert not [word for word in answer["command"] if word.startswith(RANDOM_AGENT_PORT_OPTIONS)]
+    assert not [word for word in answer["command"] if word.startswith(DYNAMIC_AGENT_PORT_OPTIONS)]
 
 
 def test_given_ports_stay_and_chosen_ones_avoid_them(tmp_path):
@@ -85,7 +85,7 @@ def test_given_ports_stay_and_chosen_ones_avoid_them(tmp_path):
 
 
 def test_a_port_in_use_is_passed_over(tmp_path):
-    spec, option = head_spec(tmp_path, ""), RANDOM_AGENT_PORT_OPTIONS[0]
+    spec, option = head_spec(tmp_path, ""), DYNAMIC_AGENT_PORT_OPTIONS[0]
     first = get_port_option(agent_ports.add_agent_port_arguments(spec, []), option)
     with socket.create_server(("127.0.0.1", first)):
         assert f"={first}" not in " ".join(agent_ports.add_agent_port_arguments(spec, []))

@@ -126,7 +126,7 @@ def test_workers_on_one_machine_take_turns_to_start(worker, heads):
         finally:
             os.close(descriptor)
 
-    with head_directory.link_and_lock_session(str(heads), one, 0.0):
+    with head_directory.link_and_lock_session_dir(str(heads), one, 0.0):
         assert not is_free()
     assert is_free()
 

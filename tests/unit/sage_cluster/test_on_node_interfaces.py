@@ -10,7 +10,7 @@ from sage_cluster.on_node import ports
 from sage_cluster.on_node.environment import environment_of
 from sage_cluster.on_node.interfaces import (
     GLOO_INTERFACE_VARIABLE,
-    INTERFACE_VARIABLE,
+    NODE_INTERFACE_VARIABLE,
     find_interface,
     get_gloo_variables,
 )
@@ -24,10 +24,10 @@ def test_the_interface_of_an_address(address, name):
 @pytest.mark.parametrize(
     ("resolved", "environ", "added"),
     [
-        ("127.0.1.1", {INTERFACE_VARIABLE: "eth1"}, {GLOO_INTERFACE_VARIABLE: "eth1"}),
-        ("127.0.1.1", {INTERFACE_VARIABLE: "eth1", GLOO_INTERFACE_VARIABLE: "ib0"}, {}),
-        ("127.0.1.1", {INTERFACE_VARIABLE: ""}, {}),
-        ("192.0.2.1", {INTERFACE_VARIABLE: "eth1"}, {}),
+        ("127.0.1.1", {NODE_INTERFACE_VARIABLE: "eth1"}, {GLOO_INTERFACE_VARIABLE: "eth1"}),
+        ("127.0.1.1", {NODE_INTERFACE_VARIABLE: "eth1", GLOO_INTERFACE_VARIABLE: "ib0"}, {}),
+        ("127.0.1.1", {NODE_INTERFACE_VARIABLE: ""}, {}),
+        ("192.0.2.1", {NODE_INTERFACE_VARIABLE: "eth1"}, {}),
     ],
 )
 def test_gloo_is_kept_off_the_loopback(monkeypatch, resolved, environ, added):

@@ -21,7 +21,7 @@ from sage_cluster.on_node.errors import StartError
 from sage_cluster.on_node.main import handle_request
 from sage_cluster.on_node.ports import DEFAULT_ROUTE_PROBE_ADDRESS, find_unreachable_raylets, is_routable
 from sage_cluster.on_node.protocol import RayletEndpoint
-from sage_cluster.on_node.session_files import list_unarchived_logs, remove_sessions
+from sage_cluster.on_node.session_files import list_unarchived_log_dirs, remove_sessions
 from tests.support.ports import free_port
 from tests.support.ray_program import head_spec, worker_spec
 from tests.support.sessions import SESSION, make_session
@@ -135,7 +135,7 @@ def test_a_port_of_root_is_not_called_another_users(monkeypatch: pytest.MonkeyPa
 def test_a_dry_run_looks_into_a_directory_that_is_written_with_a_slash(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(preflight, "MIN_FREE_BYTES", 2**62)
+    monkeypatch.setattr(preflight, "MIN_DISK_BYTES", 2**62)
     with pytest.raises(StartError, match="is full"):
         preflight.check_directory_creatable(f"{tmp_path}/")
 
@@ -154,7 +154,7 @@ def test_the_second_node_of_a_machine_lets_ray_choose_its_ports(
     monkeypatch.setattr(start_module, "has_other_local_nodes", lambda _: neighbours)
     monkeypatch.setattr(start_module, "describe_port_owner", lambda _: "")
     spec: Any = worker_spec(Path("/none"), "", 6379, ray_args=given)
-    assert start_module._get_free_port_arguments(spec) == expected
+    assert start_module._get_dynamic_port_arguments(spec) == expected
 
 
 def test_logs_that_cannot_be_kept_hinder_no_stop_and_wait_for_the_next(tmp_path: Path) -> None:
@@ -162,12 +162,12 @@ def test_logs_that_cannot_be_kept_hinder_no_stop_and_wait_for_the_next(tmp_path:
     (tmp_path / "home").write_text("a file is in the way")
     log_dir = str(tmp_path / "home/logs")
     assert remove_sessions(str(tmp_path / "ray"), log_dir, 5) == [SESSION]
-    assert [(logs / "raylet.out").read_text() for logs in list_unarchived_logs(str(tmp_path / "ray"))] == [
+    assert [(logs / "raylet.out").read_text() for logs in list_unarchived_log_dirs(str(tmp_path / "ray"))] == [
         "why it died\n"
     ]
     (tmp_path / "home").unlink()
     assert remove_sessions(str(tmp_path / "ray"), log_dir, 5) == []
-    assert list_unarchived_logs(str(tmp_path / "ray")) == []
+    assert list_unarchived_log_dirs(str(tmp_path / "ray")) == []
     assert (tmp_path / "home/logs" / SESSION / "raylet.out").read_text() == "why it died\n"
 
 
@@ -197,11 +197,11 @@ def test_a_home_that_is_slow_hinders_no_stop_either(tmp_path: Path, monkeypatch:
         slow.setattr(session_files, "LOG_MOVE_TIMEOUT_SECONDS", 0.0)
         assert remove_sessions(str(tmp_path / "ray"), str(log_dir), 5) == [SESSION]
     assert list(log_dir.iterdir()) == []
-    assert [(logs / "raylet.out").read_text() for logs in list_unarchived_logs(str(tmp_path / "ray"))] == [
+    assert [(logs / "raylet.out").read_text() for logs in list_unarchived_log_dirs(str(tmp_path / "ray"))] == [
         "why it died\n"
     ]
     remove_sessions(str(tmp_path / "ray"), str(log_dir), 5)
-    assert list_unarchived_logs(str(tmp_path / "ray")) == []
+    assert list_unarchived_log_dirs(str(tmp_path / "ray")) == []
     assert (log_dir / SESSION / "raylet.out").read_text() == "why it died\n"
 
 

@@ -84,7 +84,7 @@ def test_health_is_what_the_agent_says(fakes: Fakes, tmp_path: Path, status: int
 def test_an_agent_that_does_not_answer_in_time_means_hung(
     fakes: Fakes, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(raylet_health, "HEALTH_TIMEOUT_SECONDS", 0.2)
+    monkeypatch.setattr(raylet_health, "HEALTH_QUERY_TIMEOUT_SECONDS", 0.2)
     with socket.socket() as silent:
         silent.bind(("127.0.0.1", 0))
         silent.listen()
@@ -94,7 +94,7 @@ def test_an_agent_that_does_not_answer_in_time_means_hung(
 
 @pytest.mark.parametrize(("behaviour", "health"), [("s.accept()[0].close()", "ok"), ("pass", "hung")])
 def test_the_raylet_itself_is_asked_while_its_agent_is_busy(fakes, tmp_path, monkeypatch, behaviour, health):
-    monkeypatch.setattr(raylet_health, "HEALTH_TIMEOUT_SECONDS", 1)
+    monkeypatch.setattr(raylet_health, "HEALTH_QUERY_TIMEOUT_SECONDS", 1)
     source = LISTEN.replace("time.sleep", f"{behaviour}; time.sleep")
     options = [f"--raylet_socket_name={tmp_path}/{SESSION}/sockets/raylet", "--node-id=abc"]
     make_session(tmp_path, SESSION)

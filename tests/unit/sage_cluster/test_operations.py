@@ -132,7 +132,7 @@ def test_one_that_is_just_ending_is_no_hindrance(config: Path) -> None:
 def test_one_that_never_says_who_it_is_is_no_reason_to_wait_for_ever(
     config: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(lock_module, "HOLDER_ENTRY_WAIT_SECONDS", 0.2)
+    monkeypatch.setattr(lock_module, "HOLDER_LOOKUP_GRACE_SECONDS", 0.2)
     with config.with_name(f".{config.name}.operation").open("w+") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         with pytest.raises(ClusterBusyError, match="busy with another, unnamed operation"):

@@ -16,7 +16,7 @@ from sage_cluster.errors import NodeError, RayStartError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.answers import make_message_reader
 from sage_cluster.on_node.environment import RayEnvironment
-from sage_cluster.on_node.launcher import PreloadedRayCli, get_fast_ray_cli_prefix
+from sage_cluster.on_node.launcher import PreloadedRayCli, get_ray_launcher_argv
 from sage_cluster.on_node.start import STAGE_ACCEPTING_WORKERS, STAGE_RAY_START_RUNNING
 from tests.support.played_nodes import play_nodes
 from tests.support.waiting import wait_for
@@ -130,7 +130,7 @@ def test_a_wrapper_gets_no_launcher(ray, tmp_path, script):
 
 def launched(ray, directory):
     environment, environ = ray
-    argv = [*get_fast_ray_cli_prefix(environment, environ), environment.ray, "start", "x"]
+    argv = [*get_ray_launcher_argv(environment, environ), environment.ray, "start", "x"]
     return subprocess.run(argv, env=environ, cwd=directory, input="", capture_output=True, text=True, check=False)
 
 

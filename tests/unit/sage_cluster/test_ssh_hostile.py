@@ -146,7 +146,7 @@ def read_on(pool: SshPool, target: Target) -> list[str]:
 def less_patience() -> Iterator[None]:
     """The time between a command's own deadline and the end of its connection is shorter than in earnest."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(connection, "TIMEOUT_MARGIN_SECONDS", MARGIN - 1)
+        patch.setattr(connection, "COMMAND_TIMEOUT_GRACE_SECONDS", MARGIN - 1)
         patch.setattr(connection, "FIRST_OUTPUT_TIMEOUT_SECONDS", COMMAND / 2)
         yield
 
@@ -335,7 +335,7 @@ def test_a_node_that_failed_does_not_hold_up_those_that_did_not(
     key: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(pool_module, "MAX_PARALLEL_HANDSHAKES", 1)
-    monkeypatch.setattr(pool_module, "MAX_HANDSHAKE_SLOT_HOLD_SECONDS", 60.0)
+    monkeypatch.setattr(pool_module, "HANDSHAKE_SLOT_EXPIRY_SECONDS", 60.0)
     config = settings(key, tmp_path / "known", retries=0)
     with (
         hostile_server("greets and is silent") as sick,

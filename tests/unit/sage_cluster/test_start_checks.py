@@ -118,7 +118,7 @@ def test_the_disk_of_a_missing_directory_is_checked(tmp_path, monkeypatch, block
 
 @pytest.mark.parametrize("ssh_address", ["192.0.2.5", "192.0.2.8", "127.0.0.1"])
 def test_the_head_does_not_take_another_machines_address(monkeypatch, ssh_address):
-    monkeypatch.setattr(addresses, "routes_to_this_machine", lambda _, address: address == "192.0.2.5")
+    monkeypatch.setattr(addresses, "is_routed_to_this_machine", lambda _, address: address == "192.0.2.5")
     monkeypatch.setattr(ports, "get_source_address", lambda *_: "192.0.2.5")
     spec = head_spec(NOWHERE, "", head_host="192.0.2.9", ssh_address=ssh_address)
     assert addresses.choose_node_address(spec) == "192.0.2.5"
@@ -129,14 +129,14 @@ def test_the_head_does_not_take_another_machines_address(monkeypatch, ssh_addres
 
 def test_an_address_that_is_forwarded_here_is_accepted(monkeypatch):
     monkeypatch.setattr(addresses, "is_local_address", lambda _: False)
-    assert addresses.routes_to_this_machine(head_spec(NOWHERE, ""), "127.0.0.1")
+    assert addresses.is_routed_to_this_machine(head_spec(NOWHERE, ""), "127.0.0.1")
 
 
 def test_only_a_worker_on_the_heads_machine_may_have_its_address():
     spec = worker_spec(NOWHERE, "", free_port(), head_network=addresses.get_network_namespace_id())
-    addresses.check_route_to_planned_head(spec)
+    addresses.check_route_before_head_start(spec)
     with pytest.raises(StartError, match="has that address itself"):
-        addresses.check_route_to_planned_head({**spec, "head_network": "another"})
+        addresses.check_route_before_head_start({**spec, "head_network": "another"})
 
 
 @pytest.mark.parametrize(

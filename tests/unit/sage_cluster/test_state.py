@@ -305,16 +305,16 @@ def test_nobody_else_is_ended_in_the_place_of_a_supervisor(config: Path, strange
 
 def test_a_holder_goes_on_to_say_who_it_is_and_notices_when_it_keeps_nobody_out(tmp_path: Path) -> None:
     lock = Lock(tmp_path / "lock")
-    assert not lock.restore_holder_entry()
+    assert not lock.refresh_recorded_holder()
     with lock.hold_exclusively("supervise"):
         lock.path.write_text("torn")
         assert lock.get_current_holder() is None
-        assert lock.restore_holder_entry()
+        assert lock.refresh_recorded_holder()
         assert (lock.get_current_holder() or {})["pid"] == os.getpid()
         lock.path.unlink()
-        assert not lock.restore_holder_entry()
+        assert not lock.refresh_recorded_holder()
         lock.path.touch()
-        assert not lock.restore_holder_entry()
+        assert not lock.refresh_recorded_holder()
 
 
 def test_a_holder_whose_machine_got_another_name_is_still_found(
@@ -324,7 +324,7 @@ def test_a_holder_whose_machine_got_another_name_is_still_found(
     with lock.hold_exclusively("supervise"):
         monkeypatch.setattr("socket.gethostname", lambda: "laptop.at-home")
         assert lock.get_current_holder() is None
-        assert lock.restore_holder_entry()
+        assert lock.refresh_recorded_holder()
         assert (lock.get_current_holder() or {})["pid"] == os.getpid()
 
 

@@ -403,7 +403,7 @@ def test_a_configuration_that_cannot_be_looked_at_is_not_gone(
 
 
 def test_a_watch_survives_an_unforeseen_error(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("sage_cluster.supervision.watcher.WATCH_RETRY_DELAY_SECONDS", 0.01)
+    monkeypatch.setattr("sage_cluster.supervision.watcher.RECONNECT_DELAY_SECONDS", 0.01)
     errors = [ValueError("no JSON"), NodeError("away"), KeyError("x")]
 
     class Nodes:
@@ -425,7 +425,7 @@ def test_a_watch_survives_an_unforeseen_error(monkeypatch: pytest.MonkeyPatch) -
 
 
 def test_a_watch_that_runs_needs_no_thread_of_its_own(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("sage_cluster.supervision.watcher.WATCH_RETRY_DELAY_SECONDS", 0.01)
+    monkeypatch.setattr("sage_cluster.supervision.watcher.RECONNECT_DELAY_SECONDS", 0.01)
     listeners: list[Callable[[], float]] = []
     sent: list[str] = []
     events: list[Any] = []
@@ -534,8 +534,8 @@ def test_a_repaired_node_does_not_wait_for_the_next_assessment_of_all_nodes(runn
 
     monkeypatch.setattr(Repairer, "repair", repair)
     wait_for(running.supervisor._components.may_repair)
-    monkeypatch.setattr(supervisor_module, "ASSESSMENT_PAUSE_CPU_TIME_MULTIPLIER", 1e12)
-    monkeypatch.setattr(supervisor_module, "MAX_ASSESSMENT_PAUSE_SECONDS", 3600)
+    monkeypatch.setattr(supervisor_module, "ASSESSMENT_IDLE_TO_CPU_RATIO", 1e12)
+    monkeypatch.setattr(supervisor_module, "MAX_ASSESSMENT_IDLE_SECONDS", 3600)
     wait_for(lambda: running.supervisor._next_full_assessment.remaining_seconds() > 600)
     Watcher.says["w1"] = {"ended": "raylet"}
     wait_for(lambda: (running.views["w1"]["tried"], running.states()["w1"]), (["start: started"], "running"))
@@ -545,8 +545,10 @@ def test_judging_that_took_long_delays_the_next_by_a_second_at_most(
     running: Running, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(time, "thread_time", time.monotonic)
-    monkeypatch.setattr(supervisor_module, "ASSESSMENT_PAUSE_CPU_TIME_MULTIPLIER", 1e9)
-    wait_for(lambda: running.supervisor._next_full_assessment.remaining_seconds() > supervisor_module.TICK_SECONDS)
+    monkeypatch.setattr(supervisor_module, "ASSESSMENT_IDLE_TO_CPU_RATIO", 1e9)
+    wait_for(
+        lambda: running.supervisor._next_full_assessment.remaining_seconds() > supervisor_module.CYCLE_INTERVAL_SECONDS
+    )
     Watcher.says["w1"] = {"contact_error": "away"}
     wait_for(lambda: running.states()["w1"], "lost")
 

@@ -11,7 +11,7 @@ from sage_cluster.config.importers.ansible_cfg import read_ssh_defaults
 from sage_cluster.config.importers.ansible_inventory import Inventory
 from sage_cluster.config.importers.draft import USE_SSH_KEY_ADVICE, ConfigData, DraftConfig
 from sage_cluster.config.importers.limits import MAX_VALUE_LENGTH, check_limit
-from sage_cluster.config.workers import SSH_PORT, make_worker
+from sage_cluster.config.workers import DEFAULT_SSH_PORT, make_worker
 from sage_cluster.errors import ConfigError
 
 _ANSIBLE_VARIABLES_BY_SETTING = {
@@ -21,18 +21,18 @@ _ANSIBLE_VARIABLES_BY_SETTING = {
     "key_path": ("ansible_ssh_private_key_file", "ansible_private_key_file"),
 }
 """Maps each SSH setting to the Ansible variables that can supply it, in order of precedence."""
-_IMPORTED_VARIABLES = {
+_SUPPORTED_ANSIBLE_VARIABLES = {
     "ansible_connection",
     "ansible_group_priority",
     *(name for names in _ANSIBLE_VARIABLES_BY_SETTING.values() for name in names),
 }
-_OMISSION_REASON_BY_PATTERN = {
+_SKIP_REASON_BY_VARIABLE_REGEX = {
     r"ansible_(ssh_)?pass(word)?": USE_SSH_KEY_ADVICE,
     r"ansible_ssh_(common_|extra_)?args": "write these options into ~/.ssh/config",
     r"ansible_python_interpreter": "set python_path if this Python has Ray",
     r".*": "the configuration has no such setting",
 }
-_SUPPORTED_CONNECTIONS = frozenset({"ssh", "paramiko", "paramiko_ssh", "smart", "local"})
+_SUPPORTED_CONNECTION_TYPES = frozenset({"ssh", "paramiko", "paramiko_ssh", "smart", "local"})
 _HEAD_NAME_PATTERN = re.compile(r"(?<![a-z])(head|master)(s|nodes?)?(?![a-z])", re.IGNORECASE)
 _CONTROL_PLANE_GROUP_PATTERN = re.compile(
     r"control[_-]?plane|^(\w+[_-])?(controller|manager)s?$|^((k3s|rke2)_servers?|server)$", re.IGNORECASE
@@ -62,15 +62,18 @@ def import_ansible_inventory(file_name: str, data: Mapping[Any, Any], group: str
         if (node := _build_node_entry(file_name, host, variables_by_host[host], draft))
     }
     for name in dict.fromkeys(
-        name for host in node_entry_by_host for name in variables_by_host[host] if name not in _IMPORTED_VARIABLES
+        name
+        for host in node_entry_by_host
+        for name in variables_by_host[host]
+        if name not in _SUPPORTED_ANSIBLE_VARIABLES
     ):
         draft.record_omission(
             name,
-            next(reason for pattern, reason in _OMISSION_REASON_BY_PATTERN.items() if re.match(pattern, name)),
+            next(reason for pattern, reason in _SKIP_REASON_BY_VARIABLE_REGEX.items() if re.match(pattern, name)),
         )
     if inventory.groups == ["all", "ungrouped"] and {
-        node.get("port", SSH_PORT) for node in node_entry_by_host.values()
-    } - {SSH_PORT}:
+        node.get("port", DEFAULT_SSH_PORT) for node in node_entry_by_host.values()
+    } - {DEFAULT_SSH_PORT}:
         draft.notes.append("N in HOST:N is read as an SSH port. If it is an MPI process count, remove the ports.")
     if not node_entry_by_host:
         raise ConfigError("is an Ansible inventory without SSH hosts", where=file_name, fix="add the machines there")
@@ -94,11 +97,11 @@ def _choose_head(inventory: Inventory, hosts: list[str], draft: DraftConfig) -> 
     def find_hosts_in_groups(pattern: re.Pattern[str]) -> set[str]:
         return {host for group in inventory.groups if pattern.search(group) for host in inventory.hosts(group)}
 
-    head_hosts = find_hosts_in_groups(_HEAD_NAME_PATTERN)
+    hosts_in_head_groups = find_hosts_in_groups(_HEAD_NAME_PATTERN)
     control_plane_hosts = find_hosts_in_groups(_CONTROL_PLANE_GROUP_PATTERN)
     worker_hosts = find_hosts_in_groups(_WORKER_GROUP_PATTERN)
     head_candidates_by_reason = {
-        "the first host in a group named for the head": [host for host in hosts if host in head_hosts],
+        "the first host in a group named for the head": [host for host in hosts if host in hosts_in_head_groups],
         "the first host named for the head": [host for host in hosts if _HEAD_NAME_PATTERN.search(host)],
         "the first host in the control plane": [host for host in hosts if host in control_plane_hosts],
         "the first host outside the groups of workers": [
@@ -113,17 +116,23 @@ def _choose_head(inventory: Inventory, hosts: list[str], draft: DraftConfig) -> 
     return head
 
 
-def _build_node_entry(file_name: str, name: str, variables: Mapping[str, Any], draft: DraftConfig) -> ConfigData:
+def _build_node_entry(
+    file_name: str, inventory_hostname: str, variables: Mapping[str, Any], draft: DraftConfig
+) -> ConfigData:
     """Build the configuration entry for a host. The entry is empty if Ansible does not reach the host over SSH."""
     if (
         connection_type := _stringify_and_check_length(
             file_name, variables.get("ansible_connection", "ssh")
         ).rpartition(".")[2]
-    ) not in _SUPPORTED_CONNECTIONS:
-        draft.record_omission(name, f"its connection is {connection_type}, not SSH")
+    ) not in _SUPPORTED_CONNECTION_TYPES:
+        draft.record_omission(inventory_hostname, f"its connection is {connection_type}, not SSH")
         return {}
-    template_values = {**variables, "inventory_hostname": name, "inventory_dir": str(Path(file_name).absolute().parent)}
-    node: ConfigData = {"host": name}
+    template_values = {
+        **variables,
+        "inventory_hostname": inventory_hostname,
+        "inventory_dir": str(Path(file_name).absolute().parent),
+    }
+    node: ConfigData = {"host": inventory_hostname}
     for key, variable_names in _ANSIBLE_VARIABLES_BY_SETTING.items():
         if not (
             variable := next(
@@ -144,16 +153,18 @@ def _build_node_entry(file_name: str, name: str, variables: Mapping[str, Any], d
             draft.record_omission(variable, f"it is a template that only Ansible can evaluate; set ssh.{key}")
         else:
             raise ConfigError(
-                f"{variable} of {name} is a template that only Ansible can evaluate",
+                f"{variable} of {inventory_hostname} is a template that only Ansible can evaluate",
                 where=file_name,
                 fix="write its value there",
             )
-    if node["host"] != name and re.fullmatch(r"\w[\w.-]*", name, re.ASCII):
-        node["name"] = name
+    if node["host"] != inventory_hostname and re.fullmatch(r"\w[\w.-]*", inventory_hostname, re.ASCII):
+        node["name"] = inventory_hostname
     try:
-        make_worker(**{"port": SSH_PORT, **node})
+        make_worker(**{"port": DEFAULT_SSH_PORT, **node})
     except ConfigError as error:
-        raise ConfigError(f"the Ansible host {name}: {error.what}", where=file_name, fix="correct it there") from error
+        raise ConfigError(
+            f"the Ansible host {inventory_hostname}: {error.what}", where=file_name, fix="correct it there"
+        ) from error
     return node
 
 

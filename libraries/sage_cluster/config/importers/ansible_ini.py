@@ -42,7 +42,7 @@ def parse_ini(file_name: str, text: str) -> dict[str, Any]:
         if header := _SECTION_HEADER_PATTERN.fullmatch(line):
             group_name, section_kind = header[1], header[2] or "hosts"
         group = groups.setdefault(group_name, {"hosts": {}, "children": {}, "vars": {}})
-        if section_kind not in group or not (header or _try_parse_entry(line, section_kind, group[section_kind])):
+        if section_kind not in group or not (header or _try_add_entry(line, section_kind, group[section_kind])):
             # The message omits the line's text, because it may contain a password.
             raise ConfigError(
                 "is not a valid line of an Ansible inventory",
@@ -52,7 +52,7 @@ def parse_ini(file_name: str, text: str) -> dict[str, Any]:
     return groups
 
 
-def _try_parse_entry(line: str, section_kind: str, entries: dict[str, Any]) -> bool:
+def _try_add_entry(line: str, section_kind: str, entries: dict[str, Any]) -> bool:
     """Add the host, child group or variable on ``line`` to ``entries``. Return False if the line is malformed."""
     if section_kind == "vars":
         key, equals_sign, value = (text.strip() for text in line.partition("="))
@@ -60,11 +60,13 @@ def _try_parse_entry(line: str, section_kind: str, entries: dict[str, Any]) -> b
         entries[key] = quoted_match[2] if quoted_match else re.sub(r"\s#.*", "", value).rstrip()
         return bool(equals_sign)
     try:
-        name, *variables = shlex.split(line, comments=True)
+        name, *assignments = shlex.split(line, comments=True)
     except ValueError:
         return False
-    entries.setdefault(name, {}).update(variable.partition("=")[::2] for variable in variables)
-    return "=" not in name and all(section_kind == "hosts" and re.match(r"\w+=", variable) for variable in variables)
+    entries.setdefault(name, {}).update(assignment.partition("=")[::2] for assignment in assignments)
+    return "=" not in name and all(
+        section_kind == "hosts" and re.match(r"\w+=", assignment) for assignment in assignments
+    )
 
 
 def _list_non_comment_lines(text: str) -> list[tuple[int, str]]:

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from sage_cluster.config.document import parse, read_text
-from sage_cluster.config.importers.limits import MAX_HOSTS, MAX_VALUE_COUNT, MAX_VALUE_LENGTH, check_limit
+from sage_cluster.config.importers.limits import MAX_HOSTS, MAX_INVENTORY_VALUES, MAX_VALUE_LENGTH, check_limit
 from sage_cluster.errors import ConfigError
 
 _GROUP_KEYS = frozenset({"hosts", "children", "vars"})
@@ -85,7 +85,7 @@ class Inventory:
             self._variables_by_host[host],
             self._load_variable_files("host_vars", host),
         ]
-        self._count_values_against_limit(sum(map(len, variable_layers)))
+        self._count_values_and_check_limit(sum(map(len, variable_layers)))
         return {key: value for layer in variable_layers for key, value in layer.items()}
 
     def _get_priority(self, group: str) -> int:
@@ -101,8 +101,8 @@ class Inventory:
                 fix="move it below one of these",
             )
         self._variables_by_group.setdefault(name, {}).update(self._require_mapping(group.get("vars"), f"{name}.vars"))
-        for pattern, variables in self._index_entries_by_name(group.get("hosts"), f"{name}.hosts").items():
-            self._add_hosts(name, pattern, self._require_mapping(variables, pattern))
+        for host_pattern, variables in self._index_entries_by_name(group.get("hosts"), f"{name}.hosts").items():
+            self._add_hosts(name, host_pattern, self._require_mapping(variables, host_pattern))
         for child, child_content in self._index_entries_by_name(group.get("children"), f"{name}.children").items():
             self._children_by_group[name].add(child)
             self._add_group(child, child_content)
@@ -119,7 +119,7 @@ class Inventory:
                 where=self._file_name,
                 fix="write it as NAME[FIRST:LAST], such as node[01:12]",
             )
-        self._count_values_against_limit(len(hosts) * (1 + len(variables) + pattern.count("[")))
+        self._count_values_and_check_limit(len(hosts) * (1 + len(variables) + pattern.count("[")))
         for host in hosts:
             name = host[1:-1] if re.fullmatch(r"\[[^\]]*\]", host) else host  # an IPv6 address
             self._variables_by_host.setdefault(name, {}).update(
@@ -138,7 +138,7 @@ class Inventory:
             ) from error
         for name in groups_children_first:
             for child in self._children_by_group[name]:
-                self._count_values_against_limit(len(self._hosts_by_group[child]))
+                self._count_values_and_check_limit(len(self._hosts_by_group[child]))
                 self._hosts_by_group[name] |= self._hosts_by_group[child]
         for name in reversed(groups_children_first):
             for child in self._children_by_group[name]:
@@ -147,10 +147,10 @@ class Inventory:
             for host in hosts:
                 self._groups_by_host[host].add(name)
 
-    def _count_values_against_limit(self, num_values: int) -> None:
+    def _count_values_and_check_limit(self, num_values: int) -> None:
         self._value_count += num_values
         check_limit(
-            self._file_name, self._value_count, MAX_VALUE_COUNT, "group memberships and variables over all hosts"
+            self._file_name, self._value_count, MAX_INVENTORY_VALUES, "group memberships and variables over all hosts"
         )
 
     def _index_entries_by_name(self, value: object, key_path_for_errors: str) -> dict[str, Any]:
@@ -208,15 +208,15 @@ def _unwrap_ansible_unsafe(value: object) -> object:
 
 def _expand_ranges(pattern: str) -> Iterator[str]:
     """Expand a pattern such as ``node[01:12]`` or ``rack-[a:f:2]`` into host names."""
-    choices_per_segment: list[list[str]] = []
+    values_per_segment: list[list[str]] = []
     previous_range_end = 0
     for match in _HOST_RANGE_PATTERN.finditer(pattern):
-        choices_per_segment += [
+        values_per_segment += [
             [pattern[previous_range_end : match.start()]],
             list(islice(_iter_range_values(match), MAX_HOSTS + 1)),
         ]
         previous_range_end = match.end()
-    return map("".join, product(*choices_per_segment, [pattern[previous_range_end:]]))
+    return map("".join, product(*values_per_segment, [pattern[previous_range_end:]]))
 
 
 def _iter_range_values(match: re.Match[str]) -> Iterator[str]:

@@ -15,7 +15,7 @@ from sage_cluster.config.shell.redaction import redact_secrets
 
 ConfigData = dict[str, Any]
 
-NEW_CLUSTER_DEFAULTS: ConfigData = {"log_max_size": "1 GB", "log_max_days": 30, "keepalive": FAST_KEEPALIVE_SECONDS}
+INITIAL_CLUSTER_SECTION: ConfigData = {"log_max_size": "1 GB", "log_max_days": 30, "keepalive": FAST_KEEPALIVE_SECONDS}
 USE_SSH_KEY_ADVICE = "log in with a key: `sage-cluster setup-ssh` puts it there"
 _NO_AUTOSCALING_REASON = "the machines exist already, and no others are made"
 _OMISSION_REASON_BY_KEY = {
@@ -102,7 +102,7 @@ class DraftConfig:
         content = {
             **FORMAT_VERSION_ENTRY,
             **sections,
-            "cluster": NEW_CLUSTER_DEFAULTS | (cluster_settings or {}),
+            "cluster": INITIAL_CLUSTER_SECTION | (cluster_settings or {}),
             "workers_ssh_hosts": self.workers,
         }
         return header + "\n" + yaml.safe_dump(content, sort_keys=False, allow_unicode=True)

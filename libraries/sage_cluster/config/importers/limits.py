@@ -5,7 +5,7 @@ from __future__ import annotations
 from sage_cluster.errors import ConfigError
 
 MAX_HOSTS = 10_000
-MAX_VALUE_COUNT = 1_000_000
+MAX_INVENTORY_VALUES = 1_000_000
 MAX_VALUE_LENGTH = 1024
 """The maximum length of a host, port, user or path, in characters."""
 

@@ -16,7 +16,7 @@ from sage_cluster.config.shell.syntax import MAX_SCRIPT_LENGTH
 from sage_cluster.errors import ConfigError
 
 _SSH_SETTING_BY_AUTH_KEY = {"ssh_user": "user", "ssh_private_key": "key_path", "connect_timeout": "connect_timeout"}
-_ROLE_BY_START_COMMANDS_KEY = {"head_start_ray_commands": "head", "worker_start_ray_commands": "worker"}
+_ROLE_BY_LAUNCHER_KEY = {"head_start_ray_commands": "head", "worker_start_ray_commands": "worker"}
 
 
 def import_ray_launcher_config(file_name: str, data: Mapping[Any, Any]) -> DraftConfig:
@@ -29,7 +29,7 @@ def import_ray_launcher_config(file_name: str, data: Mapping[Any, Any]) -> Draft
     auth_section = get_section(file_name, data, "auth")
     for auth_key, ssh_setting in _SSH_SETTING_BY_AUTH_KEY.items():
         draft.set("ssh", ssh_setting, auth_section.get(auth_key), original_setting_name=f"auth.{auth_key}")
-    for key, role in _ROLE_BY_START_COMMANDS_KEY.items():
+    for key, role in _ROLE_BY_LAUNCHER_KEY.items():
         importer, commands = StartCommandImporter(draft, role), data.get(key) or []
         check_limit(file_name, len(str(commands)), MAX_SCRIPT_LENGTH, f"characters in {key}")
         for command in commands if isinstance(commands, list) else [commands]:
@@ -45,7 +45,7 @@ def import_ray_launcher_config(file_name: str, data: Mapping[Any, Any]) -> Draft
                     where=file_name,
                     fix="correct it there: a command with ': ' in it needs quotes",
                 ) from error
-    draft.record_omitted_keys(data, {"provider", "auth", *_ROLE_BY_START_COMMANDS_KEY})
+    draft.record_omitted_keys(data, {"provider", "auth", *_ROLE_BY_LAUNCHER_KEY})
     draft.record_omitted_keys(auth_section, _SSH_SETTING_BY_AUTH_KEY)
     return draft
 

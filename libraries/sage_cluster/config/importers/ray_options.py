@@ -10,7 +10,7 @@ from sage_cluster.config.shell.syntax import ShellWord
 from sage_cluster.config.values import CONFIG_KEY_BY_RAY_OPTION
 from sage_cluster.on_node.ray_arguments import (
     AGENT_LISTEN_PORT_OPTION,
-    RANDOM_PORT_OPTIONS,
+    DYNAMIC_PORT_OPTIONS,
     WORKER_PORT_LIST_OPTION,
     WORKER_PORT_RANGE_DEFAULTS,
 )
@@ -29,10 +29,10 @@ _PASSTHROUGH_FLAGS = frozenset(
     {"--no-redirect-output", "--enable-object-reconstruction", "--no-monitor", "--ray-debugger-external"}
     | {"--disable-usage-stats", "--enable-resource-isolation", "--verbose", "-v"}
 )
-_PASSTHROUGH_OPTIONS = frozenset(
+_PASSTHROUGH_VALUE_OPTIONS = frozenset(
     {
         AGENT_LISTEN_PORT_OPTION,
-        *RANDOM_PORT_OPTIONS,
+        *DYNAMIC_PORT_OPTIONS,
         *WORKER_PORT_RANGE_DEFAULTS,
         WORKER_PORT_LIST_OPTION,
         "--plasma-directory",
@@ -57,7 +57,7 @@ _BOOLEAN_BY_TEXT = {
 
 
 def import_ray_start_options(
-    draft: DraftConfig, role: str, options: Sequence[ShellWord], variables: Mapping[str, str]
+    draft: DraftConfig, role: str, options: Sequence[ShellWord], shell_variables: Mapping[str, str]
 ) -> None:
     """Convert `ray start` options into settings for ``role``, which is "head" or "worker".
 
@@ -72,15 +72,15 @@ def import_ray_start_options(
         if not (equals_sign or is_flag) and remaining_words and not remaining_words[0].unquoted_text.startswith("--"):
             option_words.append(remaining_words.pop(0))
         original_text = " ".join(word.text for word in option_words)
-        expanded_words = [value for word in option_words if (value := word.expand(variables)) is not None]
+        expanded_words = [value for word in option_words if (value := word.expand(shell_variables)) is not None]
         if option == "--head":
             continue
         if option in _OMISSION_REASON_BY_OPTION:
             draft.record_omission(original_text, _OMISSION_REASON_BY_OPTION[option])
         elif len(expanded_words) < len(option_words):
-            key = _CONFIG_KEY_BY_RAY_OPTION.get(option, "ray_args")
+            config_key = _CONFIG_KEY_BY_RAY_OPTION.get(option, "ray_args")
             draft.record_omission(
-                original_text, f"only the node's shell knows its value; set {role}.{key} if it is needed"
+                original_text, f"only the node's shell knows its value; set {role}.{config_key} if it is needed"
             )
         else:
             _import_option(draft, role, "=".join(expanded_words), original_text)
@@ -93,7 +93,7 @@ def _import_option(draft: DraftConfig, role: str, argument: str, original_text: 
         draft.record_omission(original_text, "several workers cannot have one address; set bind_host for each")
     elif key and value:
         draft.set(role, key, _parse_value(key, value), original_setting_name=original_text)
-    elif argument in _PASSTHROUGH_FLAGS or (option in _PASSTHROUGH_OPTIONS and value):
+    elif argument in _PASSTHROUGH_FLAGS or (option in _PASSTHROUGH_VALUE_OPTIONS and value):
         draft.sections[role].setdefault("ray_args", []).append(argument)
     else:
         draft.record_omission(

@@ -12,7 +12,7 @@ from sage_cluster.config.importers.draft import DraftConfig
 from sage_cluster.config.importers.ray_launcher import get_section, import_ray_launcher_config
 
 SECTIONS_UNIQUE_TO_SAGE = ("ray", "remote")
-_CONFIG_KEYS_BY_SAGE_KEY = {
+_KEY_MAPPING_BY_SAGE_SECTION = {
     "ray": {
         **{key: [("head", key)] for key in ("head_port", "dashboard_port", "dashboard_host", "temp_dir", "log_dir")},
         **{f"worker_{key}": [("worker", key)] for key in ("bind_host", "temp_dir", "log_dir")},
@@ -24,7 +24,7 @@ _CONFIG_KEYS_BY_SAGE_KEY = {
         "sage_home": [("remote", "sage_home")],
     },
 }
-_PLACEHOLDER_ADDRESSES = ("0.0.0.0", "localhost")  # noqa: S104 - SAGE's defaults, which are compared and never bound
+_SAGE_DEFAULT_BIND_HOSTS = ("0.0.0.0", "localhost")  # noqa: S104 - SAGE's defaults, which are compared and never bound
 
 
 def import_sage_config(file_name: str, data: Mapping[Any, Any]) -> DraftConfig:
@@ -33,19 +33,23 @@ def import_sage_config(file_name: str, data: Mapping[Any, Any]) -> DraftConfig:
     Raises ConfigError if the file lists no machines or is malformed.
     """
     draft = import_ray_launcher_config(
-        file_name, {key: value for key, value in data.items() if key not in SECTIONS_UNIQUE_TO_SAGE}
+        file_name,
+        {target_key: value for target_key, value in data.items() if target_key not in SECTIONS_UNIQUE_TO_SAGE},
     )
-    for section_name, config_keys_by_sage_key in _CONFIG_KEYS_BY_SAGE_KEY.items():
+    for section_name, targets_by_sage_key in _KEY_MAPPING_BY_SAGE_SECTION.items():
         section = get_section(file_name, data, section_name)
-        for sage_key, config_keys in config_keys_by_sage_key.items():
-            if sage_key == "worker_bind_host" and section.get(sage_key) in _PLACEHOLDER_ADDRESSES:
+        for sage_key, targets in targets_by_sage_key.items():
+            if sage_key == "worker_bind_host" and section.get(sage_key) in _SAGE_DEFAULT_BIND_HOSTS:
                 draft.record_omission(
                     f"{section_name}.{sage_key}", "each worker uses the address that leads to the head"
                 )
                 continue
-            for target_section, key in config_keys:
+            for target_section, target_key in targets:
                 draft.set(
-                    target_section, key, section.get(sage_key), original_setting_name=f"{section_name}.{sage_key}"
+                    target_section,
+                    target_key,
+                    section.get(sage_key),
+                    original_setting_name=f"{section_name}.{sage_key}",
                 )
-        draft.record_omitted_keys(section, config_keys_by_sage_key, f"{section_name}.")
+        draft.record_omitted_keys(section, targets_by_sage_key, f"{section_name}.")
     return draft

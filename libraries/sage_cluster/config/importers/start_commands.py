@@ -90,11 +90,11 @@ class StartCommandImporter:
                     self._omit_statement(part)
             return
         if call := find_ray_call(statement):
-            self._convert_wrapper_command(call.wrapper)
+            self._import_wrapper_command(call.wrapper)
             self._import_ray_call(call)
-        for wrapper, script in () if call else find_nested_scripts(statement):
+        for wrapper_words, script in () if call else find_nested_scripts(statement):
             if _count_ray_starts(script):
-                self._convert_wrapper_command(wrapper)
+                self._import_wrapper_command(wrapper_words)
                 self._visit_statement(script)
         for redirection in statement.redirections:
             self._draft.record_omission(redirection, "Ray's logs are kept in temp_dir and log_dir")
@@ -110,13 +110,13 @@ class StartCommandImporter:
             self._draft.record_omission(call.program.text, f"set {self._role}.ray_command to its absolute path")
         import_ray_start_options(self._draft, self._role, call.options, self._shell_variables)
 
-    def _convert_wrapper_command(self, wrapper: Sequence[ShellWord]) -> None:
+    def _import_wrapper_command(self, wrapper_words: Sequence[ShellWord]) -> None:
         command_words: list[ShellWord] = []
-        for word in wrapper:
+        for word in wrapper_words:
             if word.is_assignment and (
                 not command_words or {"env", "sudo"} & {_get_basename(earlier_word) for earlier_word in command_words}
             ):
-                self._import_variable(word)
+                self._import_env_assignment(word)
             else:
                 command_words.append(word)
         wrapper_text = " ".join(word.text for word in command_words)
@@ -134,7 +134,7 @@ class StartCommandImporter:
         if wrapper_text and wrapper_text != "env":
             self._draft.record_omission(wrapper_text, omission_reason)
 
-    def _import_variable(self, assignment: ShellWord) -> None:
+    def _import_env_assignment(self, assignment: ShellWord) -> None:
         name, _, value = (assignment.expand(self._shell_variables) or "").partition("=")
         if name.isidentifier() and name.isascii():
             self._settings.setdefault("env", {})[name] = value
@@ -146,9 +146,9 @@ class StartCommandImporter:
     def _import_setup_command(self, statement: Statement, conditions: tuple[str, ...]) -> None:
         text = f"if {' && '.join(conditions)}; then {statement.text}; fi" if conditions else statement.text
         self._track_shell_variables(statement, is_unconditional=isinstance(statement, Command) and not conditions)
-        words = statement.words if isinstance(statement, Command) and not conditions else ()
+        unconditional_words = statement.words if isinstance(statement, Command) and not conditions else ()
         if match := _CONDA_ACTIVATE_PATTERN.fullmatch(
-            " ".join(word.expand(self._shell_variables) or word.unquoted_text for word in words)
+            " ".join(word.expand(self._shell_variables) or word.unquoted_text for word in unconditional_words)
         ):
             self._settings["conda_env"] = match[1]
         elif re.search(rf"\$\{{?{_HEAD_IP_VARIABLE}\b", text):

@@ -9,7 +9,7 @@ from sage_cluster.config.shell.ray_call import find_nested_scripts, find_ray_cal
 from sage_cluster.config.shell.syntax import Command, ShellSyntaxError, Statement, iter_commands, parse_script
 
 RAY_CONTROL_HAZARD = "starts or stops Ray"
-_SHELL_PROGRAMS = frozenset({"sh", "bash", "dash", "zsh", "ksh", "eval", "source", ".", "xargs"})
+_CODE_EXECUTING_PROGRAMS = frozenset({"sh", "bash", "dash", "zsh", "ksh", "eval", "source", ".", "xargs"})
 _COMMAND_START_REGEX, _COMMAND_END_REGEX = r"(?:^|(?<=[\s;&|(`'\"]))(?:\S*/)?", r"(?=$|[\s;&|)`'\"])"
 _ANY_ARGS_REGEX = r"(?: \S++)*? "
 _REGEX_BY_HAZARD = {
@@ -25,7 +25,7 @@ _REGEX_BY_HAZARD = {
     rf"(?:{_ANY_ARGS_REGEX}(?:uninstall|remove|purge)"
     rf"|(?>{_ANY_ARGS_REGEX}install(?= )){_ANY_ARGS_REGEX}ray(?:[\[=<>~]\S*)?)",
 }
-_PATTERN_BY_HAZARD = {
+_COMPILED_REGEX_BY_HAZARD = {
     hazard: re.compile(f"{_COMMAND_START_REGEX}(?:{pattern}){_COMMAND_END_REGEX}")
     for hazard, pattern in _REGEX_BY_HAZARD.items()
 }
@@ -43,14 +43,14 @@ def find_hazard(statement: Statement) -> str:
     """Return a description of a statement's harmful effect, such as "starts or stops Ray", or "" if none is found."""
     commands = list(iter_commands(statement))
     # In `echo ray stop | sh` and `eval $(echo ray stop)`, printed text is run.
-    may_execute_output = any(
-        command.program in _SHELL_PROGRAMS and not is_known_safe_command(command) for command in commands
+    may_run_echoed_text = any(
+        command.program in _CODE_EXECUTING_PROGRAMS and not is_known_safe_command(command) for command in commands
     )
-    return next(filter(None, (_find_hazard_in_command(command, may_execute_output) for command in commands)), "")
+    return next(filter(None, (_find_hazard_in_command(command, may_run_echoed_text) for command in commands)), "")
 
 
-def _find_hazard_in_command(command: Command, may_execute_output: bool) -> str:
-    if is_known_safe_command(command) and not (may_execute_output and command.program in {"echo", "printf"}):
+def _find_hazard_in_command(command: Command, may_run_echoed_text: bool) -> str:
+    if is_known_safe_command(command) and not (may_run_echoed_text and command.program in {"echo", "printf"}):
         return ""
     if find_ray_call(command):
         return RAY_CONTROL_HAZARD
@@ -66,4 +66,4 @@ def _find_hazard_in_text(text: str) -> str:
 
     Every word is checked, because a program such as sudo runs its arguments as a command.
     """
-    return next((hazard for hazard, pattern in _PATTERN_BY_HAZARD.items() if pattern.search(text)), "")
+    return next((hazard for hazard, pattern in _COMPILED_REGEX_BY_HAZARD.items() if pattern.search(text)), "")

@@ -9,7 +9,7 @@ from sage_cluster.config.shell.syntax import Command, Statement, iter_commands
 CONDA_PROGRAMS = frozenset({"conda", "mamba", "micromamba"})
 _CONDITION_PROGRAMS = frozenset({"test", "[", "which", "type", "grep"})
 
-_ENVIRONMENT_BUILTINS = frozenset(
+_ENVIRONMENT_SETUP_BUILTINS = frozenset(
     {"export", "unset", "declare", "typeset", "readonly", "ulimit", "umask", "cd", "pushd", "popd"}
 )
 _ENVIRONMENT_SETUP_SUBCOMMANDS = {
@@ -40,7 +40,7 @@ _READ_ONLY_PROGRAMS = _CONDITION_PROGRAMS | {
     *("true", "false", ":", "echo", "printf", "sleep", "pwd", "nproc", "id", "whoami", "uname", "printenv", "getconf"),
     *("cat", "cut", "head", "tail", "tr", "wc", "ls", "dirname", "basename", "realpath", "readlink", "expr", "seq"),
 }
-_ENVIRONMENT_FILE_PATTERN = re.compile(
+_SAFE_SCRIPT_PATH_PATTERN = re.compile(
     r"/(profile\.d|init)/[^/]+$|(^|[/._-])(activate|v?env|environment|profile|\w*shrc|\w*vars|conda|mamba|modules?"
     r"|secrets?|envrc|virtualenvwrapper)([._-][^/]*)?$"
 )
@@ -88,19 +88,21 @@ def _is_environment_setup_command(command: Command) -> bool:
         return True
     if program in {"source", "."}:
         sourced_path = "".join(arguments[:1]).lower()
-        return bool(_ENVIRONMENT_FILE_PATTERN.search(sourced_path)) and not _UNSAFE_SCRIPT_NAME_PATTERN.search(
+        return bool(_SAFE_SCRIPT_PATH_PATTERN.search(sourced_path)) and not _UNSAFE_SCRIPT_NAME_PATTERN.search(
             sourced_path
         )
     if program == "set":
         return arguments in (["-a"], ["+a"], ["-o", "allexport"], ["+o", "allexport"])
-    return program in _ENVIRONMENT_BUILTINS | {"ml", "workon", "deactivate"} or _matches_subcommand(
+    return program in _ENVIRONMENT_SETUP_BUILTINS | {"ml", "workon", "deactivate"} or _matches_subcommand(
         command, _ENVIRONMENT_SETUP_SUBCOMMANDS
     )
 
 
 def _evaluates_shell_hook(command: Command) -> bool:
     """Return whether a command just loads a known tool's shell setup, like `eval "$(conda shell.bash hook)"`."""
-    nested_commands = [nested_command for part in command.substitutions for nested_command in iter_commands(part)]
+    nested_commands = [
+        nested_command for substitution in command.substitutions for nested_command in iter_commands(substitution)
+    ]
     substitution_match = re.fullmatch(r"[$<]\([^()]*\)|`[^`]*`", " ".join(command.arguments[1:]))
     return (
         bool(substitution_match)

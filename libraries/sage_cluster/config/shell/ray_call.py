@@ -39,13 +39,16 @@ def find_ray_call(command: Command) -> RayCall | None:
     for index, word in enumerate(command.words):
         if word.is_assignment or not _RAY_PROGRAM_PATTERN.fullmatch(unquoted_words[index]):
             continue
-        action_index = index + 1
+        subcommand_index = index + 1
         while (
-            action_index < len(unquoted_words) and unquoted_words[action_index].partition("=")[0] in _RAY_GLOBAL_OPTIONS
+            subcommand_index < len(unquoted_words)
+            and unquoted_words[subcommand_index].partition("=")[0] in _RAY_GLOBAL_OPTIONS
         ):
-            action_index += 1 if "=" in unquoted_words[action_index] else 2
-        if action_index < len(unquoted_words) and unquoted_words[action_index] in _RAY_SUBCOMMANDS:
-            return RayCall(command.words[:index], word, unquoted_words[action_index], command.words[action_index + 1 :])
+            subcommand_index += 1 if "=" in unquoted_words[subcommand_index] else 2
+        if subcommand_index < len(unquoted_words) and unquoted_words[subcommand_index] in _RAY_SUBCOMMANDS:
+            return RayCall(
+                command.words[:index], word, unquoted_words[subcommand_index], command.words[subcommand_index + 1 :]
+            )
     return None
 
 

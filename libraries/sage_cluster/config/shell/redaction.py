@@ -8,16 +8,16 @@ from sage_cluster.config.shell.syntax import MAX_SCRIPT_LENGTH
 
 REDACTION_MASK = "***"
 _SENSITIVE_NAME_REGEX = r"(?=[\w.-]*?(?:pass|pwd|secret|token|key|credential|auth))[\w.-]++"
-_VALUE_REGEX = r"""(?:'[^']*'|"[^"]*"|\S)+"""
+_WORD_REGEX = r"""(?:'[^']*'|"[^"]*"|\S)+"""
 _SECRET_PATTERNS = tuple(
     re.compile(pattern, re.IGNORECASE)
     for pattern in (
-        rf"((?<![\w.-]){_SENSITIVE_NAME_REGEX}=){_VALUE_REGEX}",
-        rf"((?<!\S)--{_SENSITIVE_NAME_REGEX} +)(?!-){_VALUE_REGEX}",
+        rf"((?<![\w.-]){_SENSITIVE_NAME_REGEX}=){_WORD_REGEX}",
+        rf"((?<!\S)--{_SENSITIVE_NAME_REGEX} +)(?!-){_WORD_REGEX}",
         rf"""((?<![\w.-]){_SENSITIVE_NAME_REGEX}\\?["']?: *\\?["']?)[^"']+""",
         r"(://)[^/\s]+(?=@)",
-        rf"(\b(?:login|sshpass|mysql|redis-cli|curl)\b[^;&|]*? -[pa] *|\bcurl\b[^;&|]*? (?:-u|--user) *){_VALUE_REGEX}",
-        rf"(\b(?:login|set +{_SENSITIVE_NAME_REGEX}) +)(?!-){_VALUE_REGEX}",
+        rf"(\b(?:login|sshpass|mysql|redis-cli|curl)\b[^;&|]*? -[pa] *|\bcurl\b[^;&|]*? (?:-u|--user) *){_WORD_REGEX}",
+        rf"(\b(?:login|set +{_SENSITIVE_NAME_REGEX}) +)(?!-){_WORD_REGEX}",
         r"(\b(?:echo|printf) +)[^|;&]+(?=\|[^|]|>)",
         r"(<<<?).+",
     )

@@ -24,7 +24,7 @@ MAX_SUBSTITUTION_DEPTH = 6
 Quoted substitutions are parsed a second time as scripts, so each level doubles the parsing time.
 """
 
-_KIND_BY_NODE_TYPE: dict[str, CompoundKind] = {
+_COMPOUND_KIND_BY_NODE_TYPE: dict[str, CompoundKind] = {
     "program": "sequence",
     "compound_statement": "sequence",
     "pipeline": "pipeline",
@@ -40,7 +40,7 @@ _SIMPLE_COMMAND_NODE_TYPES = {
 _SUBSTITUTION_NODE_TYPES = {"command_substitution", "process_substitution"}
 _STATEMENT_NODE_TYPES = {
     *(
-        *_KIND_BY_NODE_TYPE,
+        *_COMPOUND_KIND_BY_NODE_TYPE,
         *_SIMPLE_COMMAND_NODE_TYPES,
         "test_command",
         "list",
@@ -51,12 +51,12 @@ _STATEMENT_NODE_TYPES = {
     *("if_statement", "case_statement", "while_statement", "for_statement", "c_style_for_statement"),
 }
 _DOUBLE_QUOTED_REGEX = r'"(?:\\.|[^"\\])*"'
-_COMMENT_QUOTE_OR_ESCAPE_PATTERN = re.compile(rf"(?<!\S)#[^\n]*|'[^']*'|{_DOUBLE_QUOTED_REGEX}|\\.", re.DOTALL)
+_COMMENT_OR_QUOTING_PATTERN = re.compile(rf"(?<!\S)#[^\n]*|'[^']*'|{_DOUBLE_QUOTED_REGEX}|\\.", re.DOTALL)
 _VARIABLE_REGEX = r"\$(?:\w+|\{\w+\})"
 _WORD_PART_PATTERN = re.compile(rf"'[^']*'|{_DOUBLE_QUOTED_REGEX}|\\.|{_VARIABLE_REGEX}|.", re.DOTALL)
 _DOUBLE_QUOTED_TOKEN_PATTERN = re.compile(rf'\\[$`"\\\n]|{_VARIABLE_REGEX}|.', re.DOTALL)
 _ASSIGNMENT_PATTERN = re.compile(r"[A-Za-z_]\w*\+?=")
-_NON_FILE_REDIRECTION_PATTERN = re.compile(r"\d|-|/dev/(null|stdout|stderr)")
+_NON_FILE_TARGET_PATTERN = re.compile(r"\d|-|/dev/(null|stdout|stderr)")
 
 
 class ShellSyntaxError(ValueError):
@@ -146,7 +146,7 @@ class Command:
     def writes_file(self) -> bool:
         """Whether output is redirected to a file."""
         redirection_matches = (re.fullmatch(r"[\d&]*<?>[>|&]?\s*(.*)", text, re.DOTALL) for text in self.redirections)
-        return any(match and not _NON_FILE_REDIRECTION_PATTERN.fullmatch(match[1]) for match in redirection_matches)
+        return any(match and not _NON_FILE_TARGET_PATTERN.fullmatch(match[1]) for match in redirection_matches)
 
 
 @dataclass(frozen=True)
@@ -175,10 +175,10 @@ def parse_script(script: str) -> Statement:
         raise ShellSyntaxError(f"it has more than {MAX_SCRIPT_LENGTH} characters")
     # Work around two tree-sitter quirks: it ends a word at a line continuation, and it joins a line that begins with a
     # backslash to the previous line.
-    joined_script = _COMMENT_QUOTE_OR_ESCAPE_PATTERN.sub(
+    script_without_continuations = _COMMENT_OR_QUOTING_PATTERN.sub(
         lambda match: "" if match[0] == "\\\n" else match[0], script.replace("\r\n", "\n")
     )
-    source = joined_script.replace("\n\\", "\n \\").encode(errors="replace")
+    source = script_without_continuations.replace("\n\\", "\n \\").encode(errors="replace")
     root = tree_sitter.Parser(tree_sitter.Language(tree_sitter_bash.language())).parse(source).root_node
     if root.has_error:
         raise ShellSyntaxError("it is not valid bash, or a quote or bracket is not closed")
@@ -227,7 +227,9 @@ class _SyntaxTreeConverter:
                 text, words, self._find_outermost_statements(nodes, _SUBSTITUTION_NODE_TYPES | {"subshell"})
             )
             return self._with_redirections(command, [child for child in nodes if child.type.endswith("_redirect")])
-        kind = _KIND_BY_NODE_TYPE.get(node.type, "sequence" if node.type in _SUBSTITUTION_NODE_TYPES else "control")
+        kind = _COMPOUND_KIND_BY_NODE_TYPE.get(
+            node.type, "sequence" if node.type in _SUBSTITUTION_NODE_TYPES else "control"
+        )
         if node.type == "list":
             kind = "and" if any(child.type == "&&" for child in node.children) else "or"
         parts: list[Statement] = []
@@ -251,14 +253,17 @@ class _SyntaxTreeConverter:
             statement = Command(statement.text, ())
         if isinstance(statement, CompoundStatement):
             last_statement = statement.parts[-1]
-            redirected_text = (
+            text_with_redirections = (
                 f"{last_statement.text} "
                 f"{self._get_source_text(redirection_nodes[0].start_byte, redirection_nodes[-1].end_byte)}"
             )
             return CompoundStatement(
                 statement_text,
                 statement.kind,
-                (*statement.parts[:-1], self._attach_redirections(last_statement, redirection_nodes, redirected_text)),
+                (
+                    *statement.parts[:-1],
+                    self._attach_redirections(last_statement, redirection_nodes, text_with_redirections),
+                ),
             )
         nested_statements = self._find_outermost_statements(redirection_nodes, _STATEMENT_NODE_TYPES)
         command = replace(statement, text=statement_text, substitutions=(*statement.substitutions, *nested_statements))
@@ -267,11 +272,13 @@ class _SyntaxTreeConverter:
     def _with_redirections(self, command: Command, redirection_nodes: list[Node]) -> Command:
         for node in redirection_nodes:
             # tree-sitter mistakes the arguments after a redirection for additional redirection targets.
-            target, *arguments = self._join_into_words(node.children_by_field_name("destination")) or [None]
+            target, *trailing_arguments = self._join_into_words(node.children_by_field_name("destination")) or [None]
             text = self._get_source_text(node.start_byte, node.end_byte)
-            if target and arguments:
+            if target and trailing_arguments:
                 text = text[: text.index(target.text, text.find(">") + 1) + len(target.text)]
-            command = replace(command, words=(*command.words, *arguments), redirections=(*command.redirections, text))
+            command = replace(
+                command, words=(*command.words, *trailing_arguments), redirections=(*command.redirections, text)
+            )
         return command
 
     def _join_into_words(self, nodes: Iterable[Node]) -> tuple[ShellWord, ...]:

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 RECEIVE_TIMEOUT_SECONDS = 20.0
 HEARTBEAT_INTERVAL_SECONDS = 2.0
 CHUNK_BYTES = 1 << 16
-END_OF_INPUT = b"\x04"
+EOF_CHARACTER = b"\x04"
 """The EOF character that the controller sends to unblock login scripts. A surplus one may reach this program."""
 
 
@@ -51,7 +51,7 @@ class Channel:
             search_offset = len(self._buffer)
             self._buffer += _read_stdin(CHUNK_BYTES, timeout_seconds)
         message: ControllerDeployMessage = json.loads(
-            self._take_from_buffer(newline_index + 1).lstrip(END_OF_INPUT).decode()
+            self._take_from_buffer(newline_index + 1).lstrip(EOF_CHARACTER).decode()
         )
         return message
 
@@ -107,7 +107,7 @@ def _read_stdin(max_bytes: int, timeout_seconds: float | None) -> bytes:
     return chunk
 
 
-def pass_channel(command: Callable[[Spec, Channel], Answer]) -> Callable[[Spec], Answer]:
+def inject_channel(command: Callable[[Spec, Channel], Answer]) -> Callable[[Spec], Answer]:
     """Decorate a command so that it receives a Channel to the controller as its second argument.
 
     An OSError from the command is converted to a DeployError.

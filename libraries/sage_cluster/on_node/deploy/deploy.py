@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.deploy import install
-from sage_cluster.on_node.deploy.channel import CHUNK_BYTES, Channel, pass_channel
+from sage_cluster.on_node.deploy.channel import CHUNK_BYTES, Channel, inject_channel
 from sage_cluster.on_node.deploy.environ import CURRENT_LINK_NAME
 from sage_cluster.on_node.deploy.facts import query_python_info
 from sage_cluster.on_node.deploy.signatures import StatSignatures, get_stat_signature
@@ -40,7 +40,7 @@ LOCK_TIMEOUT_SECONDS = 30.0
 RAW_DEFLATE_WBITS = -15
 
 
-@pass_channel
+@inject_channel
 def deploy(spec: DeploySpec, channel: Channel) -> DeployResponse:
     """Receive a project from the controller, install it as a new release, and make that release current.
 
@@ -69,7 +69,7 @@ def deploy(spec: DeploySpec, channel: Channel) -> DeployResponse:
         return _deploy_while_locked(spec, environment, store, channel, release_cache_key)
 
 
-@pass_channel
+@inject_channel
 def rollback(spec: RollbackSpec, channel: Channel) -> DeployResponse:
     """Switch back to the previous release, after checking that it can still be imported.
 
@@ -81,15 +81,18 @@ def rollback(spec: RollbackSpec, channel: Channel) -> DeployResponse:
     store = ReleaseStore(spec["sage_home"])
     environment = _get_import_check_environment(spec, store)
     with store.hold_lock(LOCK_TIMEOUT_SECONDS):
-        current_release = store.get_release_to_roll_back(spec["operation_id"])
-        previous_release = store.get_previous_release(current_release)
+        release_to_undo = store.get_release_to_undo(spec["operation_id"])
+        previous_release = store.get_previous_release(release_to_undo)
         if not previous_release:
             release_names = ", ".join(store.list_installed_releases()) or "none"
             raise DeployError(
-                f"there is no release before {current_release or 'the first'}; releases here: {release_names}"
+                f"there is no release before {release_to_undo or 'the first'}; releases here: {release_names}"
             )
-        is_same_project = current_release.partition("-")[2] == previous_release.partition("-")[2]
-        if is_same_project and len(node_names := store.get_deployed_node_names(current_release, previous_release)) > 1:
+        is_same_package = release_to_undo.partition("-")[2] == previous_release.partition("-")[2]
+        if (
+            is_same_package
+            and len(node_names := store.get_node_names_for_releases(release_to_undo, previous_release)) > 1
+        ):
             # Both nodes deployed this project here. With different projects, one node may just have been renamed.
             raise DeployError(
                 f"{store.root} is shared by {' and '.join(sorted(node_names))}, which cannot roll back separately; "
@@ -103,8 +106,8 @@ def rollback(spec: RollbackSpec, channel: Channel) -> DeployResponse:
         store.set_current_release(previous_release)
         return {
             "release": previous_release,
-            "previous": current_release,
-            **_link_config_and_build_result(spec, store, previous_release),
+            "previous": release_to_undo,
+            **_link_config_and_check_restart(spec, store, previous_release),
         }
 
 
@@ -157,16 +160,17 @@ def _deploy_while_locked(
         for digest in missing_blob_sizes:
             _receive_blob(store, channel, digest)
             blob_signatures[digest] = get_stat_signature(f"{store.blobs_dir}/{digest}")
-        received_at = time.monotonic()
+        upload_finished_at = time.monotonic()
         file_signatures = install.create_release_files(
             store, release_dir, manifest, environment.python, blob_signatures
         )
         # A package may be resent to update its configuration or to repair it. A rollback then skips the earlier copy.
-        is_redeployment = previous_release.partition("-")[2] == manifest["name"] and store.get_deployed_node_names(
-            previous_release
-        ) == {spec["name"]}
+        is_same_package_resent = previous_release.partition("-")[2] == manifest[
+            "name"
+        ] and store.get_node_names_for_releases(previous_release) == {spec["name"]}
         (release_dir / PREVIOUS_RELEASE_FILE_NAME).write_text(
-            (is_redeployment and store.get_previous_release(previous_release)) or previous_release, encoding="utf-8"
+            (is_same_package_resent and store.get_previous_release(previous_release)) or previous_release,
+            encoding="utf-8",
         )
         (release_dir / NODE_NAME_FILE).write_text(spec["name"], encoding="utf-8")
         install.check_imports(release_dir, manifest, environment, spec["timeout"])
@@ -192,10 +196,10 @@ def _deploy_while_locked(
         "unchanged": False,
         "removed": store.prune_releases(spec["keep"]),
         "seconds": {
-            "receive": round(received_at - start_time, 3),
-            "install and try": round(imports_checked_at - received_at, 3),
+            "receive": round(upload_finished_at - start_time, 3),
+            "install and try": round(imports_checked_at - upload_finished_at, 3),
         },
-        **_link_config_and_build_result(spec, store, release_dir.name),
+        **_link_config_and_check_restart(spec, store, release_dir.name),
     }
 
 
@@ -226,11 +230,11 @@ def _report_release_unchanged(spec: NodeSpec, store: ReleaseStore, channel: Chan
         "release": release,
         "previous": release,
         "unchanged": True,
-        **_link_config_and_build_result(spec, store, release),
+        **_link_config_and_check_restart(spec, store, release),
     }
 
 
-def _link_config_and_build_result(spec: NodeSpec, store: ReleaseStore, release: str) -> OptionalDeployFields:
+def _link_config_and_check_restart(spec: NodeSpec, store: ReleaseStore, release: str) -> OptionalDeployFields:
     return {
         "restart_needed": store.needs_ray_restart(release, spec["temp_dir"]),
         "configuration": install.symlink_current_release_config(store),

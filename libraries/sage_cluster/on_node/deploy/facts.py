@@ -14,14 +14,14 @@ from sage_cluster.on_node.timeouts import describe_query_error
 if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import PythonInfo
 
-OUTPUT_MARKER = "sage-cluster-facts:"
+PYTHON_INFO_MARKER = "sage-cluster-facts:"
 PYTHON_INFO_PROGRAM = f"""
 import os, sys
-found = [{OUTPUT_MARKER!r}, sys.implementation.name, sys.version.split()[0], *sys.path]
+found = [{PYTHON_INFO_MARKER!r}, sys.implementation.name, sys.version.split()[0], *sys.path]
 os.write(1, os.fsencode("\\n" + "\\0".join(found) + "\\n"))
 """
-IMPLEMENTATION_TAGS = {"cpython": "cp", "pypy": "pp"}
-LIBC_CONFSTR_NAME = "CS_GNU_LIBC_VERSION"
+WHEEL_TAG_BY_IMPLEMENTATION = {"cpython": "cp", "pypy": "pp"}
+LIBC_VERSION_CONFSTR_KEY = "CS_GNU_LIBC_VERSION"
 QUERY_TIMEOUT_SECONDS = 60.0
 
 
@@ -34,13 +34,15 @@ def query_python_info(environment: RayEnvironment) -> PythonInfo:
         reason = describe_query_error(error)
         raise DeployError(f"cannot get the version of {environment.python}: {reason}") from error
     for line in result.stdout.splitlines():
-        if line.startswith(OUTPUT_MARKER):
+        if line.startswith(PYTHON_INFO_MARKER):
             _, implementation, version, *directories = line.split("\0")
             return {
                 "python": version,
-                "implementation": IMPLEMENTATION_TAGS.get(implementation, implementation),
+                "implementation": WHEEL_TAG_BY_IMPLEMENTATION.get(implementation, implementation),
                 "machine": os.uname().machine,
-                "libc": (os.confstr(LIBC_CONFSTR_NAME) or "") if LIBC_CONFSTR_NAME in os.confstr_names else "",
+                "libc": (os.confstr(LIBC_VERSION_CONFSTR_KEY) or "")
+                if LIBC_VERSION_CONFSTR_KEY in os.confstr_names
+                else "",
                 "installed": list_installed_packages(directories),
             }
     raise DeployError(f"{environment.python} ended with status {result.returncode}: {result.stderr[-2000:]}")

@@ -85,8 +85,8 @@ def create_release_files(
     for path, digest, _, is_executable in manifest["files"]:
         if path not in script_content_by_path:
             target = f"{release_dir}/{path}"
-            is_linked = _link_or_copy(f"{store.blobs_dir}/{digest}", target, 0o555 if is_executable else 0o444)
-            signatures[path] = blob_signatures[digest] if is_linked else get_stat_signature(target)
+            is_hard_linked = _link_or_copy(f"{store.blobs_dir}/{digest}", target, 0o555 if is_executable else 0o444)
+            signatures[path] = blob_signatures[digest] if is_hard_linked else get_stat_signature(target)
     for path, data in script_content_by_path.items():
         (release_dir / path).write_bytes(data)
         (release_dir / path).chmod(0o755)

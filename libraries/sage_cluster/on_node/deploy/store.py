@@ -43,7 +43,7 @@ RELEASE_NAME_PATTERN = re.compile(r"[0-9]{4,}-.+")
 BLOB_NAME_PATTERN = re.compile(r"[0-9a-f]{64}")
 PARTIAL_BLOB_NAME_PATTERN = re.compile(r"\.[0-9a-f]{64}")
 DISK_RESERVE_BYTES = 20_000_000
-CHUNK_BYTES = 1 << 20
+HASH_CHUNK_BYTES = 1 << 20
 
 
 class DeployError(CannotError):
@@ -75,10 +75,9 @@ class ReleaseStore:
         lock_fd = os.open(self.root / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
             if not wait_until(lambda: _try_lock(lock_fd), time.monotonic() + timeout_seconds):
-                holder_description = os.pread(lock_fd, 200, 0).decode() or "it is just beginning"
+                lock_holder = os.pread(lock_fd, 200, 0).decode() or "it is just beginning"
                 raise DeployError(
-                    f"another deployment is running on this node: {holder_description}; "
-                    "deploy again when it has finished"
+                    f"another deployment is running on this node: {lock_holder}; deploy again when it has finished"
                 )
             os.ftruncate(lock_fd, 0)
             start_timestamp = time.strftime("%Y-%m-%dT%H:%M:%S+00:00", time.gmtime())
@@ -124,28 +123,28 @@ class ReleaseStore:
                 return predecessor
         return max((name for name in installed_releases if name < release), default="")
 
-    def get_release_to_roll_back(self, operation_id: str) -> str:
+    def get_release_to_undo(self, operation_id: str) -> str:
         """Return the name of the release that a rollback should undo.
 
         This is normally the current release. A retry with the same ``operation_id`` gets the same name as the first
         attempt, so that it does not roll back twice.
         """
         # The name is saved in a symlink, which needs no more disk space than the rollback itself.
-        marker_link, current_release = self.root / ".rollback", self.get_current_release()
+        rollback_record_link, current_release = self.root / ".rollback", self.get_current_release()
         with suppress(OSError):
-            recorded_operation_id, _, original_release = os.readlink(marker_link).partition(" ")
+            recorded_operation_id, _, recorded_release = os.readlink(rollback_record_link).partition(" ")
             if (
                 operation_id
                 and recorded_operation_id == operation_id
-                and current_release == self.get_previous_release(original_release)
+                and current_release == self.get_previous_release(recorded_release)
             ):
-                return original_release
+                return recorded_release
         with suppress(OSError):
-            marker_link.unlink(missing_ok=True)
-            marker_link.symlink_to(f"{operation_id} {current_release}")
+            rollback_record_link.unlink(missing_ok=True)
+            rollback_record_link.symlink_to(f"{operation_id} {current_release}")
         return current_release
 
-    def get_deployed_node_names(self, *releases: str) -> set[str]:
+    def get_node_names_for_releases(self, *releases: str) -> set[str]:
         """Return the names of the nodes that these releases were deployed to."""
         node_name_files = [self.releases_dir / release / NODE_NAME_FILE for release in releases if release]
         return {file.read_text("utf-8") for file in node_name_files if file.is_file()}
@@ -181,15 +180,15 @@ class ReleaseStore:
         Returns the signature (inode, size, mtime) of each intact file, keyed by digest. A file whose signature matches
         its entry in ``verified_signatures`` is not hashed again.
         """
-        intact_signatures = {}
+        intact_blob_signatures = {}
         for digest in digests:
             path = f"{self.blobs_dir}/{digest}"
             blob_signature = get_stat_signature(path)
             if blob_signature and (
                 blob_signature == verified_signatures.get(digest) or compute_file_sha256(path) == digest
             ):
-                intact_signatures[digest] = blob_signature
-        return intact_signatures
+                intact_blob_signatures[digest] = blob_signature
+        return intact_blob_signatures
 
     def check_disk_space(self, required_bytes: int) -> None:
         """Raise DeployError unless the disk has room for ``required_bytes`` plus a reserve."""
@@ -291,7 +290,7 @@ def compute_file_sha256(path: str) -> str:
     """Return a file's SHA-256 digest, or "" if the file is missing. Raises OSError."""
     hasher = hashlib.sha256()
     with suppress(FileNotFoundError), open(path, "rb") as file:
-        while chunk := file.read(CHUNK_BYTES):
+        while chunk := file.read(HASH_CHUNK_BYTES):
             hasher.update(chunk)
         return hasher.hexdigest()
     return ""
