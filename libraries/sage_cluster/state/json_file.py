@@ -29,7 +29,8 @@ log = logging.getLogger(__name__)
 class JsonFile(Generic[Value]):
     """A JSON file that stores a mapping keyed by node name. Threads and processes may use it concurrently.
 
-    If a newer release wrote the file, reading it raises NewerFormatError and leaves it unchanged.
+    If a newer release wrote the file, reading it raises NewerFormatError and leaves it unchanged. Writing never
+    creates the file's directory, so that a supervisor cannot bring back a directory that was removed.
 
     ``parse`` converts the decoded JSON, and raises ValueError if it is invalid. ``empty_value`` is the value to use if
     the file is missing or unreadable. ``data_loss_warning`` tells the user what is lost if the file is unreadable.
@@ -53,7 +54,7 @@ class JsonFile(Generic[Value]):
         except (OSError, ValueError, RecursionError):
             pass
         try:
-            with lock_for_writing(self.path, LOCK_TIMEOUT_SECONDS):
+            with lock_for_writing(self.path, LOCK_TIMEOUT_SECONDS, create_directory=False):
                 return self._read_or_move_aside()  # read again: a writer may have replaced the file by now
         except ConfigError as error:
             log.warning("%s: it cannot be read, %s; and %s", self.path, self._data_loss_warning, error)
@@ -64,7 +65,7 @@ class JsonFile(Generic[Value]):
 
         If the result is empty, the file is removed instead of written. Removing it works even on a full disk.
         """
-        with lock_for_writing(self.path, LOCK_TIMEOUT_SECONDS) as resolved_path:
+        with lock_for_writing(self.path, LOCK_TIMEOUT_SECONDS, create_directory=False) as resolved_path:
             old_value = self._read_or_move_aside()
             new_value = transform(old_value)
             if new_value == self._empty_value:

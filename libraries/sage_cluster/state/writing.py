@@ -48,16 +48,17 @@ def get_lock_path(path: Path) -> Path:
 
 
 @contextmanager
-def lock_for_writing(path: Path, timeout: float) -> Iterator[Path]:
+def lock_for_writing(path: Path, timeout: float, *, create_directory: bool = True) -> Iterator[Path]:
     """Lock a file against other writers, and yield its path with symbolic links resolved.
 
-    Raises ConfigBusyError if the lock is not free within ``timeout`` seconds. Creates the parent directory if it is
-    missing, and raises ConfigError if that fails.
+    Raises ConfigBusyError if the lock is not free within ``timeout`` seconds. Raises ConfigError if the lock
+    cannot be created. A missing parent directory is created only if ``create_directory`` is true.
     """
     with ExitStack() as stack:
         try:
             resolved_path = path.resolve()
-            resolved_path.parent.mkdir(parents=True, exist_ok=True)
+            if create_directory:
+                resolved_path.parent.mkdir(parents=True, exist_ok=True)
             lock = Lock(get_lock_path(resolved_path))
             stack.enter_context(lock.hold_exclusively(f"write {resolved_path.name}", timeout))
         except LockTimeoutError as error:

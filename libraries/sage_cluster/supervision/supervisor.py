@@ -166,6 +166,8 @@ class Supervisor:
         nodes_with_process_exits = self._event_queue.wait_and_apply_events(
             self._records_by_node, CYCLE_INTERVAL_SECONDS
         )
+        if is_file_missing(self._context.config.path):
+            return  # A repair would recreate the file's directory if that was removed too.
         is_operator_active, was_operator_active = self._is_operator_command_running(), self._was_operator_active
         if is_operator_active:
             self._operator_priority_deadline = Deadline(0)

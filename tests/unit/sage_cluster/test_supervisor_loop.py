@@ -17,7 +17,7 @@ import pytest
 from sage_cluster import ConfigManager
 from sage_cluster.context import ClusterContext
 from sage_cluster.coordination.membership import Membership
-from sage_cluster.errors import NodeError, SageError
+from sage_cluster.errors import ConfigError, NodeError, SageError
 from sage_cluster.nodes.agent import RayNodes
 from sage_cluster.nodes.spec import RayNode
 from sage_cluster.operation import Kind, Operation
@@ -81,7 +81,7 @@ class Watcher(threading.Thread):
 class Repairer:
     """In the place of the one that works on nodes."""
 
-    interruptions = 0
+    interruption_count = 0
 
     def __init__(self, context: ClusterContext) -> None:
         self.context = context
@@ -654,3 +654,20 @@ def test_workers_that_restart_with_their_head_have_no_incident(running, monkeypa
 def test_pid_reports_that_no_supervisor_is_running(tmp_path):
     with pytest.raises(SageError, match="no supervisor is running"):
         SupervisorProcess(tmp_path / "config.yaml").pid()
+
+
+def test_nothing_is_repaired_or_published_while_the_configuration_is_missing(running, monkeypatch):
+    """A repair would recreate the configuration's directory, for example after `sage-lab down`."""
+    monkeypatch.setattr(supervisor_module, "MISSING_CONFIG_GRACE_SECONDS", 1.5)
+    running.path.unlink()
+    wait_for(lambda: running.supervisor._missing_config_deadline is not None)
+    Watcher.says["w2"] = {"contact_error": "it is away"}
+    running.thread.join(10)
+    assert running.states()["w2"] == "running"
+    assert len(running.events("supervisor stopped")) == 1
+
+
+def test_a_state_file_does_not_recreate_a_removed_directory(tmp_path):
+    with pytest.raises(ConfigError, match="No such file or directory"):
+        Membership(tmp_path / "removed" / "config.yaml").mark_wanted(["head"])
+    assert list(tmp_path.iterdir()) == []
