@@ -7,7 +7,7 @@ import shutil
 import stat
 import time
 import zlib
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -215,6 +215,21 @@ def list_unarchived_log_dirs(temp_dir: str) -> list[Path]:
     return _find_owned_directories(temp_dir, f"{UNARCHIVED_LOG_DIR_PREFIX}{SESSION_NAME_GLOB}")
 
 
+def _move_log_directory(source: Path, destination: Path, copy_file: Callable[[str, str], None]) -> None:
+    """Move a directory, possibly to another file system. Raises OSError, but always leaves one complete copy."""
+    with suppress(OSError):
+        source.rename(destination)
+        return
+    try:
+        shutil.copytree(source, destination, symlinks=True, copy_function=copy_file)
+    except OSError:
+        shutil.rmtree(destination, ignore_errors=True)
+        raise
+    shutil.rmtree(source, ignore_errors=True)
+    if source.exists():  # Under its old name, the remainder would be archived again, and displace older logs.
+        source.rename(source.with_name(f"undeletable-{source.name}"))
+
+
 def _archive_logs(temp_dir: str, log_dir: Path, max_saved_sessions: int) -> None:
     """Move the logs of finished sessions from ``temp_dir`` to ``log_dir``, keeping the newest ``max_saved_sessions``.
 
@@ -241,11 +256,7 @@ def _archive_logs(temp_dir: str, log_dir: Path, max_saved_sessions: int) -> None
         with suppress(OSError):
             log_dir.mkdir(parents=True, exist_ok=True)
             destination = _make_unique_path(log_dir / unarchived_log_dir.name.removeprefix(UNARCHIVED_LOG_DIR_PREFIX))
-            try:
-                shutil.move(unarchived_log_dir, destination, copy_function=copy_with_deadline)
-            except OSError:
-                shutil.rmtree(destination, ignore_errors=True)
-                raise
+            _move_log_directory(unarchived_log_dir, destination, copy_with_deadline)
     for saved_log_dirs in (list_session_directories(str(log_dir)), list_unarchived_log_dirs(temp_dir)):
         for old_log_dir in saved_log_dirs[: max(0, len(saved_log_dirs) - max_saved_sessions)]:
             shutil.rmtree(old_log_dir, ignore_errors=True)

@@ -236,3 +236,25 @@ def test_a_missing_route_is_not_blamed_on_a_firewall(monkeypatch):
         [{"node_id": "a", "address": "192.0.2.1", "ports": [1], "worker_port": 2}], "10.0.0.1"
     )["a"]
     assert ("bind_host" in problem, "ufw" in problem) == (True, False)
+
+
+def test_archived_logs_are_kept_if_their_source_cannot_be_deleted(tmp_path, monkeypatch):
+    make_session(tmp_path / "ray", SESSION, "why it died\n")
+    log_dir, rename, rmdir = tmp_path / "kept", os.rename, os.rmdir
+
+    def rename_on_one_disk(source, target):
+        if log_dir in Path(target).parents:
+            raise OSError(errno.EXDEV, os.strerror(errno.EXDEV))
+        rename(source, target)
+
+    def rmdir_except_source(path, **options):
+        if Path(path).name.startswith(session_files.UNARCHIVED_LOG_DIR_PREFIX):
+            raise PermissionError(errno.EACCES, os.strerror(errno.EACCES))
+        rmdir(path, **options)
+
+    monkeypatch.setattr(os, "rename", rename_on_one_disk)
+    monkeypatch.setattr(os, "rmdir", rmdir_except_source)
+    for _ in range(2):
+        remove_sessions(str(tmp_path / "ray"), str(log_dir), 5)
+    assert list(log_dir.iterdir()) == [log_dir / SESSION]
+    assert (log_dir / SESSION / "raylet.out").read_text() == "why it died\n"
