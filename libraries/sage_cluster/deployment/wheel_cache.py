@@ -83,7 +83,7 @@ class WheelCache:
         )
         platform = replace(platform, installed=packages_to_keep)
         requirements_fingerprint = f"{wheel.name}{wheel.requires}" if wheel else ""
-        requirements_fingerprint += str(requirements) if requirements.specifiers else ""
+        requirements_fingerprint += str(requirements) if requirements != NO_REQUIREMENTS else ""
         # The "uv" prefix invalidates entries from earlier releases, which were resolved for the local platform.
         cache_key = hashlib.sha256(
             f"uv{requirements_fingerprint}{platform}{self._fingerprint_local_wheels()}".encode()

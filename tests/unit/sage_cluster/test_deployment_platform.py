@@ -15,6 +15,7 @@ from threading import Thread
 import pytest
 
 from sage_cluster.deployment.platform import NodePlatform, check_versions_match_head
+from sage_cluster.deployment.requirements import Requirements
 from sage_cluster.deployment.source_tree import SourceTree, read_source_tree
 from sage_cluster.deployment.wheel import read_wheel
 from sage_cluster.deployment.wheel_cache import WheelCache
@@ -265,3 +266,11 @@ def test_a_missing_directory_of_wheels_is_named(tmp_path: Path) -> None:
     with pytest.raises(DeploymentError, match="does not exist") as caught:
         WheelCache(tmp_path, tmp_path / "nowhere")
     assert caught.value.where == str(tmp_path / "nowhere")
+
+
+def test_changed_constraints_are_resolved_again(tmp_path, wheels):
+    make_wheel(wheels, {"needed.py": b""}, name="needed", version="1.0")
+    cache, project = WheelCache(tmp_path / "cache", wheels), read_wheel(make_wheel(tmp_path, requires=("needed",)))
+    assert read_wheel(cache.fetch_dependencies(project, HERE)[-1]).version == "2.0"
+    (constrained,) = cache.fetch_dependencies(project, HERE, Requirements(constraints=("needed<2",)))
+    assert read_wheel(constrained).version == "1.0"
