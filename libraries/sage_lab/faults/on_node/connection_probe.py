@@ -28,7 +28,7 @@ def probe_tcp_port(address: str, port: int) -> str:
             if elapsed_seconds < _IMMEDIATE_REFUSAL_MAX_SECONDS
             else f"was refused after {elapsed_seconds:.1f} s"
         )
-    except TimeoutError:
+    except (TimeoutError, socket.timeout):  # these differ in Python 3.9
         return f"was not answered for {_CONNECT_TIMEOUT_SECONDS:g} s"
     except OSError as error:
         return f"failed: {error}"

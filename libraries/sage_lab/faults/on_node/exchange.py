@@ -78,7 +78,7 @@ def handle_request(request: UdpExchangeRequest) -> dict[str, int]:
 def _send_datagram(udp_socket: socket.socket, datagram: bytes, peer_address: tuple[object, ...]) -> None:
     try:
         udp_socket.sendto(datagram, peer_address)
-    except (PermissionError, ConnectionError, BlockingIOError, TimeoutError):
+    except (PermissionError, ConnectionError, BlockingIOError, socket.timeout):
         return  # expected on a faulty link
     except OSError as error:
         if error.errno not in _UNREACHABLE_ERRNOS:
@@ -91,7 +91,7 @@ def _receive_pending_datagrams(udp_socket: socket.socket, token: bytes, sequence
             datagram = udp_socket.recv(65535)
             if datagram[:16] == token:
                 sequence_numbers.append(_DATAGRAM_HEADER.unpack(datagram[: _DATAGRAM_HEADER.size])[1])
-    except (TimeoutError, ConnectionError):
+    except (socket.timeout, ConnectionError):  # not yet a TimeoutError in Python 3.9
         return
 
 
