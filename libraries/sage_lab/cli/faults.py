@@ -72,8 +72,8 @@ def inject_command(
       sage-lab faults inject isolated worker-1 worker-2 --for 1m30s
       sage-lab faults inject lossy head --for 10s --option percent=30
     """
-    from sage_lab.faults import inject
-    from sage_lab.faults.options import parse_duration, parse_options
+    from sage_lab.faults import inject, kind_of
+    from sage_lab.faults.options import parse_duration, parse_options, resolve_options
     from sage_lab.lab import Lab
 
     duration_seconds = parse_duration(how_long)
@@ -81,6 +81,7 @@ def inject_command(
     fault_options: dict[str, Any] = {**parse_options(options)}
     if reserved_option_names := {"duration", "lease"} & set(fault_options):
         raise click.UsageError(f"{reserved_option_names.pop()} is not an option of a fault: use --for")
+    resolve_options(kind_of(kind), fault_options)  # An option such as 'lab' would collide with a parameter of inject.
     _interrupt_on_termination_signals()
     with inject(lab, kind, *nodes, duration=duration_seconds, **fault_options) as fault:
         targets_text = ", ".join(fault.targets)

@@ -45,3 +45,10 @@ def test_a_hangup_heals_the_fault_except_under_nohup(is_nohup: bool, monkeypatch
         signal.signal(signal.SIGHUP, previous_handler)
     assert "healed in" in result.output
     assert ("interrupted" in result.output) is not is_nohup
+
+
+@pytest.mark.parametrize("name", ["kind", "lab"])
+def test_an_option_named_like_a_parameter_is_refused(monkeypatch, name):
+    monkeypatch.setattr("sage_lab.lab.Lab.attach", MagicMock())
+    result = CliRunner().invoke(main, ["faults", "inject", "lossy", "head", "--option", f"{name}=x"])
+    assert f"there is no option '{name}'" in f"{result.output}{result.exception}"
