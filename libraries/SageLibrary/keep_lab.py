@@ -43,6 +43,11 @@ def should_keep_lab(*, has_failed_tests: bool) -> bool:
     return read_keep_lab_mode() == KEEP_ALWAYS or (has_failed_tests and read_keep_lab_mode() == KEEP_ON_FAILURE)
 
 
+def should_pause_on_failure() -> bool:
+    """Return whether PAUSE_ON_FAIL is switched on."""
+    return os.environ.get(PAUSE_ON_FAIL_ENV_VAR, "").lower() not in {"", "0", "no", "false"}
+
+
 def find_suspect_nodes(
     failure_messages: Sequence[str], nodes: Sequence[str], states_by_node: Mapping[str, str]
 ) -> list[str]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -26,11 +25,7 @@ class PauseListener:
 
     def end_body_item(self, data: BodyItem, result: BodyItem) -> None:
         """If a top-level test step (a keyword, FOR or IF) has failed, pause until the user presses Enter."""
-        if not (
-            os.environ.get(keep_lab.PAUSE_ON_FAIL_ENV_VAR)
-            and result.failed
-            and isinstance(data.parent, running.TestCase)
-        ):
+        if not (keep_lab.should_pause_on_failure() and result.failed and isinstance(data.parent, running.TestCase)):
             return
         login_commands = ""
         if self._context.has_lab:

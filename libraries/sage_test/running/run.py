@@ -15,7 +15,7 @@ from sage_results.report.summary import FinishedTest, read_robot_output
 from sage_test.running.attempts import OUTPUT_FILE_NAME, set_aside_old_results
 from sage_test.running.parallel import run_suites_in_parallel
 from sage_test.running.robot_process import PROGRESS_CONSOLE_OPTIONS, USAGE_ERROR_EXIT_CODE, run_robot
-from SageLibrary.keep_lab import PAUSE_ON_FAIL_ENV_VAR
+from SageLibrary.keep_lab import should_pause_on_failure
 
 
 def run_suites(directory: Path, options: Sequence[str], suites: Sequence[str], process_count: int = 1) -> int:
@@ -28,7 +28,7 @@ def run_suites(directory: Path, options: Sequence[str], suites: Sequence[str], p
         if process_count > 1:
             exit_status = run_suites_in_parallel(directory, options, suites, process_count)
         else:
-            is_interactive = bool(os.environ.get(PAUSE_ON_FAIL_ENV_VAR))
+            is_interactive = should_pause_on_failure()
             exit_status = run_robot(["--outputdir", str(directory), *options, *suites], forward_stdin=is_interactive)
         if exit_status == USAGE_ERROR_EXIT_CODE:
             restore_results()

@@ -121,3 +121,9 @@ One
     assert order.read_text() == "step,teardown"
     refused = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
     assert "needs a terminal and a single process" in refused.stderr
+
+
+@pytest.mark.parametrize(("value", "pauses"), [("1", True), ("yes", True), ("", False), ("0", False), ("False", False)])
+def test_pause_on_fail_can_be_switched_off(monkeypatch, value, pauses):
+    monkeypatch.setenv("PAUSE_ON_FAIL", value)
+    assert keep_lab.should_pause_on_failure() is pauses
