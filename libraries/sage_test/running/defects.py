@@ -199,5 +199,6 @@ def run_mutation_tests(defects: dict[int, Defect], max_parallel_runs: int, direc
     finally:
         ordered_results = [result_by_defect_number[number] for number in defects if number in result_by_defect_number]
         results_json = json.dumps([asdict(result) for result in ordered_results], indent=2, ensure_ascii=False)
+        directory.mkdir(parents=True, exist_ok=True)
         (directory / "trials.json").write_text(results_json, encoding="utf-8")
     return ordered_results

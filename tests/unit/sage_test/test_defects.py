@@ -192,3 +192,8 @@ def test_the_managers_do_nothing_at_when_and_work_again_afterwards(tmp_path: Pat
     done = run_module("sage_test.running.cli", "negative-control", str(suite), "-d", "out", cwd=tmp_path)
     assert "1 of 2 tests passed although nothing was done\nControl.Judges Nothing" in done.stdout, done.stdout
     assert done.returncode == 1
+
+
+def test_an_outdated_defect_is_reported_before_the_results_directory_exists(tmp_path):
+    with pytest.raises(DefectsError, match="has this text 0 times"):
+        run_mutation_tests({1: replace(DEFECTS[0], find="no such text")}, 1, tmp_path / "new")
