@@ -77,6 +77,8 @@ def describe_likely_cause(failure_rate_by_variant: Mapping[str, FailureRate]) ->
     For example, if the test passes only with the older Ray release, the sentence points to Ray.
     """
     unchanged_failure_rate = failure_rate_by_variant[UNCHANGED_VARIANT_NAME]
+    if not unchanged_failure_rate.run_count:
+        return "unknown: the unchanged test could not be rerun, so there is nothing to compare with"
     if unchanged_failure_rate.failure_count < unchanged_failure_rate.run_count:
         return f"intermittent, or this machine was busy at the time: it {unchanged_failure_rate}"
     passing_variants = [

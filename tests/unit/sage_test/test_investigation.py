@@ -31,6 +31,7 @@ ALL, NONE = FailureRate(3, 3), FailureRate(0, 3)
     [
         ({UNCHANGED_VARIANT_NAME: FailureRate(1, 3), "Ray 1": NONE}, "intermittent"),
         ({UNCHANGED_VARIANT_NAME: NONE, "Ray 1": NONE}, "intermittent"),
+        ({UNCHANGED_VARIANT_NAME: FailureRate(0, 0), "Ray 1": NONE}, "unknown"),
         ({UNCHANGED_VARIANT_NAME: ALL, "the managers of a": NONE, "Ray 1": ALL}, "it passes with the managers of a:"),
         (
             {UNCHANGED_VARIANT_NAME: ALL, "the managers of a": FailureRate(0, 0), "Ray 1": FailureRate(1, 3)},
