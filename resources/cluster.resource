@@ -6,6 +6,7 @@ Documentation    Setups, teardowns and Given/When/Then steps for cluster suites.
 
 Library          Collections
 Library          SageLibrary
+Resource         unrelated-processes.resource
 
 
 *** Variables ***
@@ -54,10 +55,10 @@ The Cluster Is Running
     ...    | Given The Cluster Is Running |
     Ensure The Cluster Is Running
 
-Every Node Should Run
+The Whole Cluster Should Be Running
     [Documentation]    Fails unless the cluster status, Ray and each node's processes all show every node running.
     ...
-    ...    | Every Node Should Run |
+    ...    | The Whole Cluster Should Be Running |
     Every Node Should Be    running
     Live Ray Nodes Should Be    @{NODES}
     Node Should Run Only These Ray Processes    head    gcs_server    raylet
@@ -82,12 +83,12 @@ Kill All Cluster Processes
         Node Should Have Stale Session Files    ${node}
     END
 
-Workers Use Conda Environment
+Set The Workers' Conda Environment
     [Documentation]    Configures workers to use the Ray of this conda environment from their next start.
     ...
     ...    A missing environment fails that start, not this keyword. The test's message says if the nodes have only the
     ...    lab's stand-in for conda.
-    ...    | Workers Use Conda Environment | sage |
+    ...    | Set The Workers' Conda Environment | sage |
     [Arguments]    ${name}
     Configure    remote.conda_env    ${name}
     Configure    remote.ray_command    null
@@ -117,10 +118,10 @@ All Other Workers Should Be Active
     Remove Values From List    ${others}    ${worker}
     The Active Workers Should Be    @{others}
 
-Session Should Have Changed From
+A New Ray Session Should Be Running
     [Documentation]    Fails unless the head runs a Ray session other than ``before``, a result of `Get Ray Session`.
     ...
-    ...    | Session Should Have Changed From | \${before} |
+    ...    | A New Ray Session Should Be Running | \${before} |
     [Arguments]    ${before}
     ${now}=    Get Ray Session
     Should Not Be Empty    ${now}
@@ -180,67 +181,6 @@ Slow Down Ray Shutdown On Node
     ...    sh -c 'setsid env "$@" sh -c "trap \\"\\" TERM; sleep 120" </dev/null >/dev/null 2>&1 &' sh
     Run On Node    ${node}    ${process}    user=sage
 
-Another Cluster Runs On
-    [Documentation]    Starts the head of a second Ray cluster on the node as ``user``, on port 6600.
-    ...
-    ...    It looks like one started from another configuration, and uses Ray's default worker ports. Fails if it does
-    ...    not start within a minute.
-    ...    | Another Cluster Runs On | worker-1 | sage |
-    [Arguments]    ${node}    ${user}
-    ${ray}=    Get Setting    remote.ray_command
-    ${start}=    Catenate    set -e; cd /; runuser -u ${user} -- env RAY_AUTH_MODE=disabled SAGE_CLUSTER_HEAD=${node}
-    ...    ${ray} start --head --port=6600 --node-name=${node}
-    ...    --include-dashboard=false --include-log-monitor=false --no-monitor
-    ...    --dashboard-agent-grpc-port=6601 --metrics-export-port=6602 --runtime-env-agent-port=6603
-    ...    --num-cpus=1 --object-store-memory=80000000 --temp-dir=/tmp/another --disable-usage-stats & start=$!;
-    ...    until id=$(ps -C raylet -o args= -ww | grep /tmp/another/ | grep -o ' --node_id=[0-9a-f]*');
-    ...    do kill -0 $start || break; sleep 0.5; done;
-    ...    file=/tmp/another/session_latest/dashboard_agent_listen_port_\${id#*=};
-    ...    [ -e $file ] || { printf 52365 > $file.draft; chown ${user} $file.draft;
-    ...    mv -n $file.draft $file || test -e $file; }; wait $start
-    Run On Node    ${node}    ${start}    timeout=1 minute
-
-Start Unrelated Processes On Node
-    [Documentation]    Starts processes of the cluster's user that resemble the cluster's but must survive its stop.
-    ...
-    ...    They include a second Ray cluster and a reader of Ray's log. Fails if they cannot be started.
-    ...    | Start Unrelated Processes On Node | worker-1 |
-    [Arguments]    ${node}
-    Another Cluster Runs On    ${node}    sage
-    ${directory}=    Get Setting    worker.temp_dir
-    # Bash is what gets renamed: where coreutils are one program, a renamed sleep exits at once.
-    ${begin}=    Catenate    set -e; cd /tmp; record() { kill -0 "$1"; echo "$@" >> bystanders; }; : > bystanders;
-    ...    idle='echo $$; exec >/dev/null 2>&1; read -t 9000 <> <(:)';
-    ...    pid=$(pgrep --newest raylet); record $pid another cluster;
-    ...    setsid tail -F '${directory}/session_latest/logs/raylet.out' </dev/null >/dev/null 2>&1 &
-    ...    record $! a reader of its log;
-    ...    pid=$(setsid bash -c 'exec -a "vim ray/dashboard/dashboard.py" bash -c "$0"' "$idle" </dev/null &);
-    ...    record "$pid" an editor of its source;
-    ...    ln -sf $(command -v bash) '(sd-pam)'; pid=$(setsid './(sd-pam)' -c "$idle" </dev/null &);
-    ...    record "$pid" a process with a bracket in its name
-    Run On Node    ${node}    ${begin}    user=sage
-
-Unrelated Processes Should Still Run On Node
-    [Documentation]    Fails if a process started by `Start Unrelated Processes On Node` has ended.
-    ...
-    ...    | Unrelated Processes Should Still Run On Node | worker-1 |
-    [Arguments]    ${node}
-    ${check}=    Catenate    while read pid name; do kill -0 $pid 2>/dev/null || echo "$name"; done < /tmp/bystanders
-    ${ended}=    Run On Node    ${node}    ${check}
-    Should Be Empty    ${ended}    the stop ended unrelated processes: ${{ $ended.strip().replace("\n", ", ") }}
-
-Remove Unrelated Processes From Node
-    [Documentation]    Removes the processes and files of `Start Unrelated Processes On Node`, and any other Ray of that
-    ...    user.
-    ...
-    ...    Fails if one of the processes outside Ray has already ended.
-    ...    | Remove Unrelated Processes From Node | worker-1 |
-    [Arguments]    ${node}
-    ${ray}=    Get Setting    remote.ray_command
-    Run On Node    ${node}    kill $(tail -n 3 /tmp/bystanders | cut -d ' ' -f 1)    user=sage
-    Run On Node    ${node}    ${ray} stop --force    user=sage
-    Run On Node    ${node}    rm -rf /tmp/another /tmp/bystanders '/tmp/(sd-pam)'    user=sage
-
 Get Node Address
     [Documentation]    Returns the node's IPv4 address as the head resolves it. If the lookup fails, it is empty.
     ...
@@ -257,26 +197,26 @@ Get Raylet Identity
     ${raylet}=    Run On Node    ${node}    pid=$(ps -C raylet -o pid=) && cut -d ' ' -f 1,22 /proc/$((pid))/stat
     RETURN    ${raylet}
 
-Raylet Should Be Unchanged
+Raylet Should Not Have Restarted
     [Documentation]    Fails unless the node's raylet is still ``before``, a result of `Get Raylet Identity`.
     ...
-    ...    | Raylet Should Be Unchanged | worker-1 | \${before} |
+    ...    | Raylet Should Not Have Restarted | worker-1 | \${before} |
     [Arguments]    ${node}    ${before}
     ${now}=    Get Raylet Identity    ${node}
     Should Be Equal    ${now}    ${before}
 
-Raylet Should Have Changed From
+Raylet Should Have Restarted
     [Documentation]    Fails unless the node runs a raylet other than ``before``, a result of `Get Raylet Identity`.
     ...
-    ...    | Raylet Should Have Changed From | worker-1 | \${before} |
+    ...    | Raylet Should Have Restarted | worker-1 | \${before} |
     [Arguments]    ${node}    ${before}
     ${now}=    Get Raylet Identity    ${node}
     Should Not Be Equal    ${now}    ${before}
 
-Supervisor Should Have Changed From
+Supervisor Should Have Restarted
     [Documentation]    Fails unless a supervisor other than ``before``, a result of `Get Supervisor Pid`, is running.
     ...
-    ...    | Supervisor Should Have Changed From | \${before} |
+    ...    | Supervisor Should Have Restarted | \${before} |
     [Arguments]    ${before}
     ${now}=    Get Supervisor Pid
     Should Not Be Equal    ${now}    ${before}
@@ -376,9 +316,9 @@ The Raylet Of
     RETURN    ${value}
 
 Raylet Should Be The One Before
-    [Documentation]    *DEPRECATED* Use `Raylet Should Be Unchanged`.
+    [Documentation]    *DEPRECATED* Use `Raylet Should Not Have Restarted`.
     [Arguments]    ${node}    ${before}
-    Raylet Should Be Unchanged    ${node}    ${before}
+    Raylet Should Not Have Restarted    ${node}    ${before}
 
 The Job's Answer Should Be Right
     [Documentation]    *DEPRECATED* Use `Driver Script Should Finish Correctly`.
@@ -396,3 +336,32 @@ Wait Until Ray Is Being Started On
 Leave The Lab With A Timeline
     [Documentation]    *DEPRECATED* Use `Show The Timeline And Tear Down The Lab`.
     Show The Timeline And Tear Down The Lab
+
+Every Node Should Run
+    [Documentation]    *DEPRECATED* Use `The Whole Cluster Should Be Running`.
+    The Whole Cluster Should Be Running
+
+Raylet Should Have Changed From
+    [Documentation]    *DEPRECATED* Use `Raylet Should Have Restarted`.
+    [Arguments]    ${node}    ${before}
+    Raylet Should Have Restarted    ${node}    ${before}
+
+Supervisor Should Have Changed From
+    [Documentation]    *DEPRECATED* Use `Supervisor Should Have Restarted`.
+    [Arguments]    ${before}
+    Supervisor Should Have Restarted    ${before}
+
+Session Should Have Changed From
+    [Documentation]    *DEPRECATED* Use `A New Ray Session Should Be Running`.
+    [Arguments]    ${before}
+    A New Ray Session Should Be Running    ${before}
+
+Another Cluster Runs On
+    [Documentation]    *DEPRECATED* Use `Start A Second Cluster On Node`.
+    [Arguments]    ${node}    ${user}
+    Start A Second Cluster On Node    ${node}    ${user}
+
+Workers Use Conda Environment
+    [Documentation]    *DEPRECATED* Use `Set The Workers' Conda Environment`.
+    [Arguments]    ${name}
+    Set The Workers' Conda Environment    ${name}

@@ -86,17 +86,17 @@ A Fix Is Suggested If A Service With One Replica Fails
     Then Run Keyword And Expect Error    *Prices has one replica: set num_replicas to 2*
     ...    Service Should Survive    power cut    a node with a GPU    10 s    stall at most 5 s
 
-A Fix Is Suggested If Ray Data Fails With Retries Disabled
+Ray Data Failure Report Suggests Enabling Retries
     Given Submit The Data Job    --max-retries 0
     Then Run Keyword And Expect Error    *give it max_retries*
     ...    Job Should Survive    raylet killed    the busiest worker    0 s
 
-A Fix Is Suggested If Ray Train Fails With Restarts Disabled
+Ray Train Failure Report Suggests Enabling Restarts
     Given Submit The Training Job    --max-failures 0
     Then Run Keyword And Expect Error    *Ray Train did not restart its workers: set max_failures*
     ...    Job Should Survive    raylet killed    the busiest worker    0 s    when=log says 'finished epoch 4'
 
-A Fix Is Suggested If Ray Tune Fails With Restarts Disabled
+Ray Tune Failure Report Suggests Enabling Trial Restarts
     Given Submit The Tuning Job    --max-failures 0
     Then Run Keyword And Expect Error    *a trial of Ray Tune was not run again: set max_failures*
     ...    Job Should Survive    raylet killed    the busiest worker    0 s

@@ -260,7 +260,7 @@ Worker Restart Is Refused While The Head Is Stopped
     And Command Should Exit With    0    logs head --log monitor.log --grep session_name    ${session}
     ${before}=    Get Raylet Identity    worker-1
     And Command Should Exit With    1    worker restart worker-1    the head does not run
-    And Raylet Should Be Unchanged    worker-1    ${before}
+    And Raylet Should Not Have Restarted    worker-1    ${before}
     When Slow Down Ray Shutdown On Node    worker-2
     And Command Should Affect Only These Nodes    worker stop --force worker-2    worker-2    worker-1
     Then The Operation Should Succeed    within=10 s

@@ -68,7 +68,7 @@ Interrupted Upgrade Leaves The Cluster Running And Can Be Retried
     When Start Background Operation    --wait    60    restart
     And Background Operation Should Print    worker-1: unpacking
     And Interrupt The Background Operation
-    Then Raylet Should Be Unchanged    worker-2    ${raylet}
+    Then Raylet Should Not Have Restarted    worker-2    ${raylet}
     When Restart The Cluster
     Then The Operation Should Succeed
     And Python And Ray Versions Should Be    3.13    2.61    @{NODES}

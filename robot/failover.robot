@@ -73,7 +73,7 @@ Invalid Health Check Command Does Not Drain All Workers
     Then Wait Until Events Are Received    worker-2    unhealthy
     When Simulate Failure    worker-1
     Then Supervisor Should Log Event    worker-1    repaired    within=60 s
-    And Raylet Should Be Unchanged    worker-2    ${raylet}
+    And Raylet Should Not Have Restarted    worker-2    ${raylet}
 
 A Worker That Loses Its GPU Is Drained
     Given Configure    worker.num_gpus    1

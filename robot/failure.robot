@@ -118,7 +118,7 @@ Repair Succeeds Despite Slow SSH Logins
     When Inject Fault    raylet killed    worker-1
     Then Supervisor Should Log Event    worker-1    repaired    within=60 s
     And Supervisor Should See All Nodes Running    within=30 s
-    And Raylet Should Have Changed From    worker-1    ${before}
+    And Raylet Should Have Restarted    worker-1    ${before}
     [Teardown]    Clean Up After The Test
 
 Stopped SSH Server Is Reported
@@ -127,7 +127,7 @@ Stopped SSH Server Is Reported
     # FAULT    TARGET    LASTING    REASON    NOTICED
     sshd down    one worker    0 s    sshd does not listen    noticed=8 s
 
-Resource Exhaustion Raises No Alarm
+Resource Exhaustion Is Not Mistaken For A Node Failure
     [Documentation]    A busy node must not be taken for a dead one.
     [Tags]    cgroup
     [Template]    Fault Should Raise No Alarm

@@ -83,7 +83,7 @@ Worker With A Different Python Version Is Refused
     Then Command Should Exit With    1    start --dry-run    on Python 3.0.0 would run here, but the head has
     [Teardown]    Restore The Configuration
 
-Head Outage Tolerance Requires A Recent Ray Version
+Workers Need A Recent Ray Version To Survive A Head Outage
     [Documentation]    An older Ray would ignore recovery.keep_workers. Here a script reports one for the head.
     ${python}=    Get Setting    head.python_path
     ${program}=    Catenate    SEPARATOR=\n    \#!/bin/sh
@@ -104,7 +104,7 @@ Restart With A Broken Configuration Leaves The Cluster Running
     When Restart The Head
     Then The Operation Should Fail    /nowhere/ray    nothing was stopped
     And Supervisor Should See All Nodes Running
-    And Raylet Should Be Unchanged    worker-1    ${before}
+    And Raylet Should Not Have Restarted    worker-1    ${before}
     [Teardown]    Restore The Configuration
 
 Cluster Starts If The Head's Name Resolves To Loopback
@@ -179,7 +179,7 @@ Another User's Ray Is Left Alone
     And Configure    cluster.auth_token_path    ${OUTPUT DIR}/token
     When Start The Cluster
     Then The Operation Should Succeed
-    And Every Node Should Run
+    And The Whole Cluster Should Be Running
     And Run On Node    worker-1    find -L /tmp/ray -name '*token' -user sage -perm 600 | grep .
     When Simulate Failure    worker-2
     Then Worker Should Recover Automatically    worker-2    within=1 minute
@@ -210,7 +210,7 @@ GCS And Dashboard Refuse Clients Without The Token
 
 Another Cluster Using The Same Temp Dir Is Left Alone
     [Documentation]    Two clusters of one user share a machine.
-    Given Another Cluster Runs On    worker-1    sage
+    Given Start A Second Cluster On Node    worker-1    sage
     And Configure    worker.temp_dir    /tmp/another
     Then Command Should Exit With    1    start --dry-run    runs here in /tmp/another for another cluster
     And Command Should Exit With    1    stop    works here in /tmp/another for another cluster
@@ -379,7 +379,7 @@ Start Ray As Another User On Node
     [Documentation]    Another user, who has nothing to do with the cluster.
     [Arguments]    ${node}
     Run On Node    ${node}    useradd --create-home neighbour
-    Another Cluster Runs On    ${node}    neighbour
+    Start A Second Cluster On Node    ${node}    neighbour
 
 Remove The Second Cluster From Node
     [Documentation]    Stops the second cluster, removes its files, and restores the configuration.

@@ -34,7 +34,7 @@ Status Agrees With Ray And With The Running Processes
     [Documentation]    The managers' status, Ray's own answer and every node's process table agree.
     [Tags]    smoke
     Given The Cluster Is Running
-    Then Every Node Should Run
+    Then The Whole Cluster Should Be Running
     And Every Node Should Be As Configured
 
 A Task Runs On Every Node
@@ -47,7 +47,7 @@ Dashboard Answers
 
 Conda Environment Is Activated Where Configured
     Given The Cluster Is Running
-    And Workers Use Conda Environment    sage
+    And Set The Workers' Conda Environment    sage
     When Restart Workers    worker-2
     Then The Operation Should Succeed
     And Node Should Be    worker-2    running
@@ -70,7 +70,7 @@ Restart Creates A New Ray Session With The Same Nodes
     When Restart The Cluster
     Then The Operation Should Succeed
     And The Active Workers Should Be    @{WORKERS}
-    And Session Should Have Changed From    ${before}
+    And A New Ray Session Should Be Running    ${before}
 
 Cluster Starts After All Its Processes Were Killed
     [Tags]    destructive

@@ -77,7 +77,7 @@ Cluster Restarts When Its Head Dies
     ${before}=    Get Ray Session
     When Inject Fault    gcs killed    the head
     Then Supervisor Should See All Nodes Running    within=90 s
-    And Session Should Have Changed From    ${before}
+    And A New Ray Session Should Be Running    ${before}
     And Repair Count Should Be At Most    2
 
 Stale Worker From An Old Ray Session Is Restarted When The Cluster Starts
@@ -90,7 +90,7 @@ Stale Worker From An Old Ray Session Is Restarted When The Cluster Starts
     And The Operation Should Succeed
     When Start Workers
     Then The Operation Should Succeed
-    And Raylet Should Have Changed From    worker-1    ${before}
+    And Raylet Should Have Restarted    worker-1    ${before}
     And A Task Should Run On Nodes    @{NODES}
 
 Cluster Recovers If The Head Dies During A Worker Repair
@@ -112,7 +112,7 @@ Workers Can Be Configured To Survive A Head Crash
     ${before}=    Get Raylet Identity    worker-1
     When Inject Fault    gcs killed    the head
     Then Supervisor Should See All Nodes Running    within=90 s
-    And Raylet Should Be Unchanged    worker-1    ${before}
+    And Raylet Should Not Have Restarted    worker-1    ${before}
     And A Task Should Run On Nodes    @{NODES}
     When Run On Node    head    find ~sage/.sage -name CURRENT -exec cp /etc/hostname {} ';' -print | grep .
     And Inject Fault    gcs killed    the head
@@ -126,7 +126,7 @@ Nothing Is Restarted After A Short Network Partition
     When Heal Every Fault
     Then Supervisor Should See All Nodes Running    within=30 s
     And Nothing Should Have Been Repaired
-    And Raylet Should Be Unchanged    worker-1    ${before}
+    And Raylet Should Not Have Restarted    worker-1    ${before}
 
 Worker Is Restarted After A Long Network Partition
     [Documentation]    Ray calls the worker DEAD after about a minute; its raylet exits when it learns of that.
@@ -137,10 +137,10 @@ Worker Is Restarted After A Long Network Partition
     And Node State Should Remain    worker-1    cut off    10 s
     And Supervisor Should Report Node State    worker-1    lost    within=1 s
     And Node Should Be    worker-1    unreachable    within=90 s
-    And Raylet Should Be Unchanged    worker-1    ${before}
+    And Raylet Should Not Have Restarted    worker-1    ${before}
     When Heal Every Fault
     Then Supervisor Should See All Nodes Running    within=1 minute
-    And Raylet Should Have Changed From    worker-1    ${before}
+    And Raylet Should Have Restarted    worker-1    ${before}
     And Repair Count Should Be At Most    1
 
 Supervisor Stops A Running Worker That Ray Has Marked Dead
@@ -167,7 +167,7 @@ Worker Is Not Restarted After Repeated Short Network Outages
     Then Supervisor Should Log Event    worker-2    observed
     And Supervisor Should See All Nodes Running    within=30 s
     And Nothing Should Have Been Repaired
-    And Raylet Should Be Unchanged    worker-2    ${before}
+    And Raylet Should Not Have Restarted    worker-2    ${before}
 
 Worker That Keeps Crashing Is Quarantined Until An Operator Starts It
     [Documentation]    A worker that ran only briefly keeps its count of repairs; an operator's start clears it, even
@@ -200,7 +200,7 @@ SSH Outage Is Reported And Nothing Is Restarted
     When Heal Every Fault
     Then Supervisor Should See All Nodes Running    within=30 s
     And Nothing Should Have Been Repaired
-    And Raylet Should Be Unchanged    worker-1    ${before}
+    And Raylet Should Not Have Restarted    worker-1    ${before}
 
 The Cluster Outlives Its Supervisor
     [Documentation]    An operator starts a worker that died meanwhile. That also starts the supervisor again, which
@@ -216,7 +216,7 @@ The Cluster Outlives Its Supervisor
     And Background Operation Should Print    the end of the former raylet was reported to Ray
     And Command Should Exit With    0    logs head --grep ${id.strip()}    sage-cluster found that it had ended
     And Supervisor Should See All Nodes Running    within=30 s
-    And Supervisor Should Have Changed From    ${before}
+    And Supervisor Should Have Restarted    ${before}
     When Simulate Failure    worker-1
     Then Worker Should Recover Automatically    worker-1    within=30 s
 
@@ -370,7 +370,7 @@ Running The Start Command Again Completes An Interrupted Start
     Then Background Operation Should End
     And The Operation Should Succeed
     And Supervisor Should See All Nodes Running
-    And Every Node Should Run
+    And The Whole Cluster Should Be Running
 
 Hung Supervisor Does Not Block A Stop
     Given Simulate Failure    worker-1

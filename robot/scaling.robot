@@ -77,7 +77,7 @@ Rolling Restart Lets A Busy Worker Finish Its Work
     Given Start Driver Script    work_on_node.py    worker-1    15
     When Command Should Exit With    0    worker restart --rolling worker-1
     Then Driver Script Output Should Be    worker-1
-    And Raylet Should Have Changed From    worker-1    ${before}
+    And Raylet Should Have Restarted    worker-1    ${before}
 
 New Worker Has The Configured Resources
     [Documentation]    Only the new worker has the GPUs, the resource and the label that the task needs.
@@ -144,7 +144,7 @@ Adding An Existing Worker Changes Nothing
     When Scale The Cluster    add    worker-1
     Then The Operation Should Succeed
     And The Operation Should Have Started No Node
-    And Raylet Should Be Unchanged    worker-1    ${before}
+    And Raylet Should Not Have Restarted    worker-1    ${before}
     And The Configured Workers Should Be    @{WORKERS}
 
 Removing An Unknown Worker Is Refused
@@ -309,7 +309,7 @@ Adding The Spare Worker Should Be Refused
 Adding A Worker That Uses Conda Should Be Refused
     [Documentation]    Like `Adding The Spare Worker Should Be Refused`, with the workers' Ray in a conda environment.
     [Arguments]    ${fault}    @{texts}
-    Workers Use Conda Environment    sage
+    Set The Workers' Conda Environment    sage
     Adding The Spare Worker Should Be Refused    ${fault}    @{texts}
 
 Make The Next Ray Start Fail On Node

@@ -66,7 +66,7 @@ Restart Is Refused If Workers Would Fail To Start
     ${raylet}=    Get Raylet Identity    worker-1
     Given Configure    worker.ray_command    /nowhere/ray
     When Command Should Exit With    1    restart    /nowhere/ray    nothing was stopped    --no-check
-    Then Raylet Should Be Unchanged    worker-1    ${raylet}
+    Then Raylet Should Not Have Restarted    worker-1    ${raylet}
 
 A Colleague Can Complete An Interrupted Operation
     [Template]    The Colleague Should Finish The Interrupted Command
@@ -158,7 +158,7 @@ Workers Survive A Head Outage Of Over A Minute
     ${raylet}=    Get Raylet Identity    worker-1
     When Power Off The Head For    80 s
     Then Supervisor Should See All Nodes Running
-    And Raylet Should Be Unchanged    worker-1    ${raylet}
+    And Raylet Should Not Have Restarted    worker-1    ${raylet}
     And A Task Should Run On Nodes    @{NODES}
 
 Old Head Is Stopped If It Comes Back After Being Replaced

@@ -68,7 +68,7 @@ Language: zh-CN
     [说明]    集群状态、Ray 和各节点的进程应一致表明所有节点都在运行，否则失败。
     ...
     ...    | 每个节点都应在运行 |
-    Every Node Should Run
+    The Whole Cluster Should Be Running
 
 每个节点都应是干净的
     [说明]    每个节点应已停止，且没有留下集群的进程、会话目录或监听端口，否则失败。
@@ -91,7 +91,7 @@ Language: zh-CN
     ...
     ...    | 工作节点使用conda环境 | sage |
     [参数]    ${名称}
-    Workers Use Conda Environment    ${名称}
+    Set The Workers' Conda Environment    ${名称}
 
 工作节点全部停止且其中一个被拔掉网线
     [说明]    停止所有工作节点，再拔掉其中一个的网线。停止不成功则失败。
@@ -113,7 +113,7 @@ Language: zh-CN
     ...
     ...    | 会话应已不同于 | \${之前} |
     [参数]    ${之前}
-    Session Should Have Changed From    ${之前}
+    A New Ray Session Should Be Running    ${之前}
 
 一切都在运行
     [说明]    等集群空闲时启动它，等到所有节点运行，然后“记下此刻”。启动不成功或两分钟内没有全部运行则失败。
@@ -148,7 +148,7 @@ Language: zh-CN
     ...
     ...    | 另一个集群在运行 | worker-1 | sage |
     [参数]    ${节点}    ${用户}
-    Another Cluster Runs On    ${节点}    ${用户}
+    Start A Second Cluster On Node    ${节点}    ${用户}
 
 无关的进程在运行
     [说明]    以集群用户启动一些貌似属于集群、但不应随集群停止的进程。无法启动则失败。
@@ -199,21 +199,21 @@ raylet应仍是之前的
     ...
     ...    | raylet应仍是之前的 | worker-1 | \${之前} |
     [参数]    ${节点}    ${之前}
-    Raylet Should Be Unchanged    ${节点}    ${之前}
+    Raylet Should Not Have Restarted    ${节点}    ${之前}
 
 raylet应已不同于
     [说明]    节点上应有 raylet，且不是之前“节点的raylet”返回的那个，否则失败。
     ...
     ...    | raylet应已不同于 | worker-1 | \${之前} |
     [参数]    ${节点}    ${之前}
-    Raylet Should Have Changed From    ${节点}    ${之前}
+    Raylet Should Have Restarted    ${节点}    ${之前}
 
 监督进程应已不同于
     [说明]    应有监督进程在运行，且不是之前“当前监督进程”返回的那个，否则失败。
     ...
     ...    | 监督进程应已不同于 | \${之前} |
     [参数]    ${之前}
-    Supervisor Should Have Changed From    ${之前}
+    Supervisor Should Have Restarted    ${之前}
 
 等到节点正在启动Ray
     [说明]    等到节点上正在运行 ray start。超过一分钟则失败。

@@ -327,7 +327,7 @@
   find: "        raise StorageNotSupportedError(\n"
   put: "        return {}\n        raise StorageNotSupportedError(\n"
   harm: recovery.keep_workers is set, nothing says that this Ray cannot do it, and a dead head ends all work.
-  caught_by: field / Head Outage Tolerance Requires A Recent Ray Version
+  caught_by: field / Workers Need A Recent Ray Version To Survive A Head Outage
   subtle: true
 - name: the token is distributed but not required
   file: on_node/start.py

@@ -30,7 +30,7 @@ SCHEDULE_HISTORY_FILE_NAME = "explored.jsonl"
 
 
 class ExplorationKeywords(Component):
-    """Searching for fault combinations that break a workload."""
+    """Exploration."""
 
     @keyword(tags=make_fault_tags("faults at random"))
     def work_should_survive_random_faults(self, lasting: timedelta, seed: str = "", *should: Promise) -> None:
@@ -123,9 +123,9 @@ class ExplorationKeywords(Component):
         )
 
     def _run_schedule(self, schedule: FaultSchedule, promises: tuple[Promise, ...]) -> str:
-        """Run the workloads and inject the faults that ``schedule`` lists. Return a description of any failed checks.
+        """Run the workloads, inject the faults in ``schedule``, and check the conditions in ``promises``.
 
-        ``promises`` lists the conditions to check. An empty string means that every check passed.
+        Return a description of the failed checks, or an empty string if all passed.
         """
         workload = Workload.parse(", ".join(schedule.work))
         evaluation = WorkloadRunner(self.context).run_under_faults(

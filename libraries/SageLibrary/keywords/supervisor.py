@@ -176,7 +176,7 @@ class SupervisorKeywords(Component):
 
         Also fails if the cluster status is not healthy at that point. Without a supervisor, waits until the cluster
         status shows all nodes running. For an immediate check that also covers Ray and the nodes' processes, use
-        `Every Node Should Run`.
+        `The Whole Cluster Should Be Running`.
 
         | Supervisor Should See All Nodes Running | within=60 s |
         """

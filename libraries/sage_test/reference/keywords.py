@@ -87,8 +87,10 @@ def load_keywords() -> list[Keyword]:
     all_keywords = [_make_keyword(doc, group_by_keyword[doc.name], chinese_names) for doc in library_keywords]
     group_order = list(dict.fromkeys(group_by_keyword.values()))
     all_keywords.sort(key=lambda keyword: (group_order.index(keyword.group), keyword.name))
+    for path in list_resource_files():  # A file's Chinese version also translates the keywords that it imports.
+        chinese_names |= load_resource_translations(path.name)
     for path in list_resource_files():
-        group, chinese_names = str(path.relative_to(BUNDLED_DATA_DIRECTORY)), load_resource_translations(path.name)
+        group = str(path.relative_to(BUNDLED_DATA_DIRECTORY))
         resource_keywords = [_make_keyword(doc, group, chinese_names) for doc in _load_keyword_docs(path)]
         all_keywords += sorted(resource_keywords, key=lambda keyword: keyword.name)
     return sorted(all_keywords, key=lambda keyword: keyword.group in SELF_TEST_KEYWORD_GROUPS)

@@ -166,7 +166,11 @@ def test_the_twin_of_the_lifecycle_suite_says_the_same() -> None:
 
 
 def test_every_word_of_the_resource_has_its_chinese_one() -> None:
-    keywords = LibraryDocumentation(str(ROOT / "resources/cluster.resource")).keywords
+    keywords = [
+        keyword
+        for name in ("cluster.resource", "unrelated-processes.resource")
+        for keyword in LibraryDocumentation(str(ROOT / "resources" / name)).keywords
+    ]
     assert sorted(load_resource_translations("cluster.resource")) == sorted(
         keyword.name for keyword in keywords if not keyword.deprecated
     ), f"add it to {RESOURCE}"
