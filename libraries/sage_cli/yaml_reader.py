@@ -45,7 +45,7 @@ class YamlReader:
     error_class: type[ExplainedError] = YamlError
     constructor_class: type[SafeConstructor] = SafeConstructor
     max_depth: int = 50
-    max_nodes: int = 100_000
+    max_yaml_nodes: int = 100_000
     location_format: str = "{}:{}"
 
     def read(self, path: Path) -> tuple[Node | None, Any]:
@@ -88,8 +88,8 @@ class YamlReader:
             if (root := self.compose_root_node(text)) is None:
                 return None, None
             node_count, depth = _validate_and_measure_tree(root, {})
-            if node_count > self.max_nodes:
-                raise YamlError(f"has more than {self.max_nodes} nodes once its aliases are expanded", 1)
+            if node_count > self.max_yaml_nodes:
+                raise YamlError(f"has more than {self.max_yaml_nodes} nodes once its aliases are expanded", 1)
             if depth > self.max_depth:
                 raise YamlError(f"has more than {self.max_depth} levels once its aliases are expanded", 1)
             return root, self.constructor_class().construct_document(root)
@@ -144,7 +144,7 @@ class _SizeLimitedLoader(yaml.SafeLoader):
         self._depth += 1
         self._node_count += 1
         self._check_limit(self._depth, self._reader.max_depth, "levels")
-        self._check_limit(self._node_count, self._reader.max_nodes, "nodes")
+        self._check_limit(self._node_count, self._reader.max_yaml_nodes, "nodes")
         node = super().compose_node(parent, index)
         self._depth -= 1
         return node

@@ -104,7 +104,7 @@ class ClusterManager:
         if (
             current_operation is not None and get_operation_kind(current_operation) is Kind.REPAIR
         ):  # a hung repair would never release the cluster lock
-            _run_as_operation_result("end the supervisor", self.supervision.end)
+            _run_and_wrap_result("end the supervisor", self.supervision.end)
         return self._run_operation(_make_cluster_operation("stop", force=force), wait, lambda: self._stop(force))
 
     @accept_deprecated_positional("wait")
@@ -511,14 +511,14 @@ class ClusterManager:
                 for failure in _make_head_service(self._context).update_config_if_outdated():
                     raise NodeError(f"the supervisor on the head cannot repair {failure.error}")
 
-        return _run_as_operation_result("update supervisor", update_head_service)
+        return _run_and_wrap_result("update supervisor", update_head_service)
 
     def _stop_non_systemd_supervisor(self) -> OperationResult:
         """Stop the supervisor process, unless it is a systemd service.
 
         It is safe to leave a service running, because a supervisor never restarts nodes that an operator has stopped.
         """
-        return _run_as_operation_result(
+        return _run_and_wrap_result(
             "end the supervisor", lambda: self.supervision.is_service() or self.supervision.end()
         )
 
@@ -582,7 +582,7 @@ class ClusterManager:
             ]
         if supervisor_processes:
             results.append(
-                _run_as_operation_result("supervise", lambda: self.supervision.await_running(supervisor_processes[0]))
+                _run_and_wrap_result("supervise", lambda: self.supervision.await_running(supervisor_processes[0]))
             )
         return results
 
@@ -594,7 +594,7 @@ class ClusterManager:
         if not self._needs_supervisor():
             return OperationResult("supervise")
         process = self.supervision.begin()
-        return _run_as_operation_result("supervise", lambda: self.supervision.await_running(process))
+        return _run_and_wrap_result("supervise", lambda: self.supervision.await_running(process))
 
     def _stop(self, force: bool) -> list[OperationResult]:
         """Stop the supervisor and all nodes.
@@ -639,7 +639,7 @@ def _with_warnings(result: OperationResult, warnings: Sequence[str]) -> Operatio
     return replace(result, nodes=tuple(nodes)) if warnings else result
 
 
-def _run_as_operation_result(operation_name: str, action: Callable[[], object]) -> OperationResult:
+def _run_and_wrap_result(operation_name: str, action: Callable[[], object]) -> OperationResult:
     try:
         action()
     except SageError as error:

@@ -20,7 +20,7 @@ def read_yaml(path: Path) -> tuple[yaml.MappingNode, dict[Any, Any]]:
     Raises OSError if the file cannot be read.
     """
     reader = YamlReader(
-        YamlFileError, VerbatimScalarConstructor, max_depth=20, max_nodes=20_000, location_format="{}, line {}"
+        YamlFileError, VerbatimScalarConstructor, max_depth=20, max_yaml_nodes=20_000, location_format="{}, line {}"
     )
     root_node, data = reader.read(path)
     if not isinstance(root_node, yaml.MappingNode):

@@ -172,7 +172,7 @@
   subtle: true
 - name: a supervisor that hangs in a repair keeps the cluster from being stopped
   file: cluster_manager.py
-  find: "_run_as_operation_result(\"end the supervisor\", self.supervision.end)"
+  find: "_run_and_wrap_result(\"end the supervisor\", self.supervision.end)"
   put: pass
   harm: Whoever wants to stop the cluster is told that it is busy, until that process is killed by hand.
   caught_by: recovery / Hung Supervisor Does Not Block A Stop

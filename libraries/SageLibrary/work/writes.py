@@ -31,7 +31,7 @@ def find_lost_writes(history: History) -> Iterator[Violation]:
 
 
 def find_duplicate_writes(history: History) -> Iterator[Violation]:
-    """Check that no write is stored twice, whether or not it was acknowledged."""
+    """Yield a violation for each write that is stored twice, whether or not it was acknowledged."""
     if duplicates := [write for write in history.writes if (write.copy_count or 0) > 1]:
         heading = f"duplicated {len(duplicates)} of {len(history.writes)} writes"
         yield Violation(append_advice(_format_writes(heading, duplicates, history), IDEMPOTENCY_ADVICE))

@@ -52,7 +52,9 @@ def _convert_scalars_to_expected_types(data: object, expected_type: Any) -> obje
         ]
     if not isinstance(data, YamlScalar):
         return data
-    if expected_type in {str, _AlwaysString} and (expected_type is _AlwaysString or not isinstance(data.value, bool)):
+    if expected_type in {str, _StringOnlyMarker} and (
+        expected_type is _StringOnlyMarker or not isinstance(data.value, bool)
+    ):
         # Keep the type if the value round-trips to the same text. The number 4, stored by `set`, then reads back as 4.
         return data.value if format_yaml_scalar(data.value) == data.text else data.text
     if is_octal_or_sexagesimal(data.text):
@@ -60,7 +62,7 @@ def _convert_scalars_to_expected_types(data: object, expected_type: Any) -> obje
     return data.value
 
 
-class _AlwaysString:
+class _StringOnlyMarker:
     """A marker type for the values of environment variables and labels, which are always read as strings.
 
     For example, an unquoted ``no`` becomes the string "no". In other settings, ``no`` stays a boolean. `conda_env: no`
@@ -74,7 +76,7 @@ def _get_item_type(container_type: Any, key_or_index: object) -> Any:  # noqa: A
         return dict[str, str]
     if get_origin(container_type) is dict:
         item_type = _unwrap_type(get_args(container_type)[1])
-        return _AlwaysString if item_type is str else item_type
+        return _StringOnlyMarker if item_type is str else item_type
     if get_origin(container_type) is tuple:
         # Refuse a number in a list of strings: it often comes from a string split at a comma, as in [--ports=1,2].
         item_type = _unwrap_type(get_args(container_type)[0])

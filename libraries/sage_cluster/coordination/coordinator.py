@@ -367,8 +367,8 @@ class Coordinator:
     def _acquire_lease(self, lease: Lease, wait_seconds: float) -> None:
         deadline, tie_count, previous_holder_id = Deadline(wait_seconds), 0, ""
         while other_holder := lease.try_acquire(announce_waiting=not self.is_repairing):
-            is_tie = any(record["outcome"] == "released" for record in lease.records_by_witness.values())
-            tie_count += is_tie
+            is_split_vote = any(record["outcome"] == "released" for record in lease.records_by_witness.values())
+            tie_count += is_split_vote
             if (
                 other_holder["id"] != previous_holder_id
                 and get_operation_kind(other_holder) is Kind.REPAIR
@@ -377,7 +377,7 @@ class Coordinator:
                 deadline = Deadline(
                     max(deadline.remaining_seconds(), 2 * lease.config.cluster.lease_timeout)
                 )  # a repair yields
-            if deadline.has_expired() and not (is_tie and tie_count <= MAX_RETRIES_AFTER_LEASE_TIE):
+            if deadline.has_expired() and not (is_split_vote and tie_count <= MAX_RETRIES_AFTER_LEASE_TIE):
                 raise _make_busy_error(lease, other_holder)
             if other_holder["id"] != previous_holder_id and not deadline.has_expired():
                 self._report("cluster", f"waiting for '{other_holder['operation']}' by {describe_holder(other_holder)}")

@@ -1,4 +1,4 @@
-"""A Ray Tune job: three trials count to their last step, with a checkpoint after each."""
+"""A Ray Tune job with three trials, which save a checkpoint after every step."""
 
 import argparse
 import tempfile

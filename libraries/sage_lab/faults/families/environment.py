@@ -1,4 +1,4 @@
-"""Faults of Ray's environment on a node."""
+"""Faults that target Ray's environment on a node."""
 
 from __future__ import annotations
 

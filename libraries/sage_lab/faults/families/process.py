@@ -1,4 +1,4 @@
-"""Faults of Ray's processes on a node."""
+"""Faults that target Ray's processes on a node."""
 
 from __future__ import annotations
 
