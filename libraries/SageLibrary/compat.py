@@ -42,7 +42,7 @@ class FormerKeywords(Component):
     def port_is_taken_by_another_program(self, node: NodeName, port: int) -> int:
         """*DEPRECATED* Use `Inject Fault` with the fault ``port taken``.
 
-        Starts a process that listens on the node's port, and returns its PID. Fails if the port cannot be bound.
+        Starts a process that listens on the node's port, and returns its PID. Raises AssertionError on failure.
         """
         result = self.run_on(node, [self.context.lab.node(node).python, "-c", PORT_LISTENER_SCRIPT, str(port)], "sage")
         if result.returncode:

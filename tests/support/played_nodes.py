@@ -47,10 +47,10 @@ class Nodes:
         answer = {"already_running": already_running, "nodes": self.rows(), "dashboard": self.dashboard}
         return {**self.raylet(node.name), **answer}
 
-    def stop(self, node: RayNode, *, grace: float) -> dict[str, Any]:
+    def stop(self, node: RayNode, *, grace_seconds: float) -> dict[str, Any]:
         if node.name in self.will_not_stop:
             raise NodeError("processes survived", where=node.name)
-        self.did.append(f"{'stop' if grace else 'kill'} {node.name}")
+        self.did.append(f"{'stop' if grace_seconds else 'kill'} {node.name}")
         self.running.discard(node.name)
         return {}
 

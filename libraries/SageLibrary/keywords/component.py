@@ -38,7 +38,7 @@ class Component:
         """Log the result of an operation, and store it for later checks."""
         return store_result(self.context, result)
 
-    def append_to_test_message(self, line: str) -> None:
+    def add_to_message(self, line: str) -> None:
         """Append a line to the running test's result message. Outside a test, write the line to the log."""
         if BuiltIn().get_variable_value("${TEST NAME}"):
             BuiltIn().set_test_message(line, append=True, separator="\n")

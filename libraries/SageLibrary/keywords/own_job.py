@@ -107,7 +107,7 @@ class OwnJobKeywords(Component):
         if not self._jobs:
             raise AssertionError("there is no job; use 'Submit Job' first, in this test or in the suite's setup")
         scenario_row = ScenarioRow(Faults.parse(kind), target, lasting, during, when, options, check, check_during)
-        self.append_to_test_message(f"{scenario_row.faults}: {self._jobs[-1].check_survival(scenario_row, should)}")
+        self.add_to_message(f"{scenario_row.faults}: {self._jobs[-1].check_survival(scenario_row, should)}")
 
     @keyword
     def the_job_runs_quietly(self, job: Path, expected: str = "") -> None:

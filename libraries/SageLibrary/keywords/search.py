@@ -49,11 +49,11 @@ class SearchKeywords(Component):
     ) -> None:
         """Injects random faults into the most recent job or service. ``lasting`` is how long to keep trying.
 
-        Each run picks a fault, a target and a start time, and is checked as in `Job Should Survive` or `Service Should
-        Survive`. The first failing run is minimised and replayed. The keyword then fails. Its message shows a row for a
-        Robot test template that reproduces the failure, and lists the faults that were not tried. A pass does not prove
-        that the application survives faults that were not tried. ``sage-test explore`` runs this keyword without a
-        suite.
+        Each run picks a fault, a target and a start time, and is checked as in `Job Should Survive` or
+        `Service Should Survive`. The first failing run is minimised and replayed. The keyword then fails. Its message
+        shows a row for a Robot test template that reproduces the failure, and lists the faults that were not tried. A
+        pass does not prove that the application survives faults that were not tried. ``sage-test explore`` runs this
+        keyword without a suite.
 
         | Application Should Survive Random Faults | 10 minutes | lose no write | seed=1 |
         """
@@ -68,6 +68,4 @@ class SearchKeywords(Component):
             Faults(NO_FAULT), Target("every node"), timedelta(0), "", NO_DELAY, {}, check, check_during, upgrade
         )
         search = FaultSearch(self.context, application, base_scenario_row, promises)
-        self.append_to_test_message(
-            f"random faults: {search.run(lasting, choose_seed(seed), faults.names if faults else ())}"
-        )
+        self.add_to_message(f"random faults: {search.run(lasting, choose_seed(seed), faults.names if faults else ())}")

@@ -130,10 +130,10 @@ class ServiceKeywords(Component):
         """Sends requests to the service deployed by `Serve Application` while a fault is injected and healed.
 
         Fails if a response is wrong, a lost replica does not recover, or a promise in ``should`` is broken. Promises
-        include ``answer at least 99 %``, ``stall at most 5 s`` (the longest gap between answers), ``p99 at most 500
-        ms``, ``replicas return within 60 s``, ``lose no write``, ``duplicate no write``. The test is inconclusive if
-        the target node had no replica. It is also inconclusive if the target is a dependency, such as a database, that
-        the service was not using. Requests go from this machine to a proxy that the fault does not hit.
+        include ``answer at least 99 %``, ``stall at most 5 s`` (the longest gap between answers),
+        ``p99 at most 500 ms``, ``replicas return within 60 s``, ``lose no write``, ``duplicate no write``. The test is
+        inconclusive if the target node had no replica. It is also inconclusive if the target is a dependency, such as a
+        database, that the service was not using. Requests go from this machine to a proxy that the fault does not hit.
 
         ``check_during`` is a shell command that must succeed during the fault, and ``check`` is one that must succeed
         after the recovery. ``upgrade`` is another version of the service to deploy while the requests are being sent.
@@ -150,4 +150,4 @@ class ServiceKeywords(Component):
         scenario_row = ScenarioRow(
             Faults.parse(kind), target, lasting, during, when, options, check, check_during, upgrade
         )
-        self.append_to_test_message(f"{scenario_row.faults}: {self._services[-1].check_survival(scenario_row, should)}")
+        self.add_to_message(f"{scenario_row.faults}: {self._services[-1].check_survival(scenario_row, should)}")

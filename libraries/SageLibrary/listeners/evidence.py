@@ -29,7 +29,7 @@ from sage_results.report.page import REPORT_FILE_NAME as RUN_PAGE
 from SageLibrary.listeners.recorder import RunRecorder
 from SageLibrary.observers.evidence import (
     EventLogPaths,
-    collect_node_evidence,
+    collect,
     copy_config_and_supervisor_log,
     copy_event_logs,
 )
@@ -96,7 +96,7 @@ class EvidenceListener:
             )
         elif result.passed:
             with TemporaryDirectory() as directory:
-                collect_node_evidence(lab, Path(directory), recorded_test.recording.begin, [RAY_LOGS_FILE_NAME])
+                collect(lab, Path(directory), recorded_test.recording.begin, [RAY_LOGS_FILE_NAME])
                 baseline.save_baseline(
                     self._results_directory,
                     result.full_name,
@@ -153,7 +153,7 @@ class EvidenceListener:
 
     def _write_evidence_bundle(self, lab: Lab, directory: Path, test: RecordedTest, result: result.TestCase) -> None:
         start_time, results_directory = test.recording.begin, self._context.get_results_directory()
-        collect_node_evidence(lab, directory, start_time)
+        collect(lab, directory, start_time)
         status_file = directory / "status.json"
         try:
             status_file.write_text(json.dumps(self._context.cluster.status_cluster().to_dict(), indent=2))

@@ -53,7 +53,7 @@ class EventLogPaths:
         return cls(Journal(config_path).path, lab_directory / fault_events.EVENT_LOG_FILE_NAME)
 
 
-def collect_node_evidence(
+def collect(
     lab: Lab, directory: Path, start_time: float, file_names: Collection[str] = tuple(COMMAND_BY_EVIDENCE_FILE)
 ) -> None:
     """Save each node's processes, network and disk state, and logs as files under ``directory``.

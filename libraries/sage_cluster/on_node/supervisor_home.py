@@ -18,7 +18,7 @@ SSH_KEY_FILE_NAME = "id_ed25519"
 CONFIG_FILE_NAME = "config.yaml"
 KNOWN_HOSTS_FILE_NAME = "known_hosts"
 TOKEN_FILE_NAME = "token"  # noqa: S105 - a file's name
-SAGE_CLUSTER_EXECUTABLE_SUBPATH = "deploy/current/bin/sage-cluster"
+EXECUTABLE_SUBPATH = "deploy/current/bin/sage-cluster"
 
 
 class SupervisorHomeError(CannotError):
@@ -84,7 +84,7 @@ def start_service(spec: ServiceSpec) -> ServiceResponse:
     """
     directory = _get_supervisor_directory(spec)
     argv = [
-        f"{directory}/{SAGE_CLUSTER_EXECUTABLE_SUBPATH}",
+        f"{directory}/{EXECUTABLE_SUBPATH}",
         "--config",
         f"{directory}/{CONFIG_FILE_NAME}",
         "supervise",

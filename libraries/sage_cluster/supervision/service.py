@@ -262,7 +262,7 @@ class HeadService:
     def _check_head_reaches_nodes(self, directory: str, nodes: Iterable[str]) -> None:
         head = self._head
         argv = [
-            f"{directory}/{home.SAGE_CLUSTER_EXECUTABLE_SUBPATH}",
+            f"{directory}/{home.EXECUTABLE_SUBPATH}",
             "--config",
             f"{directory}/{home.CONFIG_FILE_NAME}",
             "status",

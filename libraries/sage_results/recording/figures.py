@@ -100,11 +100,11 @@ class FaultTimings:
         The limit is measured from the end of the fault.
         """
         return self._compare_with_limit(
-            self.repair_seconds_after_heal, self.repaired_limit, self.watched - self._fault_duration_seconds
+            self.repaired_after, self.repaired_limit, self.watched - self._fault_duration_seconds
         )
 
     @property
-    def repair_seconds_after_heal(self) -> float | None:
+    def repaired_after(self) -> float | None:
         """Return the seconds from the end of the fault until all affected nodes had recovered.
 
         This is the value to compare with `repaired_limit`. The result is 0 if the nodes recovered before the
@@ -123,7 +123,7 @@ class FaultTimings:
         return self.fault.limits.repaired if self.fault.limits else None
 
     @property
-    def test_step_failed(self) -> bool:
+    def row_failed(self) -> bool:
         return self.fault.limits is not None and self.fault.limits.failed
 
     def to_dict(self) -> dict[str, Any]:
@@ -167,7 +167,7 @@ class FaultTimings:
     ) -> BudgetVerdict:
         if limit_seconds is None:
             return BudgetVerdict.NO_BUDGET
-        if not self.test_step_failed:
+        if not self.row_failed:
             return BudgetVerdict.WITHIN_BUDGET  # the test step passed, so it has already checked this limit
         if measured_seconds is None:
             return BudgetVerdict.OVER_BUDGET if watched_seconds > limit_seconds else BudgetVerdict.UNDECIDED

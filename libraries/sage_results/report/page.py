@@ -181,8 +181,7 @@ def summarise_fault_timings(run: Run) -> list[TimingSummary]:
         (timings.noticed, timings.noticed_limit, timings.noticed_kept) for timings in timings_with_limits
     ]
     repair_measurements = [
-        (timings.repair_seconds_after_heal, timings.repaired_limit, timings.repaired_kept)
-        for timings in timings_with_limits
+        (timings.repaired_after, timings.repaired_limit, timings.repaired_kept) for timings in timings_with_limits
     ]
     return [
         *_build_timing_summary("Detected", detection_measurements),

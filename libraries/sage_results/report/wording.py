@@ -56,8 +56,8 @@ def format_detection_time(fault_timings: FaultTimings) -> str:
 
 def format_repair_time(fault_timings: FaultTimings) -> str:
     """Format the time from the end of a fault until recovery. If the nodes did not recover, describe what happened."""
-    if fault_timings.repair_seconds_after_heal is not None:
-        return format_seconds(fault_timings.repair_seconds_after_heal)
+    if fault_timings.repaired_after is not None:
+        return format_seconds(fault_timings.repaired_after)
     if fault_timings.quarantined is not None:
         return f"quarantined after {format_seconds(fault_timings.quarantined)}"
     is_repair_expected = fault_timings.noticed is not None or fault_timings.repaired_limit is not None
@@ -76,7 +76,7 @@ def describe_fault_verdict(fault_timings: FaultTimings) -> tuple[str, bool]:
         return "no effect", False
     if BudgetVerdict.OVER_BUDGET in {fault_timings.noticed_kept, fault_timings.repaired_kept}:
         return "too late", False
-    if fault_timings.test_step_failed:
+    if fault_timings.row_failed:
         return "failed", False
     return ("in time" if fault_timings.fault.limits else ""), True
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from sage_lab import Lab
 from sage_results.report.failures import EVIDENCE_PAGE_NAME, get_evidence_path, write_evidence_page
-from SageLibrary.observers.evidence import collect_node_evidence, copy_config_and_supervisor_log, copy_event_logs
+from SageLibrary.observers.evidence import collect, copy_config_and_supervisor_log, copy_event_logs
 
 
 def save_evidence(lab: Lab, results_directory: Path, test_id: str, start_time: float) -> str:
@@ -19,7 +19,7 @@ def save_evidence(lab: Lab, results_directory: Path, test_id: str, start_time: f
     directory = results_directory / get_evidence_path(test_id)
     shutil.rmtree(directory, ignore_errors=True)
     try:
-        collect_node_evidence(lab, directory, start_time)
+        collect(lab, directory, start_time)
         copy_config_and_supervisor_log(lab, directory)
         copy_event_logs(lab, directory)
         write_evidence_page(directory, test_id)

@@ -27,7 +27,7 @@ from sage_test.running.defect_verdict import DefectVerdict, determine_defect_ver
 
 PROJECT_ROOT = get_bundled_path()
 DEFECT_DEFINITIONS_DIRECTORY = PROJECT_ROOT / "tests/defects"
-SAGE_CLUSTER_DIRECTORY = Path(sage_cluster.__file__).parent
+CLUSTER_PACKAGE_DIRECTORY = Path(sage_cluster.__file__).parent
 ROBOT_RUN_TIMEOUT_SECONDS = 900
 
 
@@ -100,9 +100,9 @@ def read_defects() -> list[Defect]:
 def environment_with_defect(defect: Defect) -> Iterator[dict[str, str]]:
     """Copy `sage_cluster`, apply a defect to the copy, and yield an environment in which Python imports the copy."""
     with tempfile.TemporaryDirectory(prefix="sage-defect-") as directory:
-        package_copy = Path(directory) / SAGE_CLUSTER_DIRECTORY.name
+        package_copy = Path(directory) / CLUSTER_PACKAGE_DIRECTORY.name
         shutil.copytree(
-            SAGE_CLUSTER_DIRECTORY, package_copy, ignore=shutil.ignore_patterns("*.pyc.*")
+            CLUSTER_PACKAGE_DIRECTORY, package_copy, ignore=shutil.ignore_patterns("*.pyc.*")
         )  # skip Python's temporary bytecode files
         defect.apply_to(package_copy)
         import_paths = filter(None, [directory, os.environ.get("PYTHONPATH")])

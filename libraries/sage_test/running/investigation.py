@@ -24,7 +24,7 @@ from sage_test.running.run import read_finished_tests
 from sage_test.running.side_by_side import RAY_RELEASE_ENV_VAR, make_repeated_test_options
 
 UNCHANGED_VARIANT_NAME = "as it is"
-SAGE_CLUSTER_PATH_IN_REPO = "libraries/sage_cluster"
+CLUSTER_PACKAGE_PATH = "libraries/sage_cluster"
 
 
 @dataclass(frozen=True)
@@ -111,7 +111,7 @@ def _generate_rerun_variants(
         )
         yield RerunVariant(f"the suites of {commit}", old_checkout)
         (temporary_directory / "managers").mkdir()
-        (temporary_directory / "managers/sage_cluster").symlink_to(old_checkout / SAGE_CLUSTER_PATH_IN_REPO)
+        (temporary_directory / "managers/sage_cluster").symlink_to(old_checkout / CLUSTER_PACKAGE_PATH)
         yield RerunVariant(
             f"the managers of {commit}", project_root, {"PYTHONPATH": str(temporary_directory / "managers")}
         )

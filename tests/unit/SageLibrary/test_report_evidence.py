@@ -19,7 +19,7 @@ from sage_results.recording.verdict import Outcome
 from sage_results.report import baseline, failures, page
 from sage_results.report.levels import LogLevel, detect_log_level, pair_lines_with_levels
 from sage_results.report.moments import read_evidence_log_messages
-from SageLibrary.observers.evidence import collect_node_evidence
+from SageLibrary.observers.evidence import collect
 from SageLibrary.observers.ray_watch import NODES_API_PATH
 from tests.support.browser import chromium, opened
 from tests.support.pages import Page
@@ -135,6 +135,6 @@ def test_polls_do_not_displace_the_other_lines_of_a_log(tmp_path: Path) -> None:
         return subprocess.run(here, capture_output=True, text=True, timeout=timeout, check=True)
 
     lab = cast("Lab", SimpleNamespace(nodes=[SimpleNamespace(name="head")], run=run))
-    collect_node_evidence(lab, tmp_path, time.monotonic() - 60, [failures.RAY_LOGS_FILE_NAME])
+    collect(lab, tmp_path, time.monotonic() - 60, [failures.RAY_LOGS_FILE_NAME])
     collected = (tmp_path / "head" / failures.RAY_LOGS_FILE_NAME).read_text().splitlines()[3:]
     assert collected == [*others[-199:], *[OBSERVER, MANAGER] * 10, "half a line"]

@@ -23,7 +23,7 @@ from sage_results.report import baseline, failures, green
 from sage_results.report.__main__ import main
 from sage_results.report.moments import LogMessage, read_evidence_log_messages
 from sage_results.report.page import render_report
-from SageLibrary.observers.evidence import collect_node_evidence
+from SageLibrary.observers.evidence import collect
 from tests.support.pages import Page
 from tests.support.recorded_runs import NOWHERE, a_test, recording, run_of
 
@@ -262,7 +262,7 @@ def test_the_evidence_says_when_the_test_began_by_the_nodes_own_clock(tmp_path: 
         return SimpleNamespace(stdout=argv[2], stderr="")
 
     lab = cast("Lab", SimpleNamespace(nodes=[SimpleNamespace(name="worker-1")], run=run))
-    collect_node_evidence(lab, tmp_path, time.monotonic() - 60)
+    collect(lab, tmp_path, time.monotonic() - 60)
     asked = (tmp_path / "worker-1" / failures.RAY_LOGS_FILE_NAME).read_text()
     assert re.match(
         rf'date -d "6[12] seconds ago" "\+=== %F %T {failures.TEST_START_MARKER}%n=== Unix time %s"; ', asked

@@ -50,13 +50,13 @@ def nodes(monkeypatch, witnesses):
         fingerprints.setdefault(node.name, compute_settings_fingerprint(node))
         return played.start(node, *given, **options)
 
-    def stop(agent, node, *, grace):
+    def stop(agent, node, *, grace_seconds):
         played.probe(node)
         stop_mark.write_stop_marker(
             {**witnesses.spec(node), "version": agent._request_version_source.get_stop_request_version(node.name)}
         )
         fingerprints.pop(node.name, None)
-        return played.stop(node, grace_seconds=grace)
+        return played.stop(node, grace_seconds=grace_seconds)
 
     def probe(_, node, **__):
         kept = record.read_shared_state(witnesses.spec(node))

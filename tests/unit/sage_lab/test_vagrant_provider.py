@@ -87,7 +87,7 @@ def test_timeouts_under_kvm_grow_with_the_slowdown(tmp_path, monkeypatch, driver
     (tmp_path / free_networks.SAVED_SETTINGS_FILE_NAME).write_text(json.dumps(made))
     (tmp_path / "slowdown").write_text(str(slowdown))
     deadlines = []
-    monkeypatch.setattr(provider.sshd, "wait_until_reachable", lambda *_, deadline: deadlines.append(deadline))
+    monkeypatch.setattr(provider.sshd, "wait_until_reachable", lambda *_, timeout: deadlines.append(timeout))
     lab = provider.VagrantProvider("t-vm", tmp_path, Topology.of(workers=1))
     lab.wait_for_ssh(lab.machines)
     assert (deadlines, lab.get_ssh_banner_timeout()) == ([boot], banner)

@@ -273,13 +273,13 @@ def test_without_a_supervisor_the_time_is_that_at_which_the_test_found_the_node_
         return only(Recording(90, 140, observations=(Observation("w1", "running", 90), *seen), faults=(killed,)))
 
     back = figures(Observation("w1", "stopped", 102), Observation("w1", "running", 111))
-    assert (back.noticed, back.repair_seconds_after_heal, wording.describe_fault_verdict(back)) == (
+    assert (back.noticed, back.repaired_after, wording.describe_fault_verdict(back)) == (
         None,
         10,
         ("in time", True),
     )
     unharmed = figures()
-    assert unharmed.repair_seconds_after_heal == 0
+    assert unharmed.repaired_after == 0
     left = figures(Observation("w1", "stopped", 102), failed=True)
     assert (wording.format_detection_time(left), wording.format_repair_time(left)) == (
         "no supervisor ran",

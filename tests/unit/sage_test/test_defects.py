@@ -17,8 +17,8 @@ from robot.api import TestSuite as Suite
 from sage_test.running import defects
 from sage_test.running.cli import main
 from sage_test.running.defects import (
+    CLUSTER_PACKAGE_DIRECTORY,
     PROJECT_ROOT,
-    SAGE_CLUSTER_DIRECTORY,
     Defect,
     DefectsError,
     environment_with_defect,
@@ -49,7 +49,7 @@ def test_each_changes_the_managers_and_leaves_python(tmp_path: Path) -> None:
     for defect in [*DEFECTS, DISABLED_OPERATIONS_DEFECT]:
         file = tmp_path / defect.file
         file.parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy(SAGE_CLUSTER_DIRECTORY / defect.file, file)
+        shutil.copy(CLUSTER_PACKAGE_DIRECTORY / defect.file, file)
         try:
             defect.apply_to(tmp_path)
             compile(file.read_text(encoding="utf-8"), defect.file, "exec")
@@ -63,7 +63,7 @@ def test_no_defect_uses_an_undefined_name(tmp_path):
     for defect in DEFECTS:
         directory = tmp_path / re.sub(r"\W+", "_", defect.name)
         (directory / defect.file).parent.mkdir(parents=True)
-        shutil.copy(SAGE_CLUSTER_DIRECTORY / defect.file, directory / defect.file)
+        shutil.copy(CLUSTER_PACKAGE_DIRECTORY / defect.file, directory / defect.file)
         defect.apply_to(directory)
     options = ["--isolated", "--no-cache", "--select=F821", "--target-version=py311", "--output-format=concise"]
     ruff = subprocess.run(
@@ -74,7 +74,7 @@ def test_no_defect_uses_an_undefined_name(tmp_path):
 
 def test_no_defect_uses_an_unknown_private_attribute():
     for defect in DEFECTS:
-        source = (SAGE_CLUSTER_DIRECTORY / defect.file).read_text(encoding="utf-8")
+        source = (CLUSTER_PACKAGE_DIRECTORY / defect.file).read_text(encoding="utf-8")
         known = set(re.findall(r"(?:self\.|def )(_\w+)", source))
         assert set(re.findall(r"self\.(_[a-z]\w*)\b(?! = )", defect.put)) <= known, defect.name
 
