@@ -191,7 +191,7 @@ class SshConfig(Section):
 
 
 class RemoteConfig(Section):
-    """Paths on the workers, as in SAGE's configuration files. The same keys in `worker` take precedence."""
+    """Paths on the workers, for compatibility with SAGE's files. The same keys in `worker` take precedence."""
 
     sage_home: values.OptionalSingleLineText = None
     """Directory for deployed releases. Default: `~/.sage`."""
