@@ -14,7 +14,7 @@ import click
 from sage_cli.completion import make_completion_command
 
 DISTRIBUTION = "sage-cluster-lab"
-VERSION = "0.3.0"
+VERSION = "0.4.0"
 INTERRUPTED_EXIT_STATUS = 130
 """The exit status after Ctrl-C. By shell convention, it is 128 + SIGINT."""
 MAX_HELP_WIDTH = 110

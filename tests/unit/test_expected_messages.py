@@ -18,6 +18,8 @@ MESSAGE_CHECK = re.compile(
 PHRASE = re.compile(r"(?<![^ *])[a-z]+(?: [a-z]+){2,}(?![^ *:;,])")
 # These span several literals or come from a suite's own input. The current suites check them on nodes.
 ASSEMBLED_AT_RUN_TIME = {
+    "acknowledged writes under",
+    "before the fault began",
     "but the head has",
     "entry point greeting",
     "head may still run its jobs",
@@ -25,12 +27,16 @@ ASSEMBLED_AT_RUN_TIME = {
     "in two pieces",
     "is missing here",
     "is taken by process",
+    "made for an older",
     "name only head",
     "of the second",
+    "out of range",
     "price list lost",
     "repairs are paused by",
+    "runs again with",
     "then put it into the configuration",
     "then take it out of the",
+    "was not using the dependency files",
 }
 
 
