@@ -34,6 +34,12 @@ if [[ "$extra" != fresh ]] && ! { is_supported .venv/bin/python && .venv/bin/pyt
         echo "  -> use Ubuntu 24.04, Debian 12 or later, or put such a Python on the PATH, as python3 or python3.12" >&2
         exit 1
     fi
+    # A Python that pyenv has compiled lacks the optimisations of the distribution's, and Ray starts more slowly on it.
+    minor_version() { "$1" -c 'import sys; print(sys.version_info[:2])' 2>/dev/null; }
+    if [[ -n "$python" && "$("$python" -c 'import sys; print(sys.base_prefix)')" == */.pyenv/versions/* &&
+        "$(minor_version /usr/bin/python3)" == "$(minor_version "$python")" ]] && /usr/bin/python3 -c 'import ensurepip' 2>/dev/null; then
+        python=/usr/bin/python3
+    fi
     python="${python:-python3}"   # without any Python, python3-venv brings the distribution's
 fi
 
