@@ -57,7 +57,7 @@ Workloads Survive Network Faults
     isolated    one worker    5 s    tasks, named actor    lose nothing    fail as documented    stall at most 15 s
     rejecting    one worker    3 s    actors    fail as documented    stall at most 15 s
     port cut    every node    4 s    tasks, actors    lose nothing    stall at most 5 s
-    lossy    all workers    5 s    objects    lose nothing    stall at most 15 s
+    lossy    all workers    5 s    small objects    lose nothing    stall at most 15 s
     limited bandwidth    all workers    5 s    objects    lose nothing    stall at most 30 s
 
 Workloads Survive Disk Faults And Resource Exhaustion
@@ -91,15 +91,17 @@ Workloads Survive Faults During A Rolling Restart
 
 A Rolling Restart Loses Nothing
     [Documentation]    Each worker in turn finishes its work before it stops.
-    Given Start Workload    tasks, objects
+    Given Start Workload    tasks, small objects
     When Restart The Cluster    rolling=True
     Then The Operation Should Succeed
+    And Worker Should Have Been Drained    @{WORKERS}
     And Workload Should Keep Its Promises    lose nothing    stall at most 20 s
 
 Workloads Continue When A Worker Is Removed
-    Given Start Workload    tasks, objects
+    Given Start Workload    tasks, small objects
     When Scale The Cluster    remove    worker-2
     Then The Operation Should Succeed
+    And Worker Should Have Been Drained    worker-2
     And Workload Should Keep Its Promises    lose nothing    stall at most 20 s
     [Teardown]    Clean Up And Re-Add The Removed Worker    worker-2
 

@@ -20,21 +20,18 @@ if TYPE_CHECKING:
 
 EVERY_SECONDS = 0.25
 OBJECTS = 30
-BYTES = 10_000_000
-held: list[ray.ObjectRef] = []
-locks: defaultdict[int, asyncio.Lock] = defaultdict(asyncio.Lock)
 
 
-def content(number: int) -> bytes:
+def content(number: int, size: int) -> bytes:
     """The expected content of an object."""
     seed = hashlib.sha256(str(number).encode()).digest()
-    return seed * (BYTES // len(seed))
+    return seed * (size // len(seed))
 
 
 @ray.remote(scheduling_strategy="SPREAD")
-def make(number: int) -> bytes:
+def make(number: int, size: int) -> bytes:
     """One object, kept on the node that made it."""
-    return content(number)
+    return content(number, size)
 
 
 @ray.remote(scheduling_strategy="SPREAD")
@@ -44,18 +41,29 @@ def read(run: str, request: str, data: bytes) -> str:
         return hashlib.sha256(data).hexdigest()
 
 
-async def begin(run: str) -> None:
-    """Create all objects."""
-    for number in range(OBJECTS):
-        held.append(make.remote(number))
-        await read.remote(run, "begin", held[-1])
+class HeldObjects:
+    """A fixed number of objects of ``size`` bytes each."""
+
+    def __init__(self, size: int) -> None:
+        self.size = size
+        self.references: list[ray.ObjectRef] = []
+        self.locks: defaultdict[int, asyncio.Lock] = defaultdict(asyncio.Lock)
+
+    async def begin(self, run: str) -> None:
+        """Create all objects."""
+        for number in range(OBJECTS):
+            self.references.append(make.remote(number, self.size))
+            await read.remote(run, "begin", self.references[-1])
+
+    async def answer(self, request: Request) -> str:
+        """Read an object, and replace it with a new one."""
+        number = request.number % OBJECTS
+        request.ask(expects=hashlib.sha256(content(number, self.size)).hexdigest(), key=f"object {number}")
+        # One read of an object at a time. Otherwise each waiting request would keep its copy until the disk is full.
+        async with self.locks[number]:
+            old, self.references[number] = self.references[number], make.remote(number, self.size)
+            return await read.remote(request.run, request.id, old)
 
 
-async def answer(request: Request) -> str:
-    """Read an object, and replace it with a new one."""
-    number = request.number % OBJECTS
-    request.ask(expects=hashlib.sha256(content(number)).hexdigest(), key=f"object {number}")
-    # One read of an object at a time. Otherwise each waiting request would keep its own copy until the disk is full.
-    async with locks[number]:
-        old, held[number] = held[number], make.remote(number)
-        return await read.remote(request.run, request.id, old)
+held = HeldObjects(size=10_000_000)
+begin, answer = held.begin, held.answer

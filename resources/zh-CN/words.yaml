@@ -43,6 +43,7 @@ arguments:
   known_hosts: 主机文件
   labels: 标签
   lasting: 持续
+  lean: 精简
   megabytes: 兆字节
   memory: 内存
   metric: 指标
@@ -81,6 +82,7 @@ arguments:
   script: 脚本
   seed: 种子
   session: 会话
+  shared: 共用
   should: 应当
   since: 始于
   state: 状态
@@ -192,6 +194,7 @@ workloads:
   objects: 对象
   placement groups: 放置组
   sage stream: SAGE流
+  small objects: 小对象
   tasks: 任务
   web service: 网络服务
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import secrets
 import time
 from collections.abc import Mapping, Sequence
@@ -46,7 +47,11 @@ class RunningWorkloads:
         """
         self._lab = lab
         self._run_id = secrets.token_hex(4)
-        files = [*workload_scripts, NODE_SCRIPTS_DIRECTORY / "driver.py", NODE_SCRIPTS_DIRECTORY / "executions.py"]
+        files = [
+            *add_imported_neighbours(workload_scripts),
+            NODE_SCRIPTS_DIRECTORY / "driver.py",
+            NODE_SCRIPTS_DIRECTORY / "executions.py",
+        ]
         argv = [
             "driver.py",
             gcs_address,
@@ -78,6 +83,17 @@ class RunningWorkloads:
         if result.returncode:
             raise InfraError(f"the execution log of {node} cannot be read: {result.stderr.strip()}")
         return [replace(event, node=node) for event in parse_node_events(self._lab, node, result.stdout)]
+
+
+def add_imported_neighbours(scripts: Sequence[Path]) -> list[Path]:
+    """Return the scripts, and the files beside them that they import, directly or through each other."""
+    files = list(scripts)
+    for file in files:  # the list grows
+        for module in re.findall(r"^(?:from|import) (\w+)", file.read_text(encoding="utf-8"), re.MULTILINE):
+            neighbour = file.with_name(f"{module}.py")
+            if neighbour.is_file() and neighbour.name not in {known.name for known in files}:
+                files.append(neighbour)
+    return files
 
 
 def parse_node_events(lab: Lab, node: str, text: str) -> list[Event]:

@@ -160,8 +160,9 @@ async def main(gcs_address: str, run_id: str, slowdown: float, workload_names: l
         "cluster", cpus={node["NodeName"]: node["Resources"].get("CPU", 0) for node in ray.nodes() if node["Alive"]}
     )
     modules = {name: importlib.import_module(name) for name in ["executions", *workload_names]}
-    for module in modules.values():
-        ray.cloudpickle.register_pickle_by_value(module)
+    # The other nodes have none of these files.
+    for name in {path.stem for path in SCRIPT_DIRECTORY.glob("*.py")} & set(sys.modules):
+        ray.cloudpickle.register_pickle_by_value(sys.modules[name])
     await asyncio.gather(
         *(RunningWorkload(run_id, name, modules[name], slowdown).send_requests() for name in workload_names)
     )

@@ -10,6 +10,7 @@ from unittest.mock import Mock
 import pytest
 
 from SageLibrary.work.on_node import executions
+from SageLibrary.work.running import add_imported_neighbours
 
 WORKLOAD = Path(__file__).parents[4] / "resources" / "workloads" / "objects.py"
 
@@ -20,7 +21,7 @@ def test_waiting_requests_are_recorded_but_create_no_objects(monkeypatch):
     spec = importlib.util.spec_from_file_location("objects", WORKLOAD)
     objects = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(objects)
-    objects.BYTES, objects.held, objects.make = 32, [None] * objects.OBJECTS, Mock()
+    objects.held.size, objects.held.references, objects.make = 32, [None] * objects.OBJECTS, Mock()
     requests = [Mock(number=number) for number in range(5 * objects.OBJECTS)]
 
     async def stall_then_answer():
@@ -35,3 +36,8 @@ def test_waiting_requests_are_recorded_but_create_no_objects(monkeypatch):
 
     asyncio.run(stall_then_answer())
     assert objects.make.remote.call_count == len(requests)
+
+
+def test_a_workload_is_sent_with_the_neighbours_that_it_imports():
+    small = WORKLOAD.with_name("small_objects.py")
+    assert add_imported_neighbours([small]) == add_imported_neighbours([small, WORKLOAD]) == [small, WORKLOAD]
