@@ -28,6 +28,7 @@ from SageLibrary.arguments.workload import Workload
 from SageLibrary.blame import classify_error, reclassify_if_lab_failed
 from SageLibrary.compat import FormerKeywords
 from SageLibrary.context import Context
+from SageLibrary.converter_cache import cache_converters
 from SageLibrary.keyword_aliases import add_aliases
 from SageLibrary.keywords.application import ApplicationKeywords
 from SageLibrary.keywords.background import BackgroundKeywords
@@ -107,6 +108,7 @@ class SageLibrary(DynamicCore):  # type: ignore[misc]  # robotlibcore has no typ
 
     def __init__(self) -> None:
         redirect_warnings_to_log()
+        cache_converters()
         self.context = context = Context()
         self.ROBOT_LIBRARY_LISTENER = [
             TimeoutScalingListener(context),

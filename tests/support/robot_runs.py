@@ -7,6 +7,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from tests.support.forked_runs import run_forked
+
 ROOT = Path(__file__).parents[2]
 OF_A_RUN = ("ROBOT_", "SAGE_LAB", "RERUN", "PROCESSES", "KEEP_LAB")
 
@@ -31,10 +33,16 @@ def run_module(
     )
 
 
+def run_robot_forked(*arguments: str, cwd: Path, **more: str) -> subprocess.CompletedProcess[str]:
+    """Like `run_module` for robot, but without the time for imports."""
+    # Robot takes its default output directory from the working directory at import.
+    return run_forked(["robot", "--outputdir", str(cwd), *arguments], cwd, environ(**more), 240)
+
+
 def dry_run(suite: str, *options: str, cwd: Path) -> subprocess.CompletedProcess[str]:
     """Dry-run a suite, and see that no lab was made of it; output.xml goes to ``out`` below ``cwd``."""
     labs = cwd / "out" / "labs"
     words = ["--dryrun", "--outputdir", "out", "--consolecolors", "off", *options, suite]
-    done = run_module("robot", *words, cwd=cwd, SAGE_LAB_HOME=str(labs))
+    done = run_robot_forked(*words, cwd=cwd, SAGE_LAB_HOME=str(labs))
     assert not labs.exists()
     return done

@@ -9,7 +9,6 @@ import pytest
 from hypothesis import HealthCheck, is_hypothesis_test, settings
 
 from sage_cluster.on_node import state_files
-from tests.support import cached_converters  # noqa: F401 - it takes effect on import
 from tests.support.witnesses import Witnesses
 
 # How long an example takes says more about the machine's other work than about the code.

@@ -42,7 +42,7 @@ def test_who_may_import_whom(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_a_dry_run_of_all_suites_passes_and_makes_no_lab(tmp_path: Path) -> None:
-    options = ("--dryrun", "--listener", "tests/support/cached_converters.py", "--outputdir", str(tmp_path / "out"))
+    options = ("--dryrun", "--outputdir", str(tmp_path / "out"))
     done = run(str(BIN / "robot"), *options, "robot", home=tmp_path)
     assert done.returncode == 0, done.stdout
     assert ", 0 failed" in done.stdout

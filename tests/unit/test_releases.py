@@ -27,7 +27,7 @@ from sage_results.recording.run import Run
 from sage_results.report import green
 from sage_results.report.merged import write_report_with_reruns
 from tests.releases import HERE, PLACEHOLDER, RELEASES, interface
-from tests.support.robot_runs import run_module
+from tests.support.robot_runs import run_robot_forked
 
 ROOT = Path(__file__).parents[2]
 each_release = pytest.mark.parametrize("release", RELEASES)
@@ -85,9 +85,8 @@ def test_its_suites_pass_a_dry_run(release, resources, tmp_path):
     if resources == "today's":
         shutil.rmtree(tmp_path / "resources")
         (tmp_path / "resources").symlink_to(ROOT / "resources")
-    listener = str(ROOT / "tests/support/cached_converters.py")
     no_files = ("--output", "NONE", "--log", "NONE", "--report", "NONE")
-    done = run_module("robot", "--dryrun", "--listener", listener, "--outputdir", ".", *no_files, "robot", cwd=tmp_path)
+    done = run_robot_forked("--dryrun", "--outputdir", ".", *no_files, "robot", cwd=tmp_path)
     assert re.search(r"^[1-9]\d{2,} tests, \d+ passed, 0 failed", done.stdout, re.MULTILINE), done.stdout[-3000:]
     assert "[ ERROR ]" not in done.stderr
 

@@ -21,7 +21,7 @@ from SageLibrary.chinese import Chinese
 from SageLibrary.chinese.words import load_resource_translations, load_translations, translate_message
 from SageLibrary.keyword_aliases import KEYWORD_ALIASES
 from SageLibrary.keywords.connection import SshProblem
-from tests.support.robot_runs import run_module
+from tests.support.robot_runs import run_robot_forked
 
 ROOT = Path(__file__).parents[3]
 RESOURCE = ROOT / "resources/zh-CN/cluster.resource"
@@ -100,7 +100,7 @@ def robot(directory: Path, lines: list[str], *options: str) -> str:
     head = ["Language: zh-CN", "*** 设置 ***", f"资源文件    {RESOURCE}", "*** 用例 ***"]
     suite.write_text("\n".join([*head, *(f"用例 {n}\n    假定 {line}" for n, line in enumerate(lines))]) + "\n")
     words = ["--outputdir", str(directory), "--consolecolors", "off", "--log", "none", "--report", "none", *options]
-    done = run_module("robot", *words, suite.name, cwd=directory)
+    done = run_robot_forked(*words, suite.name, cwd=directory)
     return done.stdout + done.stderr
 
 

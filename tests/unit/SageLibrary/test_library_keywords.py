@@ -14,7 +14,7 @@ from robot.api import ExecutionResult
 from robot.libdocpkg import LibraryDocumentation
 
 from SageLibrary.keyword_aliases import KEYWORD_ALIASES
-from tests.support.robot_runs import run_module
+from tests.support.robot_runs import run_robot_forked
 
 LIBRARY: dict[str, Any] = json.loads(LibraryDocumentation("SageLibrary").to_json())
 KEYWORDS: list[dict[str, Any]] = LIBRARY["keywords"]
@@ -109,7 +109,7 @@ def outcomes(tmp_path_factory: pytest.TempPathFactory) -> dict[str, tuple[str, s
     for number, line in enumerate(lines):
         suite += [f"Line {number}", f"    {line}"]
     (home / "lines.robot").write_text("\n".join(suite) + "\n")
-    run_module("robot", "--outputdir", "out", "lines.robot", cwd=home, SAGE_LAB_HOME=str(home / "labs"))
+    run_robot_forked("--outputdir", "out", "lines.robot", cwd=home, SAGE_LAB_HOME=str(home / "labs"))
     assert not (home / "labs").exists()
     tests = ExecutionResult(str(home / "out/output.xml")).suite.tests
     return {line: (test.status, test.message) for line, test in zip(lines, tests, strict=True)}

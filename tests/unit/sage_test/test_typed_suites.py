@@ -9,7 +9,7 @@ from click.testing import CliRunner
 
 from sage_test.running.cli.plan import check
 from sage_test.running.plan import list_character_problems
-from tests.support.robot_runs import ROOT, dry_run, run_module
+from tests.support.robot_runs import ROOT, dry_run, run_robot_forked
 
 SUITE = """\
 *** Settings ***
@@ -89,5 +89,5 @@ def test_a_step_that_fails_for_a_character_names_it(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_a_real_run_names_it_too(tmp_path: Path) -> None:
     suite = write(tmp_path, SUITE.partition("节点")[0] + "Test\n    Log\u3000hello\n")
-    done = run_module("robot", suite.name, cwd=tmp_path, SAGE_LAB_HOME=str(tmp_path / "labs"))
+    done = run_robot_forked(suite.name, cwd=tmp_path, SAGE_LAB_HOME=str(tmp_path / "labs"))
     assert "a.robot:5: The line has the character U+3000" in done.stdout
