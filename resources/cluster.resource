@@ -22,7 +22,8 @@ Bring The Lab Up Without A Supervisor
     ...
     ...    Does not start the cluster. Fails if the lab cannot be built.
     ...    | Bring The Lab Up Without A Supervisor |
-    Bring The Lab Up
+    [Arguments]    ${lean}=False    ${shared}=False
+    Bring The Lab Up    lean=${lean}    shared=${shared}
     Configure    recovery.enabled    false
     Save The Configuration
 
@@ -32,8 +33,10 @@ Bring The Lab Up With A Running Cluster
     ...    ``settings`` are configuration keys for the whole suite. A node counts as stable after two seconds, so its
     ...    repairs in one test do not count in the next. Fails unless all nodes run.
     ...    | Bring The Lab Up With A Running Cluster | head.num_cpus=0 |
-    [Arguments]    &{settings}
-    Bring The Lab Up
+    [Arguments]    ${lean}=False    ${shared: bool}=False    &{settings}
+    Bring The Lab Up    lean=${lean}    shared=${shared}
+    # A cluster from the previous suite does not have these settings.
+    IF    $shared and $settings    Ensure The Cluster Is Stopped
     Configure    recovery.enabled    ${SUPERVISED}
     Configure    recovery.stable_after    2
     FOR    ${key}    ${value}    IN    &{settings}

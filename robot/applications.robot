@@ -30,7 +30,7 @@ A Service Loses No Writes When Its Database Is Killed
     Then Service Should Survive    dependency killed    dependency postgresql    1 s    lose no write
 
 A Job Survives A Killed Raylet
-    [Tags]    smoke
+    [Tags]    smoke    core
     [Setup]    Submit Job    python sums.py --tasks 9    working_dir=sums    environment=FACTOR=2    expect=total 72
     [Template]    Job Should Survive
     # FAULT    TARGET    LASTING    SHOULD
@@ -48,6 +48,7 @@ Ray Serve Responses Stay Correct Under Faults
     rolling restart    all workers    0 s    answer at least 95 %    stall at most 5 s
 
 Ray Data Yields Each Row Exactly Once
+    [Tags]    batch
     [Setup]    Submit The Data Job
     [Template]    Job Should Survive
     # FAULT    TARGET    LASTING
@@ -59,6 +60,7 @@ Ray Data Yields Each Row Exactly Once
     rolling restart    all workers    0 s
 
 Ray Train Resumes From The Last Checkpoint
+    [Tags]    batch
     [Setup]    Submit The Training Job
     [Template]    Job Should Survive
     # FAULT    TARGET    LASTING    WHEN

@@ -3,6 +3,7 @@ Documentation     Tests the `sage-cluster` commands: their exit status, their ou
 ...               read-only rows share one running cluster.
 
 Resource          ../resources/cluster.resource
+Resource          ../resources/command-line/steps.resource
 
 Suite Setup       Bring The Lab Up Without A Supervisor
 Suite Teardown    Show The Timeline And Tear Down The Lab
@@ -14,7 +15,7 @@ Test Tags         command-line    service
 
 *** Test Cases ***
 Read-Only Commands Print The Expected Output
-    [Tags]    smoke
+    [Tags]    smoke    core
     [Template]    Command Should Exit With
     # STATUS    COMMAND    EXPECTED OUTPUT
     0    status    worker-2    running    ALIVE    1 CPU
@@ -38,6 +39,7 @@ Read-Only Commands Print The Expected Output
 The Info Command Shows The Configured Head Port
     [Documentation]    The output also has the address at which other machines reach the head, however they resolve its
     ...    name.
+    [Tags]    core
     ${port}=    Get Setting    head.head_port
     ${address}=    Get Node Address    head
     Command Should Exit With    0    info    gcs_address    ${address}:${port}
@@ -64,7 +66,7 @@ Dry Run Lists Every Step
 
 Failing Commands Explain The Error
     [Documentation]    Exit status 1, and the error says what to do. Nothing on any node changes.
-    [Tags]    smoke
+    [Tags]    smoke    core
     [Template]    Command Should Exit With
     # STATUS    COMMAND    EXPECTED ERROR
     1    worker start worker-9    no worker worker-9    worker-1, worker-2
@@ -84,6 +86,7 @@ Failing Commands Explain The Error
 Token File With Insecure Permissions Is Refused
     [Documentation]    The token lets anyone run code on the nodes, so a group-readable file is refused. A private,
     ...    hand-written token with a newline is accepted; the dry run then fails because Ray was started without it.
+    [Tags]    core
     Given Configure    cluster.auth_token_path    ${OUTPUT DIR}/token
     And Create Ssh Key    ${OUTPUT DIR}/token
     And Evaluate    os.chmod($output_dir + "/token", 0o640)
@@ -95,7 +98,7 @@ Token File With Insecure Permissions Is Refused
 
 Invalid Arguments Cause A Usage Error
     [Documentation]    Exit status 2, and the usage.
-    [Tags]    smoke
+    [Tags]    smoke    core
     [Template]    Command Should Exit With
     # STATUS    COMMAND    EXPECTED ERROR
     2    begin    No such command
@@ -111,7 +114,7 @@ Invalid Arguments Cause A Usage Error
     2    deploy --rollback --dry-run    --rollback
 
 JSON Output Has The Expected Values
-    [Tags]    smoke
+    [Tags]    smoke    core
     [Template]    Json Output Should Contain Value
     # COMMAND    KEY    VALUE
     status    head_running    true
@@ -165,6 +168,7 @@ Log Follow Mode Prints New Lines
     [Teardown]    Interrupt The Background Operation
 
 Logs Are Read From The Specified Worker
+    [Tags]    core
     ${directory}=    Get Setting    worker.temp_dir
     VAR    ${log}=    '${directory}/session_latest/logs/own.log'
     Given Run On Node    worker-2    { echo of the second && seq 20; } > ${log}    user=sage
@@ -176,6 +180,7 @@ Logs Are Read From The Specified Worker
 
 Workers Keep Running When A Restart Cannot Reach The Head
     [Documentation]    The workers keep running; the check after every operation verifies that.
+    [Tags]    core
     Given Configure    head.ssh_port    2222
     When Restart The Cluster
     Then The Operation Should Fail    head    nothing was stopped
@@ -364,37 +369,3 @@ Dry Run Reports A Port In Use
     Then Wait Until Keyword Succeeds    5 s    0.5 s
     ...    Command Should Exit With    1    start --dry-run    port 6701    is taken by process    http.server
     [Teardown]    Stop The Web Server And Clean Up
-
-
-*** Keywords ***
-Dry Run Should Reject The Setting
-    [Documentation]    Sets the key. Fails unless a dry run of the start fails and prints all the texts.
-    [Arguments]    ${key}    ${value}    @{texts}
-    Configure    ${key}    ${value}
-    Command Should Exit With    1    start --dry-run    @{texts}
-    [Teardown]    Restore The Configuration
-
-Stop The Cluster And Create A Directory Owned By Another User
-    [Documentation]    The directory is world-writable, but unsafe: its owner could replace other users' files.
-    The Cluster Is Stopped
-    Run On Node    head    install -d -o daemon -m 1777 /tmp/of-daemon
-
-Remove The Symlink And Restore The Configuration
-    [Documentation]    Removes the link to `ray` and the login script from the head, and restores the configuration.
-    Run On Node    head    cd && rm .bash_profile .local/bin/ray    user=sage
-    Run On Node    head    cd && rmdir -p --ignore-fail-on-non-empty .local/bin    user=sage
-    Restore The Configuration
-
-Stop The Web Server And Clean Up
-    [Documentation]    Stops the web server that occupies a port, and heals the fault.
-    Run On Node    head    kill "$(cat /tmp/server.pid)"
-    Clean Up After The Test
-
-Start Only The Head And The Second Worker
-    [Documentation]    The head runs as well.
-    Start The Head
-    The Operation Should Succeed
-    Start Workers    worker-2
-    The Operation Should Succeed
-    Stop Workers    worker-1
-    The Operation Should Succeed

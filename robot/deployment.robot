@@ -33,7 +33,7 @@ The Published SAGE Package Can Be Deployed To Every Node
 Redeploying An Unchanged Project Sends No Files
     [Documentation]    Files are sent again only if they were damaged on a node, or its release directory changed. A
     ...    node's copy of the configuration has the node's own name, and none of the controller's key paths.
-    [Tags]    smoke
+    [Tags]    smoke    core
     ${key}=    Get Setting    ssh.key_path
     Given Configure    ssh.workers.1.key_path    ${key}
     When Deploy The Example Project With Greeting Text    Hello
@@ -119,7 +119,7 @@ Secrets And Excluded Files Are Not Sent
 
 Rollback Restores The Previous Release
     [Documentation]    The previous release is the one that was current before; a rolled-back release is skipped.
-    [Tags]    smoke
+    [Tags]    smoke    core
     Given Deploy The Example Project With Greeting Text    Hello
     And Set The Example Project's Greeting To    Goodbye
     And Deploy The Project
@@ -195,6 +195,7 @@ Each Node Gets Its Missing Dependencies
 
 A Damaged Archive Is Refused
     [Documentation]    The project's command does not work, its wheel is corrupt or altered, or there is no project.
+    [Tags]    core
     Given Deploy The Example Project With Greeting Text    Hello
     And Write Project File    src/greeting/__init__.py    """Its command is gone."""
     When Deploy The Project
@@ -209,6 +210,7 @@ A Damaged Archive Is Refused
     And Every Node Should Print The Greeting    Hello
 
 Node Keeps Its Old Release If Deployment Fails
+    [Tags]    core
     Given Deploy The Example Project With Greeting Text    Hello
     And Simulate A Missing Licence File On Node    worker-2
     ${before}=    Get Current Release    worker-2
@@ -227,7 +229,7 @@ Node Keeps Its Old Release If Deployment Fails
     [Teardown]    Remove The Licence File And Clean Up
 
 Full Disk On One Node Does Not Block The Others
-    [Tags]    destructive
+    [Tags]    destructive    core
     Given Deploy The Example Project With Greeting Text    Hello
     And Set The Example Project's Greeting To    Goodbye
     ${before}=    Get Current Release    worker-1
@@ -288,7 +290,7 @@ The Project Is Deployed To A New Worker Before The Worker Joins
 *** Keywords ***
 Set Up The Lab For Deployment Tests
     [Documentation]    The wheels are downloaded, and no supervisor repairs anything during a test.
-    Bring The Lab Up Without A Supervisor
+    Bring The Lab Up Without A Supervisor    lean=True
     Fetch Wheels    isage>=0.3.2,<0.4    flit_core>=3.9,<4
     Save The Configuration
 

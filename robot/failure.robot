@@ -8,7 +8,7 @@ Documentation     Injects faults, with one table per fault family. A row gives t
 
 Resource          ../resources/cluster.resource
 
-Suite Setup       Bring The Lab Up With A Running Cluster
+Suite Setup       Bring The Lab Up With A Running Cluster    lean=True    shared=True
 Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Teardown     Heal Every Fault
 Test Timeout      5 minutes

@@ -6,7 +6,7 @@ Library           Process
 Resource          ../resources/cluster.resource
 Resource          ../resources/firewall.resource
 
-Suite Setup       Bring The Lab Up
+Suite Setup       Bring The Lab Up    lean=True
 Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Setup        The Cluster Is Stopped
 Test Timeout      4 minutes

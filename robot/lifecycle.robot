@@ -13,7 +13,7 @@ Test Tags         lifecycle    service
 
 *** Test Cases ***
 Cluster Starts On Clean Nodes
-    [Tags]    smoke
+    [Tags]    smoke    core
     Given The Cluster Is Stopped
     When Start The Cluster
     Then The Operation Should Succeed
@@ -21,7 +21,7 @@ Cluster Starts On Clean Nodes
     And The Active Workers Should Be    @{WORKERS}
 
 Starting Twice Changes Nothing
-    [Tags]    idempotent
+    [Tags]    idempotent    core
     Given The Cluster Is Running
     ${before}=    Get Ray Session
     When Start The Cluster
@@ -32,12 +32,13 @@ Starting Twice Changes Nothing
 
 Status Agrees With Ray And With The Running Processes
     [Documentation]    The managers' status, Ray's own answer and every node's process table agree.
-    [Tags]    smoke
+    [Tags]    smoke    core
     Given The Cluster Is Running
     Then The Whole Cluster Should Be Running
     And Every Node Should Be As Configured
 
 A Task Runs On Every Node
+    [Tags]    core
     Given The Cluster Is Running
     Then A Task Should Run On Nodes    @{NODES}
 
@@ -82,7 +83,7 @@ Cluster Starts After All Its Processes Were Killed
     And The Active Workers Should Be    @{WORKERS}
 
 Stop Leaves Nothing Behind
-    [Tags]    smoke
+    [Tags]    smoke    core
     Given The Cluster Is Running
     ${session}=    Get Ray Session
     When Stop The Cluster
@@ -113,14 +114,14 @@ The Head Starts And Stops Alone
     And Every Node Should Be Clean
 
 Stopping A Stopped Cluster Succeeds
-    [Tags]    idempotent
+    [Tags]    idempotent    core
     Given The Cluster Is Stopped
     When Stop The Cluster
     Then The Operation Should Succeed
     And Every Node Should Be Clean
 
 A Taken Head Port Is Named
-    [Tags]    destructive
+    [Tags]    destructive    core
     Given The Cluster Is Stopped
     ${port}=    Get Setting    head.head_port
     And Inject Fault    port taken    the head

@@ -4,7 +4,7 @@ Documentation     Recovery scenarios: the cluster handles failures of nodes, con
 
 Resource          ../resources/cluster.resource
 
-Suite Setup       Bring The Lab Up With A Running Cluster
+Suite Setup       Bring The Lab Up With A Running Cluster    lean=True    shared=True
 Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Setup        The Supervised Cluster Is Running
 Test Teardown     Clean Up After The Test
@@ -16,6 +16,7 @@ Test Tags         recovery    orchestration    destructive
 *** Test Cases ***
 Failed Worker Is Repaired Automatically
     [Documentation]    Once the worker has run for a while, earlier repairs do not count any more.
+    [Tags]    core
     Given Configure    recovery.stable_after    0.1
     When Simulate Failure    worker-1
     Then Supervisor Should Report Node State    worker-1    recovering    within=5 s
@@ -193,6 +194,7 @@ Worker That Keeps Crashing Is Quarantined Until An Operator Starts It
 
 SSH Outage Is Reported And Nothing Is Restarted
     [Documentation]    The SSH server of a worker is down, Ray on it is healthy.
+    [Tags]    core
     ${before}=    Get Raylet Identity    worker-1
     When Inject Fault    sshd down    worker-1
     Then Supervisor Should Report    worker-1    sshd does not listen    within=20 s
@@ -246,6 +248,7 @@ Supervisor Reuses The Key Passphrase From The Start Command
 
 A Second Supervisor Is Refused
     [Documentation]    The first supervisor starts with the cluster, or with its head alone.
+    [Tags]    core
     Given Stop The Supervisor
     When Command Should Exit With    0    head start
     ${before}=    Get Supervisor Pid

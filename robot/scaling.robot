@@ -114,7 +114,7 @@ Unreachable Worker Does Not Block Others From Joining
 
 Crashed Worker Can Be Removed
     [Documentation]    The worker's logs are kept. The oldest sessions' logs are deleted to make room.
-    [Tags]    destructive
+    [Tags]    destructive    core
     ${session}=    Get Ray Session
     ${logs}=    Get Setting    worker.log_dir
     Given Run On Node    worker-2
@@ -149,6 +149,7 @@ Adding An Existing Worker Changes Nothing
 
 Removing An Unknown Worker Is Refused
     [Documentation]    The error lists the workers that can be removed.
+    [Tags]    core
     [Template]    Removing The Worker Should Be Refused
     # WORKER    EXPECTED ERROR
     ${SPARE}    neither in the configuration nor in the cluster    worker-1, worker-2
@@ -177,7 +178,7 @@ New Worker Is Stopped If The Head Cannot Confirm That It Joined
 Worker Joins Despite Stale Session Files
     [Documentation]    The leftovers of a crashed Ray are removed from the new worker, even if they fill the disk. So
     ...    are those of a failed first start. Shared data that a job linked into the session stays readable for others.
-    [Tags]    destructive
+    [Tags]    destructive    core
     Given Inject Fault    stale session directory    ${SPARE}
     And Create A Symlink In The Old Session Directory On Node    ${SPARE}
     And Make The Next Ray Start Fail On Node    ${SPARE}
@@ -191,7 +192,7 @@ Worker Joins Despite Stale Session Files
 
 Worker Without The Right Ray Version Is Refused
     [Documentation]    The error names the node and both versions; the head's Ray is not touched.
-    [Tags]    destructive
+    [Tags]    destructive    core
     [Template]    Adding A Worker That Uses Conda Should Be Refused
     # FAULT    EXPECTED ERROR
     wrong ray version    Ray 2.0.0    the head has Ray    nothing was started
@@ -268,7 +269,7 @@ Job Survives The Removal Of Nine Of Ten Workers
 *** Keywords ***
 Set Up The Lab For Scaling Tests
     [Documentation]    Two of the lab's workers are in the cluster, however many there are. Nothing is repaired.
-    Bring The Lab Up Without A Supervisor
+    Bring The Lab Up Without A Supervisor    lean=True    shared=True
     Set Configured Workers    @{WORKERS}
     Save The Configuration
 

@@ -4,7 +4,7 @@ Documentation     Checks the node state that `status` shows for each kind of fai
 Library           OperatingSystem
 Resource          ../resources/cluster.resource
 
-Suite Setup       Bring The Lab Up Without A Supervisor
+Suite Setup       Bring The Lab Up Without A Supervisor    lean=True    shared=True
 Suite Teardown    Show The Timeline And Tear Down The Lab
 Test Timeout      8 minutes
 

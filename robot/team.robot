@@ -5,7 +5,7 @@ Documentation     A cluster that a team can leave alone: operators do not undo e
 
 Resource          ../resources/team/steps.resource
 
-Suite Setup       Bring The Lab Up
+Suite Setup       Bring The Lab Up    lean=True    shared=True
 Suite Teardown    Tear Down The Lab
 Test Setup        Ensure The Shared Cluster Is Running
 Test Teardown     Clean Up After The Team Test

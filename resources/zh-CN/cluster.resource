@@ -17,14 +17,15 @@ Language: zh-CN
     [说明]    搭建实验环境并关闭监督进程，不启动集群。无法搭建则失败。
     ...
     ...    | 搭建没有监督进程的实验环境 |
-    Bring The Lab Up Without A Supervisor
+    [参数]    ${精简}=False    ${共用}=False
+    Bring The Lab Up Without A Supervisor    ${精简}    ${共用}
 
 搭建实验环境并运行集群
     [说明]    搭建实验环境，启动集群及其监督进程；给出的配置对整个用例集有效。有节点不在运行则失败。
     ...
     ...    | 搭建实验环境并运行集群 | head.num_cpus=0 |
-    [参数]    &{settings}
-    Bring The Lab Up With A Running Cluster    &{settings}
+    [参数]    ${精简}=False    ${共用}=False    &{settings}
+    Bring The Lab Up With A Running Cluster    ${精简}    ${共用}    &{settings}
 
 作业的答案应正确
     [说明]    让脚本 rounds_until_told.py 结束。它的每一轮都应正确，否则失败。

@@ -12,11 +12,12 @@ from robot.libraries.BuiltIn import BuiltIn
 from sage_cluster import SageError
 from sage_lab import Capability
 from sage_lab.model import list_topology_nodes
-from SageLibrary import keep_lab, lab_choice
+from SageLibrary import keep_lab, lab_choice, lean_ray
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
 from SageLibrary.odd_configuration import NO_RANDOMIZATION_SEED
+from SageLibrary.steps.handover import can_take_over_cluster
 from SageLibrary.tags import make_fault_tags
 from SageLibrary.waiting import scale_seconds
 
@@ -43,14 +44,23 @@ class LabKeywords(Component):
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         self._active_suite_count = 0
+        self._sharing_suite: tuple[int, int] | None = None
+        """The depth of the suite that shares its cluster, and the number of failed tests before that suite."""
+        self._is_cluster_left_running = False
 
     @keyword
-    def bring_the_lab_up(self, workers: int | None = None) -> None:
+    def bring_the_lab_up(self, workers: int | None = None, lean: bool = False, shared: bool = False) -> None:
         """Creates a lab with a head, the given number of workers and a spare node, ``new-worker``. Does not start Ray.
 
         Fails if the lab cannot be built. A lab that is already up (``sage-lab up``, ``vagrant up``) is used as it is
         and stays up. If that lab lacks a node that a test needs, the test is skipped. Suites can nest: the outermost
         `Tear Down The Lab` takes the lab down.
+
+        With ``lean=True``, Ray starts faster because it runs without its log and autoscaler monitors, metrics and
+        prestarted worker processes, and collects garbage rarely. Do not use it to test an application.
+
+        With ``shared=True``, a nested suite whose tests all pass leaves its cluster running. The next suite stops that
+        cluster, unless it is also shared and finds every node running with its own settings.
 
         These variables (``robot --variable NAME:value``) apply:
         - ``WORKER_COUNT``: the default for ``workers``, normally 2.
@@ -84,7 +94,19 @@ class LabKeywords(Component):
                 str(BuiltIn().get_variable_value("${RAY ENVIRONMENT}", "")),
                 None if uses_existing_machines else topology.workers,
             )
+        previous_config = self.context.lab.config_path.read_bytes() if self._is_cluster_left_running else None
         self.context.restore_initial_configuration()
+        is_own_manager = hasattr(self.context.cluster, "operations")  # other managers know neither option
+        if lean and is_own_manager:
+            self._make_ray_lean()
+        self._sharing_suite = (
+            (self._active_suite_count, len(self.context.failures)) if shared and is_own_manager else None
+        )
+        self._is_cluster_left_running = False
+        if previous_config and not (shared and can_take_over_cluster(self.context)):
+            self.context.lab.config_path.write_bytes(previous_config)  # it says where that cluster runs
+            self._stop_cluster()
+            self.context.restore_configuration()
         lab = self.context.lab
         logger.info(f"lab {lab.name}: {', '.join(node.name for node in lab.nodes)}; files in {lab.directory}")
 
@@ -100,7 +122,10 @@ class LabKeywords(Component):
 
         | Tear Down The Lab |
         """
+        is_shared_and_passed = self._sharing_suite == (self._active_suite_count, len(self.context.failures))
+        self._sharing_suite = None
         self._active_suite_count -= 1
+        self._is_cluster_left_running = is_shared_and_passed and self._active_suite_count > 0
         if (
             self._active_suite_count <= 0
             and self.context.has_lab
@@ -111,7 +136,10 @@ class LabKeywords(Component):
             return
         try:
             self.context.cleanups.close_scope()
-            self._stop_cluster()
+            if self._is_cluster_left_running:
+                self.context.stop_supervisor()
+            else:
+                self._stop_cluster()
         finally:
             if self._active_suite_count <= 0 and self.context.has_lab:
                 lab = self.context.lab
@@ -210,6 +238,12 @@ class LabKeywords(Component):
         """
         self.skip_unless_supported(Capability.POWER)
         self.context.lab.node(node).power_on()
+
+    def _make_ray_lean(self) -> None:
+        for node in self.context.lab.nodes:
+            self.shell_on(node.name, lean_ray.INSTALL_SCRIPT)
+            self.context.cleanups.add(partial(self.shell_on, node.name, lean_ray.REMOVE_SCRIPT))
+        self.context.configure_for_suite(lean_ray.make_lean_settings(self.context.cluster.config))
 
     def _keep_lab_for_inspection(self) -> None:
         lab = self.context.lab
