@@ -103,13 +103,13 @@ unit:           ## Run the quick unit tests, which need no lab
 	@provision/controller/install.sh dev
 	@. .venv/bin/activate && scripts/unit.sh -m 'not slow' tests/unit
 
-test:           ## Run lint, the unit tests with coverage, and the smoke tests on nodes (root)
+test:           ## Run lint, the quick unit tests and the core tests on nodes; TIER=ci adds more (root)
 	@provision/controller/install.sh dev
-	@scripts/test.sh
+	@scripts/test.sh $(TIER)
 
-nightly:        ## Run all non-slow tests and some planted defects; in parts with SHARD=1..20, then SHARD=merge (root)
+nightly:        ## Run the managers' suites, a row of each application and the day's slice; SHARD=all runs all slices (root)
 	@NIGHTLY=1 provision/controller/install.sh dev
-	@scripts/test.sh all $(SHARD)
+	@scripts/test.sh nightly $(SHARD)
 
 wheel:          ## Install the wheel outside the checkout, create a project there, and run its tests
 	@scripts/wheel.sh

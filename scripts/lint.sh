@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Check style, formatting, types, import rules, unused suite vocabulary, and that every test can be collected.
+# Check style, formatting, types, import rules and unused suite vocabulary.
 set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/.."
 . .venv/bin/activate
 trap wait EXIT
 # Restore SIGINT, which a script's background jobs would otherwise ignore.
 # mypy runs in the background because it takes as long as all other checks together.
-env --default-signal=INT mypy -p sage_cluster -p sage_lab -p SageLibrary -p sage_results -p sage_test -p sage_cli -p benchmarks &
+env --default-signal=INT mypy -p sage_cluster -p sage_lab -p SageLibrary -p sage_results -p sage_test -p sage_cli -p benchmarks \
+    -p scripts.tiers &
 types=$!
 ruff check .
 ruff format --check .
@@ -17,5 +18,4 @@ vermin --quiet --no-tips --violations --target=3.9- libraries/*/on_node librarie
 robocop format --check --diff robot resources
 robocop check robot resources
 python scripts/unused_words.py
-pytest --collect-only --quiet --disable-warnings | grep -v ::
 wait "$types"

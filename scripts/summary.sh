@@ -6,7 +6,7 @@ cd "$(dirname "$(readlink -f "$0")")/.."
 results="$1"
 exec 3>&1   # the step's log, where GitHub finds its annotations
 [[ -z "${GITHUB_STEP_SUMMARY:-}" ]] || exec >>"$GITHUB_STEP_SUMMARY"
-# Show all layers of `make nightly`, because the suites can pass while lint or unit tests fail.
+# Show all steps of `make nightly`, because the suites can pass while lint or unit tests fail.
 [[ ! -s "$results/layers.txt" ]] || printf '```%s\n```\n\n' "$(cat "$results/layers.txt")"
 if [[ ! -s "$results/output.xml" ]]; then
     echo "The run left no results in $results: see the step that failed."

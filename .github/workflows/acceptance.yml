@@ -1,4 +1,4 @@
-# Pull requests: lint, types, unit tests, and the lifecycle suite on containers. Nightly: everything, the newest versions of
+# Pull requests: lint, types, unit tests, and the lifecycle suite on containers. Nightly: `make nightly`, the newest versions of
 # all packages, the lifecycle suite under Docker Compose and on machines by User Mode Linux, and four suites on KVM by a
 # self-hosted runner (docs/labs.md). The report, the JUnit files and the coverage are artifacts, the verdict is on the
 # job's page, and a failed night opens an issue.
@@ -59,50 +59,16 @@ jobs:
           name: lifecycle
           path: results
 
-  shards:
-    name: nightly shard ${{ matrix.shard }}
+  nightly:
+    name: the managers' suites, a row of each application and the day's slice
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
-    timeout-minutes: 75
-    strategy:
-      fail-fast: false
-      matrix:
-        shard: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20]
+    timeout-minutes: 200
     steps:
       - uses: actions/checkout@v6
         with:
           fetch-depth: 0 # the upgrade tests run the code of earlier releases
-      - run: sudo timeout --signal=INT --kill-after=5m 60m make nightly SHARD=${{ matrix.shard }}
-      - name: Summary
-        if: always()
-        run: |
-          sudo chown -R "$USER" results
-          scripts/summary.sh results/nightly/${{ matrix.shard }}
-      - name: Sweep
-        if: always()
-        run: sudo .venv/bin/sage-lab sweep --all
-      - if: always()
-        uses: actions/upload-artifact@v6
-        with:
-          name: shard-${{ matrix.shard }}
-          path: results/nightly
-
-  everything:
-    name: the verdict of all nightly shards
-    needs: shards
-    if: always() && (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch')
-    runs-on: ubuntu-24.04
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@v6
-        with:
-          fetch-depth: 0 # `git describe` must name the commit as it does in the shards
-      - uses: actions/download-artifact@v6
-        with:
-          pattern: shard-*
-          merge-multiple: true
-          path: results/nightly
-      - run: sudo timeout --signal=INT --kill-after=5m 20m make nightly SHARD=merge
+      - run: sudo timeout --signal=INT --kill-after=5m 180m make nightly
       - name: Summary
         if: always()
         run: |
@@ -114,7 +80,7 @@ jobs:
       - if: always()
         uses: actions/upload-artifact@v6
         with:
-          name: everything
+          name: nightly
           path: results
 
   newest:
@@ -244,7 +210,7 @@ jobs:
 
   notify:
     name: report a failed night
-    needs: [unit, everything, newest, fresh, compose, full-machines, kvm]
+    needs: [unit, nightly, newest, fresh, compose, full-machines, kvm]
     # A job that runs into its time limit counts as cancelled, not as failed.
     if: >-
       always() && github.event_name == 'schedule' &&

@@ -72,7 +72,7 @@ def test_pull_requests_get_lint_unit_tests_and_containers_and_nights_get_everyth
     assert {"pull_request", "schedule"} <= set(WORKFLOW[True])  # YAML reads the word "on" as true
     assert "if" not in JOBS["unit"]
     assert "pull_request" in JOBS["containers"]["if"]
-    nightly = {"everything", "newest", "fresh", "compose", "full-machines", "kvm"}
+    nightly = {"nightly", "newest", "fresh", "compose", "full-machines", "kvm"}
     assert all("schedule" in JOBS[name]["if"] for name in (*nightly, "notify"))
     assert set(JOBS["notify"]["needs"]) == {"unit", *nightly}
 
@@ -115,8 +115,3 @@ def test_every_make_target_and_script_that_is_named_exists() -> None:
         assert re.search(rf"^{target}:", makefile, re.MULTILINE), target
     for script in re.findall(r"(?<!\S)provision/\S+\.sh", text):
         assert (PROJECT / script).is_file(), script
-
-
-def test_the_matrix_has_every_nightly_shard():
-    (shard_count,) = re.findall(r"SHARD=1\.\.(\d+)", (PROJECT / "Makefile").read_text(encoding="utf-8"))
-    assert JOBS["shards"]["strategy"]["matrix"]["shard"] == list(range(1, int(shard_count) + 1))

@@ -1,0 +1,1 @@
+"""The project's own test tiers: what each runs, and its verdict. `scripts/test.sh` starts them."""

@@ -1,0 +1,156 @@
+"""Says which tests each tier runs. tests/unit/test_tiers.py checks that none is left out."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+
+from scripts.tiers.steps import Pytest, Step, Suites
+
+ROOT = Path(__file__).parents[2]
+Stage = tuple[Step, ...]
+"""Steps that run at the same time. The load is sized for two CPUs, because a starved test misses its deadlines."""
+
+RAY_RELEASES = (
+    *("2.49.2", "2.50.1", "2.51.2", "2.52.1", "2.53.0", "2.54.1", "2.55.1"),
+    *("2.56.1", "2.57.1", "2.58.2", "2.59.0", "2.60.1", "2.61.0"),
+)
+"""The newest patch of each minor release that pyproject.toml allows."""
+DEFECT_SHARDS = 60
+APPLICATION_ROWS = (
+    "A Service Survives A Killed Raylet",
+    "A Service Loses No Writes When Its Database Is Killed",
+    "A Job Survives A Killed Raylet",
+    "Ray Data Yields Each Row Exactly Once: raylet killed",
+    "Ray Train Resumes From The Last Checkpoint: raylet killed",
+    "Ray Tune Finishes Every Trial: raylet killed",
+    "Job That Uses Redis Survives Redis Outages",
+    "Training Resumes After A Fault And Produces The Same Model Weights: raylet killed",
+)
+"""One row for each directory of resources/applications."""
+
+
+@dataclass(frozen=True)
+class Tier:
+    """A run with one verdict.
+
+    ``budget`` is in CPU seconds. If at most ``max_reruns`` tests fail, each is rerun once. A tier that has
+    ``min_first_pass_percent`` also reruns unit tests. ``traces_everything`` measures the coverage of all steps.
+    """
+
+    name: str
+    stages: tuple[Stage, ...]
+    budget: int | None = None
+    max_reruns: int = 3
+    min_first_pass_percent: int = 0
+    traces_everything: bool = False
+
+
+def _in_sequence(*steps: Step) -> tuple[Stage, ...]:
+    return tuple((step,) for step in steps)
+
+
+def _find_integration_files(*patterns: str) -> tuple[str, ...]:
+    directory = ROOT / "tests/integration"
+    return tuple(str(path.relative_to(ROOT)) for pattern in patterns for path in sorted(directory.glob(pattern)))
+
+
+def _make_slices() -> dict[str, tuple[Stage, ...]]:
+    """Divide the tests that do not run every night. An integration file goes to the first slice that matches it."""
+    taken: set[str] = set()
+
+    def integration(name: str, *patterns: str) -> Pytest:
+        paths = tuple(path for path in dict.fromkeys(_find_integration_files(*patterns)) if path not in taken)
+        taken.update(paths)
+        return Pytest(name, paths=paths, markers="not smoke")
+
+    def suite(name: str, *exclude: str) -> Suites:
+        return Suites(name, path=f"robot/{name}.robot", exclude=("slow", *exclude))
+
+    old_releases = ("*/test_*upgrade.py", "*/test_head_directory.py", "*/test_launcher.py")
+    steps_by_slice: dict[str, tuple[Step, ...]] = {
+        "releases": (integration("releases", *old_releases), suite("track-record")),
+        "serve": (suite("applications", "batch"),),
+        "supervisor": (
+            integration("supervisor", "sage_cluster/test_supervisor*.py", "*/test_keep_workers.py"),
+            suite("failover"),
+        ),
+        "batch": (Suites("batch", path="robot/applications.robot", include=("batch",)),),
+        "managers": (integration("managers", "sage_cluster/test_*.py"),),
+        "work": (suite("work"), suite("services")),
+        "try": (integration("try", "sage_test/test_*.py"),),
+        "environment": (suite("environment"),),
+        "guides": (integration("guides", "*/test_guide_followed.py", "*/test_application_verdicts.py"),),
+        "training": (suite("training"),),
+        "lab": (integration("lab", "**/test_*.py"),),
+    }
+    return {name: _in_sequence(*steps) for name, steps in steps_by_slice.items()}
+
+
+SLICES = _make_slices()
+LINT = Step("lint", ("scripts/lint.sh",))
+INTEGRATION_SMOKE = Pytest("integration", paths=("tests/integration",), markers="smoke")
+COVERAGE_GATE = Step("coverage", ("coverage", "report"))
+
+QUICK = Tier(
+    "make test",
+    _in_sequence(
+        LINT,
+        Pytest("unit", paths=("tests/unit",), markers="not slow", on_nodes=False),
+        Suites("acceptance", include=("quick", "core"), is_main=True),
+    ),
+    budget=1300,
+)
+CI = Tier(
+    ".ci/run",
+    (
+        (LINT,),
+        (Pytest("unit", ("--cov", "--cov-report="), paths=("tests/unit",), on_nodes=False),),
+        (COVERAGE_GATE,),
+        (
+            # The services and the managed environment take minutes each; the nightly run has them.
+            Suites(
+                "acceptance",
+                include=("quick", "core", "smoke"),
+                exclude=("slow", "applicationsNOTcore", "upgrade"),
+                is_main=True,
+            ),
+            INTEGRATION_SMOKE,
+        ),
+        (
+            Step("wheel", ("make", "wheel"), uses_venv=False),
+            Step("debian-13", ("make", "fresh", "DISTRIBUTIONS=debian-13", "COMMANDS=lifecycle"), uses_venv=False),
+        ),
+    ),
+    budget=35 * 60 * 2,
+)
+
+
+def list_nightly_parts(day: int) -> dict[str, tuple[Stage, ...]]:
+    """Return the parts that run every night. ``day`` selects the Ray release and the planted defects."""
+    sliced_tags = ("applications", "training", "work", "failover", "upgrade", "track-record")
+    ray = RAY_RELEASES[day % len(RAY_RELEASES)]
+    defects = ("sage-test", "defects", "--lanes", "2", "--shard", f"{day % DEFECT_SHARDS + 1}/{DEFECT_SHARDS}")
+    return {
+        "checks": _in_sequence(LINT, Pytest("unit", paths=("tests/unit", "tests/simulation"), on_nodes=False)),
+        # The first suites wait more than they compute, and have no tight time limits.
+        "suites": ((Suites("acceptance", exclude=("slow", *sliced_tags), is_main=True), INTEGRATION_SMOKE),),
+        "rows": _in_sequence(
+            Suites("rows", tests=APPLICATION_ROWS),
+            Suites(f"ray-{ray}", environ={"SAGE_LAB_RAY": ray}, path="robot/defaults.robot"),
+            Step("defects", defects),
+        ),
+    }
+
+
+def make_nightly_tier(name: str, *parts: tuple[Stage, ...], budget: int | None = None, traced: bool = False) -> Tier:
+    """Return a tier of these parts with the nightly verdict: no test fails twice, and 99 % pass at once."""
+    stages = tuple(stage for part in parts for stage in part)
+    return Tier(name, stages, budget, max_reruns=10, min_first_pass_percent=99, traces_everything=traced)
+
+
+def make_tonights_tier(day: int) -> Tier:
+    """Return what `make nightly` runs on a day, counted from 1970: the fixed parts and one slice."""
+    name = list(SLICES)[day % len(SLICES)]
+    parts = (*list_nightly_parts(day).values(), SLICES[name])
+    return make_nightly_tier(f"make nightly with the slice '{name}'", *parts, budget=110 * 60 * 2)
