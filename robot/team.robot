@@ -5,7 +5,7 @@ Documentation     A cluster that a team can leave alone: operators do not undo e
 
 Resource          ../resources/team/steps.resource
 
-Suite Setup       Bring The Lab Up    lean=True    shared=True
+Suite Setup       Bring The Lab Up    lean=True
 Suite Teardown    Tear Down The Lab
 Test Setup        Ensure The Shared Cluster Is Running
 Test Teardown     Clean Up After The Team Test
@@ -212,6 +212,8 @@ Enabling Authentication Locks Out Clients Without A Token
 Team Members Get The Authentication Token Automatically
     [Setup]    Remove File    ${TEAM}/token
     Given Configure    cluster.auth_token_path    ${TEAM}/token
+    # `ray status` prints what the autoscaler's monitor writes, and a lean Ray has none.
+    And Configure    head.ray_args    []
     And The Supervised Cluster Is Running
     And Remove File    ${TEAM}/token
     And Command Should Exit With    0    start --dry-run
