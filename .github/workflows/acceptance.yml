@@ -90,7 +90,7 @@ jobs:
     timeout-minutes: 75
     steps:
       - uses: actions/checkout@v6
-      - run: sudo timeout --signal=INT --kill-after=5m 60m make test NEWEST=1
+      - run: sudo timeout --signal=INT --kill-after=5m 60m make test TIER=ci NEWEST=1
       - name: Summary
         if: always()
         run: |
