@@ -47,7 +47,7 @@ def test_the_page_is_current() -> None:
 
 
 def test_the_page_names_no_path_of_this_machine() -> None:
-    assert str(ROOT) not in PAGE
+    assert not re.search(rf"{re.escape(str(ROOT))}\b", PAGE)
     assert "```\n```" not in PAGE
 
 
