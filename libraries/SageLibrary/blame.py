@@ -21,7 +21,7 @@ from SageLibrary.work.checks import Violation
 
 TIMEOUT_MESSAGE_PATTERN = re.compile(
     r"within \d|in time|timed out|timeout|took \d|detected after \d|stalled for \d|s at most|"
-    r"no answer|did not answer|does not answer|no heartbeat|had not ended|after retrying for \d",
+    r"(?<!\d and )no answer|did not answer|does not answer|no heartbeat|had not ended|after retrying for \d",
     re.IGNORECASE,
 )
 """Matches the timeout messages of keywords, cluster managers and Ray.
