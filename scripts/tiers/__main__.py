@@ -10,7 +10,7 @@ from pathlib import Path
 
 import click
 from scripts.tiers.contents import CI, QUICK, SLICES, Tier, list_nightly_parts, make_nightly_tier, make_tonights_tier
-from scripts.tiers.runner import Runner, read_cpu_seconds
+from scripts.tiers.runner import INTERRUPT_SIGNALS, Runner, read_cpu_seconds
 from scripts.tiers.skipped import describe_skipped
 from scripts.tiers.steps import TestStep
 from scripts.tiers.verdict import describe_results, find_objections
@@ -107,7 +107,7 @@ def run_nightly(shard: str, day: int) -> int:
 def main(tier: str, shard: str) -> None:
     """Run a tier of the project's tests; see docs/contributing.md."""
     # SIGINT is ignored in a script's background job, and the steps would inherit that.
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+    for number in INTERRUPT_SIGNALS:
         signal.signal(number, signal.default_int_handler)
     if tier == "nightly":
         sys.exit(run_nightly(shard, int(time.time() // 86400)))

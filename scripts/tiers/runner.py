@@ -23,12 +23,27 @@ UNSET_VARIABLES = frozenset({"PYTHONDONTWRITEBYTECODE", "MAKEFLAGS", "MAKELEVEL"
 """Without bytecode, hundreds of processes would each compile the libraries. RERUN would hide first attempts."""
 FAILED_TEST_EXIT_STATUSES = {"pytest": {1}, "scripts/unit.sh": {1}, "sage-test": {1, 3, 4}}
 """The exit statuses with which a program has run to its end and found failures."""
+INTERRUPT_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 def read_cpu_seconds() -> float:
     """Return the CPU time that this machine has used. A lab's processes are not children of the tests."""
     times = psutil.cpu_times()
     return float(times.user + times.nice + times.system + times.irq + times.softirq)
+
+
+@contextmanager
+def _defer_interrupts() -> Iterator[None]:
+    """Raise KeyboardInterrupt only after the block. A signal mask would not do, because children inherit it."""
+    received: list[int] = []
+    handlers = {each: signal.signal(each, lambda number, _: received.append(number)) for each in INTERRUPT_SIGNALS}
+    try:
+        yield
+    finally:
+        for number, handler in handlers.items():
+            signal.signal(number, handler)
+    if received:
+        raise KeyboardInterrupt
 
 
 class Runner:
@@ -123,7 +138,8 @@ class Runner:
                 if step.uses_venv:
                     environ["PATH"] = f"{Path.cwd()}/.venv/bin:{environ['PATH']}"
                     environ.setdefault("SAGE_LAB_PROVIDER", "container")  # even if `vagrant up` has made machines
-                with (self._directory / f"{log_name}.txt").open("wb") as log:
+                # An interrupt inside Popen would leave a process that is not in the list.
+                with (self._directory / f"{log_name}.txt").open("wb") as log, _defer_interrupts():
                     processes.append(
                         subprocess.Popen(
                             command, env=environ, stdin=subprocess.DEVNULL, stdout=log, stderr=log, process_group=0

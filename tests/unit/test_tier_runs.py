@@ -166,3 +166,23 @@ def test_a_signal_ends_every_step_and_sweeps_the_lab(number):
     assert running.wait(20) != 0
     assert [pid for pid in map(int, pids.read_text().split()) if psutil.pid_exists(pid)] == []
     assert Path("swept").read_text() == "sweep\n"
+
+
+def test_a_signal_during_the_start_of_a_step_ends_that_step():
+    make_program(Path("scripts/lint.sh"), "#!/bin/sh\nexec sleep 60\n")
+    program = """
+import signal, subprocess
+from scripts.tiers.__main__ import main
+def start(command, real=subprocess.Popen, **options):
+    process = real(command, **options)
+    if command == ["scripts/lint.sh"]:
+        print(process.pid, file=open("pid", "w"), flush=True)
+        while open(f"/proc/{process.pid}/comm").read() != "sleep\\n": pass
+        signal.raise_signal(signal.SIGTERM)
+    return process
+subprocess.Popen = start
+main([])
+"""
+    environ = {**os.environ, "PYTHONPATH": str(ROOT)}
+    assert subprocess.run([sys.executable, "-c", program], env=environ, timeout=30, check=False).returncode != 0
+    assert not psutil.pid_exists(int(Path("pid").read_text()))
