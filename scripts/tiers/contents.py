@@ -130,15 +130,15 @@ def list_nightly_parts(day: int) -> dict[str, tuple[Stage, ...]]:
     """Return the parts that run every night. ``day`` selects the Ray release and the planted defects."""
     sliced_tags = ("applications", "training", "work", "failover", "upgrade", "track-record")
     ray = RAY_RELEASES[day % len(RAY_RELEASES)]
-    defects = ("sage-test", "defects", "--lanes", "2", "--shard", f"{day % DEFECT_SHARDS + 1}/{DEFECT_SHARDS}")
+    defects = ("sage-test", "defects", "--shard", f"{day % DEFECT_SHARDS + 1}/{DEFECT_SHARDS}")
     return {
         "checks": _in_sequence(LINT, Pytest("unit", paths=("tests/unit", "tests/simulation"), on_nodes=False)),
         # The first suites wait more than they compute, and have no tight time limits.
         "suites": ((Suites("acceptance", exclude=("slow", *sliced_tags), is_main=True), INTEGRATION_SMOKE),),
         "rows": _in_sequence(
-            Suites("rows", tests=APPLICATION_ROWS),
+            Step("defects", defects),  # one lane: a defect's failure in a starved lab is blamed on the lab
             Suites(f"ray-{ray}", environ={"SAGE_LAB_RAY": ray}, path="robot/defaults.robot"),
-            Step("defects", defects),
+            Suites("rows", tests=APPLICATION_ROWS),
         ),
     }
 
@@ -152,5 +152,7 @@ def make_nightly_tier(name: str, *parts: tuple[Stage, ...], budget: int | None =
 def make_tonights_tier(day: int) -> Tier:
     """Return what `make nightly` runs on a day, counted from 1970: the fixed parts and one slice."""
     name = list(SLICES)[day % len(SLICES)]
-    parts = (*list_nightly_parts(day).values(), SLICES[name])
+    fixed = list_nightly_parts(day)
+    # What has not run for the longest time is the likeliest to fail, so it runs first.
+    parts = (SLICES[name], fixed.pop("rows"), *fixed.values())
     return make_nightly_tier(f"make nightly with the slice '{name}'", *parts, budget=110 * 60 * 2)
