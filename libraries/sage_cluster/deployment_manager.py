@@ -20,6 +20,7 @@ from sage_cluster.context import ClusterContext
 from sage_cluster.deployment.package import Package, make_package, render_node_config
 from sage_cluster.deployment.plain_directory import should_deploy_without_build, wrap_directory_as_wheel
 from sage_cluster.deployment.platform import NodePlatform, check_versions_match_head
+from sage_cluster.deployment.project_files import PYPROJECT_FILE_NAME, refuse_own_sources
 from sage_cluster.deployment.requirements import read_requirements
 from sage_cluster.deployment.session import NodeDeployer, NodeSession
 from sage_cluster.deployment.source_tree import (
@@ -282,6 +283,7 @@ class DeploymentManager:
         path = Path(project_path).absolute()
         if path.suffix == ".whl":
             return read_wheel(path), ()
+        refuse_own_sources(path / PYPROJECT_FILE_NAME)
         tree = read_source_tree(path, settings.exclude, self.config)
         return wrap_directory_as_wheel(tree) if should_deploy_without_build(path) else read_cached_wheel(
             self._open_wheel_cache().build(tree)

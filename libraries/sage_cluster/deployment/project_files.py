@@ -8,8 +8,6 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from packaging.utils import canonicalize_name
-
 from sage_cluster.errors import DeploymentError
 
 PYPROJECT_FILE_NAME = "pyproject.toml"
@@ -35,6 +33,30 @@ def read_project_requirements(path: Path, extras: tuple[str, ...] = ()) -> list[
         ) from error
 
 
+def refuse_own_sources(path: Path) -> None:
+    """Raise DeploymentError if a pyproject.toml, or the root of its workspace, names a source or an index."""
+    for file in (path, *(directory / PYPROJECT_FILE_NAME for directory in path.absolute().parent.parents)):
+        try:
+            tool_table = tomllib.loads(file.read_text("utf-8-sig")).get("tool", {})
+        except (OSError, ValueError):
+            continue
+        uv_table, poetry_table = tool_table.get("uv", {}), tool_table.get("poetry", {})
+        if file != path and "workspace" not in uv_table:
+            continue
+        sourced_names = [
+            name
+            for name, entry in poetry_table.get("dependencies", {}).items()
+            if any(CUSTOM_PACKAGE_SOURCE_KEYS & set(each) for each in (entry if isinstance(entry, list) else [entry]))
+        ]
+        indexes = [*uv_table.get("index", ()), *poetry_table.get("source", ())]
+        if names := [*uv_table.get("sources", ()), *sourced_names, *(index.get("name", "") for index in indexes)]:
+            raise DeploymentError(
+                f"{', '.join(names).lower()} does not come from the default package index",
+                where=str(file),
+                fix="name a requirements file with an --index-url or --find-links that has its wheel",
+            )
+
+
 def _iter_pinned_versions(lockfile: dict[str, Any]) -> Iterator[str]:
     for package in lockfile["package"]:
         if "registry" in package.get("source", {"registry"}):
@@ -44,8 +66,9 @@ def _iter_pinned_versions(lockfile: dict[str, Any]) -> Iterator[str]:
 
 
 def _iter_dependencies(path: Path, pyproject: dict[str, Any], extras: tuple[str, ...]) -> Iterator[str]:
+    refuse_own_sources(path)
     project, tool_table = pyproject.get("project", {}), pyproject.get("tool", {})
-    uv_table, poetry_table = tool_table.get("uv", {}), tool_table.get("poetry", {})
+    poetry_table = tool_table.get("poetry", {})
     dependencies = project.get("dependencies", []) + [
         entry for name in extras for entry in project["optional-dependencies"][name]
     ]
@@ -57,23 +80,7 @@ def _iter_dependencies(path: Path, pyproject: dict[str, Any], extras: tuple[str,
         for name, constraint in poetry_dependencies.items()
         for line in _convert_poetry_dependency(name, constraint)
     ]
-    source_by_package = {
-        canonicalize_name(name): source for name, source in (uv_table.get("sources", {}) | poetry_dependencies).items()
-    }
-    for line in dependencies:
-        name = canonicalize_name(re.split(r"[^\w.-]", line.strip())[0])
-        source = source_by_package.get(name, {})
-        # Refuse other sources: the default index may have an unrelated package with the same name.
-        if any(CUSTOM_PACKAGE_SOURCE_KEYS & set(entry) for entry in (source if isinstance(source, list) else [source])):
-            raise DeploymentError(
-                f"{name} does not come from the default package index",
-                where=str(path),
-                fix="name a requirements file with an --index-url or --find-links that has its wheel",
-            )
-        yield line
-    for package_index in uv_table.get("index", ()):
-        if not package_index.get("explicit"):
-            yield f"--{'' if package_index.get('default') else 'extra-'}index-url {package_index['url']}"
+    yield from dependencies
     if not dependencies and "dependencies" in project.get("dynamic", ()):
         requirements_files = tool_table["setuptools"]["dynamic"]["dependencies"]["file"]
         yield from (
