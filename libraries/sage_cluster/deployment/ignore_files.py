@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import codecs
+import os
+import re
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
@@ -9,6 +12,45 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 
 from pathspec import GitIgnoreSpec
+
+from sage_cluster.errors import DeploymentError
+
+RANGE_BY_POSIX_CLASS = {"alnum": "0-9A-Za-z", "alpha": "A-Za-z", "digit": "0-9", "xdigit": "0-9A-Fa-f"}
+RANGE_BY_POSIX_CLASS |= {"lower": "a-z", "upper": "A-Z", "blank": " \t", "space": " \t", "punct": "!-/:-@^-`{-~"}
+
+
+def compile_patterns(lines: Iterable[str]) -> GitIgnoreSpec:
+    """Compile patterns as git does: an invalid one matches nothing, and a reversed range only its first character."""
+
+    def translate_brackets(match: re.Match[str]) -> str:
+        text = re.sub(r"\[:(\w+):\]", lambda name: RANGE_BY_POSIX_CLASS.get(name[1], name[0]), match[0])
+        return re.sub(r"([^\[])-([^\]])", lambda pair: pair[1] if pair[1] > pair[2] else pair[0], text)
+
+    patterns = []
+    for line in lines:
+        with suppress(ValueError, re.error):
+            translated = re.sub(r"(?<!\\)\[(?:\[:\w+:\]|[^\]])+\]", translate_brackets, line)
+            patterns += [each for each in GitIgnoreSpec.from_lines([translated]).patterns if each.include is not None]
+    return GitIgnoreSpec(patterns)
+
+
+def _read_ignore_file(path: Path) -> list[str]:
+    """Return the lines of a file in UTF-8, UTF-16 or UTF-32. Raises DeploymentError: a guess could upload secrets."""
+    try:
+        data = path.read_bytes()
+    except OSError as error:
+        raise DeploymentError(
+            f"the ignore file cannot be read: {error.strerror}; nothing was sent", where=str(path), fix="correct it"
+        ) from error
+    is_utf32 = data.startswith((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE))
+    is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    text = data.decode("utf-32" if is_utf32 else "utf-16" if is_utf16 else "utf-8-sig", "replace")
+    lines = re.split(r"\r\n?|\n", text)
+    if "\0" in text or any("\ufffd" in line and not line.startswith("#") for line in lines):
+        raise DeploymentError(
+            "the ignore file is not Unicode text; nothing was sent", where=str(path), fix="save it as UTF-8"
+        )
+    return lines
 
 
 @dataclass(frozen=True)
@@ -23,19 +65,15 @@ class IgnoreRules:
 
     def with_patterns(self, directory: Path, lines: Iterable[str]) -> IgnoreRules:
         """Return a copy of these rules with more patterns added. Invalid patterns are skipped, as in git."""
-        valid_lines = []
-        for line in lines:
-            with suppress(ValueError):
-                if any(pattern.include is not None for pattern in GitIgnoreSpec.from_lines([line]).patterns):
-                    valid_lines.append(line)
-        return IgnoreRules((*self.pattern_sets, (directory, tuple(valid_lines), GitIgnoreSpec.from_lines(valid_lines))))
+        spec = compile_patterns(lines)
+        return IgnoreRules((*self.pattern_sets, (directory, tuple(str(each.pattern) for each in spec.patterns), spec)))
 
     def with_ignore_file(self, directory: Path, file_name: str) -> IgnoreRules:
-        """Return these rules extended with the patterns in an ignore file. A missing file adds nothing."""
+        """Return these rules extended with the patterns in an ignore file. Raises DeploymentError."""
         file = directory / file_name
-        if not file.is_file():
+        if not os.path.lexists(file) or file.is_dir():
             return self
-        return self.with_patterns(directory, file.read_text("utf-8-sig", "replace").splitlines())
+        return self.with_patterns(directory, _read_ignore_file(file))
 
     def find_matching_pattern(self, path: Path, *, is_directory: bool) -> str:
         """Return the pattern that decides whether a path is ignored, or "" if no pattern matches.

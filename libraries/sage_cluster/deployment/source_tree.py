@@ -11,11 +11,9 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from pathlib import Path
 
-from pathspec import GitIgnoreSpec
-
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.deployment.cluster_secrets import ClusterSecrets
-from sage_cluster.deployment.ignore_files import IgnoreRules, read_inherited_git_rules
+from sage_cluster.deployment.ignore_files import IgnoreRules, compile_patterns, read_inherited_git_rules
 from sage_cluster.deployment.never_packaged import (
     contains_access_token,
     contains_any_token,
@@ -211,7 +209,7 @@ class _TreeScanner:
         self.explicitly_included_paths: set[str] = set()
         self._root = root
         self._options = options
-        self._deploy_exclude_spec = GitIgnoreSpec.from_lines(options.exclude)
+        self._deploy_exclude_spec = compile_patterns(options.exclude)
         self._secrets = ClusterSecrets.from_config(options.config)
         self._home = Path.home().resolve()
 
