@@ -12,11 +12,13 @@ import json
 import os
 import shutil
 import sys
+from functools import partial
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
 import rattler
 from rattler import package_streaming
+from rattler.exceptions import GatewayError
 
 
 async def solve(
@@ -32,7 +34,8 @@ async def solve(
         else []
     )
     offline_records = [await rattler.RepoDataRecord.from_package_archive(path) for path in offline_package_paths]
-    records = await rattler.solve(
+    solve_with = partial(
+        rattler.solve,
         [] if offline_dir else [channel],
         specs,
         platforms=[rattler.Subdir(conda_platform), "noarch"],
@@ -42,6 +45,12 @@ async def solve(
             for name, version in {"__glibc": glibc_version, "__linux": "3.10", "__unix": "0"}.items()
         ],
     )
+    client = rattler.Client.default_client()  # unlike a gateway's own, it knows the user's passwords
+    try:
+        records = await solve_with(gateway=rattler.Gateway(client=client))
+    except GatewayError:  # a mirror on S3 answers 403 instead of 404 if it has no sharded index
+        whole_index = rattler.SourceConfig(sharded_enabled=False)
+        records = await solve_with(gateway=rattler.Gateway(client=client, default_config=whole_index))
     records_by_name = {record.name.normalized: record for record in records}
     sorted_records = (
         records_by_name[package.name.normalized] for package in rattler.PackageRecord.sort_topologically(list(records))
