@@ -6,6 +6,7 @@ import codecs
 import csv
 import io
 import re
+from collections import Counter
 from pathlib import Path
 
 DELIMITERS = ",;\t"
@@ -22,7 +23,9 @@ def read_csv_rows(path: Path) -> dict[int, dict[str, str]]:
         delimiter, text = sep_directive_match[1], text[sep_directive_match.end() :]
     else:
         delimiter = max(DELIMITERS, key=re.sub(r'"[^"]*"', "", text.lstrip().partition("\n")[0]).count)
-    reader = csv.reader(io.StringIO(text, newline=""), delimiter=delimiter, strict=True)
+    # Spaces after delimiters are layout if the column names have them too; otherwise they belong to the values.
+    is_spaced = f"{delimiter} " in text.lstrip().partition("\n")[0]
+    reader = csv.reader(io.StringIO(text, newline=""), delimiter=delimiter, strict=True, skipinitialspace=is_spaced)
     try:
         rows = {number: cells for number, cells in enumerate(reader, start=1) if any(map(str.strip, cells))}
     except csv.Error as error:
@@ -30,7 +33,7 @@ def read_csv_rows(path: Path) -> dict[int, dict[str, str]]:
     column_names = [name.strip() for name in rows.pop(min(rows, default=0), [])]
     if not rows:
         raise ValueError(f"{path} has no data; write the column names in the first row, and values below them")
-    if duplicate_names := [name for name in column_names if name and column_names.count(name) > 1]:
+    if duplicate_names := [name for name, count in Counter(column_names).items() if name and count > 1]:
         raise ValueError(f"{path} has two columns '{duplicate_names[0]}'; rename one")
     for number, cells in rows.items():
         if any(cells[len(column_names) :]):

@@ -36,7 +36,7 @@ def fill_body_placeholders(text: str, values: Mapping[str, str]) -> str:
     """
     try:
         json.loads(_PLACEHOLDER_PATTERN.sub("1", text))
-    except ValueError:
+    except (ValueError, RecursionError):
         return fill_placeholders(text, values)
     return _JSON_STRING_OR_PLACEHOLDER.sub(
         lambda part: fill_placeholders(part[0], values, str if part[1] else _escape_json), text

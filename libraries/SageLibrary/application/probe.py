@@ -130,7 +130,7 @@ def _try_parse_json(text: str) -> Any:  # noqa: ANN401 - any JSON value
     """Parse the text as JSON, or return it unchanged if it is not JSON."""
     try:
         return json.loads(text)
-    except ValueError:
+    except (ValueError, RecursionError):
         return text
 
 

@@ -27,6 +27,7 @@ def mix(tmp_path):
         ('item,price\r\n茶,"1,5"\r\n,\r\n', "utf-8-sig"),
         ("item;price;;\n茶;1,5;;\n", "utf-8"),
         ("item\tprice\r\n茶\t1,5\r\n", "utf-16"),
+        ('item, price\n茶, "1,5"\n', "utf-8"),
         ("sep=|\nitem|price\n茶|1,5", "utf-8"),
     ],
 )
@@ -39,6 +40,11 @@ def test_a_code_page_is_not_guessed(tmp_path):
     (tmp_path / "a.csv").write_bytes("item\n茶\n".encode("gbk"))
     with pytest.raises(ValueError, match="CSV UTF-8"):
         read_csv_rows(tmp_path / "a.csv")
+
+
+def test_a_deeply_nested_body_is_sent_as_text(mix):
+    body = "[" * 50_000 + "]" * 50_000
+    assert mix(ask="POST /", body=body).next_template().next_probe().body == body
 
 
 def test_weights_hold_in_every_short_stretch(mix):
