@@ -3,8 +3,13 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Collection, Mapping
+import json
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
+from functools import cached_property
+from operator import attrgetter
+from pathlib import Path
 from typing import Any
 
 import yaml
@@ -12,6 +17,7 @@ import yaml
 from sage_cluster.deployment.source_tree import OmittedPath
 from sage_cluster.deployment.wheel import PackageFile, Wheel
 from sage_cluster.nodes.spec import RayNode
+from sage_cluster.on_node.deploy.startup import STARTUP_PATH
 from sage_cluster.on_node.protocol import Manifest
 
 CONFIG_FILE_HEADER = (
@@ -24,11 +30,25 @@ BUILD_ONLY_DEPLOY_KEYS = {"project", "wheels", "cache", "conda_channel", "exclud
 
 
 @dataclass(frozen=True)
+class SharedFiles:
+    """The files of dependencies that a node stores once for all releases. ``links`` has their top-level paths."""
+
+    digest: str = ""
+    links: tuple[str, ...] = ()
+    files: tuple[PackageFile, ...] = ()
+
+    @cached_property
+    def manifest_json(self) -> bytes:
+        return json.dumps(Package(self.digest, self.files, (), (), {}).manifest()).encode()
+
+
+@dataclass(frozen=True)
 class Package:
     """A project and its dependencies, ready to be sent to nodes of one platform.
 
     ``name`` ends with a short hash of all files, so identical content always gets the same name. ``scripts`` maps
-    console script names to their entry points. ``left_out`` lists the omitted source files.
+    console script names to their entry points. ``left_out`` lists the omitted source files. ``files`` begins with
+    those of ``dependencies``.
 
     A node tests the package before activating it. The test loads the modules in ``imports`` and the "module:attribute"
     references in ``entry_points``.
@@ -40,6 +60,7 @@ class Package:
     entry_points: tuple[str, ...]
     scripts: dict[str, str]
     left_out: tuple[OmittedPath, ...] = ()
+    dependencies: SharedFiles = SharedFiles()
 
     @property
     def size(self) -> int:
@@ -59,6 +80,13 @@ class Package:
             "scripts": self.scripts,
         }
 
+    def manifest_without_dependencies(self) -> Manifest:
+        """Build a manifest that has links to the shared dependencies instead of their files."""
+        manifest = replace(self, files=self.files[len(self.dependencies.files) :]).manifest()
+        if self.dependencies.digest:
+            manifest["dependencies"] = {"digest": self.dependencies.digest, "links": list(self.dependencies.links)}
+        return manifest
+
 
 def make_package(
     project: Wheel | None, dependencies: list[Wheel], omitted_paths: tuple[OmittedPath, ...] = ()
@@ -67,25 +95,32 @@ def make_package(
 
     If two files have the same path, the project's file wins. If ``project`` is None, only dependencies are included.
     """
-    files_by_path: dict[str, PackageFile] = {}
-    for wheel in (
-        *sorted(dependencies, key=lambda dependency: dependency.name, reverse=True),
-        *([project] if project else []),
-    ):
-        files_by_path |= {member.path: member for member in wheel.members}
-    sorted_files = tuple(files_by_path[path] for path in sorted(files_by_path))
-    hash_input_lines = (f"{file.path}\0{file.digest}\0{file.executable}\n" for file in sorted_files)
-    digest = hashlib.sha256("".join(hash_input_lines).encode()).hexdigest()
-    if project is None:
-        return Package(f"requirements-0-{digest[:8]}", sorted_files, (), (), {})
-    return Package(
-        f"{project.name}-{project.version}-{digest[:8]}",
-        sorted_files,
-        project.imports,
-        project.entry_points,
-        project.scripts,
-        omitted_paths,
-    )
+    project = project or Wheel(Path(), "requirements", "0", (), (), (), (), {})
+    files_by_top_level: dict[str, dict[str, PackageFile]] = defaultdict(dict)
+    scripts: dict[str, str] = {}
+    for wheel in (*sorted(dependencies, key=lambda dependency: dependency.name, reverse=True), project):
+        for file in wheel.members:
+            files_by_top_level[_get_top_level(file.path)][file.path] = file
+        scripts = {name: target for name, target in scripts.items() if f"bin/{name}" not in files_by_top_level}
+        scripts |= wheel.scripts
+    # A link cannot stand for a directory that the project adds to, or for a file that the node rewrites.
+    unshared = {_get_top_level(file.path) for file in project.members} | {STARTUP_PATH, "site/__pycache__"}
+    links = sorted(path for path in files_by_top_level if path.startswith("site/") and path not in unshared)
+    shared_files = tuple(file for path in links for file in files_by_top_level.pop(path).values())
+    shared = SharedFiles(_compute_digest("", shared_files), tuple(links), shared_files) if links else SharedFiles()
+    files = sorted((file for group in files_by_top_level.values() for file in group.values()), key=attrgetter("path"))
+    name = f"{project.name}-{project.version}-{_compute_digest(shared.digest, files)[:8]}"
+    return Package(name, (*shared_files, *files), project.imports, project.entry_points, scripts, omitted_paths, shared)
+
+
+def _get_top_level(path: str) -> str:
+    end = path.find("/", len("site/"))
+    return path if end < 0 else path[:end]
+
+
+def _compute_digest(prefix: str, files: Iterable[PackageFile]) -> str:
+    lines = [f"{file.path}\0{file.digest}\0{file.executable}\n" for file in files]
+    return hashlib.sha256("".join([prefix, *lines]).encode()).hexdigest()
 
 
 def render_node_config(config: Mapping[str, Any], node: RayNode) -> str:

@@ -99,12 +99,14 @@ class NodeDeployer:
         """
         with session:
             session.reset_timeout(timeout)
-            missing_digests = session.query_missing_file_digests(json.dumps(package.manifest()).encode())
-            files_by_digest = {file.digest: file for file in reversed(package.files)} if missing_digests else {}
+            missing_digests = session.query_missing_file_digests(package)
+            wanted = set(missing_digests)
+            missing_files = [file for file in package.files if file.digest in wanted] if wanted else []
+            files_by_digest = {file.digest: file for file in reversed(missing_files)}
             missing_files_by_digest = {
                 digest: files_by_digest[digest] for digest in missing_digests if digest in files_by_digest
             }
-            missing_paths = {file.path for file in package.files if file.digest in missing_files_by_digest}
+            missing_paths = {file.path for file in missing_files}
             transfer_details: dict[str, object] = {
                 "package": package.name,
                 "files_sent": len(missing_paths),
@@ -188,20 +190,21 @@ class NodeSession(Generic[ResponseT]):
             self._read_messages()
         return self._python_info
 
-    def query_missing_file_digests(self, manifest: bytes) -> list[str]:
-        """Ask the node which of the files in ``manifest`` it lacks, and return their digests.
+    def query_missing_file_digests(self, package: Package) -> list[str]:
+        """Ask the node which of the package's files it lacks, and return their digests.
 
-        To save traffic, only a hash of the manifest is sent at first. The node requests the full manifest if needed.
+        To save traffic, only hashes of the manifests are sent at first. The node requests each manifest if needed.
         """
-        self.send({"manifest_digest": hashlib.sha256(manifest).hexdigest()})
-        while self._missing_digests is None and not self._needs_manifest:
-            self._read_messages()
-        if self._needs_manifest:
-            self.send({"length": len(manifest)})
-            for start in range(0, len(manifest), TRANSFER_CHUNK_BYTES):
-                self.write(manifest[start : start + TRANSFER_CHUNK_BYTES])
+        manifest = json.dumps(package.manifest_without_dependencies()).encode()
+        digest = package.dependencies.digest
+        self.send({"manifest_digest": hashlib.sha256(manifest).hexdigest(), "dependencies_digest": digest})
         while self._missing_digests is None:
             self._read_messages()
+            if self._needs_manifest:
+                data, manifest, self._needs_manifest = manifest or package.dependencies.manifest_json, b"", False
+                self.send({"length": len(data)})
+                for start in range(0, len(data), TRANSFER_CHUNK_BYTES):
+                    self.write(data[start : start + TRANSFER_CHUNK_BYTES])
         return self._missing_digests
 
     def wait_until_ready_to_activate(self) -> bool:

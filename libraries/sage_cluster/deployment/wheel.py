@@ -249,10 +249,7 @@ def _read_resolution_inputs(wheel_path: Path, archive: zipfile.ZipFile, member_n
 def _read_entry_points(
     wheel_path: Path, archive: zipfile.ZipFile, member_name: str
 ) -> tuple[dict[str, str], tuple[str, ...]]:
-    """Return a wheel's console scripts, keyed by name, and a tuple of all its entry points.
-
-    Entry points that require an optional extra are omitted.
-    """
+    """Return a wheel's commands, keyed by name, and a tuple of its entry points that require no optional extra."""
     if member_name not in archive.namelist():
         return {}, ()
     parser = configparser.ConfigParser(delimiters=("=",), interpolation=None, strict=False)
@@ -261,15 +258,16 @@ def _read_entry_points(
         parser.read_string(archive.read(member_name).decode())
     except (configparser.Error, UnicodeDecodeError) as error:
         raise _make_damaged_wheel_error(wheel_path, f"its entry_points.txt cannot be read: {error}") from error
-    entry_points = {
-        group: {key: value.strip() for key, value in parser.items(group) if "[" not in value}
-        for group in parser.sections()
+    entries = [(group, *entry) for group in parser.sections() for entry in parser.items(group)]
+    scripts = {
+        name: value.partition("[")[0].strip()
+        for group, name, value in entries
+        if group in {"console_scripts", "gui_scripts"}
     }
-    scripts = entry_points.get("console_scripts", {})
-    invalid_names = [key for key in scripts if not re.fullmatch(r"[\w.-]+", key) or key.startswith(".")]
+    invalid_names = [key for key in scripts if not re.fullmatch(r"[\w.+:@-]+", key) or key.startswith(".")]
     if invalid_names:
         raise _make_damaged_wheel_error(wheel_path, f"the command '{invalid_names[0]}' is not a valid file name")
-    return scripts, tuple(sorted({value for group in entry_points.values() for value in group.values()}))
+    return scripts, tuple(sorted({value.strip() for _, _, value in entries if "[" not in value}))
 
 
 def _make_damaged_wheel_error(path: Path, problem: str) -> DeploymentError:

@@ -13,7 +13,7 @@ from typing import Any, cast
 
 from sage_cluster.deployment.wheel import FileRange, PackageFile, Wheel, read_wheel
 
-INDEX_FILE_SUFFIX = ".index-1.json"
+INDEX_FILE_SUFFIX = ".index-2.json"
 """The suffix of index files. Increase the number in it if the index format or the result of `read_wheel` changes."""
 
 

@@ -757,7 +757,20 @@ DeployMessage = (
 )
 
 
-class Manifest(TypedDict):
+class DependencyLinks(TypedDict):
+    """The digest of a release's shared dependencies, and the paths in the release that are links to them."""
+
+    digest: str
+    links: list[str]
+
+
+class OptionalManifestFields(TypedDict, total=False):
+    """What a manifest has only if its release shares dependencies. Their files are in a manifest of their own."""
+
+    dependencies: DependencyLinks
+
+
+class Manifest(OptionalManifestFields):
     """A release's content: each file's path, SHA-256, size and executable flag."""
 
     name: str
@@ -771,9 +784,10 @@ class ControllerDeployMessage(TypedDict, total=False):
     """A message from the controller to a node during a deployment.
 
     The first message sets ``begin`` and holds Ray's environment variables in ``env``. The second holds the
-    ``manifest_digest``. If the node asks for the manifest, a message with its ``length`` follows. Each missing file is
-    then announced with ``blob`` (its digest), ``deflated`` (whether it is compressed) and ``length``. The last message
-    sets ``switch``, which tells the node to make the release current.
+    ``manifest_digest`` and the ``dependencies_digest``. If the node asks for a manifest, a message with its ``length``
+    follows: first the project's, then that of the dependencies. Each missing file is then announced with ``blob`` (its
+    digest), ``deflated`` (whether it is compressed) and ``length``. The last message sets ``switch``, which tells the
+    node to make the release current.
 
     A message with a ``length`` is followed by that many raw bytes.
     """
@@ -781,6 +795,7 @@ class ControllerDeployMessage(TypedDict, total=False):
     begin: bool
     env: dict[str, str]
     manifest_digest: str
+    dependencies_digest: str
     blob: str
     deflated: bool
     length: int

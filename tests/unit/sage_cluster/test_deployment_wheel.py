@@ -40,7 +40,7 @@ def test_imports_commands_and_entry_points_are_known(tmp_path: Path) -> None:
     files = {**PLAIN, "single.py": b"", "native.cpython-311-x86_64-linux-gnu.so": b"", "tests/test_a.py": b""}
     wheel = read_wheel(make_wheel(tmp_path, files, entry_points=SCRIPTS, requires=("b>=2", "a")))
     assert wheel.imports == ("hello", "native", "single")
-    assert wheel.scripts == {"hello": "hello:greet"}
+    assert wheel.scripts == {"hello": "hello:greet", "extra": "hello.x:main"}, "pip also makes an extra's command"
     assert wheel.entry_points == ("hello:greet",), "one that needs an extra is not checked"
     assert wheel.requires == ("py3", "none", "any", "a", "b>=2")
 

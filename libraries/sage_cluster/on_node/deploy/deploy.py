@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.deploy import install
 from sage_cluster.on_node.deploy.channel import CHUNK_BYTES, Channel, inject_channel
+from sage_cluster.on_node.deploy.dependencies import SharedDependencies
 from sage_cluster.on_node.deploy.environ import CURRENT_LINK_NAME
 from sage_cluster.on_node.deploy.facts import query_python_info
 from sage_cluster.on_node.deploy.signatures import StatSignatures, get_stat_signature
@@ -47,7 +48,8 @@ def deploy(spec: DeploySpec, channel: Channel) -> DeployResponse:
     The steps are:
 
     1. The node describes its platform, and receives the digest of the project's manifest.
-    2. The node requests the manifest if necessary, reports which files it lacks, and receives them.
+    2. The node requests the manifests of the project and of its dependencies if necessary, reports which files it
+       lacks, and receives them.
     3. The node sends "ready", and waits for the controller's "switch" message before it makes the release current.
 
     A dry run ends after reporting the missing files. If an error is raised, the current release is unchanged.
@@ -55,18 +57,19 @@ def deploy(spec: DeploySpec, channel: Channel) -> DeployResponse:
     store = ReleaseStore(spec["sage_home"])
     environment = _get_import_check_environment(spec, store)
     channel.send({"facts": query_python_info(environment)})
-    manifest_digest = channel.receive(None)["manifest_digest"]  # The controller may need minutes to build the package.
-    release_cache_key = (
-        f"{manifest_digest} {environment.python} {store.root}"  # The generated scripts contain both paths.
-    )
+    digests = channel.receive(None)  # The controller may need minutes to build the package.
+    # The generated scripts contain both paths.
+    release_cache_key = f"{digests['manifest_digest']} {environment.python} {store.root}"
     if spec["dry_run"]:
-        _, missing_blob_sizes = _find_intact_and_missing_blobs(
-            store, _request_manifest(channel), StatSignatures.read(store.root / CURRENT_LINK_NAME)
-        )
+        saved_signatures, dependencies = _read_signatures(store, digests["dependencies_digest"])
+        manifests = _request_manifests(channel, dependencies)
+        _, missing_blob_sizes = _find_intact_and_missing_blobs(store, manifests, saved_signatures, dependencies)
         channel.send({"lacking": list(missing_blob_sizes)})
         return {"release": store.get_current_release(), "previous": store.get_current_release()}
     with store.hold_lock(LOCK_TIMEOUT_SECONDS):
-        return _deploy_while_locked(spec, environment, store, channel, release_cache_key)
+        return _deploy_while_locked(
+            spec, environment, store, channel, (release_cache_key, digests["dependencies_digest"])
+        )
 
 
 @inject_channel
@@ -128,20 +131,28 @@ def _get_import_check_environment(spec: NodeSpec, store: ReleaseStore) -> RayEnv
 
 
 def _deploy_while_locked(
-    spec: DeploySpec, environment: RayEnvironment, store: ReleaseStore, channel: Channel, release_cache_key: str
+    spec: DeploySpec, environment: RayEnvironment, store: ReleaseStore, channel: Channel, keys: tuple[str, str]
 ) -> DeployResponse:
-    start_time = time.monotonic()
+    start_time, (release_cache_key, dependencies_digest) = time.monotonic(), keys
     store.remove_incomplete_files()
     previous_release = store.get_current_release()
-    saved_signatures = StatSignatures.read(store.root / CURRENT_LINK_NAME)
+    saved_signatures, dependencies = _read_signatures(store, dependencies_digest)
     if (
         previous_release
+        and dependencies.are_intact
         and saved_signatures.key == release_cache_key
         and saved_signatures.all_files_match(store.releases_dir / previous_release)
     ):
         return _report_release_unchanged(spec, store, channel, previous_release)
-    manifest = _request_manifest(channel)
-    blob_signatures, missing_blob_sizes = _find_intact_and_missing_blobs(store, manifest, saved_signatures)
+    manifest, *dependency_manifests = manifests = _request_manifests(channel, dependencies)
+    blob_signatures, missing_blob_sizes = _find_intact_and_missing_blobs(
+        store, manifests, saved_signatures, dependencies
+    )
+
+    def save_signatures(release_dir: Path, file_signatures: dict[str, str]) -> None:
+        own_blob_signatures = {digest: blob_signatures[digest] for _, digest, _, _ in manifest["files"]}
+        StatSignatures(release_cache_key, file_signatures, own_blob_signatures).write(release_dir)
+
     if (
         previous_release
         and not missing_blob_sizes
@@ -150,8 +161,10 @@ def _deploy_while_locked(
                 store, previous_release, manifest, environment.python, blob_signatures
             )
         )
+        and not any(dependencies.link_files(each, blob_signatures) for each in dependency_manifests)
     ):
-        StatSignatures(release_cache_key, file_signatures, blob_signatures).write(store.releases_dir / previous_release)
+        save_signatures(store.releases_dir / previous_release, file_signatures)
+        dependencies.save_signatures()
         return _report_release_unchanged(spec, store, channel, previous_release)
     store.check_disk_space(sum(missing_blob_sizes.values()))
     release_dir = store.get_next_release_path(manifest["name"])
@@ -161,6 +174,8 @@ def _deploy_while_locked(
             _receive_blob(store, channel, digest)
             blob_signatures[digest] = get_stat_signature(f"{store.blobs_dir}/{digest}")
         upload_finished_at = time.monotonic()
+        for dependency_manifest in dependency_manifests:
+            dependencies.link_files(dependency_manifest, blob_signatures)
         file_signatures = install.create_release_files(
             store, release_dir, manifest, environment.python, blob_signatures
         )
@@ -176,14 +191,16 @@ def _deploy_while_locked(
         install.check_imports(release_dir, manifest, environment, spec["timeout"])
         install.write_manifest(release_dir, manifest)
         file_signatures[MANIFEST_FILE_NAME] = get_stat_signature(f"{release_dir}/{MANIFEST_FILE_NAME}")
-        StatSignatures(release_cache_key, file_signatures, blob_signatures).write(release_dir)
+        save_signatures(release_dir, file_signatures)
         imports_checked_at = time.monotonic()
         channel.send({"ready": True})
         channel.receive()
         store.set_current_release(release_dir.name)
+        dependencies.save_signatures()
     except BaseException as error:
         if release_dir.exists() and store.get_current_release() != release_dir.name:
             shutil.rmtree(release_dir, ignore_errors=True)  # the next deployment tries again
+        store.drop_unused_dependencies()
         if not isinstance(error, OSError) or error.errno not in (errno.ENOSPC, errno.EDQUOT):
             raise
         store.drop_unused_blobs()
@@ -203,22 +220,33 @@ def _deploy_while_locked(
     }
 
 
-def _request_manifest(channel: Channel) -> Manifest:
-    channel.send({"needs_manifest": True})
-    manifest: Manifest = json.loads(b"".join(channel.read_chunks(channel.receive()["length"])))
-    return manifest
+def _read_signatures(store: ReleaseStore, dependencies_digest: str) -> tuple[StatSignatures, SharedDependencies]:
+    """Return the current release's signatures, and the state of the dependencies. Deleting the first voids both."""
+    signatures = StatSignatures.read(store.root / CURRENT_LINK_NAME)
+    return signatures, SharedDependencies(store, dependencies_digest, trust_signatures=bool(signatures.key))
+
+
+def _request_manifests(channel: Channel, dependencies: SharedDependencies) -> list[Manifest]:
+    """Return the project's manifest, followed by that of the dependencies unless they are intact."""
+    manifests = []
+    for _ in range(1 if dependencies.are_intact else 2):
+        channel.send({"needs_manifest": True})
+        manifests.append(json.loads(b"".join(channel.read_chunks(channel.receive()["length"]))))
+    return manifests
 
 
 def _find_intact_and_missing_blobs(
-    store: ReleaseStore, manifest: Manifest, saved_signatures: StatSignatures
+    store: ReleaseStore, manifests: list[Manifest], saved_signatures: StatSignatures, dependencies: SharedDependencies
 ) -> tuple[dict[str, str], dict[str, int]]:
-    """Check which of the manifest's files are already stored on this node.
+    """Check which of the manifests' files are already stored on this node.
 
     Returns two dicts that are keyed by file digest. The first holds the signatures (inode, size, mtime) of the intact
     files. The second holds the sizes of the missing or damaged files.
     """
-    size_by_digest = {digest: size for _, digest, size, _ in manifest["files"]}
-    intact_blob_signatures = store.find_intact_blobs(size_by_digest, saved_signatures.blobs)
+    size_by_digest = {digest: size for manifest in manifests for _, digest, size, _ in manifest["files"]}
+    intact_blob_signatures = store.find_intact_blobs(
+        size_by_digest, {**dependencies.verified_blobs, **saved_signatures.blobs}
+    )
     return intact_blob_signatures, {
         digest: size for digest, size in size_by_digest.items() if digest not in intact_blob_signatures
     }

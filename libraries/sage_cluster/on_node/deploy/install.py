@@ -13,7 +13,9 @@ from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.deploy.environ import DEPLOY_DIR_NAME
 from sage_cluster.on_node.deploy.signatures import SIGNATURES_FILE_NAME, get_stat_signature
+from sage_cluster.on_node.deploy.startup import STARTUP_PATH, generate_startup_module
 from sage_cluster.on_node.deploy.store import (
+    DEPENDENCIES_NAME,
     FORMAT_VERSION,
     MANIFEST_FILE_NAME,
     DamagedManifestError,
@@ -59,8 +61,10 @@ for value in entry_points:
 print({tried!r} + json.dumps(problems))
 """.replace("{tried!r}", repr(IMPORT_CHECK_MARKER))
 CONSOLE_SCRIPT_TEMPLATE = """#!{python}
-import sys
-sys.path.insert(0, {site!r})
+import site, sys
+if {site!r} not in sys.path:
+    sys.path.insert(0, {site!r})
+    site.addsitedir({site!r})
 from importlib import import_module
 target = import_module({module!r})
 for part in {attribute!r}.split("."):
@@ -85,22 +89,34 @@ def create_release_files(
     for path, digest, _, is_executable in manifest["files"]:
         if path not in script_content_by_path:
             target = f"{release_dir}/{path}"
-            is_hard_linked = _link_or_copy(f"{store.blobs_dir}/{digest}", target, 0o555 if is_executable else 0o444)
+            is_hard_linked = link_or_copy(f"{store.blobs_dir}/{digest}", target, is_executable)
             signatures[path] = blob_signatures[digest] if is_hard_linked else get_stat_signature(target)
     for path, data in script_content_by_path.items():
         (release_dir / path).write_bytes(data)
         (release_dir / path).chmod(0o755)
         signatures[path] = get_stat_signature(f"{release_dir}/{path}")
+    for path, link_target in _list_dependency_links(manifest).items():
+        os.symlink(link_target, f"{release_dir}/{path}")
+        signatures[path] = get_stat_signature(f"{release_dir}/{path}")
     return signatures
 
 
-def _link_or_copy(blob_path: str, target: str, mode: int) -> bool:
+def _list_dependency_links(manifest: Manifest) -> dict[str, str]:
+    """Return the target of each symbolic link from a release to its shared dependencies, keyed by the link's path."""
+    if "dependencies" not in manifest:
+        return {}
+    digest, paths = manifest["dependencies"]["digest"], map(validate_release_path, manifest["dependencies"]["links"])
+    links = {path: f"../{DEPENDENCIES_NAME}/{path}" for path in paths}
+    return {DEPENDENCIES_NAME: f"../../{DEPENDENCIES_NAME}/{validate_release_path(digest)}", **links}
+
+
+def link_or_copy(blob_path: str, target: str, is_executable: bool) -> bool:
     """Hard-link the file ``blob_path`` to ``target`` if possible, and copy it otherwise. Returns True if it was linked.
 
     All hard links to a file share its permissions. A copy is therefore needed if the file already has another link and
-    ``mode`` would change its executable bit.
+    its executable bit would change.
     """
-    blob_stat = os.stat(blob_path)
+    blob_stat, mode = os.stat(blob_path), 0o555 if is_executable else 0o444
     if (blob_stat.st_mode ^ mode) & stat.S_IXUSR:
         if blob_stat.st_nlink > 1:
             shutil.copyfile(blob_path, target)
@@ -136,18 +152,24 @@ def get_signatures_if_release_intact(
             os.path.isfile(file) and compute_file_sha256(file) == digest
         ):
             return None
+    for path, link_target in _list_dependency_links(manifest).items():
+        if not os.path.islink(link := f"{directory}/{path}") or os.readlink(link) != link_target:
+            return None
+        signatures[path] = get_stat_signature(link)
     return signatures
 
 
 def _generate_scripts(store: ReleaseStore, release_dir: Path, manifest: Manifest, python: str) -> dict[str, bytes]:
     """Generate a release's scripts, and return a dict that maps their paths to their contents.
 
-    The scripts are the project's console scripts and any executable files that start with ``#!python``. Each gets a
-    shebang line that points to the interpreter ``python``.
+    The scripts are the start-up module, all console scripts, and any executable files that start with ``#!python``.
+    Each command gets a shebang line that points to the interpreter ``python``.
     """
-    scripts = {}
+    scripts = {STARTUP_PATH: generate_startup_module(python, b"")}
     for path, digest, _, is_executable in manifest["files"]:
-        if is_executable:
+        if path == STARTUP_PATH:
+            scripts[path] = generate_startup_module(python, (store.blobs_dir / digest).read_bytes())
+        elif is_executable:
             with open(f"{store.blobs_dir}/{digest}", "rb") as file:
                 if file.read(len(PLACEHOLDER_SHEBANG)) == PLACEHOLDER_SHEBANG:
                     scripts[path] = f"#!{python}\n".encode() + file.read().partition(b"\n")[2]

@@ -21,7 +21,7 @@ def get_stat_signature(path: str, dir_fd: int | None = None) -> str:
     The ctime is left out, because it changes with each new hard link.
     """
     try:
-        file_stat = os.stat(path, dir_fd=dir_fd)
+        file_stat = os.lstat(path, dir_fd=dir_fd)
     except (FileNotFoundError, NotADirectoryError):
         return ""
     return f"{file_stat.st_ino} {file_stat.st_size} {file_stat.st_mtime_ns}"

@@ -5,6 +5,8 @@ The layout of ``<sage_home>/deploy`` is:
 - ``blobs/<sha256>``: one copy of each uploaded file.
 - ``releases/<number>-<name>/``: a release. It contains ``site/``, ``bin/``, ``config.yaml``, and the metadata files
   ``before``, ``node``, ``signatures.json`` and ``manifest.json``. The manifest is written last.
+- ``dependencies/<digest>/``: the files of the dependencies, with a manifest and signatures. A release's link
+  ``dependencies`` points here, and its ``site/`` has a link to each of their top-level entries.
 - ``current``: a symlink to the current release, which is replaced atomically.
 """
 
@@ -33,6 +35,7 @@ if TYPE_CHECKING:
     from sage_cluster.on_node.protocol import Manifest
 
 MANIFEST_FILE_NAME = "manifest.json"
+DEPENDENCIES_NAME = "dependencies"
 FORMAT_VERSION = 3
 """The manifest's format version. Repeated from `sage_cli.formats`, which is not sent to nodes."""
 PREVIOUS_RELEASE_FILE_NAME = "before"
@@ -149,8 +152,8 @@ class ReleaseStore:
         node_name_files = [self.releases_dir / release / NODE_NAME_FILE for release in releases if release]
         return {file.read_text("utf-8") for file in node_name_files if file.is_file()}
 
-    def read_manifest(self, release: str) -> Manifest:
-        """Read a release's manifest.
+    def read_manifest(self, release: str | Path) -> Manifest:
+        """Read the manifest of a release, or of the directory at the absolute path ``release``.
 
         Raises DamagedManifestError, or DeployError if a newer version of sage-cluster-lab wrote it.
         """
@@ -241,9 +244,23 @@ class ReleaseStore:
         self.drop_unused_blobs()
         return removed_releases
 
+    def drop_unused_dependencies(self) -> list[Path]:
+        """Remove the shared dependencies that no release links to, and return the directories of the others."""
+        used = {(self.releases_dir / name / DEPENDENCIES_NAME).resolve() for name in self.list_installed_releases()}
+        directories = {
+            path
+            for path in self.root.resolve().glob(f"{DEPENDENCIES_NAME}/*")
+            if BLOB_NAME_PATTERN.fullmatch(path.name)
+        }
+        for directory in directories:
+            if directory.resolve() not in used:
+                shutil.rmtree(directory, ignore_errors=True)
+        return [directory for directory in directories if directory.resolve() in used]
+
     def drop_unused_blobs(self) -> None:
         unused_blobs = set(os.listdir(self.blobs_dir))
-        for release in self.list_installed_releases():
+        owners: list[str | Path] = [*self.list_installed_releases(), *self.drop_unused_dependencies()]
+        for release in owners:
             with suppress(DamagedManifestError):  # the release keeps its files, which are hard links or copies
                 unused_blobs.difference_update(file[1] for file in self.read_manifest(release)["files"])
         for name in filter(BLOB_NAME_PATTERN.fullmatch, unused_blobs):
