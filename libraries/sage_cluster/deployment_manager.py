@@ -6,8 +6,8 @@ Each node switches to a new release atomically, after the release has been fully
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import ExitStack
-from dataclasses import replace
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
@@ -17,15 +17,20 @@ from sage_cluster.config.schema import Worker
 from sage_cluster.config.workers import make_worker
 from sage_cluster.config_manager import ConfigManager
 from sage_cluster.context import ClusterContext
+from sage_cluster.deployment.builder import build_for_platform
 from sage_cluster.deployment.package import Package, make_package, render_node_config
-from sage_cluster.deployment.plain_directory import should_deploy_without_build, wrap_directory_as_wheel
+from sage_cluster.deployment.plain_directory import (
+    find_dependency_file,
+    should_deploy_without_build,
+    wrap_directory_as_wheel,
+)
 from sage_cluster.deployment.platform import NodePlatform, check_versions_match_head
-from sage_cluster.deployment.project_files import PYPROJECT_FILE_NAME, refuse_own_sources
-from sage_cluster.deployment.requirements import read_requirements
+from sage_cluster.deployment.requirements import get_ray_serve_constraints, read_requirements
 from sage_cluster.deployment.session import NodeDeployer, NodeSession
 from sage_cluster.deployment.source_tree import (
     DEPLOY_EXCLUDE_REASON,
     OmittedPath,
+    SourceTree,
     read_source_tree,
     summarize_omitted_paths,
 )
@@ -45,6 +50,18 @@ from sage_cluster.steps.parallel import run_on_nodes
 
 NODE_CONFIG_FILE_NAME = "config.yaml"
 CONTROLLER_PROGRESS_LABEL = "controller"
+
+
+@dataclass(frozen=True)
+class _Project:
+    """The project to deploy. ``tree`` is set if it is a directory, and ``wheel`` is None if there is no project."""
+
+    wheel: Wheel | None = None
+    tree: SourceTree | None = None
+
+    @property
+    def omitted_paths(self) -> tuple[OmittedPath, ...]:
+        return self.tree.omitted_paths if self.tree else ()
 
 
 @accept_deprecated_arguments(compat.convert_sub_manager_args)
@@ -72,10 +89,10 @@ class DeploymentManager:
         ``platform`` defaults to the platform of the head. Raises DeploymentError. Raises SshError or NodeError if the
         head has to be queried and does not respond.
         """
-        wheel, omitted_paths = self._build_project_wheel(project)
+        built_project = self._build_project(project)
         head = get_head_node(self._context.config.load())
         return self._build_package(
-            wheel, omitted_paths, platform or NodePlatform.of(self._node_deployer.query_python_info(head))
+            built_project, platform or NodePlatform.of(self._node_deployer.query_python_info(head))
         )
 
     def platforms(self) -> set[NodePlatform]:
@@ -87,7 +104,7 @@ class DeploymentManager:
 
         Returns the wheels that nodes of the given platform need. No node is contacted. Raises DeploymentError.
         """
-        return self._fetch_required_wheels(self._build_project_wheel(None)[0], platform)
+        return self._fetch_required_wheels(self._fit_project(self._build_project(None), platform), platform, [])
 
     @accept_deprecated_positional("names")
     def deploy(
@@ -207,11 +224,11 @@ class DeploymentManager:
     ) -> tuple[NodeResult, ...]:
         config = self._context.config.load()
         self._context.report(CONTROLLER_PROGRESS_LABEL, "packaging")
-        wheel, omitted_paths = self._build_project_wheel(project)
-        wheel_name = wheel.path.name if wheel else ""
-        self._context.journal.record("package", wheel=wheel_name, left_out=[item.path for item in omitted_paths])
-        omitted_paths_summary = list(
-            summarize_omitted_paths(entry for entry in omitted_paths if entry.reason != DEPLOY_EXCLUDE_REASON)
+        built_project = self._build_project(project)
+        self._context.journal.record(
+            "package",
+            wheel=built_project.wheel.path.name if built_project.wheel else "",
+            left_out=[item.path for item in built_project.omitted_paths],
         )
         head = get_head_node(config)
         nodes_to_connect = {node.name: node for node in (head, *nodes)}
@@ -230,7 +247,7 @@ class DeploymentManager:
             }
             platforms = {item[1] for item in open_results_by_node.values() if not isinstance(item, SageError)}
             package_or_error_by_platform = {
-                platform: self._try_build_package(wheel, omitted_paths, platform) for platform in platforms
+                platform: self._try_build_package(built_project, platform) for platform in platforms
             }
             config_data = self._context.config.load_as_dict()
 
@@ -251,7 +268,8 @@ class DeploymentManager:
                     report=partial(self._context.report, node.name),
                     dry_run=dry_run,
                 )
-                return {**result, "left_out": omitted_paths_summary}
+                omitted_paths = (entry for entry in package.left_out if entry.reason != DEPLOY_EXCLUDE_REASON)
+                return {**result, "left_out": list(summarize_omitted_paths(omitted_paths))}
 
             return run_on_nodes(
                 self._context,
@@ -261,19 +279,17 @@ class DeploymentManager:
                 success_phase="planned" if dry_run else "deployed",
             )
 
-    def _try_build_package(
-        self, wheel: Wheel | None, omitted_paths: tuple[OmittedPath, ...], platform: NodePlatform
-    ) -> Package | DeploymentError:
+    def _try_build_package(self, project: _Project, platform: NodePlatform) -> Package | DeploymentError:
         try:
-            return self._build_package(wheel, omitted_paths, platform)
+            return self._build_package(project, platform)
         except DeploymentError as error:
             return error
 
-    def _build_project_wheel(self, project: str | Path | None) -> tuple[Wheel | None, tuple[OmittedPath, ...]]:
+    def _build_project(self, project: str | Path | None) -> _Project:
         settings = self._context.config.load().deploy
         project_path = project or settings.project
         if not project_path and settings.requirements:
-            return None, ()
+            return _Project()
         if not project_path:
             raise DeploymentError(
                 "no project is named",
@@ -282,43 +298,66 @@ class DeploymentManager:
             )
         path = Path(project_path).absolute()
         if path.suffix == ".whl":
-            return read_wheel(path), ()
-        refuse_own_sources(path / PYPROJECT_FILE_NAME)
+            return _Project(read_wheel(path))
         tree = read_source_tree(path, settings.exclude, self.config)
-        return wrap_directory_as_wheel(tree) if should_deploy_without_build(path) else read_cached_wheel(
-            self._open_wheel_cache().build(tree)
-        ), tree.omitted_paths
+        if should_deploy_without_build(path):
+            return _Project(wrap_directory_as_wheel(tree), tree)
+        return _Project(read_cached_wheel(self._open_wheel_cache([]).build(tree)), tree)
 
-    def _build_package(
-        self, wheel: Wheel | None, omitted_paths: tuple[OmittedPath, ...], platform: NodePlatform
-    ) -> Package:
-        return make_package(
-            wheel, [read_cached_wheel(path) for path in self._fetch_required_wheels(wheel, platform)], omitted_paths
-        )
+    def _fit_project(self, project: _Project, platform: NodePlatform) -> _Project:
+        """Return the project with a wheel that runs on the platform. The node's import test checks its C library."""
+        if (
+            not (project.wheel and project.tree)
+            or project.wheel.path.is_dir()
+            or platform.choose_wheel([project.wheel.path.name])
+        ):
+            return project
+        path = build_for_platform(partial(self._open_wheel_cache([]).build, project.tree), platform, check_libc=False)
+        return replace(project, wheel=read_cached_wheel(path))
 
-    def _fetch_required_wheels(self, wheel: Wheel | None, platform: NodePlatform) -> list[Path]:
-        requirement_entries = self._context.config.load().deploy.requirements
-        if wheel and wheel.path.is_dir():  # a plain directory, which pip cannot read
-            requirement_entries, wheel = (*requirement_entries, *wheel.requires), None
-        requirements = read_requirements(requirement_entries)
-        if not (wheel or requirements.specifiers):
+    def _build_package(self, project: _Project, platform: NodePlatform) -> Package:
+        project, omitted_paths = self._fit_project(project, platform), list(project.omitted_paths)
+        dependencies = [
+            read_cached_wheel(path) for path in self._fetch_required_wheels(project, platform, omitted_paths)
+        ]
+        return make_package(project.wheel, dependencies, tuple(omitted_paths))
+
+    def _fetch_required_wheels(
+        self, project: _Project, platform: NodePlatform, omitted_paths: list[OmittedPath]
+    ) -> list[Path]:
+        """Return the wheels of all dependencies. What is omitted from local ones is added to ``omitted_paths``."""
+        config, wheel = self._context.config.load(), project.wheel
+        entries = config.deploy.requirements
+        if project.tree and wheel:
+            file = find_dependency_file(project.tree.root)
+            entries, wheel = (*entries, *map(str, filter(None, [file]))), None if file or wheel.path.is_dir() else wheel
+        requirements = read_requirements(entries)
+        if not (wheel or requirements.specifiers or requirements.sources or requirements.projects):
             return []
+        fetch = partial(self._open_wheel_cache(omitted_paths).fetch_dependencies, wheel)
         try:
-            return self._open_wheel_cache().fetch_dependencies(wheel, platform, requirements)
+            return fetch(platform, requirements)
         except DeploymentError:
-            if not self._context.config.load().environment_name:
+            if not config.environment_name:
                 raise
         # The user chose only Ray's version for a managed environment, so any version that Ray allows will do.
-        requirements_with_ray = replace(requirements, specifiers=(*requirements.specifiers, "ray[default]"))
-        return self._open_wheel_cache().fetch_dependencies(
-            wheel, replace(platform, installed=(("ray", platform.ray),)), requirements_with_ray
-        )
+        platform = replace(platform, installed=(("ray", platform.ray),))
+        requirements = replace(requirements, specifiers=(*requirements.specifiers, "ray[default]"))
+        if serve_constraints := get_ray_serve_constraints(platform.ray):
+            with suppress(DeploymentError):  # a project that does not use Serve may need what these exclude
+                return fetch(platform, replace(requirements, constraints=requirements.constraints + serve_constraints))
+        return fetch(platform, requirements)
 
-    def _open_wheel_cache(self) -> WheelCache:
+    def _open_wheel_cache(self, omitted_paths: list[OmittedPath]) -> WheelCache:
         settings = self._context.config.load().deploy
-        return WheelCache(
-            Path(settings.cache), Path(settings.wheels).absolute() if settings.wheels else None, settings.replaceable
-        )
+
+        def read_tree(root: Path) -> SourceTree:
+            tree = read_source_tree(root, settings.exclude, self.config)
+            omitted_paths.extend(replace(entry, path=f"{root.name}/{entry.path}") for entry in tree.omitted_paths)
+            return tree
+
+        wheels_dir = Path(settings.wheels).absolute() if settings.wheels else None
+        return WheelCache(Path(settings.cache), wheels_dir, settings.replaceable, read_tree)
 
     def _select_nodes(self, names: Sequence[str] | None) -> list[RayNode]:
         config = self._context.config.load()

@@ -12,13 +12,15 @@ from sage_cluster import ConfigManager, DeploymentManager
 from tests.support.projects import HERE, lay_out
 from tests.support.wheels import make_wheel
 
-THIS_MACHINE = replace(HERE, python=python_version(), machine=os.uname().machine, libc=os.confstr("CS_GNU_LIBC_VERSION"))
+THIS_MACHINE = replace(
+    HERE, python=python_version(), machine=os.uname().machine, libc=os.confstr("CS_GNU_LIBC_VERSION")
+)
 BACKEND = """
 import base64, hashlib, os, subprocess, sys, tomllib, zipfile
 def build_wheel(directory, *_, **__):
     project = tomllib.load(open("pyproject.toml", "rb"))["project"]
     name = project["name"]
-    version = project.get("version") or subprocess.check_output(["git", "describe", "--tags", "--dirty"]).decode().strip()
+    version = project.get("version") or subprocess.getoutput("git describe --tags --dirty")
     tag = open("tag").read() if os.path.exists("tag") else "py3-none-any"
     info, needs = f"{name}-{version}.dist-info", "".join(f"Requires-Dist: {n}\\n" for n in project["dependencies"])
     files = {
@@ -47,7 +49,9 @@ def make_source_project(directory, dependencies=(), tables="", version='version 
 
 
 def commit_all(directory, tag="1.0"):
-    script = 'git init -q && git add -A && git -c user.name=t -c user.email=t@example.org commit -qm one && git tag "$0"'
+    script = (
+        'git init -q && git add -A && git -c user.name=t -c user.email=t@example.org commit -qm one && git tag "$0"'
+    )
     subprocess.run(["sh", "-c", script, tag], cwd=directory, check=True)
     return f"git+{directory.as_uri()}"
 
@@ -81,7 +85,9 @@ class Indexes:
 
     def publish(self, path, algorithm="sha256"):
         with path.with_name("index.html").open("a") as page:
-            page.write(f'<a href="{path.name}#{algorithm}={hashlib.new(algorithm, path.read_bytes()).hexdigest()}">x</a>')
+            page.write(
+                f'<a href="{path.name}#{algorithm}={hashlib.new(algorithm, path.read_bytes()).hexdigest()}">x</a>'
+            )
         return path
 
     def package(self, project=None, requirements=(), platform=THIS_MACHINE, **settings):

@@ -9,9 +9,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from sage_cluster.deployment.requirements import is_requirements_file_name, read_requirements
+from sage_cluster.deployment.requirements import is_requirements_file_name
 from sage_cluster.errors import DeploymentError
 from SageLibrary.application.files import locate_path
+from SageLibrary.application.versions import read_declared_requirements
 
 SHARED_DIR_ENV_VAR = "SHARED_DIR"
 """The environment variable that holds the path of the directory shared by all nodes."""
@@ -62,7 +63,7 @@ def resolve_requirements(entries: Iterable[str], *preferred_dirs: Path) -> tuple
         for entry in entries
     )
     try:
-        read_requirements(requirements)
+        read_declared_requirements(requirements)
     except DeploymentError as error:
         raise ValueError(str(error)) from error
     return requirements

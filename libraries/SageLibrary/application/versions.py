@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace
 from importlib.metadata import PackageNotFoundError, requires
@@ -12,10 +13,25 @@ from packaging.utils import canonicalize_name
 from packaging.version import Version
 
 from sage_cli import DISTRIBUTION
-from sage_cluster.deployment.requirements import Requirements, get_ray_serve_constraints
+from sage_cluster.deployment.requirements import Requirements, get_ray_serve_constraints, read_requirements
 
 LAB_RAY_VERSION_ENV_VAR = "SAGE_LAB_RAY"
 RAY_REQUIREMENT = "ray[default]"
+
+
+def read_declared_requirements(entries: Iterable[str]) -> Requirements:
+    """Read requirements, and add each project's dependencies and locked versions to them. Raises DeploymentError.
+
+    The result shows what an application asks for, but not where its packages come from.
+    """
+    requirements = read_requirements(entries)
+    specifiers, constraints = list(requirements.specifiers), list(requirements.constraints)
+    for project in requirements.projects:
+        locked_versions = project.list_locked_versions()
+        lines = locked_versions if project.file == project.lockfile else project.list_dependencies()
+        specifiers += read_requirements(lines).specifiers
+        constraints += locked_versions
+    return replace(requirements, specifiers=tuple(specifiers), constraints=tuple(constraints))
 
 
 def get_allowed_ray_versions(requirements: Requirements) -> SpecifierSet:
@@ -54,7 +70,7 @@ def unpin_ray_version(requirements: Requirements) -> Requirements:
     parsed_requirements = list(map(Requirement, requirements.specifiers))
     for requirement in parsed_requirements:
         requirement.specifier = SpecifierSet() if requirement.name.lower() == "ray" else requirement.specifier
-    return Requirements(tuple(map(str, parsed_requirements)), (), requirements.options)
+    return replace(requirements, specifiers=tuple(map(str, parsed_requirements)), constraints=())
 
 
 def drop_test_tool_requirement(requirements: Requirements) -> Requirements:

@@ -9,8 +9,9 @@ from collections.abc import Sequence
 
 from robot.api import logger
 
+from sage_cli import DISTRIBUTION
 from sage_cluster.deployment.platform import NodePlatform
-from sage_cluster.deployment.requirements import Requirements, read_requirements
+from sage_cluster.deployment.requirements import Requirements
 from sage_cluster.errors import DeploymentError
 from sage_results.recording.findings import append_advice
 from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
@@ -23,6 +24,7 @@ from SageLibrary.application.versions import (
     find_tool_only_dependencies,
     get_allowed_ray_versions,
     get_extra_serve_constraints,
+    read_declared_requirements,
     unpin_ray_version,
 )
 from SageLibrary.context import Context
@@ -70,7 +72,7 @@ def install_requirements(context: Context, requirements: Sequence[str]) -> None:
     )
     try:
         platforms = list(deployment.platforms())
-        parsed_requirements, ray_release = read_requirements(all_requirements), platforms[0].ray
+        parsed_requirements, ray_release = read_declared_requirements(all_requirements), platforms[0].ray
         adapted_requirements = _adapt_to_ray_release(drop_test_tool_requirement(parsed_requirements), ray_release)
         requirements_to_install = (
             all_requirements
@@ -116,7 +118,19 @@ def _adapt_to_ray_release(requirements: Requirements, release: str) -> Requireme
 
 
 def _write_requirements_file(context: Context, requirements: Requirements) -> str:
-    """Write a requirements file into the lab's directory, and return its path."""
+    """Write a requirements file into the lab's directory, and return its path.
+
+    Raises ApplicationError if a project has package sources of its own, which such a file would lose.
+    """
+    for project in requirements.projects:
+        if project.tool == "pylock" or project.own_sources or project.has_own_indexes:
+            raise ApplicationError(
+                append_advice(
+                    f"{project.file} has package sources of its own, so its Ray release and its dependency on "
+                    f"{DISTRIBUTION} cannot be overridden",
+                    "change them in that file, or name the packages in requirements=",
+                )
+            )
     digest = hashlib.sha256(repr(requirements).encode()).hexdigest()[:12]
     requirements_file, constraints_file = (
         context.lab.directory / f"{kind}-{digest}.txt" for kind in ("requirements", "constraints")
@@ -124,7 +138,10 @@ def _write_requirements_file(context: Context, requirements: Requirements) -> st
     constraints_file.write_text("\n".join(requirements.constraints), encoding="utf-8")
     requirements_file.touch(0o600)  # an index's URL may have a password
     requirements_file.write_text(
-        "\n".join([*requirements.options, f"-c {constraints_file.name}", *requirements.specifiers]), encoding="utf-8"
+        "\n".join(
+            [*requirements.options, f"-c {constraints_file.name}", *requirements.specifiers, *requirements.sources]
+        ),
+        encoding="utf-8",
     )
     return str(requirements_file)
 

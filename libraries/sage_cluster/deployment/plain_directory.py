@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import re
 import sys
-import tomllib
 from pathlib import Path
-from typing import Any
 
+from sage_cluster.deployment.project_files import PYPROJECT_FILE_NAME, find_project, read_toml
 from sage_cluster.deployment.source_tree import SourceTree
 from sage_cluster.deployment.wheel import PackageFile, Wheel
 from sage_cluster.errors import DeploymentError
 
-DEPENDENCY_FILE_NAMES = ("requirements.txt", "pyproject.toml")
+DEPENDENCY_FILE_NAMES = ("pylock.toml", "requirements.txt", PYPROJECT_FILE_NAME)
 _MODULES_IGNORED_BY_SETUPTOOLS = {"conftest", "noxfile", "tasks", "manage", "test", "tests", "build", "example"}
 
 
@@ -20,9 +19,9 @@ def should_deploy_without_build(root: Path) -> bool:
     """Return whether a project should be deployed as plain files instead of being built. Raises DeploymentError."""
     if (root / "setup.py").is_file():
         return False
-    pyproject = _read_pyproject(root)
+    pyproject = read_toml(root / PYPROJECT_FILE_NAME)
     tool_table = pyproject.get("tool", {})
-    if tool_table.get("uv", {}).get("package") is False:
+    if False in (tool_table.get("uv", {}).get("package"), tool_table.get("poetry", {}).get("package-mode")):
         return True
     if "build-system" in pyproject or "setuptools" in tool_table or (pyproject and (root / "setup.cfg").is_file()):
         return False
@@ -32,11 +31,20 @@ def should_deploy_without_build(root: Path) -> bool:
     return "project" not in pyproject or (len(top_level_modules) > 1 and not has_package)
 
 
+def find_dependency_file(root: Path) -> Path | None:
+    """Return the file that decides on a project's dependencies, or None if its wheel does. Raises DeploymentError."""
+    files = [root / name for name in DEPENDENCY_FILE_NAMES if (root / name).is_file()]
+    project = find_project(files[-1]) if root / PYPROJECT_FILE_NAME in files else None
+    is_plain = should_deploy_without_build(root)
+    if project and project.tool != "pip" and (not is_plain or project.workspace or project.list_dependencies()):
+        return project.file
+    return next(iter(files), None) if is_plain else None
+
+
 def wrap_directory_as_wheel(tree: SourceTree) -> Wheel:
     """Wrap a directory of plain files in a `Wheel` object, without building anything.
 
-    The wheel's ``requires`` attribute holds the path of the directory's requirements file, to be passed to
-    `read_requirements`. Raises DeploymentError.
+    Raises DeploymentError.
     """
     root = tree.root
     for name in tree.files:
@@ -50,15 +58,6 @@ def wrap_directory_as_wheel(tree: SourceTree) -> Wheel:
                 fix="rename it, or list it in .rayignore",
             )
     members = tuple(PackageFile.from_file(f"site/{name}", root / name) for name in tree.files)
-    requirement_files = [str(root / name) for name in DEPENDENCY_FILE_NAMES if (root / name).is_file()][:1]
     name = re.sub(r"[^A-Za-z0-9]+", "_", root.resolve().name).strip("_") or "project"
     # No imports are listed: the node tests a package by importing them, which would run plain scripts.
-    return Wheel(root, name, "0", tuple(requirement_files), members, (), (), {})
-
-
-def _read_pyproject(root: Path) -> dict[str, Any]:
-    path = root / "pyproject.toml"
-    try:
-        return tomllib.loads(path.read_text("utf-8-sig")) if path.is_file() else {}
-    except (OSError, ValueError) as error:
-        raise DeploymentError(f"the project file cannot be read: {error}", where=str(path), fix="correct it") from error
+    return Wheel(root, name, "0", (), members, (), (), {})

@@ -4,7 +4,15 @@ from __future__ import annotations
 
 import os
 import re
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from functools import cached_property
+from itertools import chain
+from pathlib import Path
+
+from packaging.markers import Marker
+from packaging.specifiers import SpecifierSet
+from packaging.tags import Tag, compatible_tags, cpython_tags, parse_tag
 
 from sage_cluster.errors import DeploymentError, NodeError
 from sage_cluster.on_node.protocol import PythonInfo
@@ -45,6 +53,50 @@ class NodePlatform:
     def ray(self) -> str:
         """The version of Ray on the node; empty if Ray is not installed in this Python."""
         return dict(self.installed).get("ray", "")
+
+    @property
+    def summary(self) -> str:
+        return f"Python {self.python} on {self.machine} with {self.libc or 'musl'}"
+
+    @property
+    def marker_environment(self) -> dict[str, str]:
+        """The values that environment markers have on the node."""
+        version, name = self._python_version_without_suffix, "PyPy" if self.implementation == "pp" else "CPython"
+        return {
+            **{"os_name": "posix", "sys_platform": "linux", "platform_system": "Linux", "platform_release": "0"},
+            **{"platform_machine": self.machine, "python_version": ".".join(version.split(".")[:2])},
+            **{"implementation_name": name.lower(), "platform_python_implementation": name},
+            **{"python_full_version": version, "implementation_version": version},
+        }
+
+    def matches(self, marker: str, lock_variables: Mapping[str, frozenset[str]] | None = None) -> bool:
+        """Return whether an environment marker holds on the node. An empty one does."""
+        return not marker or Marker(marker).evaluate({**self.marker_environment, **(lock_variables or {})})
+
+    def check_requires_python(self, specifier: str, file: Path) -> None:
+        """Raise DeploymentError unless the node's Python is in the range that a file requires."""
+        if not SpecifierSet(specifier).contains(self._python_version_without_suffix):
+            raise DeploymentError(
+                f"the project needs Python {specifier}, and the node has {self.python}",
+                where=str(file),
+                fix="correct requires-python, or use such a Python on the nodes (cluster.python_version)",
+            )
+
+    def choose_wheel(self, file_names: Iterable[str]) -> str:
+        """Return the name of the wheel that an installer on the node would choose, or "" if none runs there."""
+        ranks = [
+            (self._rank_by_tag[tag], name)
+            for name in file_names
+            for tag in parse_tag("-".join(name.removesuffix(".whl").split("-")[-3:])) & self._rank_by_tag.keys()
+        ]
+        return max(ranks, default=(0, ""))[1]
+
+    @cached_property
+    def _rank_by_tag(self) -> dict[Tag, int]:
+        version, platforms = tuple(map(int, self.python.split(".")[:2])), self._list_platform_tags()
+        interpreter = f"{self.implementation}{version[0]}{version[1]}"
+        tags = chain(cpython_tags(version, [interpreter], platforms), compatible_tags(version, interpreter, platforms))
+        return {tag: -position for position, tag in enumerate(tags)}
 
     def build_pip_options(self) -> list[str]:
         """Return the options that make pip select wheels for this platform instead of the local machine."""

@@ -3,39 +3,54 @@
 from __future__ import annotations
 
 import codecs
+import os
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from pathlib import Path
+from typing import Any
 
 from packaging.requirements import InvalidRequirement, Requirement
+from packaging.utils import canonicalize_name
 from packaging.version import Version
 
-from sage_cluster.deployment.project_files import PROJECT_FILE_SUFFIXES, PYPROJECT_FILE_NAME, read_project_requirements
+from sage_cluster.deployment.project_files import PYPROJECT_FILE_NAME, Project, find_project, read_toml
 from sage_cluster.errors import DeploymentError
 
-REQUIREMENTS_FILE_SUFFIXES = (".txt", ".in", *PROJECT_FILE_SUFFIXES)
+REQUIREMENTS_FILE_SUFFIXES = (".txt", ".in", ".toml", ".lock")
 UNSUPPORTED_DEPENDENCY_FILES = ("setup.py", "setup.cfg", "pipfile", "environment.yml", "environment.yaml")
 """Dependency files that cannot be read.
 
 They are rejected explicitly. Otherwise they would be treated as package names, which anyone could register.
 """
-_DOT_REQUIREMENT_PATTERN = re.compile(r"(?:(?:-e|--editable)[ =]*)?\./?(?:\[(.*)\])?")
+_SOURCE_PATTERN = re.compile(
+    r"(?:(?:-e|--editable)[ =]*)?"
+    r"((?:[a-z+]+://|file:)\S+?|[.~/][^;\[]*?|[\w.-]+(?:/[^;\[@]*?|\.whl|\.tar\.gz)|(?<=[ =])[\w.-]+)"
+    r"(\[[^\]]*\])?(\s*;\s.*)?"
+)
+"""Matches a URL or a path, its extras, and its marker."""
 _INCLUDE_PATTERN = re.compile(r"(-r|--requirement|-c|--constraint)[ =]*(.+)")
 _INDEX_OPTION_PATTERN = re.compile(
-    r"(-i|--index-url|--extra-index-url|--trusted-host|--no-index|--pre|--prefer-binary)\b.*"
+    r"(-i|--(extra-)?index-url|--trusted-host|--no-index|--pre|--(prefer|only|no)-binary|--require-hashes)\b.*"
 )
 _FIND_LINKS_PATTERN = re.compile(r"(?:-f|--find-links)[ =]*(.+)")
-_COMMENT_OR_HASH_PATTERN = re.compile(r"(^|\s)#.*|\s--hash[ =]\S+")
+_HASH_PATTERN = re.compile(r"\s+--hash[ =](\S+)")
 
 
 @dataclass(frozen=True)
 class Requirements:
-    """The packages to install, their version constraints, and pip's index options."""
+    """The packages to install, their version constraints, and pip's index options.
+
+    ``sources`` has the URLs that stand without a package name, and ``hashes`` has (package name, digest) pairs.
+    ``projects`` are those whose dependencies are left to uv, Poetry or a lock file.
+    """
 
     specifiers: tuple[str, ...] = ()
     constraints: tuple[str, ...] = ()
     options: tuple[str, ...] = ()
+    sources: tuple[str, ...] = ()
+    hashes: tuple[tuple[str, str], ...] = ()
+    projects: tuple[Project, ...] = ()
 
     @property
     def names(self) -> list[str]:
@@ -59,65 +74,84 @@ def read_requirements(entries: Iterable[str]) -> Requirements:
 
     Raises DeploymentError, which reports the file and line number of an invalid entry.
     """
-    lines_by_kind: dict[str, list[str]] = {"specifiers": [], "constraints": [], "options": []}
+    items: list[tuple[str, Any]] = []
     for entry in entries:
         if is_requirements_file_name(entry):
-            for kind, line in _parse_requirements_file(Path(entry).expanduser(), "specifiers", ()):
-                lines_by_kind[kind].append(line)
+            items += _parse_file(Path(entry).expanduser(), "specifiers", ())
         else:
-            lines_by_kind["specifiers"].append(_normalize_specifier(entry, "requirements"))
-    return Requirements(**{kind: tuple(dict.fromkeys(lines)) for kind, lines in lines_by_kind.items()})
+            items += _parse_requirement(entry, "specifiers", "requirements", [Path.cwd()], ())
+    kinds = [field.name for field in fields(Requirements)]
+    return Requirements(*(tuple(dict.fromkeys(value for kind, value in items if kind == each)) for each in kinds))
 
 
-def _parse_requirements_file(
-    path: Path, requirement_kind: str, include_chain: tuple[Path, ...], extras: tuple[str, ...] = ()
-) -> Iterator[tuple[str, str]]:
+def _parse_file(
+    path: Path, kind: str, include_chain: tuple[Path, ...], extras: tuple[str, ...] = ()
+) -> Iterator[tuple[str, Any]]:
+    """Yield (field of `Requirements`, value) pairs. ``kind`` is the field for the file's packages."""
     if path.resolve() in include_chain:
         raise DeploymentError("the requirements file includes itself", where=str(path), fix="remove that line")
     if path.name.lower() in UNSUPPORTED_DEPENDENCY_FILES:
         raise DeploymentError(
             "dependencies cannot be read from this kind of file",
             where=str(path),
-            fix="name a requirements file, pyproject.toml, uv.lock or poetry.lock",
+            fix="name a requirements file, pyproject.toml, uv.lock, poetry.lock or pylock.toml",
         )
-    if path.suffix == ".lock" and b"[[package]]" in (path.read_bytes() if path.is_file() else b""):
-        yield from _parse_requirements_file(path.with_name(PYPROJECT_FILE_NAME), requirement_kind, include_chain)
-        yield from (("constraints", _normalize_specifier(line, str(path))) for line in read_project_requirements(path))
-        return
-    for line_number, line in (
-        [(0, text) for text in read_project_requirements(path, extras)]
-        if path.suffix == ".toml"
-        else _read_logical_lines(path)
-    ):
-        if (project_match := _DOT_REQUIREMENT_PATTERN.fullmatch(line)) and path.with_name(
-            PYPROJECT_FILE_NAME
-        ).is_file():
-            project_extras = tuple(re.findall(r"[\w.-]+", project_match[1] or ""))
-            yield from _parse_requirements_file(
-                path.with_name(PYPROJECT_FILE_NAME), requirement_kind, (*include_chain, path.resolve()), project_extras
-            )
-        elif include_match := _INCLUDE_PATTERN.fullmatch(line):
-            is_constraint = include_match[1] in {"-c", "--constraint"}
-            yield from _parse_requirements_file(
-                path.parent / include_match[2],
-                "constraints" if is_constraint else requirement_kind,
-                (*include_chain, path.resolve()),
-            )
-        elif find_links_match := _FIND_LINKS_PATTERN.fullmatch(line):
-            url = (
-                find_links_match[1]
-                if "://" in find_links_match[1]
-                else (path.parent / find_links_match[1]).absolute().as_uri()
-            )
+    if path.suffix == ".toml" or (path.suffix == ".lock" and path.is_file() and b"[[package]]" in path.read_bytes()):
+        project = find_project(path, extras)
+        if project.tool != "pip":
+            yield "projects", project
+            return
+        yield from (("constraints", line) for line in project.list_locked_versions())
+        lines = [(0, line) for line in project.list_dependencies()]
+    else:
+        lines = list(_read_logical_lines(path))
+    include_chain = (*include_chain, path.resolve())
+    for line_number, text in lines:
+        line = re.sub(r"\$\{([A-Z0-9_]+)\}", lambda match: os.environ.get(match[1]) or match[0], text)
+        if match := _INCLUDE_PATTERN.fullmatch(line):
+            is_constraint = match[1] in {"-c", "--constraint"}
+            yield from _parse_file(path.parent / match[2], "constraints" if is_constraint else kind, include_chain)
+        elif match := _FIND_LINKS_PATTERN.fullmatch(line):
+            url = match[1] if "://" in match[1] else (path.parent / match[1]).absolute().as_uri()
             yield "options", f"--find-links {url}"
         elif _INDEX_OPTION_PATTERN.fullmatch(line):
             yield "options", line
         else:
-            yield requirement_kind, _normalize_specifier(line, f"{path}:{line_number}" if line_number else str(path))
+            # pip reads paths from where it runs, which is the file's directory or the project's root above it.
+            location, bases = f"{path}:{line_number}" if line_number else str(path), include_chain[-1].parents[:2]
+            yield from _parse_requirement(line, kind, location, bases, include_chain)
+
+
+def _parse_requirement(
+    line: str, kind: str, location: str, bases: Iterable[Path], include_chain: tuple[Path, ...]
+) -> Iterator[tuple[str, Any]]:
+    text = re.sub(r"^(-e|--editable)[ =]+(?=\S+ *@ )", "", _HASH_PATTERN.sub("", line))
+    if not (match := _SOURCE_PATTERN.fullmatch(text)):
+        requirement = _parse_specifier(text, location)
+        yield kind, str(requirement)
+        yield from (("hashes", (canonicalize_name(requirement.name), one)) for one in _HASH_PATTERN.findall(line))
+        return
+    url, extras, marker = match.groups("")
+    if not re.match(r"[a-z+]+://", url):
+        paths = [(base / Path(url.removeprefix("file:")).expanduser()).resolve() for base in bases]
+        found = [
+            path
+            for path in paths
+            if path.is_file() or any(map(Path.is_file, (path / PYPROJECT_FILE_NAME, path / "setup.py")))
+        ]
+        if not found:
+            raise DeploymentError(f"'{url}' is no project, wheel or archive", where=location, fix="correct the path")
+        pyproject = found[0] / PYPROJECT_FILE_NAME
+        if Path(url) == Path() and (read_toml(pyproject, "project") or not (found[0] / "setup.py").is_file()):
+            # The project's own files are uploaded by other means.
+            yield from _parse_file(pyproject, kind, include_chain, tuple(re.findall(r"[\w.-]+", extras)))
+            return
+        url = found[0].as_uri()
+    yield "sources" if kind == "specifiers" else kind, f"{url}{extras} {marker.strip()}".strip()
 
 
 def _read_logical_lines(path: Path) -> Iterator[tuple[int, str]]:
-    """Yield (line number, text) for each logical line of a requirements file. Comments and hashes are removed."""
+    """Yield (line number, text) for each logical line of a requirements file. Comments are removed."""
     try:
         data = path.read_bytes()
     except OSError as error:
@@ -131,21 +165,21 @@ def _read_logical_lines(path: Path) -> Iterator[tuple[int, str]]:
     for line_number, line in enumerate([*text.splitlines(), ""], start=1):
         logical_line += line.removesuffix("\\")
         if not line.endswith("\\"):
-            if content := _COMMENT_OR_HASH_PATTERN.sub("", logical_line).strip():
+            if content := re.sub(r"(^|\s)#.*", "", logical_line).strip():
                 yield line_number, content
             logical_line = ""
 
 
-def _normalize_specifier(text: str, location: str) -> str:
+def _parse_specifier(text: str, location: str) -> Requirement:
     try:
-        return str(Requirement(text))
+        return Requirement(text)
     except InvalidRequirement as error:
         # Show only the first word, because the rest may be a URL that contains a password.
         first_word = re.split(r"\s|://", text.strip())[0]
         raise DeploymentError(
             f"the requirement that begins with '{first_word}' is not a package name with an optional version",
             where=location,
-            fix="write it like 'pandas>=2' or 'ray[serve]'; build a local or editable project into a wheel first",
+            fix="write it like 'pandas>=2' or 'ray[serve]', or give a path or a URL",
         ) from error
 
 
@@ -156,5 +190,5 @@ def read_requirement_lines(path: Path, include_chain: tuple[Path, ...] = ()) -> 
         if (include_match := _INCLUDE_PATTERN.fullmatch(line)) and include_match[1] in {"-r", "--requirement"}:
             lines += read_requirement_lines(path.parent / include_match[2], (*include_chain, path.resolve()))
         else:
-            lines.append(line)
+            lines.append(_HASH_PATTERN.sub("", line))
     return lines

@@ -5,161 +5,157 @@ pip cannot be used, because it evaluates environment markers for the local machi
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import sys
 import tempfile
+import tomllib
 import zipfile
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
-from urllib.parse import unquote, urlsplit
 
 from packaging.requirements import Requirement
 from packaging.version import VERSION_PATTERN
 
+from sage_cluster.deployment.indexes import IndexSettings
+from sage_cluster.deployment.lockfile import Lock, LockedPackage, select_packages
 from sage_cluster.deployment.platform import NodePlatform, normalize_package_name
 from sage_cluster.deployment.requirements import Requirements
-from sage_cluster.deployment.tools import read_pip_settings, run_tool
+from sage_cluster.deployment.tools import UV_COMMAND, run_tool, write_lines
 from sage_cluster.errors import DeploymentError
 
 DEPENDENCY_ERROR_ADVICE = (
     "put the missing wheels into a directory and name it in deploy.wheels, "
     "or correct the project or its requirements (a constraint is what the node has installed, "
-    "unless deploy.replaceable names it); if its version comes from git, deploy it as a wheel (--project FILE.whl)"
+    "unless deploy.replaceable names it)"
 )
-UV_COMPILE_COMMAND = (
-    *(sys.executable, "-m", "uv", "pip", "compile", "--python", sys.executable, "--no-config", "--color=never"),
-    *("--only-binary=:all:", "--generate-hashes", "--no-header", "--no-annotate", "--no-cache"),
-    "--index-strategy=unsafe-best-match",  # choose among indexes as pip does, since pip downloads the wheels
-)
-UV_ENV_VAR_BY_PIP_SETTING = {
-    "cert": "SSL_CERT_FILE",
-    "client-cert": "SSL_CLIENT_CERT",
-    "proxy": "ALL_PROXY",
-    "trusted-host": "UV_INSECURE_HOST",
-    "constraint": "UV_CONSTRAINT",
-}
-"""Maps pip settings to the equivalent environment variables for uv."""
+UV_COMPILE_COMMAND = (*UV_COMMAND, "pip", "compile", "--python", sys.executable, "--format=pylock.toml", "--no-cache")
 _PACKAGE_NAME_PATTERN = re.compile(r"[0-9a-z]([0-9a-z-]*[0-9a-z])?")
 _PACKAGE_VERSION_PATTERN = re.compile(VERSION_PATTERN, re.VERBOSE | re.IGNORECASE)
 _MISSING_EXTRA_PATTERN = re.compile(r"The package `([\w.-]+)[^`]*` does not have an extra")
+_OWN_SOURCE_PATTERN = re.compile(r"conflicting URLs for package `([\w.-]+)")
 
 
-def resolve_requirements(
-    requirements: Requirements,
-    platform: NodePlatform,
-    wheels_dir: Path | None,
-    task_description: str,
-    error_advice: str = DEPENDENCY_ERROR_ADVICE,
-) -> dict[str, str]:
-    """Resolve requirements for a platform, and return the packages that are not yet installed there.
+@dataclass(frozen=True)
+class Resolver:
+    """One call of uv. By default it chooses among indexes as pip does, and reads none of uv's configuration.
 
-    The result maps each package name to a pinned requirement line with hashes. Raises DeploymentError.
+    ``uv_directory`` is a uv project whose configuration applies. ``locked`` has packages that are already chosen.
+    ``index_by_package`` restricts each of its packages to one index.
     """
-    pip_settings = read_pip_settings(wheels_dir)
-    for option in requirements.options:
-        key, value = [*re.split(r"[ =]+", option, maxsplit=1), "1"][:2]
-        key = "index-url" if key == "-i" else key.removeprefix("--")
-        is_multi_valued = key in {"extra-index-url", "find-links", "trusted-host"}
-        pip_settings[key] = f"{pip_settings.get(key, '')} {value}".strip() if is_multi_valued else value
-    # The names and versions come from a node, which must not be able to inject an option or a URL into the file.
-    installed_versions = {
-        name: version
-        for name, version in platform.installed
-        if _PACKAGE_NAME_PATTERN.fullmatch(name) and _PACKAGE_VERSION_PATTERN.fullmatch(version)
-    }
-    packages_with_extras = {
-        normalize_package_name(requirement.name)
-        for requirement in map(Requirement, requirements.specifiers)
-        if requirement.extras
-    }
-    with tempfile.TemporaryDirectory(prefix="sage-resolve-") as temp_dir:
-        requirements_file, constraints_file = Path(temp_dir, "requirements.txt"), Path(temp_dir, "constraints.txt")
-        write_lines(
-            requirements_file,
-            [*_format_index_options(pip_settings), f"-c {constraints_file.name}", *requirements.specifiers],
+
+    platform: NodePlatform
+    settings: IndexSettings
+    task_description: str
+    error_advice: str = DEPENDENCY_ERROR_ADVICE
+    arguments: Sequence[str] = ()
+    uv_directory: Path | None = None
+    locked: Mapping[str, LockedPackage] = field(default_factory=dict)
+    index_by_package: Mapping[str, str] = field(default_factory=dict)
+
+    def resolve(self, requirements: Requirements) -> Lock:
+        """Return the needed packages that are neither installed nor locked, by name. Raises DeploymentError."""
+        # The names and versions come from a node, which must not be able to inject an option or a URL into the file.
+        versions = {
+            name: version
+            for name, version in [*self.platform.installed, *((name, one.version) for name, one in self.locked.items())]
+            if _PACKAGE_NAME_PATTERN.fullmatch(name) and _PACKAGE_VERSION_PATTERN.fullmatch(version)
+        }
+        # A stub has no extras, and conflicts with a package's own source.
+        unstubbed = {
+            normalize_package_name(one.name) for one in map(Requirement, requirements.specifiers) if one.extras
+        }
+        unstubbed |= {name for name, package in self.locked.items() if package.has_own_source}
+        replaced: set[str] = set()
+        with tempfile.TemporaryDirectory(prefix="sage-resolve-") as temp_dir:
+            while True:
+                pins = [
+                    self._pin(name, versions)
+                    if name in unstubbed
+                    else _write_stub_wheel(temp_dir, name, versions[name])
+                    for name in {*versions, *(unstubbed & {*self.locked})} - replaced
+                ]
+                try:
+                    output, warnings = self._run_uv(Path(temp_dir), requirements, pins)
+                except DeploymentError as error:
+                    names = {*_OWN_SOURCE_PATTERN.findall(error.what)} & {*versions} - {"ray", *self.locked, *replaced}
+                    replaced |= names
+                    if names:
+                        continue
+                    for name in sorted(versions.keys() & re.findall(r"([\w-]+)[<>=\[]", error.what)):
+                        error.what += f"\nthe {'lock' if name in self.locked else 'node'} has {name}=={versions[name]}"
+                    raise
+                if not (names := {*_MISSING_EXTRA_PATTERN.findall(warnings)} & {*versions} - unstubbed):
+                    break
+                unstubbed |= names
+            packages = select_packages(tomllib.loads(output), self.uv_directory or Path(temp_dir), self.platform)
+        present = {*dict(self.platform.installed), *self.locked} - replaced
+        return {name: package for name, package in packages.items() if name not in present}
+
+    def find_files(self, versions: Mapping[str, str], hashes: Mapping[str, tuple[str, ...]]) -> Lock:
+        """Look up the files of locked versions that the node lacks. ``hashes`` has the locked digests, by file name."""
+        present = {*self.allow_replacing(self.index_by_package).platform.installed}
+        pins = tuple(f"{name}=={version}" for name, version in versions.items() if (name, version) not in present)
+        resolver = replace(self, platform=replace(self.platform, installed=()), locked={}, arguments=["--no-deps"])
+        found = resolver.resolve(Requirements(pins)) if pins else {}
+        return {name: replace(one, hashes=hashes.get(one.file_name, one.hashes)) for name, one in found.items()}
+
+    def allow_replacing(self, names: Container[str]) -> Resolver:
+        """Return a resolver that ignores the node's copies of these packages, except of Ray."""
+        installed = tuple(entry for entry in self.platform.installed if entry[0] not in names or entry[0] == "ray")
+        return replace(self, platform=replace(self.platform, installed=installed))
+
+    def _pin(self, name: str, versions: Mapping[str, str]) -> str:
+        """Pin a package to its real files. The index has torch 2.1.0, but not a node's 2.1.0+cu118."""
+        package = self.locked.get(name)
+        return f"{name} @ {package.url}" if package else f"{name}=={versions[name].partition('+')[0]}"
+
+    def _run_uv(self, directory: Path, requirements: Requirements, pins: list[str]) -> tuple[str, str]:
+        lines = [*self.settings.format_for_uv(), "-c constraints.txt", *requirements.sources]
+        write_lines(directory / "constraints.txt", [*pins, *requirements.constraints])
+        argv = [*UV_COMPILE_COMMAND, *self.arguments, *["--prerelease=allow"] * self.settings.is_enabled("pre")]
+        argv += [] if "--universal" in self.arguments else self.platform.build_uv_options()
+        environ = self.settings.build_uv_environ()
+        if self.index_by_package and not self.settings.is_enabled("no-index"):
+            argv.append(write_lines(directory / "pyproject.toml", self._format_project(requirements.specifiers)))
+        else:
+            lines += requirements.specifiers
+        if not self.uv_directory:
+            argv.append("--no-config")
+            environ |= dict.fromkeys(["UV_DEFAULT_INDEX", "UV_INDEX_URL"] * ("index-url" in self.settings.values))
+            environ["UV_INDEX_STRATEGY"] = None if os.environ.get("UV_INDEX") else "unsafe-best-match"
+        argv.append(write_lines(directory / "requirements.txt", lines))
+        run = partial(
+            run_tool,
+            task_description=self.task_description,
+            error_advice=self.error_advice,
+            cwd=self.uv_directory or directory,
         )
-        argv = [
-            *UV_COMPILE_COMMAND,
-            *platform.build_uv_options(),
-            *["--prerelease=allow"] * _is_pip_setting_enabled(pip_settings, "pre"),
-            str(requirements_file),
-        ]
-        while True:
-            # Packages with extras must be looked up in the index. Drop the local version suffix for that: the index has
-            # torch 2.1.0, but not 2.1.0+cu118.
-            installed_version_pins = [
-                f"{name}=={version.partition('+')[0]}"
-                if name in packages_with_extras
-                else _write_stub_wheel(temp_dir, name, version)
-                for name, version in installed_versions.items()
-            ]
-            write_lines(constraints_file, [*installed_version_pins, *requirements.constraints])
+        if not self.uv_directory and any(url.startswith("http") for url in self.settings.index_urls[:-1]):
+            # Choosing among indexes, uv skips one that refuses the password, and would take a stranger's package.
             try:
-                result = run_tool(argv, _build_uv_environ(pip_settings), task_description, error_advice)
+                run(argv, environ | {"UV_INDEX_STRATEGY": "first-index"})
             except DeploymentError as error:
-                packages_named_in_error = sorted(installed_versions.keys() & re.findall(r"([\w-]+)[<>=\[]", error.what))
-                error.what += "".join(
-                    f"\nthe node has {name}=={installed_versions[name]}" for name in packages_named_in_error
-                )
-                raise
-            if not (
-                stubbed_packages_needing_extras := set(_MISSING_EXTRA_PATTERN.findall(result.stderr))
-                & installed_versions.keys() - packages_with_extras
-            ):
-                break
-            packages_with_extras |= stubbed_packages_needing_extras
-    pin_lines = [
-        " ".join(line.split()) for line in result.stdout.replace("\\\n", "").splitlines() if line[:1].isalnum()
-    ]
-    pin_by_package = {re.split(r"[ =]", line)[0]: line for line in pin_lines}
-    return {name: line for name, line in pin_by_package.items() if name not in dict(platform.installed)}
+                if "(401 " in error.what:
+                    raise
+        result = run(argv, environ)
+        return result.stdout, result.stderr
 
-
-def write_lines(path: Path, lines: Iterable[str]) -> None:
-    path.write_text("".join(f"{line}\n" for line in lines), encoding="utf-8")
-
-
-def _is_pip_setting_enabled(pip_settings: Mapping[str, str], key: str) -> bool:
-    return pip_settings.get(key, "").lower() in {"1", "true", "yes", "on"}
-
-
-def _format_index_options(pip_settings: Mapping[str, str]) -> list[str]:
-    """Format pip's package index settings as lines of a requirements file.
-
-    The settings go into a file instead of onto the command line, because index URLs may contain passwords.
-    """
-    is_offline = _is_pip_setting_enabled(pip_settings, "no-index")
-    location_keys = ("find-links",) if is_offline else ("index-url", "extra-index-url", "find-links")
-    options = [
-        f"--{key} {location}"
-        for key in location_keys
-        for location in pip_settings.get(key, "").split()
-        if _is_url_or_existing_path(location)
-    ]
-    return ["--no-index"] * is_offline + options
-
-
-def _is_url_or_existing_path(location: str) -> bool:
-    """Return whether a package source is a remote URL or an existing path.
-
-    Missing directories must be filtered out, because uv fails on them whereas pip ignores them.
-    """
-    url = urlsplit(location)
-    return url.scheme not in {"", "file"} or Path("/", unquote(url.path)).exists()
-
-
-def _build_uv_environ(pip_settings: Mapping[str, str]) -> dict[str, str]:
-    variables = {
-        variable: " ".join(pip_settings[key].split())
-        for key, variable in UV_ENV_VAR_BY_PIP_SETTING.items()
-        if pip_settings.get(key)
-    }
-    if ca_bundle := os.environ.get("REQUESTS_CA_BUNDLE") or os.environ.get("CURL_CA_BUNDLE"):
-        variables.setdefault("SSL_CERT_FILE", ca_bundle)
-    if pip_settings.get("keyring-provider") in {"import", "subprocess"}:
-        variables["UV_KEYRING_PROVIDER"] = "subprocess"
-    return {"UV_SYSTEM_CERTS": "1", "UV_NO_WRAP": "1", **variables}
+    def _format_project(self, specifiers: Sequence[str]) -> list[str]:
+        """Return the lines of a pyproject.toml, the only kind of file in which uv ties a package to an index."""
+        urls = list(dict.fromkeys(self.index_by_package.values()))
+        return [
+            f'[project]\nname = "sage-cluster-requirements"\nversion = "0"\ndependencies = {json.dumps(specifiers)}',
+            "[tool.uv.sources]",
+            *(f'"{name}".index = "i{urls.index(url)}"' for name, url in self.index_by_package.items()),
+            *(
+                f'[[tool.uv.index]]\nname = "i{n}"\nurl = {json.dumps(url)}\nexplicit = true'
+                for n, url in enumerate(urls)
+            ),
+        ]
 
 
 def _write_stub_wheel(directory: str, name: str, version: str) -> str:

@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-import ast
 import os
 import re
 import subprocess
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 
 from sage_cluster.errors import DeploymentError
 
 TOOL_TIMEOUT_SECONDS = 900.0
 MAX_ERROR_OUTPUT_LINES = 15
-PIP_COMMAND = (sys.executable, "-m", "pip", "--no-input", "--disable-pip-version-check")
+PIP_COMMAND = (sys.executable, "-P", "-m", "pip", "--no-input", "--disable-pip-version-check")
+UV_COMMAND = (sys.executable, "-P", "-m", "uv", "--color=never", "--no-python-downloads", "--system-certs")
 run_subprocess: Callable[..., subprocess.CompletedProcess[str]] = subprocess.run
 """The function used to run external tools.
 
@@ -23,21 +23,27 @@ Test labs replace it, because package indexes cannot be reached from inside a la
 
 
 def run_tool(
-    argv: Sequence[str], extra_environ: Mapping[str, str], task_description: str, error_advice: str
+    argv: Sequence[str],
+    extra_environ: Mapping[str, str | None],
+    task_description: str,
+    error_advice: str,
+    cwd: Path | str = "/",
 ) -> subprocess.CompletedProcess[str]:
-    """Run a program with extra environment variables.
+    """Run a program with extra environment variables. A value of None removes its variable.
 
     Raises DeploymentError if the program fails. The error includes the last lines of output.
     """
+    environ = {"GIT_TERMINAL_PROMPT": "0", **os.environ, "UV_NO_WRAP": "1", **extra_environ}
     try:
         result = run_subprocess(
             argv,
-            env={**os.environ, **extra_environ},
+            env={name: value for name, value in environ.items() if value is not None},
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
+            errors="replace",
             timeout=TOOL_TIMEOUT_SECONDS,
-            cwd="/",
+            cwd=cwd,
         )
     except subprocess.TimeoutExpired as error:
         raise DeploymentError(
@@ -50,25 +56,7 @@ def run_tool(
     return result
 
 
-def build_pip_environ(wheels_dir: Path | None) -> dict[str, str]:
-    """Return environment variables that make pip use only the wheels in ``wheels_dir``.
-
-    The variables also apply to pip's build subprocesses. The result is empty if ``wheels_dir`` is None.
-    """
-    # Pass the path as a URL, because pip splits the value at spaces.
-    return {"PIP_NO_INDEX": "1", "PIP_FIND_LINKS": wheels_dir.absolute().as_uri()} if wheels_dir else {}
-
-
-def read_pip_settings(wheels_dir: Path | None) -> dict[str, str]:
-    """Return the user's pip settings from configuration files and environment variables. Raises DeploymentError."""
-    result = run_tool(
-        [*PIP_COMMAND, "config", "list"],
-        {**build_pip_environ(wheels_dir), "PIP_QUIET": "0"},
-        "read pip's settings",
-        "see 'pip config debug'",
-    )
-    return {
-        key: ast.literal_eval(value)
-        for section in ("global", "install", "download", ":env:")
-        for key, value in re.findall(rf"^{section}\.([\w-]+)=(.*)$", result.stdout, re.MULTILINE)
-    }
+def write_lines(path: Path, lines: Iterable[str]) -> str:
+    """Write a tool's input file, and return its path. A URL may have a password, so it is never an argument."""
+    path.write_text("".join(f"{line}\n" for line in lines), encoding="utf-8")
+    return str(path)

@@ -6,24 +6,31 @@ All wheels are cached, so nothing is built or downloaded twice. The nodes need n
 from __future__ import annotations
 
 import hashlib
+import json
 import os
 import shutil
 import sys
 import tempfile
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
+from functools import cached_property, partial
 from pathlib import Path
 
+from sage_cluster.deployment import builder
+from sage_cluster.deployment.indexes import IndexSettings
+from sage_cluster.deployment.lockfile import LockedPackage
+from sage_cluster.deployment.locking import lock_requirements
 from sage_cluster.deployment.platform import NodePlatform, normalize_package_name
 from sage_cluster.deployment.requirements import Requirements
-from sage_cluster.deployment.resolver import DEPENDENCY_ERROR_ADVICE, resolve_requirements, write_lines
-from sage_cluster.deployment.source_tree import SourceTree
-from sage_cluster.deployment.tools import PIP_COMMAND, build_pip_environ, run_tool
+from sage_cluster.deployment.resolver import DEPENDENCY_ERROR_ADVICE
+from sage_cluster.deployment.source_tree import SourceTree, read_source_tree
+from sage_cluster.deployment.tools import PIP_COMMAND, run_tool, write_lines
 from sage_cluster.deployment.wheel import Wheel
 from sage_cluster.errors import DeploymentError
 
 MAX_CACHE_ENTRIES = 20
 NO_REQUIREMENTS = Requirements()
+DEPENDENCY_FILE_PATTERNS = ("*.toml", "*.lock", "setup.py", "setup.cfg", "requirements*.txt")
 
 
 class WheelCache:
@@ -31,13 +38,18 @@ class WheelCache:
 
     ``local_wheels_dir`` is an optional local directory for pip to use instead of a package index.
     ``replaceable_packages`` lists packages that are downloaded even if a node already has a version of them.
+    ``read_tree`` selects the files of a dependency that is a local directory.
     """
 
     def __init__(
-        self, directory: Path, local_wheels_dir: Path | None = None, replaceable_packages: Sequence[str] = ()
+        self,
+        directory: Path,
+        local_wheels_dir: Path | None = None,
+        replaceable_packages: Sequence[str] = (),
+        read_tree: Callable[[Path], SourceTree] = read_source_tree,
     ) -> None:
         self._replaceable_packages = set(map(normalize_package_name, replaceable_packages)) - {"ray"}
-        self._directory = directory
+        self._directory, self._read_tree = directory.absolute(), read_tree
         self._local_wheels_dir = local_wheels_dir
         if local_wheels_dir and not local_wheels_dir.is_dir():
             raise DeploymentError(
@@ -46,27 +58,25 @@ class WheelCache:
                 fix="correct or remove deploy.wheels",
             )
 
-    def build(self, tree: SourceTree) -> Path:
-        """Build a wheel from the selected files of a source tree, and return its path. Raises DeploymentError."""
+    @cached_property
+    def index_settings(self) -> IndexSettings:
+        return IndexSettings.read(self._local_wheels_dir)
 
+    def build(self, tree: SourceTree, python: str = sys.executable) -> Path:
+        """Build a wheel from the selected files of a source tree, and return its path. Raises DeploymentError."""
+        repository, path_in_repository, commit = builder.query_git(tree.root) or ("", "", "")
         with tempfile.TemporaryDirectory(prefix="sage-build-") as staging_dir:
-            tree.copy_to(Path(staging_dir))
+            tree.copy_to(copy := Path(staging_dir, path_in_repository))
 
             def build_wheel_into(directory: Path) -> None:
-                self._run_pip(["wheel", "--no-deps", "--wheel-dir", str(directory), staging_dir], f"build {tree.root}")
+                if repository:
+                    builder.clone_history(repository, Path(staging_dir))
+                builder.build_directory(tree.root, copy, python, self.index_settings, directory)
 
             # The cache key uses the digest of the copy, because the original tree may change during the build. It also
             # includes the Python version, because compiled extensions depend on it.
-            cache_key = f"{sys.implementation.cache_tag}-{replace(tree, root=Path(staging_dir)).compute_digest()}"
-            entry_dir = self._get_or_create_entry("built", cache_key, build_wheel_into)
-        wheels = list(entry_dir.glob("*.whl"))
-        if len(wheels) != 1:
-            raise DeploymentError(
-                f"the build produced {len(wheels)} wheels, expected one",
-                where=str(entry_dir),
-                fix="delete this directory of the cache, then try again",
-            )
-        return wheels[0]
+            cache_key = f"{sys.implementation.cache_tag}{python}{commit}{replace(tree, root=copy).compute_digest()}"
+            return _get_only_wheel(self._get_or_create_entry("built", cache_key, build_wheel_into))
 
     def fetch_dependencies(
         self, wheel: Wheel | None, platform: NodePlatform, requirements: Requirements = NO_REQUIREMENTS
@@ -82,46 +92,84 @@ class WheelCache:
             package for package in platform.installed if package[0] not in {*self._replaceable_packages, project_name}
         )
         platform = replace(platform, installed=packages_to_keep)
-        requirements_fingerprint = f"{wheel.name}{wheel.requires}" if wheel else ""
-        requirements_fingerprint += str(requirements) if requirements != NO_REQUIREMENTS else ""
-        # The "uv" prefix invalidates entries from earlier releases, which were resolved for the local platform.
-        cache_key = hashlib.sha256(
-            f"uv{requirements_fingerprint}{platform}{self._fingerprint_local_wheels()}".encode()
-        ).hexdigest()
+        fingerprint = f"{wheel.name}{wheel.requires}" if wheel else ""
+        # The prefix invalidates entries from earlier releases, which may have a package from the wrong source.
+        cache_key = f"locked{fingerprint}{requirements}{platform}{self._fingerprint_local_wheels()}"
 
-        def resolve_and_download(directory: Path) -> None:
-            project_specifiers = [f"{project_name} @ {wheel.path.absolute().as_uri()}"] if wheel else []
-            task_description = (
-                f"resolve what {wheel.path.name} needs" if wheel else f"resolve {', '.join(requirements.names)}"
-            )
-            pins = resolve_requirements(
-                replace(requirements, specifiers=(*requirements.specifiers, *project_specifiers)),
-                platform,
-                self._local_wheels_dir,
-                task_description,
-            )
-            pins.pop(project_name, None)
-            self.download(pins, platform, directory, requirements.options)
+        def lock_and_download(directory: Path) -> None:
+            own = [f"{project_name} @ {wheel.path.absolute().as_uri()}"] if wheel else []
+            wanted = ", ".join([*(str(project.file) for project in requirements.projects), *requirements.names])
+            task = f"resolve what {wheel.path.name} needs" if wheel else f"resolve {wanted or 'the requirements'}"
+            everything = replace(requirements, specifiers=(*requirements.specifiers, *own))
+            lock = lock_requirements(everything, platform, self.index_settings, task)
+            lock.pop(project_name, None)
+            paths = [package.local_path for package in lock.values() if package.has_own_source and package.local_path]
+            watched = [*paths, *(path for project in requirements.projects for path in project.directories)]
+            record = {"local": paths, "watched": watched, "fingerprint": _fingerprint_files(watched)}
+            (directory / "local.json").write_text(json.dumps(record, default=str), encoding="utf-8")
+            self._fetch_files(lock.values(), platform, requirements, directory)
 
-        return sorted(self._get_or_create_entry("needed", cache_key, resolve_and_download).glob("*.whl"))
+        entry_dir = self._get_or_create_entry("needed", cache_key, lock_and_download)
+        record = json.loads((entry_dir / "local.json").read_bytes())
+        if record["fingerprint"] != _fingerprint_files(map(Path, record["watched"])):
+            shutil.rmtree(entry_dir)
+            entry_dir = self._get_or_create_entry("needed", cache_key, lock_and_download)
+            record = json.loads((entry_dir / "local.json").read_bytes())
+        trees = [self._read_tree(path) for path in map(Path, record["local"]) if path.is_dir()]
+        return [
+            *sorted(entry_dir.glob("*.whl")),
+            *(builder.build_for_platform(partial(self.build, tree), platform) for tree in trees),
+        ]
 
     def download(
-        self, pins: Mapping[str, str], platform: NodePlatform, directory: Path, index_options: Sequence[str] = ()
+        self, lines: Sequence[str], platform: NodePlatform, directory: Path, settings: IndexSettings | None = None
     ) -> None:
-        """Download the wheels in ``pins`` into ``directory``, without their dependencies. Raises DeploymentError.
-
-        Each value of ``pins`` is a requirement line with an exact version and hashes.
-        """
-        if not pins:
-            return
+        """Download the wheel of each requirement line into ``directory``. Raises DeploymentError."""
+        argv = [*PIP_COMMAND, "download", "--no-deps", "--dest", str(directory), *platform.build_pip_options(), "-r"]
         with tempfile.TemporaryDirectory(prefix="sage-fetch-") as temp_dir:
-            write_lines(file := Path(temp_dir, "pins.txt"), [*index_options, *pins.values()])
-            download_args = ["download", "--no-deps", "--require-hashes", "--dest", str(directory), "-r", str(file)]
-            self._run_pip([*download_args, *platform.build_pip_options()], f"fetch {', '.join(pins)}")
+            for has_hash in (True, False):  # pip wants a hash in every line of a file, or in none
+                if group := [line for line in lines if ("--hash" in line) == has_hash]:
+                    environ = (settings or self.index_settings).build_pip_environ() | {"PIP_CONSTRAINT": os.devnull}
+                    task = f"fetch {', '.join(line.split()[0] for line in group)}"
+                    file = write_lines(Path(temp_dir, "pins.txt"), group)
+                    run_tool([*argv, file], environ, task, DEPENDENCY_ERROR_ADVICE)
+
+    def _fetch_files(
+        self, packages: Iterable[LockedPackage], platform: NodePlatform, requirements: Requirements, directory: Path
+    ) -> None:
+        """Put a wheel of each package into ``directory``, except of those that are local directories."""
+        tables = [table for project in requirements.projects for table in project.uv_settings]
+        hosts = [f"--trusted-host {host}" for table in tables for host in table.get("allow-insecure-host", ())]
+        settings, lines = self.index_settings.with_options([*requirements.options, *hosts]), []
+
+        def build_source(package: LockedPackage, python: str) -> Path:
+            def build_wheel_into(target: Path) -> None:
+                with tempfile.TemporaryDirectory(prefix="sage-build-") as temp_dir:
+                    file = write_lines(Path(temp_dir, "source.txt"), [package.requirement_line])
+                    builder.build_with_pip(["-r", file], python, settings, target, f"{package.name} {package.version}")
+
+            key = f"{sys.implementation.cache_tag}{python}{package}"
+            return _get_only_wheel(self._get_or_create_entry("built", key, build_wheel_into))
+
+        sources = []
+        for package in packages:
+            local_copy = self._local_wheels_dir and self._local_wheels_dir / package.file_name
+            if package.file_name.endswith(".whl"):
+                url = local_copy.as_uri() if local_copy and package.hashes and local_copy.is_file() else package.url
+                lines.append(replace(package, url=url).requirement_line)
+                if not platform.choose_wheel([package.file_name]):
+                    raise DeploymentError(
+                        f"{package.file_name} does not run on {platform.summary}", fix=f"name another {package.name}"
+                    )
+            elif not (package.local_path and package.local_path.is_dir()):
+                sources.append(package)
+        for package in sources:  # first, because a build is likelier to fail than a download of gigabytes
+            shutil.copy(builder.build_for_platform(partial(build_source, package), platform), directory)
+        self.download(lines, platform, directory, settings)
 
     def _get_or_create_entry(self, subdirectory: str, key: str, populate: Callable[[Path], None]) -> Path:
         """Return the directory of a cache entry. A missing entry is created atomically by calling ``populate``."""
-        entry_dir = self._directory / subdirectory / key[:32]
+        entry_dir = self._directory / subdirectory / hashlib.sha256(key.encode(errors="replace")).hexdigest()[:32]
         if entry_dir.is_dir():
             os.utime(entry_dir)
             return entry_dir
@@ -145,10 +193,24 @@ class WheelCache:
         wheel_stats = sorted((path.name, path.stat()) for path in self._local_wheels_dir.glob("*.whl"))
         return " ".join(f"{name}:{stat.st_size}:{stat.st_mtime_ns}" for name, stat in wheel_stats)
 
-    def _run_pip(self, arguments: Sequence[str], task_description: str) -> None:
-        run_tool(
-            [*PIP_COMMAND, *arguments],
-            build_pip_environ(self._local_wheels_dir),
-            task_description,
-            DEPENDENCY_ERROR_ADVICE,
+
+def _get_only_wheel(entry_dir: Path) -> Path:
+    wheels = list(entry_dir.glob("*.whl"))
+    if len(wheels) != 1:
+        raise DeploymentError(
+            f"the build produced {len(wheels)} wheels, expected one",
+            where=str(entry_dir),
+            fix="delete this directory of the cache, then try again",
         )
+    return wheels[0]
+
+
+def _fingerprint_files(paths: Iterable[Path]) -> list[str]:
+    """Return the digests of these archives, and of the files that declare the dependencies of these directories."""
+    digests = []
+    for path in paths:
+        for file in [path, *sorted(file for pattern in DEPENDENCY_FILE_PATTERNS for file in path.glob(pattern))]:
+            if file.is_file():
+                with file.open("rb") as content:
+                    digests.append(hashlib.file_digest(content, "sha256").hexdigest())
+    return digests

@@ -8,13 +8,15 @@ import shutil
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
 from sage_cluster.config.schema import DeployConfig
+from sage_cluster.deployment.indexes import add_known_login
 from sage_cluster.deployment.requirements import Requirements, get_ray_serve_constraints
-from sage_cluster.deployment.resolver import resolve_requirements
+from sage_cluster.deployment.resolver import Resolver
 from sage_cluster.deployment.tools import run_tool
 from sage_cluster.deployment.wheel_cache import WheelCache
 from sage_cluster.environment.lock import CONDA_SUBDIR_BY_ARCH, EnvironmentLockfile, Platform
@@ -63,13 +65,13 @@ class PackageCache:
         )
         node_platform = platform.to_node_platform(python_version)
         requirements = Requirements((f"ray[default]=={requested_ray}.*",), get_ray_serve_constraints(requested_ray))
-        pins = resolve_requirements(
-            requirements,
-            node_platform,
-            self._offline_dir,
-            f"find Ray {requested_ray} for Python {python_version}",
-            INSTALL_ERROR_ADVICE,
-        )
+        settings = self._wheel_cache.index_settings.with_options(["--only-binary :all:"])
+        task_description = f"find Ray {requested_ray} for Python {python_version}"
+        lock = Resolver(node_platform, settings, task_description, INSTALL_ERROR_ADVICE).resolve(requirements)
+        logins = " ".join(settings.values.values())
+        pins = [
+            replace(package, url=add_known_login(package.url, logins)).requirement_line for package in lock.values()
+        ]
         with self._make_temp_dir() as temp_dir:
             self._report(f"fetching {len(pins)} wheels")
             self._wheel_cache.download(pins, node_platform, temp_dir)
@@ -125,10 +127,10 @@ class PackageCache:
             _run_conda_helper(
                 f"fetch Python {lockfile.python}", "download", self._channel, conda_packages, str(temp_dir)
             )
-        pins = {
-            name: f"{'=='.join(name.split('-')[:2])} --hash=sha256:{missing_digest_by_name[name]}"
+        pins = [
+            f"{'=='.join(name.split('-')[:2])} --hash=sha256:{missing_digest_by_name[name]}"
             for name in names_to_download & {*lockfile.wheels}
-        }
+        ]
         self._wheel_cache.download(pins, platform.to_node_platform(lockfile.python), temp_dir)
         for name, digest in missing_digest_by_name.items():
             if compute_file_digest(temp_dir / name) != digest:

@@ -11,13 +11,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from sage_cli import DISTRIBUTION
-from sage_cluster.deployment.requirements import read_requirements
 from SageLibrary.application.files import locate_path
 from SageLibrary.application.script import Script
 from SageLibrary.application.service import CONFIG_SUFFIXES, Service, is_config_or_import_path, resolve_module_path
 from SageLibrary.application.sources import locate_working_directory, resolve_requirements
+from SageLibrary.application.versions import read_declared_requirements
 
-DEPENDENCY_FILE_NAMES = ("uv.lock", "poetry.lock", "pyproject.toml", "requirements.txt")
+DEPENDENCY_FILE_NAMES = ("uv.lock", "poetry.lock", "pylock.toml", "pyproject.toml", "requirements.txt")
 PACKAGE_BY_IMPORT_NAME = {
     **{name: name for name in ("fastapi", "httpx", "joblib", "lightgbm", "matplotlib", "networkx", "numpy")},
     **{name: name for name in ("optuna", "pandas", "polars", "pyarrow", "scipy", "tqdm", "xgboost")},
@@ -192,8 +192,10 @@ def _find_dependency_file(root: Path, entry_points: Sequence[Path]) -> list[str]
         folder for entry_point in entry_points[:1] for folder in entry_point.parents if folder.is_relative_to(root)
     ] or [root]
     for path in (folder / name for folder in folders for name in DEPENDENCY_FILE_NAMES):
-        if _is_app_dependency_file(path) and read_requirements(resolve_requirements([str(path)])).specifiers:
-            return [os.path.relpath(path)]
+        if _is_app_dependency_file(path):
+            declared = read_declared_requirements(resolve_requirements([str(path)]))
+            if declared.specifiers or declared.sources or (declared.constraints and declared.projects):
+                return [os.path.relpath(path)]
     return []
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import sys
 import zipfile
-from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
@@ -186,14 +185,13 @@ def test_a_file_that_vanishes_meanwhile_is_reported(tmp_path: Path) -> None:
 
 def test_what_is_fetched_is_what_was_chosen(tmp_path: Path, wheels: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     project = read_wheel(make_wheel(tmp_path, requires=("needed",)))
-    run = WheelCache._run_pip
+    download = WheelCache.download
 
-    def changed_before(cache: WheelCache, arguments: Sequence[str], doing: str) -> None:
-        if arguments[0] == "download":
-            make_wheel(wheels, {"needed.py": b"print('another')"}, name="needed", version="2.0", requires=("deeper",))
-        run(cache, arguments, doing)
+    def changed_before(*arguments) -> None:
+        make_wheel(wheels, {"needed.py": b"print('another')"}, name="needed", version="2.0", requires=("deeper",))
+        download(*arguments)
 
-    monkeypatch.setattr(WheelCache, "_run_pip", changed_before)
+    monkeypatch.setattr(WheelCache, "download", changed_before)
     with pytest.raises(DeploymentError, match=r"(?s)could not fetch .*DO NOT MATCH THE HASHES"):
         WheelCache(tmp_path / "cache", wheels).fetch_dependencies(project, HERE)
 
@@ -259,7 +257,7 @@ def test_a_failed_build_says_what_pip_said(tmp_path: Path) -> None:
     broken = {**PROJECT, "backend.py": "raise RuntimeError('the build is broken')\n"}
     with pytest.raises(DeploymentError, match="the build is broken") as caught:
         WheelCache(tmp_path / "cache").build(read_source_tree(lay_out(tmp_path / "project", broken)))
-    assert "--project FILE.whl" in caught.value.fix, "the copy that is built has no .git to take a version from"
+    assert "--project FILE.whl" in caught.value.fix
 
 
 def test_a_missing_directory_of_wheels_is_named(tmp_path: Path) -> None:

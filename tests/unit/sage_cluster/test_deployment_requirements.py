@@ -23,14 +23,16 @@ def test_a_file_is_read_as_people_save_it(tmp_path, encoding):
     (tmp_path / "more.txt").write_text("scipy\n")
     (tmp_path / "limits.txt").write_text("numpy<3\n")
     found = read_requirements(["ray[serve]", str(tmp_path / "requirements.txt"), "scipy"])
-    assert found == Requirements(("ray[serve]", "scipy", "pandas==2.2"), ("numpy<3",), ("--pre",))
+    assert found == Requirements(
+        ("ray[serve]", "scipy", "pandas==2.2"), ("numpy<3",), ("--pre",), hashes=(("pandas", "sha256:00"),)
+    )
 
 
 @pytest.mark.parametrize(
     ("text", "problem"),
     [
-        ("a\n-e .\n", r"r\.txt:2: the requirement that begins with '-e'"),
-        ("git+https://me:hunter2@host/x\n", r"begins with 'git\+https' is"),
+        ("a\n-e .\n", r"r\.txt:2: '\.' is no project"),
+        ("https://me:hunter2@host/x and more\n", r"begins with 'https' is"),
         ("-r r.txt\n", "includes itself"),
         ("-r absent.txt\n", r"absent\.txt: the requirements file cannot be read"),
     ],

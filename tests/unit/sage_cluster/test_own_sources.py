@@ -1,10 +1,7 @@
 """A package with a source of its own never comes from the default index."""
 
-from contextlib import suppress
-
 import pytest
 
-from sage_cluster.errors import DeploymentError
 from tests.support.indexes import Indexes, list_sent, make_source_project
 
 SOURCES = {
@@ -24,5 +21,4 @@ def test_a_stranger_of_the_same_name_is_not_sent(tmp_path, monkeypatch, source):
     tables = SOURCES[source].replace("URL", indexes.url("private"))
     project = make_source_project(tmp_path / "app", ["corplib"], tables)
     make_source_project(project / "corplib")
-    with suppress(DeploymentError):
-        assert list_sent(indexes.package(project)) == ["app-1.0", "corplib-1.0"]
+    assert list_sent(indexes.package(project)) == ["app-1.0", "corplib-1.0"]

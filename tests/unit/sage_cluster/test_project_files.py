@@ -2,8 +2,8 @@
 
 import pytest
 
-from sage_cluster.deployment.requirements import read_requirements
 from sage_cluster.errors import DeploymentError
+from SageLibrary.application.versions import read_declared_requirements
 
 PROJECT = '[project]\ndependencies = ["a>1"]\noptional-dependencies = {fast = ["b"]}\n'
 LOCK = """
@@ -21,9 +21,10 @@ source = {editable = "."}
 @pytest.fixture
 def read(tmp_path):
     def read_file(name, project=PROJECT):
-        for file, text in {"pyproject.toml": project, "uv.lock": LOCK, "own.txt": "-e .[fast]", "c.txt": "c"}.items():
+        files = {"pyproject.toml": project, "own.txt": "-e .[fast]", "c.txt": "c"}
+        for file, text in (files | ({name: LOCK} if name.endswith(".lock") else {})).items():
             (tmp_path / file).write_text(text, encoding="utf-8-sig")
-        return read_requirements([str(tmp_path / name)])
+        return read_declared_requirements([str(tmp_path / name)])
 
     return read_file
 
@@ -36,7 +37,7 @@ def read(tmp_path):
         ('project.dynamic = ["dependencies"]\ntool.setuptools.dynamic.dependencies.file = ["c.txt"]', ("c",)),
         (
             '[tool.poetry.dependencies]\npython = "^3"\na = "^0.2.1"\nb = {version = "~1.2", extras = ["x"]}\nc = "*"',
-            ("a==0.2.*,>=0.2.1", "b[x]==1.2.*,>=1.2", "c"),
+            ("a<0.3.0,>=0.2.1", "b[x]<1.3,>=1.2", "c"),
         ),
     ],
 )
@@ -45,8 +46,14 @@ def test_a_project_declares_its_dependencies(read, project, specifiers):
 
 
 def test_a_lock_file_pins_them_and_a_requirements_file_can_include_them(read):
-    assert (read("uv.lock").specifiers, read("uv.lock").constraints) == (("a>1",), ('a==2; python_version < "3.12"',))
     assert read("own.txt").specifiers == ("a>1", "b")
+    for locked in (read("pdm.lock"), read("uv.lock")):
+        assert (locked.specifiers, locked.constraints) == (("a>1",), ("a==2; (python_version < '3.12')",))
+
+
+def test_an_extra_that_names_its_own_project_is_not_looked_up(read):
+    project = '[project]\nname = "My_App"\noptional-dependencies = {fast = ["my-app[more]"], more = ["b"]}'
+    assert read("own.txt", project).specifiers == ("b",)
 
 
 @pytest.mark.parametrize(
@@ -56,9 +63,10 @@ def test_a_lock_file_pins_them_and_a_requirements_file_can_include_them(read):
         ("absent.toml", PROJECT, "No such file"),
         ("pyproject.toml", "[project", "cannot be read"),
         ("pyproject.toml", 'project.dependencies = "abc"', "cannot be read"),
-        ("uv.lock", f'{PROJECT}[tool.uv.sources]\nA = {{path = "../a"}}', "a does not come from the default"),
+        ("pyproject.toml", "x = " + "[" * 5000, "cannot be read"),
+        ("pyproject.toml", f'{PROJECT}[[tool.pdm.source]]\nname = "corp"', "indexes of PDM"),
     ],
 )
-def test_other_sources_are_refused(read, name, project, problem):
+def test_what_cannot_be_read_is_refused(read, name, project, problem):
     with pytest.raises(DeploymentError, match=problem):
         read(name, project)

@@ -309,14 +309,14 @@ def _select_compatible_ray_release(requirements: tuple[str, ...]) -> None:
     """Select a Ray release for the lab that meets the application's requirements. Raises ValueError on failure."""
     from importlib.metadata import version
 
-    from sage_cluster.deployment.requirements import read_requirements
     from SageLibrary.application.versions import (
         LAB_RAY_VERSION_ENV_VAR,
         find_newest_ray_release,
         get_allowed_ray_versions,
+        read_declared_requirements,
     )
 
-    allowed_versions = get_allowed_ray_versions(read_requirements(requirements))
+    allowed_versions = get_allowed_ray_versions(read_declared_requirements(requirements))
     if (
         not os.environ.get(LAB_RAY_VERSION_ENV_VAR)
         and not allowed_versions.contains(version("ray"), prereleases=True)
