@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from sage_cluster.on_node.deploy import install
@@ -11,6 +12,7 @@ from sage_cluster.on_node.deploy.signatures import StatSignatures, get_stat_sign
 from sage_cluster.on_node.deploy.store import (
     DEPENDENCIES_NAME,
     MANIFEST_FILE_NAME,
+    DamagedManifestError,
     ReleaseStore,
     compute_file_sha256,
 )
@@ -37,9 +39,16 @@ class SharedDependencies:
         if digest and trust_signatures:
             saved = StatSignatures.read(self._directory)
             self.are_intact = saved.key == digest and saved.all_files_match(self._directory)
-            if not self.are_intact:
-                current = StatSignatures.read(store.root / CURRENT_LINK_NAME / DEPENDENCIES_NAME)
-                self.verified_blobs = {**saved.blobs, **current.blobs}
+            for directory in (
+                () if self.are_intact else (self._directory, store.root / CURRENT_LINK_NAME / DEPENDENCIES_NAME)
+            ):
+                # A hard link has the signature of its uploaded file.
+                with suppress(DamagedManifestError):
+                    files, signatures = (
+                        store.read_manifest(directory.absolute())["files"],
+                        StatSignatures.read(directory).files,
+                    )
+                    self.verified_blobs |= {file[1]: signatures.get(file[0], "") for file in files}
 
     def link_files(self, manifest: Manifest, blob_signatures: Mapping[str, str]) -> bool:
         """Add the missing files and replace the damaged ones, for every release. Return whether there were any."""
@@ -59,8 +68,7 @@ class SharedDependencies:
             signatures[path], has_changed = blob_signatures[digest] if is_linked else get_stat_signature(target), True
         install.write_manifest(self._directory, manifest)
         signatures[MANIFEST_FILE_NAME] = get_stat_signature(f"{self._directory}/{MANIFEST_FILE_NAME}")
-        blobs = {digest: blob_signatures[digest] for _, digest, _, _ in manifest["files"]}
-        self._new_signatures = StatSignatures(self._digest, signatures, blobs)
+        self._new_signatures = StatSignatures(self._digest, signatures, {})
         return has_changed
 
     def save_signatures(self) -> None:
