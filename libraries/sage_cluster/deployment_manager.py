@@ -332,6 +332,8 @@ class DeploymentManager:
             file = find_dependency_file(project.tree.root)
             entries, wheel = (*entries, *map(str, filter(None, [file]))), None if file or wheel.path.is_dir() else wheel
         requirements = read_requirements(entries)
+        own_url = project.tree.root.as_uri() if project.tree else ""  # from "-e ." in a requirements file
+        requirements = replace(requirements, sources=tuple(url for url in requirements.sources if url != own_url))
         if not (wheel or requirements.specifiers or requirements.sources or requirements.projects):
             return []
         fetch = partial(self._open_wheel_cache(omitted_paths).fetch_dependencies, wheel)

@@ -58,7 +58,9 @@ def select_packages(lock: Mapping[str, Any], directory: Path, platform: NodePlat
     entries = [entry for entry in lock.get("packages", ()) if platform.matches(entry.get("marker", ""), groups)]
     packages = {entry["name"]: _select_source(entry, directory, platform) for entry in entries}
     if len(packages) < len(entries):
-        raise ValueError("it has two versions of a package for the same platform")
+        raise DeploymentError(
+            "the lock has a package twice for one platform", where=str(directory), fix="lock it again"
+        )
     return packages
 
 

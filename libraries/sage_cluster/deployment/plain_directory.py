@@ -23,6 +23,11 @@ def should_deploy_without_build(root: Path) -> bool:
     tool_table = pyproject.get("tool", {})
     if False in (tool_table.get("uv", {}).get("package"), tool_table.get("poetry", {}).get("package-mode")):
         return True
+    poetry_table = tool_table.get("poetry", {})
+    if "poetry" in pyproject.get("build-system", {}).get("build-backend", "") and not poetry_table.get("packages"):
+        # Poetry builds only the module that is named after the project, and many applications have none.
+        name = re.sub(r"[-_.]+", "_", (poetry_table | pyproject.get("project", {})).get("name", "")).lower()
+        return not any((root / parent / f"{name}{suffix}").exists() for parent in ("", "src") for suffix in ("", ".py"))
     if "build-system" in pyproject or "setuptools" in tool_table or (pyproject and (root / "setup.cfg").is_file()):
         return False
     # Without a package, setuptools refuses to choose among several modules.

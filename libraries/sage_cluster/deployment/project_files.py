@@ -113,7 +113,9 @@ class Project:
                 return [dependency.to_pep_508(with_extras=False) for dependency in self.read_poetry_dependencies()]
             lines, extras = table.get("dependencies", []), list(self.extras)
             if not isinstance(lines, list):
-                raise TypeError("'dependencies' is not a list")
+                raise DeploymentError(
+                    "the dependencies cannot be read: they are no list", where=str(self.file), fix='write ["NAME"]'
+                )
             for extra in extras:
                 for line in table["optional-dependencies"][extra]:
                     name, _, more_extras = re.split(r"(\[|$)", line, maxsplit=1)

@@ -206,11 +206,10 @@ def _get_only_wheel(entry_dir: Path) -> Path:
 
 
 def _fingerprint_files(paths: Iterable[Path]) -> list[str]:
-    """Return the digests of these archives, and of the files that declare the dependencies of these directories."""
-    digests = []
+    """Return values that change with these archives, and with the files of dependencies in these directories."""
+    values = []
     for path in paths:
-        for file in [path, *sorted(file for pattern in DEPENDENCY_FILE_PATTERNS for file in path.glob(pattern))]:
-            if file.is_file():
-                with file.open("rb") as content:
-                    digests.append(hashlib.file_digest(content, "sha256").hexdigest())
-    return digests
+        files = sorted(file for pattern in DEPENDENCY_FILE_PATTERNS for file in path.glob(pattern) if file.is_file())
+        values += [hashlib.sha256(file.read_bytes()).hexdigest() for file in files]
+        values += [f"{path.stat().st_size}:{path.stat().st_mtime_ns}"] if path.is_file() else []
+    return values

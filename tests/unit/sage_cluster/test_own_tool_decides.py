@@ -155,6 +155,13 @@ def test_poetrys_lock_decides_on_versions_and_sources(indexes):
     assert list_sent(package) == ["corplib-1.0", "lib-1.0"]
 
 
+@pytest.mark.slow
+def test_a_poetry_application_without_a_module_of_its_name_is_sent_as_files(indexes):
+    backend = '[build-system]\nrequires = ["poetry-core"]\nbuild-backend = "poetry.core.masonry.api"'
+    app = lay_out(lay_out_poetry(indexes, f'lib = "*"\n{backend}')[0].parent, {"service/main.py": ""})
+    assert read_modules(indexes.package(app)).keys() == {"lib.py", "service/main.py"}
+
+
 @pytest.mark.parametrize("dependency", ['lib = "^3"', 'new = "*"', 'fork = {git = "https://example.invalid/fork"}'])
 def test_an_outdated_lock_of_poetry_is_refused(indexes, dependency):
     with pytest.raises(DeploymentError, match=f"no version of {dependency.split()[0]}.*\n.*poetry lock"):
