@@ -50,6 +50,7 @@ from sage_cluster.steps.parallel import run_on_nodes
 
 NODE_CONFIG_FILE_NAME = "config.yaml"
 CONTROLLER_PROGRESS_LABEL = "controller"
+UNREAD_REQUIREMENTS_REASON = "the project's lock or metadata decides; to apply it too, name it in deploy.requirements"
 
 
 @dataclass(frozen=True)
@@ -331,6 +332,9 @@ class DeploymentManager:
         if project.tree and wheel:
             file = find_dependency_file(project.tree.root)
             entries, wheel = (*entries, *map(str, filter(None, [file]))), None if file or wheel.path.is_dir() else wheel
+            named_paths = {Path(entry).expanduser().resolve() for entry in entries}
+            if (unread := project.tree.root / "requirements.txt").is_file() and unread.resolve() not in named_paths:
+                omitted_paths.append(OmittedPath(unread.name, UNREAD_REQUIREMENTS_REASON))
         requirements = read_requirements(entries)
         own_url = project.tree.root.as_uri() if project.tree else ""  # from "-e ." in a requirements file
         requirements = replace(requirements, sources=tuple(url for url in requirements.sources if url != own_url))

@@ -59,9 +59,7 @@ def _lock_project(project: Project, requirements: Requirements, resolver: Resolv
         return poetry_project.resolve(project, requirements, resolver)
     if not project.lockfile:
         return uv_project.resolve(project, requirements, resolver)
-    content = (
-        uv_project.export_lock(project, resolver.settings) if project.tool == "uv" else read_toml(project.lockfile)
-    )
+    content = uv_project.export_lock(project, resolver) if project.tool == "uv" else read_toml(project.lockfile)
     resolver.platform.check_requires_python(content.get("requires-python", ""), project.lockfile)
     lock = select_packages(content, project.file.parent, resolver.platform)
     lock = {name: package for name, package in lock.items() if package.local_path != project.file.parent.resolve()}
@@ -69,9 +67,16 @@ def _lock_project(project: Project, requirements: Requirements, resolver: Resolv
     overridden = repr([table.get(key) for table in project.uv_settings for key in keys])
     for dependency in map(Requirement, project.list_dependencies()):
         name = normalize_package_name(dependency.name)
-        may_be_absent = name in project.own_sources or name in normalize_package_name(overridden)
-        if name not in lock and not may_be_absent and resolver.platform.matches(str(dependency.marker or "")):
-            raise DeploymentError(f"the lock lacks {name}", where=str(project.lockfile), fix="lock the project again")
+        is_exempt = name in project.own_sources or name in normalize_package_name(overridden)
+        is_locked = name in lock and (
+            not lock[name].version or dependency.specifier.contains(lock[name].version, prereleases=True)
+        )
+        if not (is_locked or is_exempt) and resolver.platform.matches(str(dependency.marker or "")):
+            raise DeploymentError(
+                f"the lock lacks {name}{dependency.specifier}",
+                where=str(project.lockfile),
+                fix="lock the project again",
+            )
     if resolver.settings.is_enabled("no-index"):
         versions = {name: package.version for name, package in lock.items() if not package.has_own_source}
         lock |= resolver.find_files(versions, {package.file_name: package.hashes for package in lock.values()})

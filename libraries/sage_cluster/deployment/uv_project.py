@@ -4,42 +4,61 @@ from __future__ import annotations
 
 import os
 import re
+import sys
 import tomllib
-from contextlib import suppress
+from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
+from platform import python_version
 from typing import Any
 
-from sage_cluster.deployment.indexes import IndexSettings, list_named_indexes
+from packaging.specifiers import SpecifierSet
+
+from sage_cluster.deployment.indexes import list_named_indexes
 from sage_cluster.deployment.lockfile import Lock, mark_own_sources
 from sage_cluster.deployment.platform import normalize_package_name
-from sage_cluster.deployment.project_files import PYPROJECT_FILE_NAME, Project, read_toml
+from sage_cluster.deployment.project_files import Project, read_toml
 from sage_cluster.deployment.requirements import Requirements
 from sage_cluster.deployment.resolver import Resolver
 from sage_cluster.deployment.tools import UV_COMMAND, run_tool
 from sage_cluster.errors import DeploymentError
 
 UV_EXPORT_COMMAND = (*UV_COMMAND, "export", "--frozen", "--no-config", "--no-dev", "--format=pylock.toml")
+OUTDATED_LOCK_ADVICE = "run 'uv lock', or set UV_FROZEN=1 to deploy the lock as it is"
 
 
-def export_lock(project: Project, settings: IndexSettings) -> dict[str, Any]:
+def export_lock(project: Project, resolver: Resolver) -> dict[str, Any]:
     """Return the project's uv.lock as the content of a pylock.toml. Raises DeploymentError if it is out of date."""
-    environ, directory, changes = settings.build_uv_environ() | {"UV_CONSTRAINT": None}, project.file.parent, ""
-    if not os.environ.get("UV_FROZEN"):
-        with suppress(DeploymentError):  # the check needs a Python that the project supports; a deployment does not
-            argv = [*UV_COMMAND, "lock", "--dry-run", *["--offline"] * settings.is_enabled("no-index")]
-            changes = run_tool(argv, environ, "check the lock", "", directory).stderr
-    members = (read_toml(member / PYPROJECT_FILE_NAME, "project").get("name", "") for member in project.directories)
-    names = {*re.findall(r"(?m)^(?:Add|Update|Remove) (\S+)", changes)} - {*map(normalize_package_name, members)}
-    # uv does not name a package whose source alone has changed.
-    if names or (project.own_sources and "Lockfile changes detected" in changes):
+    environ = resolver.settings.build_uv_environ() | {"UV_CONSTRAINT": None}
+    if not os.environ.get("UV_FROZEN") and (names := _find_outdated_packages(project, resolver, environ)):
         raise DeploymentError(
-            f"the lock is out of date for {', '.join(sorted(names or project.own_sources))}",
+            f"the lock is out of date for {', '.join(sorted(names))}",
             where=str(project.lockfile),
-            fix="run 'uv lock', or set UV_FROZEN=1 to deploy it as it is",
+            fix=OUTDATED_LOCK_ADVICE,
         )
     argv = [*UV_EXPORT_COMMAND, *(f"--extra={extra}" for extra in project.extras)]
-    return tomllib.loads(run_tool(argv, environ, f"read {project.lockfile}", "run 'uv lock'", directory).stdout)
+    return tomllib.loads(
+        run_tool(argv, environ, f"read {project.lockfile}", "run 'uv lock'", project.file.parent).stdout
+    )
+
+
+def _find_outdated_packages(project: Project, resolver: Resolver, environ: Mapping[str, str | None]) -> set[str]:
+    table, has_own_sources = read_toml(project.file, "project"), project.own_sources or project.has_own_indexes
+    is_supported = SpecifierSet(table.get("requires-python", "")).contains(python_version())
+    python = sys.executable if is_supported else resolver.platform.marker_environment["python_version"]
+    argv = [*UV_COMMAND, "lock", "--dry-run", "--project", str(project.file.parent), "--python", python]
+    argv += ["--offline"] * resolver.settings.is_enabled("no-index")
+    try:
+        changes = run_tool(argv, environ, f"check that {project.lockfile} is up to date", OUTDATED_LOCK_ADVICE).stderr
+    except DeploymentError:
+        if has_own_sources:
+            raise
+        return set()  # without sources, comparing the lock with the declared versions is enough
+    names = {*re.findall(r"(?m)^(?:Add|Update|Remove) (\S+)", changes)}
+    if not has_own_sources:
+        return names - {normalize_package_name(table.get("name", ""))}
+    # uv does not name a package whose source alone has changed.
+    return names or {*(project.own_sources or ["an index"] if "Lockfile changes detected" in changes else ())}
 
 
 def resolve(project: Project, requirements: Requirements, resolver: Resolver) -> Lock:

@@ -201,6 +201,35 @@ def test_an_outdated_lock_of_uv_is_refused_and_not_changed(indexes, locked, old,
 
 
 @pytest.mark.slow
+def test_a_new_version_of_a_member_hides_no_other_change_of_the_lock(tmp_path, indexes):
+    tables = '[tool.uv]\nworkspace.members = ["member"]\nsources.member.workspace = true'
+    app = make_source_project(tmp_path / "app", ["member"], tables)
+    make_source_project(app / "member", tables="[tool.uv]\npackage = false")
+    run("uv", "lock", cwd=app)
+    make_source_project(app / "member", version='version = "2.0"')
+    with pytest.raises(DeploymentError, match="out of date for member"):
+        indexes.package(app)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("dependency", "tables", "problem"),
+    [("lib>1", "", "the lock lacks lib>1"), ("lib", 'sources.lib.path = "lib"', "(?s)could not check.*UV_FROZEN=1")],
+)
+def test_a_lock_that_uv_cannot_check_is_not_trusted(indexes, locked, dependency, tables, problem):
+    make_source_project(locked, [dependency], f'[tool.uv]\nrequired-version = "<0.1"\n{tables}')
+    with pytest.raises(DeploymentError, match=problem):
+        indexes.package(requirements=[locked / "uv.lock"])
+
+
+@pytest.mark.slow
+def test_a_requirements_file_that_is_not_read_is_reported(indexes, locked):
+    file = lay_out(locked, {"requirements.txt": "lib"}) / "requirements.txt"
+    assert [entry.path for entry in indexes.package(locked).left_out] == ["requirements.txt"]
+    assert indexes.package(locked, [file]).left_out == ()
+
+
+@pytest.mark.slow
 def test_a_lock_does_not_replace_what_the_node_has_unasked(indexes, locked):
     assert list_sent(indexes.package(locked, platform=with_installed(lib="1.0"))) == ["app-1.0"]
     with pytest.raises(DeploymentError, match=r"lock has lib==1.0, and the node has lib==2.0\n.*deploy.replaceable"):
