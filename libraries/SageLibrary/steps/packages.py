@@ -170,9 +170,11 @@ def _resolve_and_download_wheels(context: Context, specifiers: list[str], platfo
                     f"packages for Python {platform.python}: {', '.join(wheel.name for wheel in wheels) or 'none'}"
                 )
         except DeploymentError as error:
-            resolver_message = error.what
+            resolver_message, fix = error.what, error.fix
         else:
             return
+    if fix and "deploy." not in fix:  # a suite's author cannot set the managers' keys
+        resolver_message = append_advice(resolver_message, fix)
     raise make_requirements_error(resolver_message, platforms[0].python)
 
 

@@ -106,7 +106,7 @@ class Project:
         return [entry for entry in package.all_requires if not entry.is_optional() or extras & {*entry.in_extras}]
 
     def list_dependencies(self) -> list[str]:
-        """Return the declared dependencies and those of the chosen extras, as lines of a requirements file."""
+        """Return the dependencies, with the chosen extras, as lines of a requirements file. Raises DeploymentError."""
         table = read_toml(self.file, "project")
         with explain_malformed_file(self.file):
             if self.tool == "poetry":
