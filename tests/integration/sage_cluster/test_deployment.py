@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import sys
 from pathlib import Path
 
@@ -62,6 +63,33 @@ def test_one_worker_or_all_of_them(lab: Lab, manager: DeploymentManager) -> None
         assert manager.deploy_to_all_workers() == (1, 2)
     finally:
         lab.node("worker-1").power_on()
+
+
+TASK = """
+import ray, subprocess, sys
+ray.init(address=sys.argv[1], logging_level="ERROR", log_to_driver=False)
+@ray.remote(num_cpus=0)
+def look():
+    import cutter, lib
+    return f"{lib.VERSION} {subprocess.getoutput('launch')}"
+own = {"pip": {"packages": [sys.argv[2]], "pip_install_options": ["--no-index"]}}
+print(*ray.get([look.remote(), look.options(runtime_env=own).remote()]), sep=", ")
+"""
+
+
+def test_a_task_has_commands_and_pth_files_and_its_own_packages_first(lab, cluster_manager, manager, tmp_path) -> None:
+    files = {"lib.pth": b"inner", "inner/cutter.py": b"", "lib.py": b"VERSION = 1\ndef main(): print('launched')"}
+    make_wheel(tmp_path / "wheels", files, name="lib", entry_points=b"[console_scripts]\nlaunch = lib:main")
+    newer = make_wheel(tmp_path, {"lib.py": b"VERSION = 2\ndef main(): print('launched')"}, name="lib", version="2")
+    lab.run("head", ["sh", "-c", f"base64 -d >/tmp/{newer.name}"], stdin=base64.b64encode(newer.read_bytes()).decode())
+    cluster_manager.config.set("deploy.requirements", ["lib"])
+    assert manager.deploy().success
+    assert cluster_manager.stop_cluster().success
+    assert cluster_manager.head.start().success
+    address = f"{lab.node('head').cluster_address}:6379"
+    argv = [cluster_manager.config.get("head.python_path"), "-c", TASK, address, f"/tmp/{newer.name}"]
+    done = lab.run("head", ["env", "RAY_AUTH_MODE=disabled", *argv], user="sage", timeout=240)
+    assert done.stdout.strip() == "1 launched, 2 launched", done.stderr[-3000:]
 
 
 def test_a_ray_that_runs_keeps_to_its_release_until_it_is_restarted(

@@ -125,3 +125,33 @@ def test_a_colleague_still_uses_release_0_2(lab, cluster_manager, tmp_path):
         release.run(*colleague, "stop")
     wait_for(cluster.supervision.is_running, False, 30)
     wait_for(lambda: [found for node in NODES for found in cluster_processes(lab, node)], [], 30)
+
+
+@pytest.mark.skipif(not is_in_history("8cfc6ed"), reason="the commit is not in this clone: git fetch --unshallow")
+def test_a_colleague_with_release_0_3_rolls_back_to_shared_dependencies(lab, cluster_manager, tmp_path):
+    config, release = cluster_manager.config, Checkout("8cfc6ed", tmp_path / "release")
+    config.set("deploy.wheels", str(tmp_path / "wheels"))
+    config.set("deploy.cache", str(tmp_path / "cache"))
+    colleague = [*release.command("sage-cluster"), "--config", config.path, "deploy"]
+
+    def make_project(version):
+        make_wheel(tmp_path / "wheels", {"words.py": f"WORD = {version}".encode()}, name="words", version=version)
+        files = {"greeting.py": b"import words\ndef main(): print(words.WORD)"}
+        return make_wheel(
+            tmp_path / version, files, name="greeting", entry_points=COMMANDS, requires=(f"words=={version}",)
+        )
+
+    def greet():
+        return lab.run("worker-1", ["/home/sage/.sage/deploy/current/bin/greet"], user="sage").stdout.strip()
+
+    try:
+        assert cluster_manager.deployment.deploy(project=make_project("1")).success
+        release.run(*colleague, "--project", make_project("2"))
+        assert cluster_manager.deployment.deploy(project=make_project("3")).success
+        assert cluster_manager.deployment.rollback().success
+        assert greet() == "2"
+        release.run(*colleague, "--rollback")
+        assert greet() == "1"
+    finally:
+        for node in NODES:
+            lab.run(node, ["sh", "-c", "rm -rf ~/.sage/deploy ~/.sage/config.yaml"], user="sage")
