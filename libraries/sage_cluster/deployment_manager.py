@@ -261,7 +261,8 @@ class DeploymentManager:
                     check_versions_match_head(node.name, node_platform, head.name, head_open_result[1])
                 package = package_or_error_by_platform[node_platform]
                 if isinstance(package, DeploymentError):
-                    raise NodeError(package.what, where=f"{node.name}: {package.where}", fix=package.fix)
+                    where = ": ".join(filter(None, (node.name, package.where)))
+                    raise NodeError(package.what, where=where, fix=package.fix)
                 result = self._node_deployer.deploy(
                     session,
                     package.with_text_file(NODE_CONFIG_FILE_NAME, render_node_config(config_data, node)),

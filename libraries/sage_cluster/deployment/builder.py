@@ -8,6 +8,7 @@ import sys
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
+from platform import python_version
 
 from sage_cluster.deployment.indexes import IndexSettings
 from sage_cluster.deployment.platform import NodePlatform, normalize_package_name
@@ -84,7 +85,9 @@ def build_for_platform(build: Callable[[str], Path], platform: NodePlatform, *, 
             fix="build its wheel on a machine like the nodes, and name it in the requirements or in --project",
         )
     if not platform.choose_wheel([wheel.name]):
-        task = f"find Python {release} to build {name} for the nodes, which cannot use {wheel.name}"
+        task = (
+            f"find Python {release} to build {name} for the nodes; they cannot use what Python {python_version()} built"
+        )
         advice = f"install Python {release} on this machine, for example with 'uv python install {release}'"
         found = run_tool([*UV_COMMAND, "python", "find", "--no-project", "--no-config", release], {}, task, advice)
         wheel = build(found.stdout.strip())
