@@ -52,12 +52,13 @@ class SharedDependencies:
 
     def link_files(self, manifest: Manifest, blob_signatures: Mapping[str, str]) -> bool:
         """Add the missing files and replace the damaged ones, for every release. Return whether there were any."""
+        is_new = not self._directory.exists()
         for parent in {install.validate_release_path(file[0]).rpartition("/")[0] for file in manifest["files"]}:
             os.makedirs(f"{self._directory}/{parent}", exist_ok=True)
         signatures, has_changed = {}, False
         for path, digest, _, is_executable in manifest["files"]:
             target = f"{self._directory}/{path}"
-            signatures[path] = get_stat_signature(target)
+            signatures[path] = "" if is_new else get_stat_signature(target)
             if signatures[path] == blob_signatures[digest] or (
                 signatures[path] and compute_file_sha256(target) == digest
             ):
