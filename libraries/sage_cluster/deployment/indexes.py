@@ -5,8 +5,10 @@ from __future__ import annotations
 import ast
 import os
 import re
+import sys
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cache
 from itertools import takewhile
 from operator import eq
 from pathlib import Path
@@ -14,7 +16,6 @@ from urllib.parse import quote, unquote, urlsplit
 
 from sage_cluster.deployment.tools import PIP_COMMAND, run_tool
 
-DEFAULT_INDEX_URL = "https://pypi.org/simple"
 UV_ENV_VAR_BY_PIP_SETTING = {
     "cert": "SSL_CERT_FILE",
     "client-cert": "SSL_CLIENT_CERT",
@@ -53,7 +54,11 @@ class IndexSettings:
     @property
     def index_urls(self) -> list[str]:
         """The indexes in the order in which uv asks them: the default one comes last."""
-        return [*self.values.get("extra-index-url", "").split(), self.values.get("index-url") or DEFAULT_INDEX_URL]
+        return [*self.extra_index_urls, self.values.get("index-url") or _query_default_index_url()]
+
+    @property
+    def extra_index_urls(self) -> list[str]:
+        return self.values.get("extra-index-url", "").split()
 
     def with_index_urls(self, urls: Sequence[str]) -> IndexSettings:
         return IndexSettings({**self.values, "extra-index-url": " ".join(urls[:-1]), "index-url": urls[-1]})
@@ -95,6 +100,13 @@ class IndexSettings:
         """Return variables that give these settings to every pip command, and to the builds that it starts."""
         keys = (*NETWORK_SETTINGS, "client-cert", "keyring-provider")
         return {f"PIP_{key.upper().replace('-', '_')}": self.values[key] for key in keys if self.values.get(key)}
+
+
+@cache
+def _query_default_index_url() -> str:
+    """Ask pip for its built-in index, which has to be named when other indexes come after it."""
+    argv = [sys.executable, "-P", "-c", "from pip._internal.models.index import PyPI; print(PyPI.simple_url)"]
+    return run_tool(argv, {}, "find pip's default index", "set index-url in pip's settings").stdout.strip()
 
 
 def list_named_indexes(options: Iterable[str]) -> list[str]:

@@ -134,7 +134,7 @@ class Resolver:
             error_advice=self.error_advice,
             cwd=self.uv_directory or directory,
         )
-        if not self.uv_directory and any(url.startswith("http") for url in self.settings.index_urls[:-1]):
+        if not self.uv_directory and any(url.startswith("http") for url in self.settings.extra_index_urls):
             # Choosing among indexes, uv skips one that refuses the password, and would take a stranger's package.
             try:
                 run(argv, environ | {"UV_INDEX_STRATEGY": "first-index"})

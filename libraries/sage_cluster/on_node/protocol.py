@@ -765,7 +765,7 @@ class DependencyLinks(TypedDict):
 
 
 class OptionalManifestFields(TypedDict, total=False):
-    """What a manifest has only if its release shares dependencies. Their files are in a manifest of their own."""
+    """The fields of a manifest whose release shares dependencies. Their files are in a manifest of their own."""
 
     dependencies: DependencyLinks
 

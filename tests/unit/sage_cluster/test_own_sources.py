@@ -2,6 +2,7 @@
 
 import pytest
 
+from sage_cluster.deployment.indexes import IndexSettings
 from tests.support.indexes import Indexes, list_sent, make_source_project
 
 SOURCES = {
@@ -22,3 +23,9 @@ def test_a_stranger_of_the_same_name_is_not_sent(tmp_path, monkeypatch, source):
     project = make_source_project(tmp_path / "app", ["corplib"], tables)
     make_source_project(project / "corplib")
     assert list_sent(indexes.package(project)) == ["app-1.0", "corplib-1.0"]
+
+
+def test_without_a_setting_the_default_index_is_pips_own():
+    (url,) = IndexSettings({}).index_urls
+    assert url.startswith("https://")
+    assert url.endswith("/simple")
