@@ -36,7 +36,7 @@ def read_import_layers() -> dict[str, list[list[str]]]:
     return {
         contract["containers"][0]: [layer.split(" | ") for layer in contract["layers"]]
         for contract in pyproject["tool"]["importlinter"]["contracts"]
-        if "containers" in contract
+        if "containers" in contract and "." not in contract["containers"][0]
     }
 
 

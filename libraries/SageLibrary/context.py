@@ -16,9 +16,8 @@ from sage_cluster import ClusterManager, ClusterStatus, ConfigManager, Deploymen
 from sage_cluster.operations.operations import OperationRunner
 from sage_cluster.supervision.process import SupervisorProcess
 from sage_lab import Lab
-from SageLibrary.application.dependency_server import DependencyServer
-from SageLibrary.application.search_space import SupportsFaultSearch
 from SageLibrary.cleanups import CleanupStack
+from SageLibrary.dependencies.server import DependencyServer
 from SageLibrary.managers.by_command import CommandBasedManager
 from SageLibrary.managers.choice import create_cluster_manager, get_selected_manager
 from SageLibrary.observers.host_stall import StallMonitor
@@ -28,6 +27,7 @@ from SageLibrary.observers.ray_watch import RayNodeMonitor, query_lab_nodes_from
 from SageLibrary.observers.residue_check import ResidueCheck
 from SageLibrary.observers.timeline import Timeline
 from SageLibrary.odd_configuration import NO_RANDOMIZATION_SEED, randomize_config
+from SageLibrary.stress.search_space import SupportsFaultSearch
 from SageLibrary.waiting import set_slowdown
 from SageLibrary.wheels import start_host_namespace_thread
 

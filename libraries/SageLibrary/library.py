@@ -13,7 +13,7 @@ from robotlibcore import DynamicCore
 from sage_cluster import NodeState
 from sage_cluster.supervision.health import Health
 from sage_lab.faults import FaultKind
-from SageLibrary.application.job_promise import ApplicationPromise, JobPromise
+from SageLibrary.application.jobs.promise import ApplicationPromise, JobPromise
 from SageLibrary.arguments.checks import check_arguments
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.http_call import HttpCall

@@ -13,7 +13,7 @@ from robot.utils import eq
 from sage_cluster import NodeState
 from sage_cluster.supervision.health import Health
 from sage_lab.faults import FaultKind
-from SageLibrary.application.job_promise import ApplicationPromise, JobPromise
+from SageLibrary.application.jobs.promise import ApplicationPromise, JobPromise
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.http_call import HttpCall
 from SageLibrary.arguments.metric import Comparison, Metric

@@ -11,7 +11,12 @@ from typing import TypeVar
 
 from sage_cli.characters import to_half_width
 from sage_lab.faults import FaultKind
-from SageLibrary.application.job_promise import FINISH_WITHIN_PHRASE, SAME_OUTPUT_PHRASE, ApplicationPromise, JobPromise
+from SageLibrary.application.jobs.promise import (
+    FINISH_WITHIN_PHRASE,
+    SAME_OUTPUT_PHRASE,
+    ApplicationPromise,
+    JobPromise,
+)
 from SageLibrary.arguments import times
 from SageLibrary.arguments.faults import PSEUDO_FAULT_NAMES, Faults
 from SageLibrary.arguments.metric import Comparison

@@ -11,18 +11,18 @@ from robot.api.deco import keyword
 
 from sage_cli.sizes import parse_size
 from sage_lab.providers import Machine
-from SageLibrary.application.dependency import create_dependency
-from SageLibrary.application.sources import resolve_requirements, split_comma_separated
+from SageLibrary.application.packages import install_requirements
+from SageLibrary.application.spec.sources import resolve_requirements, split_comma_separated
+from SageLibrary.application.staging import list_cluster_nodes
 from SageLibrary.arguments.checks import with_argument_check
 from SageLibrary.arguments.metric import Comparison, Metric
 from SageLibrary.arguments.node_name import NodeName
 from SageLibrary.arguments.spare import SPARE
 from SageLibrary.arguments.target import Target
+from SageLibrary.dependencies.definition import create_dependency
 from SageLibrary.keywords.component import Component
 from SageLibrary.observers.metrics import scrape_metrics, sum_metric
 from SageLibrary.steps.dependencies import start_dependency
-from SageLibrary.steps.packages import install_requirements
-from SageLibrary.steps.staging import list_cluster_nodes
 from SageLibrary.steps.worker_settings import override_worker_settings
 from SageLibrary.waiting import wait_until
 

@@ -12,9 +12,10 @@ from robot.api.deco import keyword
 
 from sage_lab.faults import FaultKind
 from SageLibrary.application.advice import RAY_CORE_ADVICE_BY_PATTERN as ADVICE
-from SageLibrary.application.job import Job, problem_of
 from SageLibrary.application.job_output import ERROR_LENGTH
-from SageLibrary.application.job_promise import JobPromise
+from SageLibrary.application.jobs.promise import JobPromise
+from SageLibrary.application.jobs.survival import LONGEST, PATIENCE_SECONDS, SubmittedJob
+from SageLibrary.application.spec.job import Job, problem_of
 from SageLibrary.arguments.checks import check_fault_arguments, with_argument_check
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.moment import NO_DELAY, Moment
@@ -22,7 +23,6 @@ from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import Target
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
-from SageLibrary.steps.job import LONGEST, PATIENCE_SECONDS, SubmittedJob
 from SageLibrary.tags import make_fault_tags
 
 __all__ = ["ADVICE", "ERROR_LENGTH", "LONGEST", "PATIENCE_SECONDS", "OwnJobKeywords", "problem_of"]

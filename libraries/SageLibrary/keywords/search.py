@@ -8,16 +8,16 @@ from typing import Any
 
 from robot.api.deco import keyword
 
-from SageLibrary.application.job_promise import ApplicationPromise, JobPromise
-from SageLibrary.application.service import validate_upgrade_argument
+from SageLibrary.application.jobs.promise import ApplicationPromise, JobPromise
+from SageLibrary.application.jobs.survival import SubmittedJob
+from SageLibrary.application.search.faults import FaultSearch
+from SageLibrary.application.spec.service import validate_upgrade_argument
 from SageLibrary.arguments.checks import with_argument_check
 from SageLibrary.arguments.faults import NO_FAULT, Faults
 from SageLibrary.arguments.moment import NO_DELAY
 from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import Target
 from SageLibrary.keywords.component import Component
-from SageLibrary.steps.job import SubmittedJob
-from SageLibrary.steps.search import FaultSearch
 from SageLibrary.stress.seed import choose_seed
 from SageLibrary.tags import make_fault_tags
 from SageLibrary.work.promise import Promise

@@ -8,8 +8,9 @@ from typing import Any
 
 from robot.api.deco import keyword
 
-from SageLibrary.application.request_mix import RequestMix
-from SageLibrary.application.service import Service, validate_upgrade_argument
+from SageLibrary.application.services.request_mix import RequestMix
+from SageLibrary.application.services.survival import ServedApplication
+from SageLibrary.application.spec.service import Service, validate_upgrade_argument
 from SageLibrary.arguments.checks import check_fault_arguments, with_argument_check
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.http_call import HttpCall
@@ -18,7 +19,6 @@ from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import Target
 from SageLibrary.context import Context
 from SageLibrary.keywords.component import Component
-from SageLibrary.steps.service import ServedApplication
 from SageLibrary.tags import make_fault_tags
 from SageLibrary.work.promise import Promise
 

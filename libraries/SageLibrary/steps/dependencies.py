@@ -11,13 +11,13 @@ from sage_lab.faults import active
 from sage_results.recording.findings import append_advice
 from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
 from sage_results.recording.verdict import InconclusiveError
-from SageLibrary.application.connections import ByteCountsByClient, has_traffic
-from SageLibrary.application.dependency import Dependency
-from SageLibrary.application.dependency_server import DependencyServer
 from SageLibrary.arguments.spare import need_spare
 from SageLibrary.arguments.target import Target
 from SageLibrary.arguments.vocabulary import format_suggestion
 from SageLibrary.context import Context
+from SageLibrary.dependencies.connections import ByteCountsByClient, has_traffic
+from SageLibrary.dependencies.definition import Dependency
+from SageLibrary.dependencies.server import DependencyServer
 
 
 def start_dependency(context: Context, dependency: Dependency, node: str, timeout: timedelta) -> None:

@@ -10,7 +10,7 @@ from sage_cluster.supervision.health import Health
 from sage_lab.faults.catalogue import catalogue
 from sage_lab.faults.kinds import Kind, Option
 from sage_test.reference.arguments import ARGUMENT_DESCRIPTIONS
-from SageLibrary.application.job_promise import FINISH_WITHIN_PHRASE, SAME_OUTPUT_PHRASE
+from SageLibrary.application.jobs.promise import FINISH_WITHIN_PHRASE, SAME_OUTPUT_PHRASE
 from SageLibrary.arguments import times
 from SageLibrary.arguments.faults import NO_FAULT, ROLLING_RESTART
 from SageLibrary.arguments.moment import LOG_TRIGGER_PREFIX

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from SageLibrary.application.job_promise import JobPromise
+from SageLibrary.application.jobs.promise import JobPromise
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.target import Target

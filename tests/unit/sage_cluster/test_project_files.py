@@ -3,7 +3,7 @@
 import pytest
 
 from sage_cluster.errors import DeploymentError
-from SageLibrary.application.versions import read_declared_requirements
+from SageLibrary.application.spec.versions import read_declared_requirements
 
 PROJECT = '[project]\ndependencies = ["a>1"]\noptional-dependencies = {fast = ["b"]}\n'
 LOCK = """

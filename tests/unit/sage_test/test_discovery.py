@@ -4,7 +4,7 @@ from dataclasses import astuple
 
 import pytest
 
-from sage_test.running.discovery import discover_application
+from sage_test.trial.discovery import discover_application
 
 FILES = {
     "alone.py": "import ray\nray.data.range(1)",

@@ -172,7 +172,7 @@ def explore(
     """
     context = click.get_current_context()
     if try_options["job"]:
-        from sage_test.running.trial_search import RandomFaultSearch
+        from sage_test.trial.search import RandomFaultSearch
 
         if (save_path := try_options.pop("save")) and save_path.exists():
             raise click.UsageError(f"{save_path} exists already; name a new file for --save")

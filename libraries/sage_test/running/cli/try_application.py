@@ -16,10 +16,10 @@ import click
 from sage_test.running.cli.options import outputdir_option
 
 if TYPE_CHECKING:
-    from sage_test.running.discovery import Application
-    from sage_test.running.trial_search import RandomFaultSearch
+    from sage_test.trial.discovery import Application
+    from sage_test.trial.search import RandomFaultSearch
 
-TRIAL_CONSOLE_OPTIONS = ("--console", "sage_test.running.trial_console.TrialProgress")
+TRIAL_CONSOLE_OPTIONS = ("--console", "sage_test.trial.console.TrialProgress")
 GENERATED_SUITE_FILE_NAME = "try.robot"
 JOB_ONLY_OPTIONS = ("results",)
 SERVICE_ONLY_OPTIONS = (
@@ -137,10 +137,10 @@ def try_job(
       sage-test try serve.yaml --ask 'GET /price?item=3' --expect 42 --save robot/shop.robot
     """
     from sage_cli.sizes import parse_size
-    from sage_test.running.discovery import discover_application
     from sage_test.running.run import run_suites
-    from sage_test.running.trial_rows import DEFAULT_SERVICE_GUARANTEES, make_fault_rows
-    from sage_test.running.trial_suite import FAST_KEEPALIVE_MS_TEXT, make_cluster_settings, render_trial_suite
+    from sage_test.trial.discovery import discover_application
+    from sage_test.trial.rows import DEFAULT_SERVICE_GUARANTEES, make_fault_rows
+    from sage_test.trial.suite import FAST_KEEPALIVE_MS_TEXT, make_cluster_settings, render_trial_suite
     from SageLibrary.application.advice import KEEPALIVE_ENV_VAR
 
     if save and save.exists():
@@ -257,8 +257,8 @@ def _collect_requirements(app: Application, robot_keyword_arguments: Mapping[str
 
     Raises ValueError if the application's arguments are invalid.
     """
-    from SageLibrary.application.job import Job
-    from SageLibrary.application.service import Service
+    from SageLibrary.application.spec.job import Job
+    from SageLibrary.application.spec.service import Service
 
     job_or_service = (Service if app.is_service else Job).from_arguments(
         app.name,
@@ -279,8 +279,8 @@ def _choose_guarantees(
 
     Raises ValueError if the service or its requests are invalid.
     """
-    from SageLibrary.application.request_mix import RequestMix
-    from SageLibrary.application.service import Service
+    from SageLibrary.application.services.request_mix import RequestMix
+    from SageLibrary.application.spec.service import Service
     from SageLibrary.arguments.vocabulary import normalise_name
     from SageLibrary.work.writes import LOSE_NO_WRITE_PHRASE, WRITE_PROMISE_PHRASES
 
@@ -309,7 +309,7 @@ def _select_compatible_ray_release(requirements: tuple[str, ...]) -> None:
     """Select a Ray release for the lab that meets the application's requirements. Raises ValueError on failure."""
     from importlib.metadata import version
 
-    from SageLibrary.application.versions import (
+    from SageLibrary.application.spec.versions import (
         LAB_RAY_VERSION_ENV_VAR,
         find_newest_ray_release,
         get_allowed_ray_versions,
@@ -362,7 +362,7 @@ def _print_findings_and_exit(application_name: str, directory: Path) -> None:
     from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, compute_overall_verdict
     from sage_results.report.page import REPORT_FILE_NAME as PAGE
     from sage_test.running.run import read_finished_tests
-    from sage_test.running.trial_console import format_findings
+    from sage_test.trial.console import format_findings
 
     tests = read_finished_tests(directory)
     click.echo(f"\n{application_name}, fault by fault:")

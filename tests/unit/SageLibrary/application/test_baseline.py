@@ -5,7 +5,7 @@ from unittest.mock import Mock
 import pytest
 
 from sage_results.recording.verdict import InconclusiveError
-from SageLibrary.steps import service
+from SageLibrary.application.services import survival as service
 
 
 def test_an_overloaded_baseline_is_measured_again(monkeypatch):

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from SageLibrary.application.connections import has_traffic, parse_connection_byte_counts
-from SageLibrary.application.dependency import create_dependency
+from SageLibrary.dependencies.connections import has_traffic, parse_connection_byte_counts
+from SageLibrary.dependencies.definition import create_dependency
 
 OPEN = "ESTAB 0 0 192.0.2.1:40000 192.0.2.9:5432 cubic bytes_sent:{} bytes_received:7 segs_out:3"
 CLOSED = "TIME-WAIT 0 0 [::ffff:192.0.2.9]:5432 [::ffff:192.0.2.{}]:40000"

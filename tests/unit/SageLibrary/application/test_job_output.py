@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from SageLibrary.application.advice import STORAGE_FAULT_ADVICE, RunConditions, get_error_advice
-from SageLibrary.application.job import problem_of
+from SageLibrary.application.spec.job import problem_of
 from SageLibrary.work.driver import ProgramResult
 
 NOISE = (

@@ -8,11 +8,11 @@ import pytest
 
 from sage_results.recording.events import Event
 from sage_results.recording.verdict import InconclusiveError, WrongResultError
-from SageLibrary.application.job import Job
-from SageLibrary.application.job_verdict import JobRun, JobRunChecker
-from SageLibrary.application.losses import OutcomeCounts
-from SageLibrary.application.result_files import ResultContent
-from SageLibrary.application.sources import ApplicationSources
+from SageLibrary.application.jobs.losses import OutcomeCounts
+from SageLibrary.application.jobs.result_files import ResultContent
+from SageLibrary.application.jobs.verdict import JobRun, JobRunChecker
+from SageLibrary.application.spec.job import Job
+from SageLibrary.application.spec.sources import ApplicationSources
 from SageLibrary.work.driver import ProgramResult
 
 

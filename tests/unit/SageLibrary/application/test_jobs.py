@@ -10,14 +10,14 @@ import pytest
 
 from sage_cluster.deployment.requirements import Requirements
 from sage_results.recording.events import Event
-from SageLibrary.application import files
-from SageLibrary.application.activity import NodeActivity
 from SageLibrary.application.advice import RunConditions, get_error_advice
-from SageLibrary.application.job import Job, problem_of
-from SageLibrary.application.job_promise import describe_output_difference
+from SageLibrary.application.jobs.activity import NodeActivity
+from SageLibrary.application.jobs.promise import describe_output_difference
 from SageLibrary.application.matching import contains_text
-from SageLibrary.application.sources import split_comma_separated
-from SageLibrary.application.versions import drop_test_tool_requirement, find_tool_only_dependencies
+from SageLibrary.application.spec import files
+from SageLibrary.application.spec.job import Job, problem_of
+from SageLibrary.application.spec.sources import split_comma_separated
+from SageLibrary.application.spec.versions import drop_test_tool_requirement, find_tool_only_dependencies
 from SageLibrary.work.driver import ProgramResult
 
 

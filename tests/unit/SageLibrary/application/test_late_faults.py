@@ -6,8 +6,8 @@ import pytest
 
 from sage_results.recording.recording import Fault
 from sage_results.recording.verdict import InconclusiveError
-from SageLibrary.application.activity import NodeActivity
-from SageLibrary.steps.job import SubmittedJob
+from SageLibrary.application.jobs.activity import NodeActivity
+from SageLibrary.application.jobs.survival import SubmittedJob
 
 
 def check_hit(kind, spans):

@@ -10,15 +10,15 @@ import pytest
 from sage_results.recording.events import Event
 from sage_results.recording.recording import Fault
 from sage_results.recording.verdict import InconclusiveError, WrongResultError
-from SageLibrary.application.activity import NodeActivity
 from SageLibrary.application.components import Component, PlacementHistory
-from SageLibrary.application.job_verdict import JobRun
-from SageLibrary.application.losses import OutcomeCounts
+from SageLibrary.application.jobs import survival as job_steps
+from SageLibrary.application.jobs.activity import NodeActivity
+from SageLibrary.application.jobs.losses import OutcomeCounts
+from SageLibrary.application.jobs.verdict import JobRun
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.moment import Moment
 from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import EACH_COMPONENT, Target
-from SageLibrary.steps import job as job_steps
 
 UNHARMED = {"finished": {"step": 6}}
 RETRIED = {"finished": {"step": 6}, "interrupted": {"step": 1}}

@@ -2,7 +2,7 @@
 
 import pytest
 
-from SageLibrary.application import files
+from SageLibrary.application.spec import files
 
 
 @pytest.mark.parametrize(("name", "count"), [(".env", 1), (".env.shop", 1), ("key.pem", 0)])

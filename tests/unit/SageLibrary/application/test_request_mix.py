@@ -7,9 +7,9 @@ from collections import Counter
 
 import pytest
 
-from SageLibrary.application.csv_table import read_csv_rows
-from SageLibrary.application.probe import MAX_EXCERPT_LENGTH, Response
-from SageLibrary.application.request_mix import RequestMix
+from SageLibrary.application.services.csv_table import read_csv_rows
+from SageLibrary.application.services.probe import MAX_EXCERPT_LENGTH, Response
+from SageLibrary.application.services.request_mix import RequestMix
 
 
 @pytest.fixture

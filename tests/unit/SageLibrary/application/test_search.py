@@ -10,12 +10,12 @@ import pytest
 
 from sage_cli.waiting import Deadline
 from sage_results.recording.verdict import InconclusiveError, WrongResultError
-from SageLibrary.application.search import MAX_ATTEMPTS_WITHOUT_VERDICT, ScenarioAttempt, ScenarioSearch
-from SageLibrary.application.search_space import SearchSpace, generate_random_scenarios
+from SageLibrary.application.search.loop import MAX_ATTEMPTS_WITHOUT_VERDICT, ScenarioAttempt, ScenarioSearch
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.moment import NO_DELAY
 from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import Target
+from SageLibrary.stress.search_space import SearchSpace, generate_random_scenarios
 
 PAIRS = SearchSpace(["worker-1"], ["redis"], False, 5).list_fault_target_pairs()
 BASE = ScenarioRow(Faults("no fault"), Target("every node"), timedelta(0), "", NO_DELAY, {}, upgrade_version="v2.yaml")

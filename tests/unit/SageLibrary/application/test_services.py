@@ -10,13 +10,13 @@ import pytest
 
 from sage_results.recording.events import Event
 from sage_results.recording.verdict import WrongResultError
-from SageLibrary.application.access_log import strip_successful_requests
-from SageLibrary.application.capacity import describe_congestion, describe_overload
-from SageLibrary.application.read_back import WriteVerifier
-from SageLibrary.application.request_mix import RequestMix
-from SageLibrary.application.serve_status import ServeStatus
-from SageLibrary.application.service import Service
-from SageLibrary.application.traffic import TrafficGenerator
+from SageLibrary.application.services.access_log import strip_successful_requests
+from SageLibrary.application.services.capacity import describe_congestion, describe_overload
+from SageLibrary.application.services.read_back import WriteVerifier
+from SageLibrary.application.services.request_mix import RequestMix
+from SageLibrary.application.services.serve_status import ServeStatus
+from SageLibrary.application.services.traffic import TrafficGenerator
+from SageLibrary.application.spec.service import Service
 from SageLibrary.arguments.http_call import HttpCall
 from SageLibrary.arguments.metric import Comparison, Metric
 from SageLibrary.observers.metrics import parse_samples, sum_metric

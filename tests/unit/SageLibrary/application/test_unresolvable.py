@@ -1,6 +1,6 @@
 """The error for requirements that cannot be installed."""
 
-from SageLibrary.steps.packages import make_requirements_error
+from SageLibrary.application.packages import make_requirements_error
 
 CONCLUSION = "we can conclude that your\n    requirements are unsatisfiable."
 

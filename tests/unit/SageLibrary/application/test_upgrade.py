@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from SageLibrary.application.service import Service
+from SageLibrary.application.spec.service import Service
 from SageLibrary.work.checks import find_wrong_answers
 from SageLibrary.work.history import History, Request, RequestOutcome
 

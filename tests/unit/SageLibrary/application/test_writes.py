@@ -13,11 +13,11 @@ import pytest
 
 from sage_results.recording.recording import Fault
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, WrongResultError
-from SageLibrary.application import read_back
-from SageLibrary.application.request_mix import RequestMix
-from SageLibrary.application.service_summary import summarize_service_test
-from SageLibrary.application.traffic import TrafficGenerator
-from SageLibrary.steps.service import ServedApplication
+from SageLibrary.application.services import read_back
+from SageLibrary.application.services.request_mix import RequestMix
+from SageLibrary.application.services.summary import summarize_service_test
+from SageLibrary.application.services.survival import ServedApplication
+from SageLibrary.application.services.traffic import TrafficGenerator
 from SageLibrary.work.history import build_history, fault_to_event, make_promises_event
 from SageLibrary.work.judge import evaluate_history
 from SageLibrary.work.promise import Promise

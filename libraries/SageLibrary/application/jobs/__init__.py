@@ -1,0 +1,1 @@
+"""Runs a user's job under faults, and judges each run."""

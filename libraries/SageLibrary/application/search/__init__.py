@@ -1,0 +1,1 @@
+"""Searches for a fault that breaks an application or a workload."""

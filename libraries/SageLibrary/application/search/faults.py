@@ -1,0 +1,123 @@
+"""Search for a fault that breaks an application in the lab, and report which faults were tried."""
+
+from __future__ import annotations
+
+import json
+import random
+import time
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import timedelta
+
+from robot.api import SkipExecution, logger
+
+from sage_cli.waiting import Deadline
+from sage_lab import LabError
+from sage_lab.faults import heal_all
+from sage_results.recording.findings import FAULT_SEARCH_LINE_PREFIX
+from sage_results.recording.verdict import ApplicationError, InconclusiveError, WrongResultError
+from SageLibrary.application.search.loop import ScenarioAttempt, ScenarioSearch
+from SageLibrary.arguments.faults import Faults
+from SageLibrary.arguments.row import ScenarioRow
+from SageLibrary.arguments.target import NoSuchNodeError
+from SageLibrary.blame import classify_error, reclassify_if_lab_failed
+from SageLibrary.context import Context
+from SageLibrary.steps.faults import skip_if_any_fault_unsupported
+from SageLibrary.stress.search_space import FaultTargetPair, SupportsFaultSearch, generate_random_scenarios
+
+SEARCH_RESULT_FILE_NAME = "search.json"
+"""The name of the search's result file.
+
+The file holds the ``seed`` and the ``attempts``. Its key ``found`` holds the arguments of the failing test row.
+"""
+
+
+class FaultSearch:
+    """Injects random faults into an application to find one that breaks it.
+
+    ``template_row`` is a test scenario without a fault, and each attempt adds a fault to a copy of it. It holds the
+    settings that all attempts share: the user's check commands and the version to upgrade the application to.
+    """
+
+    def __init__(
+        self, context: Context, application: SupportsFaultSearch, template_row: ScenarioRow, promises: Sequence[object]
+    ) -> None:
+        self._context, self._application, self._template_row, self._promises = (
+            context,
+            application,
+            template_row,
+            promises,
+        )
+
+    def run(self, time_limit: timedelta, seed: int, faults: Sequence[str]) -> str:
+        """Run the search, and return a report if the application survived every fault.
+
+        Raises WrongResultError if a fault broke the application. Raises InconclusiveError if none of ``faults`` applies
+        to this application and lab, or if the most recent attempts were all inconclusive.
+        """
+        search = ScenarioSearch(self._run_attempt, Deadline(time_limit.total_seconds()))
+        search_space = self._application.get_search_space()
+        fault_target_pairs = search_space.list_fault_target_pairs(faults)
+        if not (supported_pairs := [pair for pair in fault_target_pairs if self._is_fault_supported(pair[0])]):
+            raise InconclusiveError("none of these faults applies to this application on this lab; choose others")
+        if (
+            self._template_row.check_after_recovery or self._template_row.upgrade_version
+        ):  # do not blame a fault if these fail anyway
+            self._application.check_survival(replace(self._template_row, check_during_fault=""), self._promises)
+        rng, failure = random.Random(seed), None  # noqa: S311 - repeatable, not secret
+        try:
+            if failure := search.find_failure(
+                generate_random_scenarios(rng, supported_pairs, search_space.start_window_seconds, self._template_row)
+            ):
+                logger.info("shrinking and replaying the failure", also_console=True)
+                failure = search.minimize_failure(failure)
+        finally:  # also after Ctrl-C
+            failing_row_cells = failure.row.format_cells(*self._promises) if failure else []
+            search_record = {"seed": seed, "attempts": list(map(str, search.attempts)), "found": failing_row_cells}
+            (self._context.get_results_directory() / SEARCH_RESULT_FILE_NAME).write_text(
+                json.dumps(search_record, indent=2), encoding="utf-8"
+            )
+        coverage_summary = _describe_coverage(search, fault_target_pairs, seed)
+        if failure:
+            raise WrongResultError(
+                f"{failure.error}\n{FAULT_SEARCH_LINE_PREFIX}{search.describe_failure_rate(failure.row)}: "
+                f"{'    '.join(failing_row_cells)}{coverage_summary}"
+            )
+        if search.has_no_recent_verdict:
+            raise InconclusiveError(f"the search got no verdict: {search.attempts[-1].error}{coverage_summary}")
+        return f"no failure found, which does not show that there is none{coverage_summary}"
+
+    def _is_fault_supported(self, fault: str) -> bool:
+        try:
+            skip_if_any_fault_unsupported(self._context, Faults(fault))
+        except SkipExecution:
+            return False
+        return True
+
+    def _run_attempt(self, row: ScenarioRow) -> ScenarioAttempt:
+        start_time, attempt = time.monotonic(), ScenarioAttempt(row, None)
+        try:
+            self._application.check_survival(row, self._promises)
+        except (NoSuchNodeError, ApplicationError) as error:  # both are raised before the fault is injected
+            attempt = ScenarioAttempt(row, InconclusiveError(str(error)))
+        except (AssertionError, LabError) as error:
+            attempt = ScenarioAttempt(row, reclassify_if_lab_failed(classify_error(error), self._context, start_time))
+        heal_all(self._context.lab)
+        logger.info(str(attempt), also_console=True)
+        return attempt
+
+
+def _describe_coverage(search: ScenarioSearch, fault_target_pairs: Sequence[FaultTargetPair], seed: int) -> str:
+    untested_pairs = search.list_untested_pairs(fault_target_pairs)
+    run_count = len(search.attempts)
+    lines = [
+        f"{run_count} run{'s' * (run_count != 1)} with seed {seed} tested "
+        f"{len(fault_target_pairs) - len(untested_pairs)} of "
+        f"{len(fault_target_pairs)} pairs of fault and target, each only at sampled moments and durations"
+    ]
+    for target in dict.fromkeys(target for _, target in untested_pairs):
+        lines.append(
+            f"not tested on {target}: "
+            f"{', '.join(fault for fault, fault_target in untested_pairs if fault_target == target)}"
+        )
+    return "".join(f"\n{FAULT_SEARCH_LINE_PREFIX}{line}" for line in lines)

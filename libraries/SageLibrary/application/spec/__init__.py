@@ -1,0 +1,1 @@
+"""The definition of a user's job or service: its files, requirements and expected result."""

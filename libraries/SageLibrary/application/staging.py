@@ -1,0 +1,222 @@
+"""Prepares the nodes for an application, and launches its command on the head."""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import secrets
+from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+
+from robot.api import SkipExecution, logger
+
+import SageLibrary.application
+from sage_cluster.deployment.archive import Archive
+from sage_lab.errors import NodeStateError
+from sage_lab.faults.families import shared_directory
+from sage_lab.files import SHARED_DIRECTORY
+from sage_lab.providers import Machine
+from sage_results.recording.progress import KEYWORD_PROGRESS_PREFIX
+from sage_results.recording.verdict import InconclusiveError, InfraError
+from SageLibrary.application.gcs_watch import GcsMonitor
+from SageLibrary.application.packages import install_requirements
+from SageLibrary.application.spec.files import create_archive, log_omitted_files
+from SageLibrary.application.spec.sources import SHARED_DIR_ENV_VAR, ApplicationSources
+from SageLibrary.arguments.faults import Faults
+from SageLibrary.context import Context
+from SageLibrary.observers.log_search import LogOffsets
+from SageLibrary.steps.dependencies import get_dependency_environ, restore_dependencies
+from SageLibrary.steps.drivers import get_driver_environ, get_driver_python_path, get_gcs_address
+from SageLibrary.steps.health import await_all_reported_running
+from SageLibrary.steps.operations import ensure_cluster_running
+from SageLibrary.work.driver import Driver
+
+NODE_SCRIPTS_DIRECTORY = Path(SageLibrary.application.__file__).parent / "on_node"
+LAB_SHARED_DIR_ENV_VAR = "SAGE_LAB_SHARED_DIRECTORY"
+RECEIVE_FILE_SCRIPT = 'umask 077 && mkdir -p "$0" && base64 --decode >"$0/$1" && sync "$0/$1" "$0"'
+UNPACK_ARCHIVE_SCRIPT = '"$0" -S -c "$1" "$2" && sync -f "$2"'
+COPY_TIMEOUT_SECONDS = 120.0
+
+
+def list_cluster_nodes(context: Context) -> list[Machine]:
+    """Return the lab nodes that are configured as the cluster's head or workers."""
+    worker_hosts = {host for host, _ in context.cluster.config.get_workers_ssh_hosts()}
+    return [
+        node for node in context.lab.nodes if node.role == "head" or {node.name, node.cluster_address} & worker_hosts
+    ]
+
+
+def get_node_names_by_address(context: Context) -> dict[str, str]:
+    return {address: node.name for node in context.lab.nodes for address in (node.cluster_address, node.name)}
+
+
+def start_gcs_monitor(context: Context, *, include_existing_jobs: bool = False) -> GcsMonitor:
+    return GcsMonitor(
+        context.lab,
+        get_driver_python_path(context),
+        _get_cluster_environ(context),
+        include_existing_jobs=include_existing_jobs,
+    )
+
+
+def _get_cluster_environ(context: Context) -> dict[str, str]:
+    head_environ = context.cluster.config.load().head.env
+    return {**head_environ, "RAY_ADDRESS": get_gcs_address(context), **get_driver_environ(context)}
+
+
+def ensure_cluster_ready(context: Context) -> None:
+    """Wait until the supervisor has repaired all nodes. If no supervisor is running, start the cluster."""
+    if not context.is_supervised or not context.supervision.is_running():
+        logger.info(f"{KEYWORD_PROGRESS_PREFIX}starting the cluster")
+        # Do not store the start's result: it would be compared with the nodes when the keyword ends, and by then the
+        # application has changed them.
+        last_result = context.last_result
+        ensure_cluster_running(context)
+        context.last_result = last_result
+    await_all_reported_running(context)
+    restore_dependencies(context)
+
+
+class StagedApplication:
+    """Installs an application's packages and files on all nodes.
+
+    The files are removed when the current test or suite ends.
+    """
+
+    def __init__(self, context: Context, sources: ApplicationSources, *, needs_shared_directory: bool) -> None:
+        """Install the application on the nodes.
+
+        Raises ApplicationError if its requirements cannot be installed. Raises SkipExecution if it needs a shared
+        directory and the nodes have none.
+        """
+        self._context = context
+        directory_name = f"sage-application-{secrets.token_hex(4)}"
+        self._staging_directory = f"/var/tmp/{directory_name}"
+        self._shared_directory = f"{os.environ.get(LAB_SHARED_DIR_ENV_VAR) or SHARED_DIRECTORY}/{directory_name}"
+        archive = create_archive(sources.path, context.cluster.config)
+        self._archive_path = f"{self._staging_directory}/{archive.name}"
+        log_omitted_files(archive)
+        context.allow_disk_growth()
+        context.cleanups.add(self._remove_from_nodes)
+        self.has_shared_directory = self._try_make_shared_directory()
+        if needs_shared_directory and not self.has_shared_directory:
+            raise SkipExecution(
+                f"the nodes of this lab share no directory for ${SHARED_DIR_ENV_VAR}; "
+                f"mount one at the same path on all of them, and set {LAB_SHARED_DIR_ENV_VAR} to that path"
+            )
+        shared_dir_environ = {SHARED_DIR_ENV_VAR: self._shared_directory} if self.has_shared_directory else {}
+        self._dependency_environ = get_dependency_environ(context)
+        self.environment = {
+            **shared_dir_environ,
+            **self._dependency_environ,
+            **{name: self.expand_variables(value) for name, value in sources.environment.items()},
+        }
+        if sources.python_path:
+            self.environment["PYTHONPATH"] = self.expand_variables(":".join(sources.python_path))
+        install_requirements(context, sources.requirements)
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(partial(self._copy_to_node, archive), context.lab.nodes))
+        for node in context.lab.nodes[1:]:  # one at a time, because nodes may share a file system
+            _run_staging_script(
+                node,
+                [
+                    UNPACK_ARCHIVE_SCRIPT,
+                    node.python,
+                    (NODE_SCRIPTS_DIRECTORY / "launcher.py").read_text("utf-8"),
+                    self._archive_path,
+                ],
+            )
+
+    @property
+    def archive_uri(self) -> str:
+        """The URI of the application's archive, for use as ``working_dir`` in a Ray runtime environment."""
+        return f"file://{self._archive_path}"
+
+    def expand_variables(self, text: str) -> str:
+        """Expand $SHARED_DIR and dependency addresses, such as $REDIS_URL, in ``text``.
+
+        Other variables are left unchanged.
+        """
+        for name, value in {SHARED_DIR_ENV_VAR: self._shared_directory, **self._dependency_environ}.items():
+            text = text.replace(f"${{{name}}}", value).replace(f"${name}", value)
+        return text
+
+    @property
+    def has_written_shared_files(self) -> bool:
+        """Whether the application has written files to the shared directory that the lab provides."""
+        is_lab_provided_directory = self._shared_directory.startswith(f"{SHARED_DIRECTORY}/")
+        return is_lab_provided_directory and bool(
+            self._context.lab.run("head", ["ls", "-A", self._shared_directory], user="sage").stdout
+        )
+
+    def check_shared_directory_was_used(self, faults: Faults) -> None:
+        """Raise InconclusiveError if a fault targeted the shared directory but the application did not use it."""
+        if any(kind.name in faults.names for kind in shared_directory.KINDS) and not self.has_written_shared_files:
+            raise InconclusiveError(
+                f"'{faults}' tested nothing: the lab's shared directory is empty; "
+                f"let the application use ${SHARED_DIR_ENV_VAR}"
+            )
+
+    def start_command_on_head(
+        self, command: str, extra_python_files: Sequence[Path] = (), command_environ: Mapping[str, str] | None = None
+    ) -> Driver:
+        """Start a shell command on the head, in a fresh copy of the application's working directory.
+
+        The shared directory ($SHARED_DIR) is emptied first. ``extra_python_files`` are extra Python files that the
+        command can run with ``python -m``. ``command_environ`` are environment variables for the command itself; its
+        Ray tasks and actors do not inherit them.
+        """
+        context = self._context
+        context.application_logs = log_offsets = LogOffsets()
+        with ThreadPoolExecutor() as pool:
+            list(
+                pool.map(
+                    lambda node: log_offsets.save_log_sizes(node, context.ray_directory(node.name)),
+                    list_cluster_nodes(context),
+                )
+            )
+        launcher_settings = {
+            "command": command,
+            "archive": self._archive_path,
+            "environment": self.environment,
+            "ray_directory": context.ray_directory("head"),
+            "shared": self._shared_directory if self.has_shared_directory else "",
+        }
+        environ = {
+            **_get_cluster_environ(context),
+            **(command_environ or {}),
+            "SAGE_LAUNCH": json.dumps(launcher_settings),
+        }
+        files = [
+            NODE_SCRIPTS_DIRECTORY / "launcher.py",
+            NODE_SCRIPTS_DIRECTORY / "sage_runtime_env.py",
+            *extra_python_files,
+        ]
+        return Driver(context.lab, get_driver_python_path(context), files, ["launcher.py"], environ)
+
+    def _try_make_shared_directory(self) -> bool:
+        """Create the shared directory on the head, and return whether every node can write to it."""
+        head, *other_nodes = self._context.lab.nodes
+        if head.run(["mkdir", "--", self._shared_directory], user="sage").returncode:
+            return False
+        return not any(node.run(["test", "-w", self._shared_directory], user="sage").returncode for node in other_nodes)
+
+    def _copy_to_node(self, archive: Archive, node: Machine) -> None:
+        _run_staging_script(
+            node, [RECEIVE_FILE_SCRIPT, self._staging_directory, archive.name], base64.b64encode(archive.data).decode()
+        )
+
+    def _remove_from_nodes(self) -> None:
+        for node in self._context.lab.nodes:
+            with suppress(NodeStateError):
+                node.run(["rm", "-rf", "--", self._staging_directory, self._shared_directory], user="sage")
+
+
+def _run_staging_script(node: Machine, script_and_args: Sequence[str], stdin: str = "") -> None:
+    result = node.run(["sh", "-c", *script_and_args], user="sage", timeout=COPY_TIMEOUT_SECONDS, stdin=stdin)
+    if result.returncode:
+        raise InfraError(f"the application's files cannot be copied to {node.name}: {result.stderr.strip()}")

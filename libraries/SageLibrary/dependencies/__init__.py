@@ -1,0 +1,1 @@
+"""The servers, such as databases, that an application under test depends on."""

@@ -1,0 +1,134 @@
+"""Run a server, such as a database, that an application needs. The server runs on a lab node outside the cluster."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+
+from sage_cli.waiting import Deadline, poll
+from sage_lab import Completed, Lab
+from sage_lab.errors import NodeStateError
+from sage_lab.faults.agent import call_on_node
+from sage_lab.faults.on_node import dependency_faults
+from sage_lab.providers import Machine
+from sage_results.recording.findings import append_advice
+from sage_results.recording.verdict import ApplicationError, InfraError
+from SageLibrary.dependencies.connections import ByteCountsByClient, parse_connection_byte_counts
+from SageLibrary.dependencies.definition import Dependency
+from SageLibrary.waiting import POLL_SECONDS, scale_seconds
+
+SHELL_PREAMBLE = """
+umask 077; mkdir -p "$0"; cd "$0"
+PATH="$PATH:/usr/sbin:$(printf '%s\\n' /usr/lib/postgresql/*/bin | sort -V | tail -n 1)"
+"""
+"""The setup that precedes every shell command. It extends PATH, which on Debian omits the PostgreSQL server."""
+START_SCRIPT = """rm -f exited; setsid sh -c 'sh -c "$0" || touch exited' "$1" </dev/null >>server.log 2>&1 &"""
+PORT_CHECK_SCRIPT = """ss -Htln "sport = :$PORT" | grep -qF -e "$HOST:" -e "$HOST]:" -e "0.0.0.0:$PORT" -e "*:$PORT\""""
+
+
+class DependencyServer:
+    """A running dependency server, such as a database.
+
+    The server runs under the same user account as the cluster, and stores its data on the node's disk.
+    """
+
+    def __init__(self, lab: Lab, node: Machine, dependency: Dependency, timeout: float) -> None:
+        self._lab, self._timeout = lab, timeout
+        self.node, self.dependency = node, dependency
+        self._directory = f"{dependency_faults.DEPENDENCIES_DIRECTORY}/{dependency.name}"
+
+    def __str__(self) -> str:
+        return f"the dependency {self.dependency.name} on {self.node.name}"
+
+    def create(self) -> None:
+        """Start the server with a fresh data directory.
+
+        Raises InfraError if the server program is not installed, and ApplicationError for any other failure.
+        """
+        dependency = self.dependency
+        self.remove()  # a killed run may have left the server behind
+        if self._run_shell('command -v "$1"', dependency.program).returncode:
+            advice = (
+                f"install its package on {self.node.name}, or for a container lab on this machine: "
+                f"sudo apt-get install {dependency.debian_package}"
+            )
+            raise InfraError(append_advice(f"{self} needs the program {dependency.program}, which is missing", advice))
+        if not self._run_shell(PORT_CHECK_SCRIPT).returncode:
+            raise ApplicationError(f"{self} cannot start: port {dependency.port} is taken; choose another with port=")
+        if problem := self._try_start():
+            advice = "its command has to listen on $HOST and $PORT; a slow start needs a longer timeout="
+            raise ApplicationError(append_advice(f"{self} did not start: {problem}", advice))
+        if dependency.init_file:
+            result = self._run_shell(
+                dependency.client_command, stdin=dependency.init_file.read_text(encoding="utf-8-sig") + "\n"
+            )
+            if result.returncode:
+                raise ApplicationError(
+                    f"{self} rejected {dependency.init_file}: {(result.stderr or result.stdout).strip()}"
+                )
+
+    def restart_if_stopped(self) -> None:
+        """Restart the server if a fault has stopped it, keeping its data.
+
+        Raises AssertionError if the server fails to start.
+        """
+        if self._run_shell(PORT_CHECK_SCRIPT).returncode:
+            self._kill()
+            if problem := self._try_start():
+                raise AssertionError(f"{self} did not come back after the fault: {problem}")
+
+    def remove(self) -> None:
+        """Kill the server and delete its data."""
+        with suppress(NodeStateError):
+            self._kill()
+            self.node.run(["rm", "-rf", "--", self._directory], user="sage")
+
+    def read_connection_byte_counts(self) -> ByteCountsByClient:
+        """Return the number of bytes transferred over each client connection to this server.
+
+        The clients' nodes are queried as well as the server's, because `ss` shows a closed connection only on the side
+        that closed it first.
+        """
+        port = self.dependency.port
+
+        def list_sockets(node: Machine) -> str:
+            try:
+                return node.run(["ss", "-HOtina", f"sport = :{port} or dport = :{port}"]).stdout
+            except NodeStateError:
+                return ""
+
+        clients = {node.cluster_address for node in self._lab.nodes} - {self.node.cluster_address}
+        with ThreadPoolExecutor() as pool:
+            output = "".join(pool.map(list_sockets, self._lab.nodes))
+        return parse_connection_byte_counts(output, f"{self.node.cluster_address}:{port}", clients)
+
+    def _try_start(self) -> str:
+        """Start the server and wait until it is ready. Return an error message, or an empty string on success."""
+        result = self._run_shell(f"{self.dependency.prepare_command}\n{START_SCRIPT}", self.dependency.command)
+        if result.returncode:
+            return result.stderr.strip() or f"its preparation ended with status {result.returncode}"
+        readiness_command = f"{PORT_CHECK_SCRIPT} && {self.dependency.readiness_command} >/dev/null"
+        script = f"if [ -e exited ]; then echo exited; elif {readiness_command}; then echo ready; fi"
+        timeout_seconds = scale_seconds(self._timeout)
+        result = poll(
+            lambda: self._run_shell(script),
+            Deadline(timeout_seconds),
+            lambda check_result: bool(check_result.stdout),
+            interval_seconds=scale_seconds(POLL_SECONDS),
+        )
+        state = result.stdout.strip()
+        if state == "ready":
+            return ""
+        problem = (
+            "its command failed" if state else f"port {self.dependency.port} was not ready within {timeout_seconds:g} s"
+        )
+        return f"{problem}\n{self._run_shell('tail -n 10 server.log').stdout}".strip()
+
+    def _kill(self) -> None:
+        call_on_node(self._lab, self.node.name, dependency_faults.kill_dependency, {"name": self.dependency.name})
+
+    def _run_shell(self, script: str, *arguments: str, stdin: str | None = None) -> Completed:
+        clients = " ".join([self._lab.controller_address, *(node.cluster_address for node in self._lab.nodes)])
+        env_assignments = [f"HOST={self.node.cluster_address}", f"PORT={self.dependency.port}", f"CLIENTS={clients}"]
+        argv = ["env", *env_assignments, "sh", "-ec", SHELL_PREAMBLE + script, self._directory, *arguments]
+        return self.node.run(argv, user="sage", timeout=self._timeout, stdin=stdin)

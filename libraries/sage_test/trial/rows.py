@@ -1,0 +1,106 @@
+"""Choose the faults to inject in `sage-test try`, based on the command's options."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from robot import running
+
+from sage_cli.data import get_bundled_path
+from SageLibrary.arguments.cell import escape_robot_cell
+from SageLibrary.arguments.faults import NO_FAULT, Faults
+from SageLibrary.arguments.target import DEPENDENCY_TARGET_PREFIX, EACH_COMPONENT, Target
+from SageLibrary.stress.search_space import DEPENDENCY_FAULTS, get_implied_target, is_instantaneous
+
+DEFAULT_SERVICE_GUARANTEES = ("answer at least 95 %", "stall at most 5 s")
+DEFAULT_FAULTS_PER_DEPENDENCY = ("dependency killed", "power cut", "frozen", "isolated")
+DEFAULT_FAULT_DURATION = "5 s"
+
+
+@dataclass(frozen=True)
+class FaultTestRow:
+    """One row of the test table that `sage-test try` generates. Each row tests one fault."""
+
+    name: str
+    fault: str
+    target: str
+    duration: str
+    upgraded_application: str = ""
+
+    def to_robot_cells(
+        self,
+        requested_guarantees: Sequence[str],
+        check_commands: Mapping[str, str],
+        availability_guarantees: Sequence[str],
+    ) -> list[str]:
+        """Return the cells of this row for a Robot test table.
+
+        The row checks both ``requested_guarantees`` and ``availability_guarantees``. ``availability_guarantees`` are
+        left out if the fault targets a dependency such as a database, because an outage is then expected.
+        """
+        guarantees = [*(() if Target(self.target).dependencies else availability_guarantees), *requested_guarantees]
+        return [
+            *map(escape_robot_cell, (self.fault, self.target, self.duration, *guarantees)),
+            *format_named_arguments({**check_commands, "upgrade": self.upgraded_application}),
+        ]
+
+
+def format_named_arguments(arguments: Mapping[str, str]) -> list[str]:
+    return [f"{name}={escape_robot_cell(value)}" for name, value in arguments.items() if value]
+
+
+def make_fault_rows(
+    faults: Sequence[str],
+    dependencies: Sequence[str],
+    *,
+    target: str = "",
+    duration: str = "",
+    upgraded_application: str = "",
+) -> list[FaultTestRow]:
+    """Return the test table rows for the given faults, or the default rows if no faults are given.
+
+    Raises ValueError if a fault or the target is invalid.
+    """
+    suite = running.TestSuite.from_file_system(get_bundled_path("resources/try.robot"))
+    default_row_by_fault = {test.body[0].args[0]: FaultTestRow(test.name, *test.body[0].args) for test in suite.tests}
+    dependency_targets = [f"{DEPENDENCY_TARGET_PREFIX} {name.lower()}" for name in dependencies]
+    rows: list[FaultTestRow] = []
+    for fault in dict.fromkeys(map(Faults.parse, faults)):
+        targets = [Target.parse(target)] if target else dependency_targets if fault in DEPENDENCY_FAULTS else [""]
+        if not targets or any(
+            f"{DEPENDENCY_TARGET_PREFIX} {name}" not in dependency_targets for name in Target(targets[0]).dependencies
+        ):
+            raise ValueError(f"'{fault}' targets a dependency that is not started; name it with --dependency")
+        fault_rows = (
+            default_row_by_fault[fault]
+            if fault in default_row_by_fault and not row_target
+            else _make_row(fault, row_target)
+            for row_target in targets
+        )
+        rows += [replace(row, upgraded_application=upgraded_application) for row in fault_rows]
+    if not faults:
+        if target:
+            raise ValueError("--target applies to the faults of --fault; name at least one")
+        rows = [
+            *default_row_by_fault.values(),
+            *(
+                _make_row(fault, dependency_target)
+                for dependency_target in dependency_targets
+                for fault in DEFAULT_FAULTS_PER_DEPENDENCY
+            ),
+        ]
+        rows += [FaultTestRow("The Service Is Upgraded", NO_FAULT, "every node", "0 s", upgraded_application)] * bool(
+            upgraded_application
+        )
+    return [replace(row, duration=duration or row.duration) for row in rows]
+
+
+def _make_row(fault: str, target: str) -> FaultTestRow:
+    name = f"{fault} on {target}" if target else fault
+    return FaultTestRow(
+        name.title(),
+        fault,
+        target or get_implied_target(fault) or EACH_COMPONENT,
+        "0 s" if is_instantaneous(fault) else DEFAULT_FAULT_DURATION,
+    )
