@@ -1,1 +1,1 @@
-"""Generates and runs the suite of `sage-test try` and `sage-test explore`."""
+"""Generates the suite of `sage-test try` and `sage-test explore`."""

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from sage_test.trial.discovery import Application
     from sage_test.trial.search import RandomFaultSearch
 
-TRIAL_CONSOLE_OPTIONS = ("--console", "sage_test.trial.console.TrialProgress")
+TRIAL_CONSOLE_OPTIONS = ("--console", "sage_test.running.trial_console.TrialProgress")
 GENERATED_SUITE_FILE_NAME = "try.robot"
 JOB_ONLY_OPTIONS = ("results",)
 SERVICE_ONLY_OPTIONS = (
@@ -362,7 +362,7 @@ def _print_findings_and_exit(application_name: str, directory: Path) -> None:
     from sage_results.recording.verdict import EXIT_STATUS_BY_OUTCOME, compute_overall_verdict
     from sage_results.report.page import REPORT_FILE_NAME as PAGE
     from sage_test.running.run import read_finished_tests
-    from sage_test.trial.console import format_findings
+    from sage_test.running.trial_console import format_findings
 
     tests = read_finished_tests(directory)
     click.echo(f"\n{application_name}, fault by fault:")
