@@ -65,16 +65,7 @@ class OwnJobKeywords(Component):
 
         | Submit Job | python sums.py --tasks 24 | working_dir=sums | expect=total 276 |
         """
-        job = Job.from_arguments(
-            command,
-            working_dir=working_dir,
-            requirements=requirements,
-            environment=environment,
-            expect=expect,
-            results=results,
-            status=status,
-        )
-        submitted_job = SubmittedJob(self.context, job, timeout)
+        submitted_job = SubmittedJob(self.context, _build_job(locals()), timeout)
         self._jobs.append(submitted_job)
         self.context.cleanups.add(self._jobs.pop)
         return submitted_job.baseline_result.output

@@ -26,11 +26,11 @@ DEFAULT_REQUEST = HttpCall()
 SERVICE_START_TIMEOUT = timedelta(minutes=2)
 
 
-def _check_service_arguments(arguments: Mapping[str, Any]) -> None:
+def _build_service(arguments: Mapping[str, Any]) -> tuple[Service, RequestMix]:
     service = Service.from_arguments(
         **{name: arguments[name] for name in ("application", "working_dir", "requirements", "environment")}
     )
-    RequestMix(arguments, service.sources.path)
+    return service, RequestMix(arguments, service.sources.path)
 
 
 def _check_fault_and_upgrade_arguments(arguments: Mapping[str, Any]) -> None:
@@ -50,7 +50,7 @@ class ServiceKeywords(Component):
         self._services: list[ServedApplication] = []
 
     @keyword
-    @with_argument_check(_check_service_arguments)
+    @with_argument_check(_build_service)
     def serve_application(
         self,
         application: str,
@@ -90,22 +90,7 @@ class ServiceKeywords(Component):
         | Serve Application | shop/serve.yaml | ask=GET /price?item=3 | field=price | expect=42 |
         | Serve Application | orders/serve.yaml | requests=requests.csv |
         """
-        service = Service.from_arguments(
-            application, working_dir=working_dir, requirements=requirements, environment=environment
-        )
-        request_settings = {
-            "ask": ask,
-            "headers": headers,
-            "body": body,
-            "body_file": body_file,
-            "data": data,
-            "rate": rate,
-        }
-        response_expectations = {"status": status, "expect": expect, "field": field, "expect_upgraded": expect_upgraded}
-        request_mix = RequestMix(
-            {**request_settings, **response_expectations, "read_back": read_back, "requests": requests},
-            service.sources.path,
-        )
+        service, request_mix = _build_service(locals())
         request_mix.load_secrets()
         for previous_service in self._services:
             previous_service.shut_down()

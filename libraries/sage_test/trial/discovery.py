@@ -43,6 +43,10 @@ class Application:
     working_dir: str
     requirements: tuple[str, ...]
 
+    @property
+    def kind(self) -> str:
+        return "service" if self.is_service else "job"
+
 
 def discover_application(
     argv: Sequence[str], working_dir: str, requirements: Sequence[str], *, is_service: bool | None

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import os
 import re
-import shlex
 import sys
-from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -16,16 +14,11 @@ import click
 from sage_test.running.cli.options import outputdir_option
 
 if TYPE_CHECKING:
-    from sage_test.trial.discovery import Application
+    from sage_test.trial.request import Trial
     from sage_test.trial.search import RandomFaultSearch
 
 TRIAL_CONSOLE_OPTIONS = ("--console", "sage_test.running.trial_console.TrialProgress")
 GENERATED_SUITE_FILE_NAME = "try.robot"
-JOB_ONLY_OPTIONS = ("results",)
-SERVICE_ONLY_OPTIONS = (
-    *("ask", "body", "body_file", "headers", "data", "field", "rate"),
-    *("requests", "read_back", "upgrade", "expect_upgraded"),
-)
 
 
 def _reject_repeated_option(_: click.Context, option: click.Parameter, values: tuple[str, ...]) -> str:
@@ -136,88 +129,39 @@ def try_job(
       sage-test try --working-dir . --requirements requirements.txt --fault 'power cut' -- python job.py --rows 500
       sage-test try serve.yaml --ask 'GET /price?item=3' --expect 42 --save robot/shop.robot
     """
-    from sage_cli.sizes import parse_size
     from sage_test.running.run import run_suites
-    from sage_test.trial.discovery import discover_application
-    from sage_test.trial.rows import DEFAULT_SERVICE_GUARANTEES, make_fault_rows
-    from sage_test.trial.suite import FAST_KEEPALIVE_MS_TEXT, make_cluster_settings, render_trial_suite
-    from SageLibrary.application.advice import KEEPALIVE_ENV_VAR
+    from sage_test.trial.request import ApplicationOptions, ClusterOptions, FaultOptions, Trial, TrialOptions
 
     if save and save.exists():
         raise click.UsageError(f"{save} exists already; name a new file for --save")
-    robot_keyword_arguments = {name: "" if value is None else str(value) for name, value in options.items()}
-    robot_keyword_arguments["headers"] = "; ".join(header)
-    options_imply_service = (
-        True if any(map(robot_keyword_arguments.get, SERVICE_ONLY_OPTIONS)) else False if results else None
+    texts = {name: "" if value is None else str(value) for name, value in options.items()}
+    row_texts = {name: texts.pop(name) for name in ("target", "lasting", "check", "check_during", "upgrade")}
+    trial_options = TrialOptions(
+        job,
+        ClusterOptions(_will_build_default_lab(), workers, cpus, gpus, memory, head_cpus),
+        working_dir,
+        requirements,
+        env,
+        dependency,
+        ApplicationOptions(results=", ".join(results), headers="; ".join(header), **texts),
+        FaultOptions(faults, should=should, **row_texts),
     )
     try:
-        cells_per_dependency = [
-            shlex.split(dependency_spec) for dependency_spec in dependency if dependency_spec.strip()
-        ]
-        fault_rows = make_fault_rows(
-            faults,
-            [cells[0] for cells in cells_per_dependency],
-            target=robot_keyword_arguments.pop("target"),
-            duration=robot_keyword_arguments.pop("lasting"),
-            upgraded_application=robot_keyword_arguments["upgrade"],
-        )
-        app = discover_application(job, working_dir, requirements, is_service=options_imply_service)
-        robot_keyword_arguments |= {"working_dir": app.working_dir, "requirements": ", ".join(app.requirements)}
-        robot_keyword_arguments |= {"environment": shlex.join(env), "results": ", ".join(results)}
-        resource_settings = {"head.num_cpus": head_cpus, "worker.num_cpus": cpus or (2 if app.is_service else None)}
-        resource_settings |= {"worker.num_gpus": gpus, "worker.memory": parse_size(memory) if memory else None}
-        all_requirements = _collect_requirements(app, robot_keyword_arguments)
-        guarantees = _choose_guarantees(app, robot_keyword_arguments, should)
-        _select_compatible_ray_release(all_requirements)
+        trial = Trial.from_options(trial_options)
+        _select_compatible_ray_release(trial.definition.sources.requirements)
     except ValueError as error:
         raise _make_usage_error(str(error)) from error
-    application_kind = "service" if app.is_service else "job"
-    if inapplicable_options := [
-        name for name in (JOB_ONLY_OPTIONS if app.is_service else SERVICE_ONLY_OPTIONS) if robot_keyword_arguments[name]
-    ]:
-        option = "header" if inapplicable_options[0] == "headers" else inapplicable_options[0].replace("_", "-")
-        raise click.UsageError(f"--{option} does not apply to a {application_kind}")
-    keepalive_ms = dict(env_assignment.partition("=")[::2] for env_assignment in env).get(
-        KEEPALIVE_ENV_VAR, FAST_KEEPALIVE_MS_TEXT
-    )
-    builds_default_lab = _will_build_default_lab()
-    workers = workers or (3 if builds_default_lab and not app.is_service else 2)
-    cluster_settings = make_cluster_settings(resource_settings, keepalive_ms, uses_default_node_size=builds_default_lab)
-    check_commands, upgraded_application = (
-        {name: robot_keyword_arguments.pop(name) for name in ("check", "check_during")},
-        robot_keyword_arguments.pop("upgrade"),
-    )
-    render_suite = partial(
-        render_trial_suite,
-        app.name,
-        robot_keyword_arguments,
-        is_service=app.is_service,
-        workers=workers,
-        settings=cluster_settings,
-        dependencies=cells_per_dependency,
-    )
-    availability_guarantees = DEFAULT_SERVICE_GUARANTEES if app.is_service and not should else ()
-    suite_text = render_suite(
-        {row.name: row.to_robot_cells(guarantees, check_commands, availability_guarantees) for row in fault_rows}
-    )
+    suite_text = trial.render_fault_table()
     _validate_suite(suite_text)
     if search:
-        suite_text = render_suite(
-            search.build_robot_test_cases(faults, guarantees, {**check_commands, "upgrade": upgraded_application}),
-            template=search.test_template_keyword,
-        )
+        suite_text = trial.render_search(search)
         search.delete_old_results()
     _write_suite(suite_text, outputdir / GENERATED_SUITE_FILE_NAME, save)
-    _print_application_summary(application_kind, app, all_requirements)
-    worker_cpus = resource_settings["worker.num_cpus"] or (1 if builds_default_lab else None)
-    click.echo(
-        f"cluster: {workers} workers{f' of {worker_cpus} CPU' if worker_cpus else ''}, "
-        f"{KEEPALIVE_ENV_VAR}={keepalive_ms}"
-    )
+    _print_trial_summary(trial)
     run_suites(outputdir, TRIAL_CONSOLE_OPTIONS, [str(save or outputdir / GENERATED_SUITE_FILE_NAME)])
     if search:
-        search.save_reproducer(render_suite)
-    _print_findings_and_exit(app.name, outputdir)
+        search.save_reproducer(trial.render_suite)
+    _print_findings_and_exit(trial.application.name, outputdir)
 
 
 def _write_suite(suite_text: str, *files: Path | None) -> None:
@@ -226,17 +170,23 @@ def _write_suite(suite_text: str, *files: Path | None) -> None:
         file.write_text(suite_text, encoding="utf-8")
 
 
-def _print_application_summary(application_kind: str, app: Application, all_requirements: tuple[str, ...]) -> None:
-    click.echo(
-        f"{application_kind}: {app.name}" + (f", with the directory {app.working_dir}" if app.working_dir else "")
-    )
+def _print_trial_summary(trial: Trial) -> None:
+    from SageLibrary.application.advice import KEEPALIVE_ENV_VAR
+
+    app = trial.application
+    click.echo(f"{app.kind}: {app.name}" + (f", with the directory {app.working_dir}" if app.working_dir else ""))
     requirements_text = ", ".join(
         dict.fromkeys(
             os.path.relpath(requirement) if requirement.startswith("/") else requirement
-            for requirement in all_requirements
+            for requirement in trial.definition.sources.requirements
         )
     )
     click.echo(f"dependencies: {re.sub(r'://[^/]*@', '://', requirements_text) or 'none'}")
+    worker_cpus = trial.worker_cpus or (1 if trial.options.cluster.is_default_lab else None)
+    click.echo(
+        f"cluster: {trial.workers} workers{f' of {worker_cpus} CPU' if worker_cpus else ''}, "
+        f"{KEEPALIVE_ENV_VAR}={trial.keepalive_ms}"
+    )
 
 
 def _will_build_default_lab() -> bool:
@@ -250,59 +200,6 @@ def _will_build_default_lab() -> bool:
     name = get_lab_directory(None).name
     has_custom_lab = is_lab_complete(name) or find_vagrant_project(name) or os.environ.get("SAGE_LAB_TOPOLOGY")
     return not has_custom_lab and (os.environ.get("SAGE_LAB_PROVIDER") or DEFAULT_PROVIDER) == DEFAULT_PROVIDER
-
-
-def _collect_requirements(app: Application, robot_keyword_arguments: Mapping[str, str]) -> tuple[str, ...]:
-    """Return the application's package requirements, including those in its Ray runtime environment.
-
-    Raises ValueError if the application's arguments are invalid.
-    """
-    from SageLibrary.application.spec.job import Job
-    from SageLibrary.application.spec.service import Service
-
-    job_or_service = (Service if app.is_service else Job).from_arguments(
-        app.name,
-        working_dir=app.working_dir,
-        requirements=robot_keyword_arguments["requirements"],
-        environment=robot_keyword_arguments["environment"],
-    )
-    return job_or_service.sources.requirements
-
-
-def _choose_guarantees(
-    app: Application, robot_keyword_arguments: Mapping[str, str], requested_guarantees: tuple[str, ...]
-) -> tuple[str, ...]:
-    """Return the guarantees to check for the application: the requested ones, followed by any defaults.
-
-    A service gets default write guarantees, such as "lose no write", if its writes can be read back and verified. No
-    default is added if the user has already requested a write guarantee.
-
-    Raises ValueError if the service or its requests are invalid.
-    """
-    from SageLibrary.application.services.request_mix import RequestMix
-    from SageLibrary.application.spec.service import Service
-    from SageLibrary.arguments.vocabulary import normalise_name
-    from SageLibrary.work.writes import LOSE_NO_WRITE_PHRASE, WRITE_PROMISE_PHRASES
-
-    if not app.is_service:
-        return requested_guarantees
-    service = Service.from_arguments(
-        app.name,
-        working_dir=app.working_dir,
-        requirements=robot_keyword_arguments["requirements"],
-        environment=robot_keyword_arguments["environment"],
-    )
-    request_mix = RequestMix(robot_keyword_arguments, service.sources.path)
-    request_mix.load_secrets()  # report a missing secret before a lab is built
-    if not request_mix.templates_with_read_back or any(
-        normalise_name(guarantee) in WRITE_PROMISE_PHRASES for guarantee in requested_guarantees
-    ):
-        return requested_guarantees
-    return (
-        (*requested_guarantees, LOSE_NO_WRITE_PHRASE)
-        if request_mix.may_miss_duplicate_writes
-        else requested_guarantees + WRITE_PROMISE_PHRASES
-    )
 
 
 def _select_compatible_ray_release(requirements: tuple[str, ...]) -> None:

@@ -1,0 +1,219 @@
+"""The request behind `sage-test try`: an application, its faults and its cluster, parsed once."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field
+from typing import Self
+
+from sage_cli.sizes import parse_size
+from sage_test.trial.discovery import Application, discover_application
+from sage_test.trial.rows import DEFAULT_SERVICE_GUARANTEES, FaultTestRow, make_fault_rows
+from sage_test.trial.search import RandomFaultSearch
+from sage_test.trial.suite import FAST_KEEPALIVE_MS_TEXT, make_cluster_settings, render_trial_suite
+from SageLibrary.application.advice import KEEPALIVE_ENV_VAR
+from SageLibrary.application.services.request_mix import RequestMix
+from SageLibrary.application.spec.job import Job
+from SageLibrary.application.spec.service import Service
+from SageLibrary.arguments.vocabulary import normalise_name
+from SageLibrary.work.writes import LOSE_NO_WRITE_PHRASE, WRITE_PROMISE_PHRASES
+
+
+@dataclass(frozen=True)
+class ApplicationOptions:
+    """The options that become arguments of `Submit Job` or `Serve Application`. An empty one was not given."""
+
+    expect: str = ""
+    status: str = ""
+    timeout: str = ""
+    results: str = ""
+    ask: str = ""
+    body: str = ""
+    body_file: str = ""
+    headers: str = ""
+    data: str = ""
+    field: str = ""
+    rate: str = ""
+    requests: str = ""
+    read_back: str = ""
+    expect_upgraded: str = ""
+
+    @property
+    def given_service_options(self) -> list[str]:
+        """The names of the given options that apply only to a service."""
+        job_options = {"expect", "status", "timeout", "results"}
+        return [name for name, value in asdict(self).items() if value and name not in job_options]
+
+
+@dataclass(frozen=True)
+class FaultOptions:
+    """The options that choose the rows of the table, and what each row checks."""
+
+    faults: Sequence[str] = ()
+    target: str = ""
+    lasting: str = ""
+    should: Sequence[str] = ()
+    check: str = ""
+    check_during: str = ""
+    upgrade: str = ""
+
+    @property
+    def check_commands(self) -> dict[str, str]:
+        return {"check": self.check, "check_during": self.check_during}
+
+
+@dataclass(frozen=True)
+class ClusterOptions:
+    """The options that size the cluster. ``is_default_lab`` is true if the run builds a default container lab."""
+
+    is_default_lab: bool
+    workers: int | None = None
+    cpus: int | None = None
+    gpus: int | None = None
+    memory: str | None = None
+    head_cpus: int = 0
+
+
+@dataclass(frozen=True)
+class TrialOptions:
+    """Everything that the user typed, except where the results go."""
+
+    argv: Sequence[str]
+    cluster: ClusterOptions
+    working_dir: str = ""
+    requirements: Sequence[str] = ()
+    env: Sequence[str] = ()
+    dependencies: Sequence[str] = ()
+    application: ApplicationOptions = field(default_factory=ApplicationOptions)
+    faults: FaultOptions = field(default_factory=FaultOptions)
+
+
+@dataclass(frozen=True)
+class Trial:
+    """A validated request to test one application, which renders the suite that does so."""
+
+    options: TrialOptions
+    application: Application
+    definition: Job | Service
+    rows: Sequence[FaultTestRow]
+    guarantees: Sequence[str]
+    dependency_cells: Sequence[Sequence[str]]
+    worker_memory: int | None
+
+    @classmethod
+    def from_options(cls, options: TrialOptions) -> Self:
+        """Find the application, and validate the options against it. Raises ValueError."""
+        dependency_cells = [shlex.split(text) for text in options.dependencies if text.strip()]
+        faults = options.faults
+        rows = make_fault_rows(
+            faults.faults,
+            [cells[0] for cells in dependency_cells],
+            target=faults.target,
+            duration=faults.lasting,
+            upgraded_application=faults.upgrade,
+        )
+        service_options = options.application.given_service_options + ["upgrade"] * bool(faults.upgrade)
+        is_service = True if service_options else False if options.application.results else None
+        application = discover_application(
+            options.argv, options.working_dir, options.requirements, is_service=is_service
+        )
+        if (
+            inapplicable := ["results"] * bool(options.application.results)
+            if application.is_service
+            else service_options
+        ):
+            option = "header" if inapplicable[0] == "headers" else inapplicable[0].replace("_", "-")
+            raise ValueError(f"--{option} does not apply to a {application.kind}")
+        sources = _format_source_arguments(application, options)
+        definition = (
+            Service.from_arguments(application.name, **sources)
+            if application.is_service
+            else Job.from_arguments(application.name, status=0, **sources)
+        )
+        memory = parse_size(options.cluster.memory) if options.cluster.memory else None
+        guarantees = _choose_guarantees(definition, options)
+        return cls(options, application, definition, rows, guarantees, dependency_cells, memory)
+
+    @property
+    def workers(self) -> int:
+        cluster = self.options.cluster
+        return cluster.workers or (3 if cluster.is_default_lab and not self.application.is_service else 2)
+
+    @property
+    def worker_cpus(self) -> int | None:
+        """The CPUs to configure for each worker, or None to keep the lab's own setting."""
+        return self.options.cluster.cpus or (2 if self.application.is_service else None)
+
+    @property
+    def keepalive_ms(self) -> str:
+        variables = dict(assignment.partition("=")[::2] for assignment in self.options.env)
+        return variables.get(KEEPALIVE_ENV_VAR, FAST_KEEPALIVE_MS_TEXT)
+
+    def render_fault_table(self) -> str:
+        """Return the suite that has one test for each fault."""
+        faults = self.options.faults
+        availability = DEFAULT_SERVICE_GUARANTEES if self.application.is_service and not faults.should else ()
+        return self.render_suite(
+            {row.name: row.to_robot_cells(self.guarantees, faults.check_commands, availability) for row in self.rows}
+        )
+
+    def render_search(self, search: RandomFaultSearch) -> str:
+        """Return the suite that searches for a fault."""
+        faults = self.options.faults
+        arguments = {**faults.check_commands, "upgrade": faults.upgrade}
+        return self.render_suite(
+            search.build_robot_test_cases(faults.faults, self.guarantees, arguments), search.test_template_keyword
+        )
+
+    def render_suite(self, cells_by_test_name: Mapping[str, Sequence[str]], template: str = "") -> str:
+        """Return a suite that starts the application, and then runs the given tests."""
+        cluster = self.options.cluster
+        resources = {
+            "head.num_cpus": cluster.head_cpus,
+            "worker.num_cpus": self.worker_cpus,
+            "worker.num_gpus": cluster.gpus,
+            "worker.memory": self.worker_memory,
+        }
+        return render_trial_suite(
+            self.application.name,
+            asdict(self.options.application) | _format_source_arguments(self.application, self.options),
+            cells_by_test_name,
+            is_service=self.application.is_service,
+            workers=self.workers,
+            settings=make_cluster_settings(resources, self.keepalive_ms, uses_default_node_size=cluster.is_default_lab),
+            dependencies=self.dependency_cells,
+            template=template,
+        )
+
+
+def _format_source_arguments(application: Application, options: TrialOptions) -> dict[str, str]:
+    return {
+        "working_dir": application.working_dir,
+        "requirements": ", ".join(application.requirements),
+        "environment": shlex.join(options.env),
+    }
+
+
+def _choose_guarantees(definition: Job | Service, options: TrialOptions) -> tuple[str, ...]:
+    """Return the guarantees to check for the application: the requested ones, followed by any defaults.
+
+    A service gets default write guarantees, such as "lose no write", if its writes can be read back and verified. No
+    default is added if the user has already requested a write guarantee.
+
+    Raises ValueError if the service's requests are invalid.
+    """
+    requested_guarantees = tuple(options.faults.should)
+    if isinstance(definition, Job):
+        return requested_guarantees
+    request_mix = RequestMix(asdict(options.application), definition.sources.path)
+    request_mix.load_secrets()  # report a missing secret before a lab is built
+    if not request_mix.templates_with_read_back or any(
+        normalise_name(guarantee) in WRITE_PROMISE_PHRASES for guarantee in requested_guarantees
+    ):
+        return requested_guarantees
+    return (
+        (*requested_guarantees, LOSE_NO_WRITE_PHRASE)
+        if request_mix.may_miss_duplicate_writes
+        else requested_guarantees + WRITE_PROMISE_PHRASES
+    )
