@@ -3,21 +3,28 @@
 from __future__ import annotations
 
 import json
+import math
 import random
 import time
+from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import asdict, replace
 from datetime import timedelta
+from itertools import count, islice
 
 from robot.api import logger
 from robot.api.deco import keyword
+from robot.errors import ExecutionFailed  # type: ignore[import-untyped]  # it has no type hints
 
+from sage_cli.waiting import Deadline
 from sage_lab.faults import FaultKind, FaultNotEffectiveError, heal_all, kind_of
-from sage_results.recording.verdict import InconclusiveError
+from sage_results.recording.verdict import InconclusiveError, Outcome
+from SageLibrary.application.search.loop import ScenarioAttempt, ScenarioSearch
 from SageLibrary.arguments.workload import Workload
 from SageLibrary.keywords.component import Component
 from SageLibrary.steps.faults import inject_on_nodes
 from SageLibrary.steps.work import WorkloadRunner
-from SageLibrary.stress.schedule import FaultSchedule, generate_random_schedule, shrink_schedule
+from SageLibrary.stress.schedule import FaultSchedule, generate_random_schedule, generate_simpler_schedules
 from SageLibrary.stress.seed import choose_seed
 from SageLibrary.tags import make_fault_tags
 from SageLibrary.work.promise import Promise
@@ -27,6 +34,11 @@ RERUNS_PER_FAULT_SCHEDULE = 3
 FAULT_FREE_RUN_SECONDS = 5.0
 """The duration of a control run without faults."""
 SCHEDULE_HISTORY_FILE_NAME = "explored.jsonl"
+FAILS_WITHOUT_FAULTS_MESSAGE = "the workload also failed without faults; relax the promises or reduce the load"
+
+
+def _format_steps(schedule: FaultSchedule, promises: tuple[Promise, ...]) -> str:
+    return schedule.to_robot_steps(list(map(str, promises)))
 
 
 class ExplorationKeywords(Component):
@@ -39,108 +51,99 @@ class ExplorationKeywords(Component):
         Each run is checked as in `Workload Should Keep Its Promises`. At the first violation, the keyword fails and
         prints a minimal reproduction as Robot steps.
 
-        A run is skipped if the lab does not support its faults. A failed run is ignored if the workload also fails
-        without faults, which suggests an overloaded machine. The test is inconclusive if all runs are skipped or
-        ignored.
+        A run is skipped if the lab does not support its faults, or if they hit no work. A failed run is ignored if the
+        workload also fails without faults, which suggests an overloaded machine. The test is inconclusive if all runs,
+        or eight in a row, are skipped or ignored.
 
         To resume a search, rerun it with the same ``seed`` and output directory.
 
         | Work Should Survive Random Faults | 30 minutes | 4711 | lose nothing | fail as documented |
         """
-        seed_value = choose_seed(seed)
-        rng = random.Random(seed_value)  # noqa: S311 - must be reproducible, not secret
+        seed_value, deadline = choose_seed(seed), Deadline(lasting.total_seconds())
+        earlier_count = self._count_explored_schedules(seed_value)
+        numbers, skip_reasons = count(earlier_count + 1), list[str]()
+
+        def record(schedule: FaultSchedule, harm: str = "", alone: str = "", skipped: str = "") -> None:
+            entry = {"seed": seed_value, "number": next(numbers), "harm": harm, "alone": alone, "skipped": skipped}
+            with (self.context.get_results_directory() / SCHEDULE_HISTORY_FILE_NAME).open(
+                "a", encoding="utf-8"
+            ) as file:
+                file.write(json.dumps(entry | asdict(schedule)) + "\n")
+            outcome = f"skipped: {skipped}" if skipped else harm or "no harm"
+            logger.info(f"{entry['number']}: {_format_steps(schedule, should)}: {outcome}", also_console=True)
+
+        def generate_supported_schedules() -> Iterator[FaultSchedule]:
+            for schedule in islice(self._generate_schedules(seed_value), earlier_count, None):
+                if deadline.has_expired():
+                    return
+                if reason := self._get_skip_reason(schedule):
+                    skip_reasons.append(f"{reason}; use a lab that supports more faults")
+                    record(schedule, skipped=reason)
+                else:
+                    yield schedule
+
+        def explore(schedule: FaultSchedule) -> ScenarioAttempt[FaultSchedule]:
+            attempt = self._run_schedule(schedule, should)
+            if attempt.outcome is not Outcome.FAILED:
+                record(schedule, skipped=str(attempt.error or ""))
+                return attempt
+            control = self._run_without_faults(schedule, should)
+            alone = str(control.error) if control.outcome is Outcome.FAILED else ""
+            record(schedule, str(attempt.error), alone)
+            return ScenarioAttempt(schedule, InconclusiveError(FAILS_WITHOUT_FAULTS_MESSAGE)) if alone else attempt
+
+        search = ScenarioSearch(explore, deadline)
+        if failure := search.find_failure(generate_supported_schedules()):
+            raise self._minimize_failure(failure, should)
+        if search.has_no_recent_verdict:
+            reasons = ["the time was too short for one run", *skip_reasons, *(one.error for one in search.attempts)]
+            raise InconclusiveError(f"no run with random faults gave a verdict: {reasons[-1]}")
+
+    def _generate_schedules(self, seed: int) -> Iterator[FaultSchedule]:
+        rng = random.Random(seed)  # noqa: S311 - must be reproducible, not secret
         workers = [node.name for node in self.context.lab.nodes if node.role == "worker"]
-        history_file = self.context.get_results_directory() / SCHEDULE_HISTORY_FILE_NAME
-        earlier_schedule_count = self._count_explored_schedules(seed_value)
-        deadline = time.monotonic() + lasting.total_seconds()
-        schedule_number = 0
-        any_schedule_passed = False
-        inconclusive_reason = "the time was too short for one run"
-        while time.monotonic() < deadline:
-            schedule = generate_random_schedule(rng, workers)
-            schedule_number += 1
-            if schedule_number <= earlier_schedule_count:
-                continue
-            skip_reason = self._get_skip_reason(schedule)
-            violations = "" if skip_reason else self._run_schedule(schedule, should)
-            control_run_violations = violations and self._run_without_faults(schedule, should)
-            history_entry = {
-                "seed": seed_value,
-                "number": schedule_number,
-                "harm": violations,
-                "alone": control_run_violations,
-                "skipped": skip_reason,
-                **asdict(schedule),
-            }
-            with history_file.open("a", encoding="utf-8") as file:
-                file.write(json.dumps(history_entry) + "\n")
-            outcome = f"skipped: {skip_reason}" if skip_reason else violations or "no harm"
-            logger.info(
-                f"{schedule_number}: {schedule.to_robot_steps(list(map(str, should)))}: {outcome}",
-                also_console=True,
-            )
-            if skip_reason:
-                inconclusive_reason = f"{skip_reason}; use a lab that supports more faults"
-            elif control_run_violations:
-                inconclusive_reason = "the workload also failed without faults; relax the promises or reduce the load"
-                logger.info(inconclusive_reason, also_console=True)
-            elif violations:
-                self._minimize_schedule_and_fail(schedule, should, violations)
-            else:
-                any_schedule_passed = True
-        if not any_schedule_passed:
-            raise InconclusiveError(f"no run with random faults gave a verdict: {inconclusive_reason}")
+        while True:
+            yield generate_random_schedule(rng, workers)
 
     def _get_skip_reason(self, schedule: FaultSchedule) -> str:
         """Return why the lab cannot inject one of the scheduled faults, or an empty string if it supports them all."""
         reasons = (kind_of(FaultKind(fault.kind)).unsupported_reason(self.context.lab) for fault in schedule.faults)
         return next(filter(None, reasons), "")
 
-    def _minimize_schedule_and_fail(
-        self, schedule: FaultSchedule, promises: tuple[Promise, ...], original_violations: str
-    ) -> None:
-        """Reduce a failing fault schedule to the smallest one that still fails.
-
-        Always raises AssertionError. The message shows the reduced schedule and how often it failed when rerun.
-        """
-        violations_by_schedule = {schedule: original_violations}
-
-        def causes_violations(candidate: FaultSchedule) -> bool:
-            violations_by_schedule[candidate] = next(
-                filter(None, (self._run_schedule(candidate, promises) for _ in range(RERUNS_PER_FAULT_SCHEDULE))), ""
-            )
-            return bool(violations_by_schedule[candidate])
-
-        minimal_schedule = shrink_schedule(schedule, causes_violations)
-        failed_rerun_count = sum(
-            bool(self._run_schedule(minimal_schedule, promises)) for _ in range(RERUNS_PER_FAULT_SCHEDULE)
-        )
-        raise AssertionError(
-            f"{violations_by_schedule[minimal_schedule]}\n{failed_rerun_count} of {RERUNS_PER_FAULT_SCHEDULE} reruns "
-            "failed with "
-            "these steps:\n"
-            f"{minimal_schedule.to_robot_steps(list(map(str, promises)))}"
+    def _minimize_failure(
+        self, failure: ScenarioAttempt[FaultSchedule], promises: tuple[Promise, ...]
+    ) -> AssertionError:
+        """Reduce a failing fault schedule, and return an error that shows the result and how often it failed."""
+        search = ScenarioSearch(lambda schedule: self._run_schedule(schedule, promises), Deadline(math.inf))
+        search.attempts.append(failure)
+        with suppress(ExecutionFailed):  # the failure stands, even after Ctrl-C
+            failure = search.minimize_failure(failure, [generate_simpler_schedules], RERUNS_PER_FAULT_SCHEDULE)
+        return AssertionError(
+            f"{failure.error}\nthese steps {search.describe_failure_rate(failure.row)}:\n"
+            f"{_format_steps(failure.row, promises)}"
         )
 
-    def _run_schedule(self, schedule: FaultSchedule, promises: tuple[Promise, ...]) -> str:
-        """Run the workloads, inject the faults in ``schedule``, and check the conditions in ``promises``.
-
-        Return a description of the failed checks, or an empty string if all passed.
-        """
+    def _run_schedule(self, schedule: FaultSchedule, promises: tuple[Promise, ...]) -> ScenarioAttempt[FaultSchedule]:
+        """Run the workloads, inject the faults in ``schedule``, and check the conditions in ``promises``."""
         workload = Workload.parse(", ".join(schedule.work))
         evaluation = WorkloadRunner(self.context).run_under_faults(
             workload, promises, lambda: self._inject_planned_faults(schedule)
         )
-        return evaluation.format_violations()
+        if evaluation.violations:
+            return ScenarioAttempt(schedule, AssertionError(evaluation.format_violations()))
+        reason = evaluation.inconclusive_reason
+        return ScenarioAttempt(schedule, InconclusiveError(reason) if reason else None)
 
-    def _run_without_faults(self, schedule: FaultSchedule, promises: tuple[Promise, ...]) -> str:
-        """Rerun the workloads in ``schedule`` without faults. Return a description of any failed checks.
+    def _run_without_faults(
+        self, schedule: FaultSchedule, promises: tuple[Promise, ...]
+    ) -> ScenarioAttempt[FaultSchedule]:
+        """Rerun the workloads in ``schedule`` without faults.
 
         The cluster is restarted first to clear the effects of earlier faults.
         """
         restart_result = self.context.cluster.restart_cluster()
         if not restart_result.success:
-            steps = schedule.to_robot_steps(list(map(str, promises)))
+            steps = _format_steps(schedule, promises)
             raise AssertionError(f"the cluster could not be restarted:\n{restart_result.message}\nafter:\n{steps}")
         return self._run_schedule(replace(schedule, faults=()), promises)
 

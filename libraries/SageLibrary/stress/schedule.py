@@ -1,9 +1,9 @@
-"""Generate random faults and fault schedules for stress tests, and reduce a failing schedule to a minimal one."""
+"""Generate random faults and fault schedules for stress tests, and simpler versions of a schedule."""
 
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from sage_lab.faults import FaultKind, catalogue
@@ -155,14 +155,3 @@ def generate_simpler_schedules(schedule: FaultSchedule) -> Iterator[FaultSchedul
             yield replace(
                 schedule, faults=(*schedule.faults[:fault_index], simpler_fault, *schedule.faults[fault_index + 1 :])
             )
-
-
-def shrink_schedule(schedule: FaultSchedule, still_fails: Callable[[FaultSchedule], bool]) -> FaultSchedule:
-    """Simplify a failing schedule step by step, and return the simplest version that still fails."""
-    while True:
-        simpler_schedule = next(
-            (candidate for candidate in generate_simpler_schedules(schedule) if still_fails(candidate)), None
-        )
-        if simpler_schedule is None:
-            return schedule
-        schedule = simpler_schedule

@@ -13,6 +13,7 @@ import pytest
 
 from sage_lab.faults import Kind
 from sage_results.recording.verdict import InconclusiveError
+from SageLibrary.application.search.loop import ScenarioAttempt
 from SageLibrary.context import Context
 from SageLibrary.keywords import exploration
 from SageLibrary.keywords.exploration import SCHEDULE_HISTORY_FILE_NAME, ExplorationKeywords
@@ -35,15 +36,21 @@ class Exploration(ExplorationKeywords):
         super().__init__(cast("Context", context))
         self._harms = harms
 
-    def _run_schedule(self, schedule: FaultSchedule, _: tuple[Promise, ...]) -> str:
-        return "tasks 1 was lost" if self._harms(schedule) else ""
+    def _run_schedule(self, schedule: FaultSchedule, _: tuple[Promise, ...]) -> ScenarioAttempt:
+        return ScenarioAttempt(schedule, AssertionError("tasks 1 was lost") if self._harms(schedule) else None)
 
 
 @pytest.fixture(autouse=True)
-def three_schedules(monkeypatch: pytest.MonkeyPatch) -> None:
+def three_schedules(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """The time is up when three were tried."""
-    moments = iter([0.0, 1.0, 2.0, 3.0, 99.0])
-    monkeypatch.setattr(exploration, "time", SimpleNamespace(monotonic=lambda: next(moments)))
+
+    def make_deadline(seconds):
+        history = tmp_path / SCHEDULE_HISTORY_FILE_NAME
+        return SimpleNamespace(
+            has_expired=lambda: not seconds or (history.exists() and len(kept(tmp_path)) >= 3 and seconds < 99)
+        )
+
+    monkeypatch.setattr(exploration, "Deadline", make_deadline)
 
 
 @pytest.fixture(autouse=True)
@@ -56,7 +63,7 @@ def kept(results: Path) -> list[dict[str, Any]]:
 
 
 def test_a_fault_that_does_harm_is_told_as_a_row(tmp_path: Path) -> None:
-    with pytest.raises(AssertionError, match=r"tasks 1 was lost\n3 of 3 reruns failed with these steps:\n    "):
+    with pytest.raises(AssertionError, match=r"tasks 1 was lost\nthese steps failed in 3 of 3 runs:\n    "):
         Exploration(tmp_path, lambda one: bool(one.faults)).work_should_survive_random_faults(
             timedelta(seconds=10), "1", SHOULD
         )
@@ -93,3 +100,13 @@ def test_one_harmless_run_among_ignored_runs_passes(tmp_path):
 def test_a_search_without_time_for_a_run_is_inconclusive(tmp_path):
     with pytest.raises(InconclusiveError, match="too short"):
         Exploration(tmp_path, lambda _: False).work_should_survive_random_faults(timedelta(0), "1", SHOULD)
+
+
+def test_faults_that_hit_no_work_prove_nothing(tmp_path, monkeypatch):
+    evaluation = SimpleNamespace(violations=[], inconclusive_reason="nothing of the work ran on worker-1")
+    monkeypatch.setattr(
+        exploration, "WorkloadRunner", lambda _: SimpleNamespace(run_under_faults=lambda *_: evaluation)
+    )
+    keywords = ExplorationKeywords(Exploration(tmp_path, bool).context)
+    with pytest.raises(InconclusiveError, match="nothing of the work ran"):
+        keywords.work_should_survive_random_faults(timedelta(seconds=10), "1", SHOULD)

@@ -7,6 +7,8 @@ import random
 from hypothesis import given
 from hypothesis import strategies as st
 
+from sage_cli.waiting import Deadline
+from SageLibrary.application.search.loop import ScenarioAttempt, ScenarioSearch
 from SageLibrary.arguments.target import Target
 from SageLibrary.arguments.workload import Workload
 from SageLibrary.stress.schedule import (
@@ -14,7 +16,6 @@ from SageLibrary.stress.schedule import (
     ScheduledFault,
     generate_random_schedule,
     generate_simpler_schedules,
-    shrink_schedule,
 )
 
 WORKERS = ["worker-1", "worker-2"]
@@ -43,7 +44,11 @@ def test_nothing_smaller_does_harm_when_the_end_is_reached(schedule: FaultSchedu
     planted = FaultSchedule(
         (*schedule.work, "actors"), (*schedule.faults, ScheduledFault("isolated", "worker-1", 3.5, 5.0))
     )
-    found = shrink_schedule(planted, does_harm)
+
+    def run(one):
+        return ScenarioAttempt(one, AssertionError() if does_harm(one) else None)
+
+    found = ScenarioSearch(run, Deadline(60)).minimize_failure(run(planted), [generate_simpler_schedules]).row
     assert does_harm(found)
     assert not any(map(does_harm, generate_simpler_schedules(found)))
     assert found == FaultSchedule(

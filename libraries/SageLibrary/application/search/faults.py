@@ -6,18 +6,21 @@ import json
 import random
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
 
 from robot.api import SkipExecution, logger
+from robot.errors import ExecutionFailed  # type: ignore[import-untyped]  # it has no type hints
 
 from sage_cli.waiting import Deadline
 from sage_lab import LabError
 from sage_lab.faults import heal_all
 from sage_results.recording.findings import FAULT_SEARCH_LINE_PREFIX
 from sage_results.recording.verdict import ApplicationError, InconclusiveError, WrongResultError
-from SageLibrary.application.search.loop import ScenarioAttempt, ScenarioSearch
+from SageLibrary.application.search.loop import ScenarioAttempt, ScenarioSearch, Simplifier
 from SageLibrary.arguments.faults import Faults
+from SageLibrary.arguments.moment import NO_DELAY
 from SageLibrary.arguments.row import ScenarioRow
 from SageLibrary.arguments.target import NoSuchNodeError
 from SageLibrary.blame import classify_error, reclassify_if_lab_failed
@@ -30,6 +33,11 @@ SEARCH_RESULT_FILE_NAME = "search.json"
 
 The file holds the ``seed`` and the ``attempts``. Its key ``found`` holds the arguments of the failing test row.
 """
+SCENARIO_SIMPLIFIERS: tuple[Simplifier[ScenarioRow], ...] = (
+    lambda row: [replace(row, upgrade_version="")],
+    lambda row: [replace(row, trigger=NO_DELAY)],
+    lambda row: [replace(row, fault_duration=timedelta(seconds=row.fault_duration.total_seconds() // 2))],
+)
 
 
 class FaultSearch:
@@ -53,7 +61,8 @@ class FaultSearch:
         """Run the search, and return a report if the application survived every fault.
 
         Raises WrongResultError if a fault broke the application. Raises InconclusiveError if none of ``faults`` applies
-        to this application and lab, or if the most recent attempts were all inconclusive.
+        to this application and lab, or if the most recent attempts were all inconclusive. Raises ApplicationError if
+        the application fails without any fault.
         """
         search = ScenarioSearch(self._run_attempt, Deadline(time_limit.total_seconds()))
         search_space = self._application.get_search_space()
@@ -70,17 +79,23 @@ class FaultSearch:
                 generate_random_scenarios(rng, supported_pairs, search_space.start_window_seconds, self._template_row)
             ):
                 logger.info("shrinking and replaying the failure", also_console=True)
-                failure = search.minimize_failure(failure)
+                # The failure stands, even if Ctrl-C or a broken application ends the replays.
+                with suppress(ExecutionFailed, ApplicationError):
+                    failure = search.minimize_failure(failure, SCENARIO_SIMPLIFIERS)
         finally:  # also after Ctrl-C
             failing_row_cells = failure.row.format_cells(*self._promises) if failure else []
-            search_record = {"seed": seed, "attempts": list(map(str, search.attempts)), "found": failing_row_cells}
+            search_record = {
+                "seed": seed,
+                "attempts": list(map(describe_attempt, search.attempts)),
+                "found": failing_row_cells,
+            }
             (self._context.get_results_directory() / SEARCH_RESULT_FILE_NAME).write_text(
                 json.dumps(search_record, indent=2), encoding="utf-8"
             )
         coverage_summary = _describe_coverage(search, fault_target_pairs, seed)
         if failure:
             raise WrongResultError(
-                f"{failure.error}\n{FAULT_SEARCH_LINE_PREFIX}{search.describe_failure_rate(failure.row)}: "
+                f"{failure.error}\n{FAULT_SEARCH_LINE_PREFIX}this row {search.describe_failure_rate(failure.row)}: "
                 f"{'    '.join(failing_row_cells)}{coverage_summary}"
             )
         if search.has_no_recent_verdict:
@@ -94,21 +109,40 @@ class FaultSearch:
             return False
         return True
 
-    def _run_attempt(self, row: ScenarioRow) -> ScenarioAttempt:
+    def _run_attempt(self, row: ScenarioRow) -> ScenarioAttempt[ScenarioRow]:
         start_time, attempt = time.monotonic(), ScenarioAttempt(row, None)
         try:
             self._application.check_survival(row, self._promises)
-        except (NoSuchNodeError, ApplicationError) as error:  # both are raised before the fault is injected
+        except ApplicationError:
+            raise
+        except NoSuchNodeError as error:  # raised before the fault is injected
             attempt = ScenarioAttempt(row, InconclusiveError(str(error)))
         except (AssertionError, LabError) as error:
             attempt = ScenarioAttempt(row, reclassify_if_lab_failed(classify_error(error), self._context, start_time))
         heal_all(self._context.lab)
-        logger.info(str(attempt), also_console=True)
+        logger.info(describe_attempt(attempt), also_console=True)
         return attempt
 
 
-def _describe_coverage(search: ScenarioSearch, fault_target_pairs: Sequence[FaultTargetPair], seed: int) -> str:
-    untested_pairs = search.list_untested_pairs(fault_target_pairs)
+def describe_attempt(attempt: ScenarioAttempt[ScenarioRow]) -> str:
+    row = attempt.row
+    upgrade_suffix = ", during the upgrade" if row.upgrade_version else ""
+    no_verdict_reason = "" if attempt.has_verdict else f" ({next(iter(str(attempt.error).splitlines()), '')})"
+    timing = f"at {row.trigger} for {row.fault_duration.total_seconds():g} s{upgrade_suffix}"
+    return f"{row.faults} on {row.target} {timing}: {attempt.outcome}{no_verdict_reason}"
+
+
+def list_untested_pairs(
+    search: ScenarioSearch[ScenarioRow], fault_target_pairs: Sequence[FaultTargetPair]
+) -> list[FaultTargetPair]:
+    tested_pairs = {(attempt.row.faults, attempt.row.target) for attempt in search.attempts if attempt.has_verdict}
+    return [pair for pair in fault_target_pairs if pair not in tested_pairs]
+
+
+def _describe_coverage(
+    search: ScenarioSearch[ScenarioRow], fault_target_pairs: Sequence[FaultTargetPair], seed: int
+) -> str:
+    untested_pairs = list_untested_pairs(search, fault_target_pairs)
     run_count = len(search.attempts)
     lines = [
         f"{run_count} run{'s' * (run_count != 1)} with seed {seed} tested "

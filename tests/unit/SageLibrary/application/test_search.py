@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 import random
+from dataclasses import replace
 from datetime import timedelta
 from itertools import islice
+from unittest.mock import Mock
 
 import pytest
+from robot.errors import ExecutionFailed
 
 from sage_cli.waiting import Deadline
-from sage_results.recording.verdict import InconclusiveError, WrongResultError
+from sage_results.recording.verdict import ApplicationError, InconclusiveError, WrongResultError
+from SageLibrary.application.search import faults
+from SageLibrary.application.search.faults import SCENARIO_SIMPLIFIERS, describe_attempt, list_untested_pairs
 from SageLibrary.application.search.loop import MAX_ATTEMPTS_WITHOUT_VERDICT, ScenarioAttempt, ScenarioSearch
 from SageLibrary.arguments.faults import Faults
 from SageLibrary.arguments.moment import NO_DELAY
@@ -41,7 +46,7 @@ def test_a_seed_repeats_and_every_pair_comes_before_any_repeats():
 @pytest.mark.parametrize("seed", range(5))
 def test_a_failure_is_shrunk_and_replayed(seed):
     search = search_of(lambda row: row.faults == "frozen" and row.fault_duration.seconds >= 2)
-    row = search.minimize_failure(search.find_failure(rows(seed))).row
+    row = search.minimize_failure(search.find_failure(rows(seed)), SCENARIO_SIMPLIFIERS).row
     assert (row.trigger, row.upgrade_version) == (NO_DELAY, "")
     assert row.fault_duration.seconds in {2, 3}
     assert "3 of 3" in search.describe_failure_rate(row)
@@ -49,26 +54,49 @@ def test_a_failure_is_shrunk_and_replayed(seed):
 
 def test_a_smaller_row_that_failed_by_luck_is_dropped():
     search = search_of(lambda row: row == next(rows()) or len(search.attempts) == 1)
-    assert search.minimize_failure(search.find_failure(rows())).row == next(rows())
+    assert search.minimize_failure(search.find_failure(rows()), SCENARIO_SIMPLIFIERS).row == next(rows())
 
 
 def test_a_failure_that_does_not_repeat_says_so():
     search = search_of(lambda _: not search.attempts)
-    assert "1 of 2" in search.describe_failure_rate(search.minimize_failure(search.find_failure(rows())).row)
+    assert "1 of 2" in search.describe_failure_rate(
+        search.minimize_failure(search.find_failure(rows()), SCENARIO_SIMPLIFIERS).row
+    )
 
 
 def test_the_deadline_ends_a_search_and_leaves_pairs_untested():
     search = search_of(lambda _: False, seconds=0)
     assert search.find_failure(rows()) is None
-    assert len(search.list_untested_pairs(PAIRS)) == len(PAIRS) - 1
+    assert len(list_untested_pairs(search, PAIRS)) == len(PAIRS) - 1
 
 
 def test_inconclusive_runs_test_nothing():
     search = ScenarioSearch(lambda row: ScenarioAttempt(row, InconclusiveError("missed")), Deadline(600))
     assert search.find_failure(rows()) is None
-    assert (search.has_no_recent_verdict, len(search.attempts), search.list_untested_pairs(PAIRS)) == (
+    assert (search.has_no_recent_verdict, len(search.attempts), list_untested_pairs(search, PAIRS)) == (
         True,
         MAX_ATTEMPTS_WITHOUT_VERDICT,
         PAIRS,
     )
-    assert str(search.attempts[0]).endswith("inconclusive (missed)")
+    assert describe_attempt(search.attempts[0]).endswith("inconclusive (missed)")
+
+
+def search_application(tmp_path, monkeypatch, *errors):
+    monkeypatch.setattr(faults, "heal_all", lambda _: None)
+    monkeypatch.setattr(faults, "skip_if_any_fault_unsupported", lambda *_: None)
+    monkeypatch.setattr(faults, "reclassify_if_lab_failed", lambda error, *_: error)
+    application = Mock(get_search_space=lambda: SearchSpace(["worker-1"], [], False, 5))
+    application.check_survival.side_effect = errors
+    context = Mock(get_results_directory=lambda: tmp_path)
+    faults.FaultSearch(context, application, replace(BASE, upgrade_version=""), []).run(timedelta(minutes=1), 1, [])
+
+
+def test_a_found_failure_outlasts_an_interrupt(tmp_path, monkeypatch):
+    interrupt = ExecutionFailed("Execution terminated by signal", exit=True)
+    with pytest.raises(WrongResultError, match="lost\nsearch: this row failed in 1 of 1 runs"):
+        search_application(tmp_path, monkeypatch, WrongResultError("lost"), interrupt)
+
+
+def test_an_application_that_fails_without_faults_fails_the_search(tmp_path, monkeypatch):
+    with pytest.raises(ApplicationError):
+        search_application(tmp_path, monkeypatch, ApplicationError("without any fault, 3 answers were wrong"))
