@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+import sys
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from importlib.metadata import version
@@ -88,6 +89,10 @@ def describe_likely_cause(failure_rate_by_variant: Mapping[str, FailureRate]) ->
     ]
     if passing_variants:
         return f"it passes with {' or '.join(passing_variants)}: check what has changed since"
+    if untried_variants := [
+        name for name, failure_rate in failure_rate_by_variant.items() if not failure_rate.run_count
+    ]:
+        return f"unknown: nothing that was tried fixes it, but {' and '.join(untried_variants)} could not be tried"
     return "the suites, managers and Ray of the last green run do not fix it: suspect this machine or its software"
 
 
@@ -112,18 +117,30 @@ def _generate_rerun_variants(
         yield RerunVariant(f"the suites of {commit}", old_checkout)
         (temporary_directory / "managers").mkdir()
         (temporary_directory / "managers/sage_cluster").symlink_to(old_checkout / CLUSTER_PACKAGE_PATH)
-        yield RerunVariant(
-            f"the managers of {commit}", project_root, {"PYTHONPATH": str(temporary_directory / "managers")}
-        )
+        old_managers = {"PYTHONPATH": str(temporary_directory / "managers")}
+        if _can_import_library(old_managers):
+            yield RerunVariant(f"the managers of {commit}", project_root, old_managers)
+        else:  # today's keywords need names that the old managers lack
+            old_libraries = {"PYTHONPATH": str((old_checkout / CLUSTER_PACKAGE_PATH).parent)}
+            yield RerunVariant(f"the suites and libraries of {commit}", old_checkout, old_libraries)
     if last_passing_run.get("ray") not in {None, "", version("ray")}:
         yield RerunVariant(
             f"Ray {last_passing_run['ray']}", project_root, {RAY_RELEASE_ENV_VAR: last_passing_run["ray"]}
         )
 
 
+def _can_import_library(extra_environment: Mapping[str, str]) -> bool:
+    argv = [sys.executable, "-c", "import SageLibrary.library"]
+    return not subprocess.run(
+        argv, env={**os.environ, **extra_environment}, capture_output=True, check=False
+    ).returncode
+
+
 def _run_variant(test: FinishedTest, variant: RerunVariant, repetitions: int, results_directory: Path) -> FailureRate:
     suite, name = variant.project_root / test.place.rpartition(":")[0], test.short_name
-    if not suite.exists():
+    if not suite.exists() or (
+        "PYTHONPATH" in variant.extra_environment and not _can_import_library(variant.extra_environment)
+    ):
         return FailureRate(0, 0)
     argv = [
         "--outputdir",

@@ -35,8 +35,9 @@ ALL, NONE = FailureRate(3, 3), FailureRate(0, 3)
         ({UNCHANGED_VARIANT_NAME: ALL, "the managers of a": NONE, "Ray 1": ALL}, "it passes with the managers of a:"),
         (
             {UNCHANGED_VARIANT_NAME: ALL, "the managers of a": FailureRate(0, 0), "Ray 1": FailureRate(1, 3)},
-            "the suites, managers and Ray of the last green run do not",
+            "unknown: nothing that was tried fixes it, but the managers of a could not",
         ),
+        ({UNCHANGED_VARIANT_NAME: ALL, "Ray 1": ALL}, "the suites, managers and Ray of the last green run do not"),
     ],
 )
 def test_what_made_the_difference_is_blamed(found: dict[str, FailureRate], expected: str) -> None:
